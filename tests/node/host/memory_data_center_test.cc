@@ -72,5 +72,37 @@ TEST_F(MemoryDataCenterTest, RedeliversUnackedMessagesAfterRestart) {
   EXPECT_EQ(seen[1].body, "c");
 }
 
+TEST_F(MemoryDataCenterTest, ReportsTrafficConsumersAndTheAgeOfTheHead) {
+  declare(1);
+  publish({"a", "b"}, {1});
+  run_iteration();
+  tick(std::chrono::seconds(2));
+  publish({"c", "d", "e"}, {1});
+  tick(std::chrono::seconds(1));
+  EXPECT_EQ(status(1).head_age_ms(), 3000u);
+  subscribe(7, 1, {.prefetch = 2});
+  run_until_idle();
+  EXPECT_EQ(status(1).head_age_ms(), 1000u);
+  settle(7, 1, 1);
+  run_until_idle();
+  for (const v1::Traffic& traffic : {status(1).traffic(), center->state().traffic()}) {
+    EXPECT_EQ(traffic.published(), 5u);
+    EXPECT_EQ(traffic.delivered(), 3u);
+    EXPECT_EQ(traffic.acked(), 1u);
+    EXPECT_DOUBLE_EQ(traffic.publish_rate(), 1);
+    EXPECT_DOUBLE_EQ(traffic.deliver_rate(), 0.6);
+    EXPECT_DOUBLE_EQ(traffic.ack_rate(), 0.2);
+  }
+  EXPECT_EQ(center->state().consumers(), 1u);
+
+  unsubscribe(7, true);
+  run_until_idle();
+  tick(std::chrono::seconds(6));
+  EXPECT_EQ(status(1).head_age_ms(), 9000u);
+  EXPECT_EQ(status(1).traffic().deliver_rate(), 0);
+  EXPECT_EQ(center->state().traffic().publish_rate(), 0);
+  EXPECT_EQ(center->state().consumers(), 0u);
+}
+
 }  // namespace
 }  // namespace segue::node

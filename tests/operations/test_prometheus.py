@@ -1,0 +1,122 @@
+"""Checks the metrics, the alert rules and the dashboard with a real Prometheus."""
+
+import json
+import re
+import subprocess
+from urllib.parse import urlencode
+
+import pytest
+import yaml
+
+from cluster import SOURCE, TIMEOUT, Cluster, eventually, fetch
+from monitoring import MONITORING, Scrape, publish, request
+
+AWKWARD_NAME = 'a "quoted" \\ {näme}'
+ALERTS = [rule for group in yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
+          for rule in group["rules"]]
+
+
+def promtool(*arguments, stdin=""):
+    result = subprocess.run(["promtool", *arguments], input=stdin, text=True, cwd=MONITORING,
+                            capture_output=True, timeout=TIMEOUT)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+class Prometheus:
+    """A server with the shipped configuration, which scrapes `cluster` on a free port."""
+
+    def __init__(self, cluster):
+        config = yaml.safe_load((MONITORING / "prometheus.yaml").read_text())
+        config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
+        config["rule_files"] = [str(MONITORING / name) for name in config["rule_files"]]
+        config["scrape_configs"][0]["static_configs"][0]["targets"] = [
+            cluster.address(member, "metrics") for member in cluster.processes]
+        directory = cluster.directory
+        (directory / "prometheus.yaml").write_text(json.dumps(config))
+        with open(directory / "prometheus.log", "w") as log:
+            cluster.processes["prometheus"] = subprocess.Popen(
+                ["prometheus", "--config.file=prometheus.yaml", "--storage.tsdb.path=tsdb",
+                 "--web.listen-address=127.0.0.1:0"], cwd=directory, stderr=log)
+        self.address = cluster.wait_for_log("prometheus", r'"Listening on" address=(\S+)\n')[1]
+        cluster.wait_for_log("prometheus", "Server is ready")
+
+    def get(self, path, **parameters):
+        response = fetch(self.address, "GET", f"/api/v1/{path}?{urlencode(parameters)}")
+        assert response.status == 200, (parameters, response.body)
+        return response.json["data"]
+
+    def query(self, expression):
+        result = self.get("query", query=expression)["result"]
+        return [float(series["value"][1]) for series in result]
+
+
+@pytest.fixture(scope="module", name="cluster")
+def busy_cluster(tmp_path_factory):
+    cluster = Cluster(tmp_path_factory.mktemp("prometheus") / "cluster")
+    try:
+        cluster.start_all()
+        cluster.segue("queue", "declare", AWKWARD_NAME)
+        publish(cluster, AWKWARD_NAME, 25)
+        yield cluster
+    finally:
+        cluster.close()
+
+
+@pytest.fixture(scope="module")
+def prometheus(cluster):
+    server = Prometheus(cluster)
+    eventually(lambda: server.query("count(rate(segue_ready[1m]))") == [3])
+    return server
+
+
+def test_promtool_accepts_the_metrics(cluster):
+    for member in "r1", "n1", "n2":
+        promtool("check", "metrics", stdin=request(cluster, member, "/metrics")[1])
+
+
+def test_the_reference_lists_exactly_the_exported_metrics(cluster):
+    scrape = Scrape(cluster, "r1", "n1", "n2")
+    page = (SOURCE / "docs/reference/metrics.md").read_text()
+    rows = re.findall(r"^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|", page, re.M)
+    assert sorted(row[:2] for row in rows) == sorted(scrape.types.items())
+    for name, _, labels in rows:
+        exported = {label for found, _ in scrape.select(name) for label in found}
+        assert exported - {"member"} == set(re.findall(r"`(\w+)`", labels)), name
+
+
+def test_prometheus_reads_the_values(prometheus):
+    label = json.dumps(AWKWARD_NAME)
+    assert prometheus.query(f"segue_queue_ready_messages{{queue={label}}}") == [25]
+    assert prometheus.query("sum(segue_router_confirmed_messages_total)") == [25]
+
+
+def test_every_dashboard_query_returns_data(prometheus):
+    dashboard = json.loads((MONITORING / "dashboard.json").read_text())
+    assert dashboard["templating"]["list"][-1]["query"] == "label_values(segue_info, job)"
+    [job] = prometheus.get("label/job/values", **{"match[]": "segue_info"})
+    for panel in dashboard["panels"]:
+        assert panel["type"] == "row" or panel["targets"]
+        for target in panel.get("targets", []):
+            expression = target["expr"].replace("$job", job).replace("$__rate_interval", "1m")
+            assert prometheus.query(expression), expression
+
+
+@pytest.mark.parametrize("alert", ALERTS, ids=lambda alert: alert["alert"])
+def test_an_alert_uses_exported_series_and_links_to_the_runbook(prometheus, alert):
+    selectors = re.findall(r"\b(?:up|segue_\w+|process_\w+)\b(?:\{.*?\})?", alert["expr"])
+    assert selectors
+    for selector in selectors:
+        assert prometheus.query(selector), selector
+    prometheus.query(alert["expr"])
+    page, anchor = alert["annotations"]["runbook_url"].split("#")
+    assert anchor == alert["alert"].lower()
+    assert f"\n## {alert['alert']}\n" in (SOURCE / page).read_text()
+
+
+def test_every_alert_is_loaded_and_has_a_passing_unit_test(prometheus):
+    names = {alert["alert"] for alert in ALERTS}
+    assert {rule["name"] for rule in prometheus.get("rules")["groups"][0]["rules"]} == names
+    tests = yaml.safe_load((MONITORING / "alerts.test.yaml").read_text())["tests"]
+    assert names == {case["alertname"] for test in tests for case in test["alert_rule_test"]
+                     if "exp_alerts" in case}
+    promtool("test", "rules", "alerts.test.yaml")
