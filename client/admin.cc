@@ -643,6 +643,110 @@ Result<std::vector<UserDescription>> Admin::list_all_users() {
   return all_pages(*this, &Admin::list_users, &UserPage::users);
 }
 
+// ---- sessions and consumers
+
+namespace {
+
+SessionDescription describe(const v1::SessionDescription& wire) {
+  return {wire.id(),
+          wire.client_name(),
+          wire.user(),
+          wire.vhost(),
+          wire.address(),
+          wire.protocol(),
+          Timestamp(std::chrono::milliseconds(wire.opened_ms())),
+          wire.consumers(),
+          wire.unconfirmed(),
+          wire.published(),
+          wire.delivered()};
+}
+
+ConsumerDescription describe(const v1::ConsumerDescription& wire) {
+  return {wire.id(),        describe(wire.session()),
+          wire.queue(),     wire.prefetch_count(),
+          wire.no_ack(),    wire.exclusive(),
+          wire.priority(),  wire.active(),
+          wire.delivered(), wire.unacked()};
+}
+
+/// Fetches every page of a list that is paged by id, and concatenates the pages' `items`.
+template <typename Page, typename Item, typename List>
+Result<std::vector<Item>> all_pages_by_id(std::vector<Item> Page::*items, List list) {
+  std::vector<Item> all;
+  while (true) {
+    Result<Page> page = list(all.empty() ? 0 : all.back().id);
+    if (!page) return page.error();
+    std::vector<Item>& found = (*page).*items;
+    std::move(found.begin(), found.end(), std::back_inserter(all));
+    if (!page->more || found.empty()) return all;
+  }
+}
+
+}  // namespace
+
+std::future<Result<Admin::SessionPage>> Admin::list_sessions_async(std::uint64_t after,
+                                                                   std::uint32_t limit) {
+  v1::Request request;
+  request.mutable_list_sessions()->set_after(after);
+  request.mutable_list_sessions()->set_limit(limit);
+  return send_request<SessionPage>(core_, std::move(request), false, [](const v1::Reply& reply) {
+    SessionPage page;
+    for (const auto& session : reply.list_sessions_ok().sessions()) {
+      page.sessions.push_back(describe(session));
+    }
+    page.more = reply.list_sessions_ok().more();
+    return page;
+  });
+}
+
+Result<Admin::SessionPage> Admin::list_sessions(std::uint64_t after, std::uint32_t limit) {
+  return wait<SessionPage>(core_, [&] { return list_sessions_async(after, limit); });
+}
+
+Result<std::vector<SessionDescription>> Admin::list_all_sessions() {
+  return all_pages_by_id(&SessionPage::sessions,
+                         [&](std::uint64_t after) { return list_sessions(after); });
+}
+
+std::future<Status> Admin::close_session_async(std::uint64_t id, const std::string& reason) {
+  v1::Request request;
+  request.mutable_close_session()->set_session(id);
+  request.mutable_close_session()->set_reason(reason);
+  return send_request<void>(core_, std::move(request), false, nullptr);
+}
+
+Status Admin::close_session(std::uint64_t id, const std::string& reason) {
+  return wait<void>(core_, [&] { return close_session_async(id, reason); });
+}
+
+std::future<Result<Admin::ConsumerPage>> Admin::list_consumers_async(const std::string& queue,
+                                                                     std::uint64_t after,
+                                                                     std::uint32_t limit) {
+  v1::Request request;
+  v1::ListConsumers* list = request.mutable_list_consumers();
+  list->set_queue(queue);
+  list->set_after(after);
+  list->set_limit(limit);
+  return send_request<ConsumerPage>(core_, std::move(request), false, [](const v1::Reply& reply) {
+    ConsumerPage page;
+    for (const auto& consumer : reply.list_consumers_ok().consumers()) {
+      page.consumers.push_back(describe(consumer));
+    }
+    page.more = reply.list_consumers_ok().more();
+    return page;
+  });
+}
+
+Result<Admin::ConsumerPage> Admin::list_consumers(const std::string& queue, std::uint64_t after,
+                                                  std::uint32_t limit) {
+  return wait<ConsumerPage>(core_, [&] { return list_consumers_async(queue, after, limit); });
+}
+
+Result<std::vector<ConsumerDescription>> Admin::list_all_consumers(const std::string& queue) {
+  return all_pages_by_id(&ConsumerPage::consumers,
+                         [&](std::uint64_t after) { return list_consumers(queue, after); });
+}
+
 // ---- virtual hosts
 
 namespace {

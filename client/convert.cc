@@ -90,6 +90,11 @@ Properties from_wire(const v1::Properties& wire) {
   return properties;
 }
 
+Traffic traffic_of(const v1::Traffic& wire) {
+  return {wire.published(),    wire.delivered(),    wire.acked(),
+          wire.publish_rate(), wire.deliver_rate(), wire.ack_rate()};
+}
+
 Error invalid(std::string entity, std::string text) {
   return Error{ErrorCode::kInvalidArgument, std::move(entity), std::move(text)};
 }
@@ -256,6 +261,8 @@ QueueDescription from_wire(const v1::QueueDescription& wire) {
     queue.effective.push_back({setting.name(), from_wire(setting.value()), setting.origin()});
   }
   queue.delayed = wire.delayed();
+  queue.traffic = traffic_of(wire.traffic());
+  queue.head_age = std::chrono::milliseconds(wire.head_age_ms());
   return queue;
 }
 
@@ -299,12 +306,27 @@ ClusterDescription from_wire(const v1::ClusterStatusOk& wire) {
                                router.memory_limit()});
   }
   for (const auto& node : wire.nodes()) {
-    cluster.nodes.push_back(
-        {node.id(), node.endpoint(), node.connected(), node.shards(), node.queues(),
-         node.memory_bytes(), node.memory_limit(), node.disk_free_bytes(), node.wal_bytes(),
-         node.blocked_reason(), std::chrono::milliseconds(node.uptime_ms()), node.ready(),
-         node.unacked(), std::chrono::milliseconds(node.silent_ms()), node.pid(), node.machine(),
-         node.quarantined(), node.draining(), std::chrono::milliseconds(node.clock_skew_ms())});
+    cluster.nodes.push_back({node.id(),
+                             node.endpoint(),
+                             node.connected(),
+                             node.shards(),
+                             node.queues(),
+                             node.memory_bytes(),
+                             node.memory_limit(),
+                             node.disk_free_bytes(),
+                             node.wal_bytes(),
+                             node.blocked_reason(),
+                             std::chrono::milliseconds(node.uptime_ms()),
+                             node.ready(),
+                             node.unacked(),
+                             std::chrono::milliseconds(node.silent_ms()),
+                             node.pid(),
+                             node.machine(),
+                             node.quarantined(),
+                             node.draining(),
+                             std::chrono::milliseconds(node.clock_skew_ms()),
+                             traffic_of(node.traffic()),
+                             node.consumers()});
   }
   for (const auto& shard : wire.shards()) cluster.shards.push_back(from_wire(shard));
   return cluster;

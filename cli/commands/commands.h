@@ -8,6 +8,10 @@ namespace segue::cli {
 
 CommandEntry up_command();
 CommandEntry status_command();
+CommandEntry top_command();
+CommandEntry connection_list_command();
+CommandEntry connection_close_command();
+CommandEntry consumer_list_command();
 CommandEntry node_add_command();
 CommandEntry node_list_command();
 CommandEntry node_drain_command();

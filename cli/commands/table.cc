@@ -6,6 +6,10 @@ const std::vector<CommandEntry>& command_table() {
   static const std::vector<CommandEntry> table = {
       up_command(),
       status_command(),
+      top_command(),
+      connection_list_command(),
+      connection_close_command(),
+      consumer_list_command(),
       queue_declare_command(),
       queue_list_command(),
       queue_show_command(),

@@ -193,14 +193,18 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
   return *std::move(endpoint);
 }
 
+void SessionOptions::identify(client::ConnectionOptions& to) const {
+  to.client_name = fmt::format("segue {}", ::getpid());
+  to.connect_timeout = timeout;
+  to.request_timeout = timeout + kTimeoutMargin;
+}
+
 std::optional<client::Connection> open_session(Console& console, const SessionOptions& options,
                                                int& exit_code, client::ConnectionOptions base,
                                                StallTracker& stalls) {
   const std::optional<Endpoint> endpoint = options.address(console, base, exit_code);
   if (!endpoint) return std::nullopt;
-  base.client_name = fmt::format("segue {}", ::getpid());
-  base.connect_timeout = options.timeout;
-  base.request_timeout = options.timeout + kTimeoutMargin;
+  options.identify(base);
   stalls.set_routers(base.routers);
   track_stalls(base, stalls);
   client::Result<client::Connection> connection = client::Connection::open(std::move(base));

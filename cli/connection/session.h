@@ -31,6 +31,8 @@ struct SessionOptions {
   /// sets `exit_code` and returns nullopt.
   std::optional<Endpoint> address(Console& console, client::ConnectionOptions& to,
                                   int& exit_code) const;
+  /// Sets the client's name and timeouts in `to`.
+  void identify(client::ConnectionOptions& to) const;
 };
 
 /// Reads a password from the first line of `path`. "-" reads standard input, without echo on a

@@ -116,6 +116,12 @@ std::size_t Console::columns() const {
   return size.ws_col;
 }
 
+std::size_t Console::rows() const {
+  winsize size{};
+  if (!output_is_terminal_ || ::ioctl(streams_.out, TIOCGWINSZ, &size) != 0) return 0;
+  return size.ws_row;
+}
+
 void Console::take_stop() {
   if (streams_.stop < 0) return;
   pollfd stop{streams_.stop, POLLIN, 0};

@@ -49,6 +49,8 @@ class Console {
   bool error_is_terminal() const { return error_is_terminal_; }
   /// Returns the terminal's width, or 0 if the output is not a terminal.
   std::size_t columns() const;
+  /// Returns the terminal's height, or 0 if the output is not a terminal.
+  std::size_t rows() const;
 
   int input() const { return streams_.in; }
   /// Returns true once an interrupt has arrived. Does not block.

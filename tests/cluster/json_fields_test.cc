@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/text/json_input.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
 
@@ -137,6 +138,12 @@ TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
       {{"rebalance", "--plan", "--json"}});
   expect_documented("queue list --json, queue show --json",
                     {{"queue", "list", "--json"}, {"queue", "show", "q", "--json"}});
+  expect_documented("top --json", {{"top", "--json"}});
+  const Process consumer("segue", {"consume", "other"},
+                         {"SEGUE_ROUTER=ipc://" + directory_.path() + "/r1"});
+  ASSERT_TRUE(eventually([&] { return run({"consumer", "list", "--json"}) != "[]\n"; }));
+  expect_documented("connection list --json", {{"connection", "list", "--json"}});
+  expect_documented("consumer list --json", {{"consumer", "list", "--json"}});
   expect_documented("policy list --json", {{"policy", "list", "--json"}});
   expect_documented("vhost list --json, vhost show --json",
                     {{"vhost", "list", "--json"}, {"vhost", "show", "tenant", "--json"}});

@@ -13,6 +13,7 @@
 #include "segue/message.h"
 #include "segue/placement.h"
 #include "segue/result.h"
+#include "segue/sessions.h"
 #include "segue/value.h"
 
 namespace segue::client {
@@ -229,6 +230,35 @@ class Admin {
   Result<UserPage> list_users(const ListOptions& options);
   std::future<Result<UserPage>> list_users_async(const ListOptions& options);
   Result<std::vector<UserDescription>> list_all_users();
+
+  /// The following calls concern only the connected router, and only the user's own sessions unless
+  /// the user is an administrator. Ids are specific to a router, so use a connection whose
+  /// ConnectionOptions::routers names just that router. The calls are not resent after a reconnect.
+  struct SessionPage {
+    std::vector<SessionDescription> sessions;
+    bool more = false;
+  };
+  /// Lists the sessions whose id is greater than `after`, oldest first. A `limit` of 0 means 1,000.
+  Result<SessionPage> list_sessions(std::uint64_t after = 0, std::uint32_t limit = 0);
+  std::future<Result<SessionPage>> list_sessions_async(std::uint64_t after = 0,
+                                                       std::uint32_t limit = 0);
+  Result<std::vector<SessionDescription>> list_all_sessions();
+  /// Closes a session with CONNECTION_FORCED and `reason`, which may have up to 200 bytes. Returns
+  /// NOT_FOUND unless list_sessions() would show the session.
+  Status close_session(std::uint64_t id, const std::string& reason = {});
+  std::future<Status> close_session_async(std::uint64_t id, const std::string& reason = {});
+  struct ConsumerPage {
+    std::vector<ConsumerDescription> consumers;
+    bool more = false;
+  };
+  /// Lists consumers like list_sessions(). If `queue` is not empty, lists only the consumers of
+  /// that queue in this connection's virtual host.
+  Result<ConsumerPage> list_consumers(const std::string& queue = {}, std::uint64_t after = 0,
+                                      std::uint32_t limit = 0);
+  std::future<Result<ConsumerPage>> list_consumers_async(const std::string& queue = {},
+                                                         std::uint64_t after = 0,
+                                                         std::uint32_t limit = 0);
+  Result<std::vector<ConsumerDescription>> list_all_consumers(const std::string& queue = {});
 
   struct ListSegmentsOptions {
     std::string queue;

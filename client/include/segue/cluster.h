@@ -17,6 +17,19 @@ struct EffectiveSetting {
   std::string origin;  // where the value comes from: "argument" or "policy NAME"
 };
 
+/// The message flow through a queue or a node. The counters can restart at 0 when a node restarts
+/// or a shard moves. The rates are messages per second, averaged over the last few seconds.
+struct Traffic {
+  std::uint64_t published = 0;
+  /// Includes redeliveries.
+  std::uint64_t delivered = 0;
+  /// Includes deliveries that need no acknowledgement.
+  std::uint64_t acked = 0;
+  double publish_rate = 0;
+  double deliver_rate = 0;
+  double ack_rate = 0;
+};
+
 struct QueueDescription {
   std::string name;
   std::uint64_t id = 0;
@@ -59,6 +72,9 @@ struct QueueDescription {
   std::uint64_t groups = 0;
   /// The settings that result from combining the queue's arguments with matching policies.
   std::vector<EffectiveSetting> effective{};
+  Traffic traffic{};
+  /// How long the message at the head of the queue has been waiting, or 0 if none is ready.
+  std::chrono::milliseconds head_age{0};
 };
 
 /// A policy applies settings to all queues or exchanges whose names match a pattern.
@@ -196,6 +212,9 @@ struct NodeDescription {
   bool draining = false;
   /// The difference between the node's wall clock and the router's, or 0 if it is small.
   std::chrono::milliseconds clock_skew{0};
+  /// The totals of the node's queues.
+  Traffic traffic{};
+  std::uint64_t consumers = 0;
 };
 
 /// A node's report on one of its shards.
