@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/config/config.h"
+#include "common/config/config_reloader.h"
 #include "common/config/server_startup.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/descriptor_limit.h"
@@ -42,7 +43,8 @@ using segue::node::kExitUsage;
 constexpr const char* kFooter =
     "The configuration file describes the entire cluster; --id selects this node's entry,\n"
     "including its data directory. SIGTERM or SIGINT stops the node cleanly. A second signal\n"
-    "stops it immediately, without losing confirmed messages.\n"
+    "stops it immediately, without losing confirmed messages. SIGHUP reloads the log level,\n"
+    "limits and keys.\n"
     "\n"
     "Exit codes:\n"
     "   0  stopped by a signal, the configuration is valid (--check), or the data is\n"
@@ -219,7 +221,7 @@ std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterCo
   return std::nullopt;
 }
 
-int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
+int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
         const Arguments& arguments) {
   segue::configure_allocator(config.find_node(arguments.id)->memory_limit);
   // With fewer descriptors, the node could not even create its sockets and open its log.
@@ -247,7 +249,8 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
     return report_start_failure(started, failure, config.find_node(arguments.id)->data_dir,
                                 arguments.id, log);
   }
-  node.run();
+  segue::ConfigReloader reloader(segue::ServerRole::kNode, arguments, config, log);
+  node.run(reloader);
   log.info("node_stopped", {{"node", arguments.id}});
   log.flush();
   if (recovers) std::printf("node %s can now be started normally\n", arguments.id.c_str());
@@ -272,7 +275,8 @@ int main(int argc, char** argv) {
   if (!arguments.restore.empty()) {
     return segue::node::run_restore(arguments.restore, arguments.to, arguments.json);
   }
-  const auto config = segue::load_server_config(segue::ServerRole::kNode, arguments);
+  segue::ConfigReloader::block_signal();
+  auto config = segue::load_server_config(segue::ServerRole::kNode, arguments);
   if (!config) {
     print_error(config.status().message());
     return kExitConfig;

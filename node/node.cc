@@ -237,6 +237,11 @@ void Node::assemble() {
                                 environment_.config.timeouts.shutdown);
 }
 
+void Node::set_limits(const ClusterConfig& config) {
+  memory_.set_limits(config.storage.free_disk_limit, config.limits.max_sessions);
+  mover_->set_free_disk_limit(config.storage.free_disk_limit);
+}
+
 void Node::create_mover() {
   const ClusterConfig& config = environment_.config;
   MoveOptions options;

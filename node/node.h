@@ -52,6 +52,8 @@ class Node {
   /// Like start(), but replaces the catalog with `source` and begins a shutdown, which saves the
   /// result. Without `accept_loss`, fails if anything would be discarded.
   Status recover(FetchedCatalog source, bool accept_loss);
+  /// Adopts the limits of `config` that can change while the node runs. Requires start().
+  void set_limits(const ClusterConfig& config);
 
   /// These require a successful start() or recover().
   Reactor& reactor() { return *reactor_; }

@@ -91,7 +91,8 @@ NodeProcess::NodeProcess(Node::Environment environment, ZmqContext& context,
 }
 
 std::unique_ptr<LinkTransport> NodeProcess::connect(const std::string& endpoint) {
-  return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, socket_options(config_));
+  return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, socket_options(config_),
+                                            &config_.security.cluster_keys);
 }
 
 Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
@@ -204,7 +205,7 @@ Status NodeProcess::listen() {
   return {};
 }
 
-void NodeProcess::run() {
+void NodeProcess::run(ConfigReloader& reloader) {
   Reactor& reactor = node_.reactor();
   MemoryGauge gauge(self_.memory_limit, clock_);
   MemoryTrim trim;
@@ -217,6 +218,7 @@ void NodeProcess::run() {
       next_housekeeping = now + kHousekeepingInterval;
       trim.on_tick(now, reactor.message_bytes());
       listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
+      if (!reactor.is_stopping()) reloader.poll(std::bind_front(&NodeProcess::reload, this));
       on_signal();
       exporter_.on_tick(reactor.is_stopping() ? "shutting down" : "");
     }
@@ -235,6 +237,12 @@ void NodeProcess::sleep() {
   const Duration idle = node_.reactor().idle_time();
   if (idle > Duration::zero()) poller_.wait(idle);
   wakeup_.clear();
+}
+
+Status NodeProcess::reload(const ClusterConfig& config) {
+  listener_.set_keys(config.security.cluster_keys);
+  node_.set_limits(config);
+  return {};
 }
 
 void NodeProcess::on_signal() {

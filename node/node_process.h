@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "common/config/config_reloader.h"
 #include "common/net/listener.h"
 #include "common/net/zmq_socket.h"
 #include "http/mailbox.h"
@@ -35,7 +36,7 @@ class NodeProcess final : private NodePlatform {
   /// Runs the event loop until the node has stopped. SIGTERM or SIGINT begins a clean shutdown. A
   /// second signal skips its checkpoints, which loses nothing because the next start replays the
   /// WAL. After recover(), only saves the result.
-  void run();
+  void run(ConfigReloader& reloader);
 
  private:
   ServerTransport& server() override { return transport_; }
@@ -57,6 +58,7 @@ class NodeProcess final : private NodePlatform {
   Status listen();
   void sleep();
   void on_signal();
+  Status reload(const ClusterConfig& config);
 
   const ClusterConfig& config_;
   const NodeConfig& self_;

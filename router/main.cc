@@ -6,6 +6,7 @@
 #include <string>
 
 #include "common/config/config.h"
+#include "common/config/config_reloader.h"
 #include "common/config/server_startup.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/descriptor_limit.h"
@@ -33,6 +34,7 @@ constexpr const char* kFooter =
     "The configuration file describes the cluster, and --id selects this router's entry.\n"
     "A router stores nothing on disk. On SIGTERM or SIGINT it waits for in-flight publishes\n"
     "to be confirmed, then disconnects its clients. A second signal stops it immediately.\n"
+    "SIGHUP reloads the log level, limits, keys and certificates.\n"
     "\n"
     "Exit codes:\n"
     "   0  stopped by a signal, or the configuration is valid (--check)\n"
@@ -86,7 +88,7 @@ Status check_certificate(const ClusterConfig& config, const std::string& id) {
   return {};
 }
 
-int run(const ClusterConfig& config, const ServerArguments& arguments) {
+int run(ClusterConfig& config, const ServerArguments& arguments) {
   segue::ShutdownSignals signals;
   const segue::SystemClock clock;
   Logger log = segue::make_server_logger(config, arguments, clock);
@@ -116,7 +118,8 @@ int run(const ClusterConfig& config, const ServerArguments& arguments) {
     log.flush();
     return kUnavailable;
   }
-  process.run(signals);
+  segue::ConfigReloader reloader(segue::ServerRole::kRouter, arguments, config, log);
+  process.run(signals, reloader);
   log.info("router_stopped", {{"router", arguments.id}});
   log.flush();
   return kOk;
@@ -128,7 +131,8 @@ int main(int argc, char** argv) {
   segue::silence_protobuf();
   ServerArguments arguments;
   if (const std::optional<int> code = parse(argc, argv, arguments)) return *code;
-  const auto config = segue::load_server_config(segue::ServerRole::kRouter, arguments);
+  segue::ConfigReloader::block_signal();
+  auto config = segue::load_server_config(segue::ServerRole::kRouter, arguments);
   if (!config) {
     print_error(config.status().message());
     return kConfig;

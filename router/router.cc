@@ -217,6 +217,14 @@ std::uint64_t Router::incarnation() const {
   return components_->incarnation;
 }
 
+void Router::set_limits(const ClusterConfig& config) {
+  components_->publish.set_limits(config.limits);
+  components_->delivery.set_limits(config.limits);
+  components_->requests.set_max_in_flight(config.limits.max_requests_in_flight);
+  components_->core.set_options(core_options(config, components_->shares));
+  components_->server.set_max_message_bytes(config.limits.max_message_bytes);
+}
+
 void Router::add_node(const std::string& id, const std::string& endpoint, NodeChannel& channel) {
   components_->nodes.add(id, endpoint, channel).last_frame_at = components_->time.now;
 }

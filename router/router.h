@@ -39,6 +39,10 @@ class Router {
   /// Returns a random id chosen at startup, which lets nodes detect that the router restarted.
   std::uint64_t incarnation() const;
 
+  /// Adopts the limits of `config` that can change while the router runs. Nothing is closed for
+  /// exceeding a lowered limit.
+  void set_limits(const ClusterConfig& config);
+
   // ---- membership
 
   /// Registers a node. `channel` must stay valid until remove_node().

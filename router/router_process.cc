@@ -66,8 +66,8 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
       nodes_(
           config, router_id, router_,
           [this](const std::string& endpoint) {
-            return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint,
-                                                      node_socket(config_));
+            return std::make_unique<ZmqLinkTransport>(
+                context_, poller_, endpoint, node_socket(config_), &config_.security.cluster_keys);
           },
           clock_, random_, log),
       management_(
@@ -97,7 +97,7 @@ bool RouterProcess::send(std::string_view peer, std::string header,
   return clients_.send(peer, std::move(header), bodies, with_bodies, bound);
 }
 
-void RouterProcess::run(ShutdownSignals& signals) {
+void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
   poller_.add_fd(signals.fd());
   poller_.add_fd(worker_.fd());
   poller_.add_fd(mailbox_.fd());
@@ -110,6 +110,7 @@ void RouterProcess::run(ShutdownSignals& signals) {
       log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
       return shut_down(signals);
     }
+    if (next_tick_ != tick) reloader.poll(std::bind_front(&RouterProcess::reload, this));
     if (!more) sleep();
   }
 }
@@ -141,6 +142,14 @@ bool RouterProcess::run_iteration() {
   }
   router_.end_iteration();
   return more;
+}
+
+Status RouterProcess::reload(const ClusterConfig& config) {
+  // Only this step can fail, so it comes first.
+  SEGUE_RETURN_IF_ERROR(management_.reload(config));
+  clients_.set_keys(config.security.router_keys);
+  router_.set_limits(config);
+  return {};
 }
 
 void RouterProcess::sleep() {

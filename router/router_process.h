@@ -9,6 +9,7 @@
 #include "common/base/random.h"
 #include "common/base/running_clock.h"
 #include "common/config/config.h"
+#include "common/config/config_reloader.h"
 #include "common/net/listener.h"
 #include "common/process/logging.h"
 #include "common/process/memory_gauge.h"
@@ -39,7 +40,7 @@ class RouterProcess final : private ClientOutput {
   Status start();
   /// Serves clients until a shutdown signal arrives, then waits up to timeouts.shutdown for
   /// in-flight publishes to be confirmed.
-  void run(ShutdownSignals& signals);
+  void run(ShutdownSignals& signals, ConfigReloader& reloader);
 
  private:
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies,
@@ -58,6 +59,7 @@ class RouterProcess final : private ClientOutput {
   /// Runs one loop iteration. Returns true if more work may be pending.
   bool run_iteration();
   void sleep();
+  Status reload(const ClusterConfig& config);
   void shut_down(ShutdownSignals& signals);
 
   const ClusterConfig& config_;

@@ -57,12 +57,16 @@ Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments&
                             is_node ? config->node_ids() : config->router_ids()));
 }
 
-Logger make_server_logger(const ClusterConfig& config, const ServerArguments& arguments,
-                          const Clock& clock) {
+LogLevel server_log_level(const ClusterConfig& config, const ServerArguments& arguments) {
   const std::string& level =
       arguments.log_level.empty() ? config.logging.level : arguments.log_level;
+  return log_level_from_name(level).value_or(LogLevel::kInfo);
+}
+
+Logger make_server_logger(const ClusterConfig& config, const ServerArguments& arguments,
+                          const Clock& clock) {
   Logger::Options options;
-  options.level = log_level_from_name(level).value_or(LogLevel::kInfo);
+  options.level = server_log_level(config, arguments);
   const LogFormat format = config.logging.format == "json" ? LogFormat::kJson : LogFormat::kText;
   return Logger(stderr_log_sink(format), clock, options);
 }

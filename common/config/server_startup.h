@@ -26,6 +26,9 @@ Status check_server_arguments(const ServerArguments& arguments);
 /// unprotected, or if --id is given and names no server of this role.
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments);
 
+/// Returns the level from --log-level, or else from the configuration.
+LogLevel server_log_level(const ClusterConfig& config, const ServerArguments& arguments);
+
 /// Returns a logger that writes to standard error. `clock` must outlive it.
 Logger make_server_logger(const ClusterConfig& config, const ServerArguments& arguments,
                           const Clock& clock);

@@ -1,11 +1,13 @@
 #include "common/net/listener.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <cstring>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/base/random.h"
+#include "common/process/descriptor_limit.h"
 #include "common/process/resident_memory.h"
 
 namespace segue {
@@ -17,6 +19,11 @@ constexpr Duration kMaintenanceInterval = std::chrono::milliseconds(1);
 constexpr int kMaxReadsPerReceive = 256;
 // A busy ZeroMQ socket notices input on a previously idle connection within this many reads.
 constexpr std::uint64_t kReadsToNoticeInput = 256;
+// ZeroMQ releases the addresses of a closed socket asynchronously, usually within a millisecond.
+constexpr Duration kMinRebindBackoff = std::chrono::milliseconds(2);
+constexpr Duration kMaxRebindBackoff = std::chrono::seconds(1);
+// A socket and its two monitor sockets.
+constexpr int kListeningDescriptors = 3;
 
 std::uint64_t connection_id(int descriptor, std::uint64_t accepted) {
   return static_cast<std::uint64_t>(descriptor) << kAcceptCountBits | accepted;
@@ -45,10 +52,12 @@ ZmqSocket listening_socket(ZmqContext& context, ZmqSocket::Options options) {
 
 Listener::Listener(ZmqContext& context, Poller& poller, const Options& options, const Clock& clock,
                    Logger& log)
-    : poller_(poller),
+    : context_(context),
+      poller_(poller),
       clock_(clock),
       log_(log),
       max_unread_bytes_(options.max_unread_bytes),
+      socket_options_(options.socket),
       zap_(context, poller, log),
       socket_(listening_socket(context, options.socket)),
       guard_(options.limits, *this) {
@@ -60,8 +69,59 @@ Listener::~Listener() {
 }
 
 Status Listener::bind(const std::string& endpoint, const CurveKeys& keys) {
-  socket_.set_server_security(zap_.add_domain(keys.peer_keys), keys.secret_key);
-  return socket_.bind(endpoint);
+  const BoundEndpoint bound{endpoint, !keys.secret_key.empty()};
+  if (bound.encrypted) {
+    secret_key_ = keys.secret_key;
+    zap_.set_admitted(keys.peer_keys);
+  }
+  SEGUE_RETURN_IF_ERROR(bind_socket(bound));
+  endpoints_.push_back(bound);
+  return {};
+}
+
+Status Listener::bind_socket(const BoundEndpoint& bound) {
+  socket_.set_server_security("segue", bound.encrypted ? secret_key_ : "");
+  return socket_.bind(bound.endpoint);
+}
+
+void Listener::set_keys(const CurveKeys& keys) {
+  SEGUE_CHECK(keys.secret_key.empty() == secret_key_.empty());
+  zap_.set_admitted(keys.peer_keys);
+  if (keys.secret_key == secret_key_) {
+    for (const auto& [id, connection] : connections_) check_key(id, connection);
+    return;
+  }
+  secret_key_ = keys.secret_key;
+  rebind_backoff_ = kMinRebindBackoff;
+  rebind(clock_.now());
+}
+
+void Listener::rebind(TimePoint now) {
+  // Use a new socket, because unbinding the old one would end its connections without an event.
+  Status status = check_free_descriptors(kListeningDescriptors);
+  if (status) {
+    for (const auto& [id, connection] : connections_) end(id, State::kClosed);
+    poller_.remove(socket_);
+    socket_.set_linger({});
+    socket_ = listening_socket(context_, socket_options_);
+    poller_.add(socket_);
+  }
+  for (const BoundEndpoint& bound : endpoints_) {
+    if (status) status = bind_socket(bound);
+  }
+  if (status) {
+    rebind_at_.reset();
+    return log_.audit("listener_key_changed", {{"public_key", public_key_of(secret_key_)}});
+  }
+  if (rebind_backoff_ == kMaxRebindBackoff) log_.error("listen_failed", {{"reason", status}});
+  rebind_at_ = now + rebind_backoff_;
+  poller_.wake_within(rebind_backoff_);
+  rebind_backoff_ = std::min(2 * rebind_backoff_, kMaxRebindBackoff);
+}
+
+void Listener::check_key(Id id, const Connection& connection) {
+  if (connection.public_key.empty() || zap_.admits(connection.public_key)) return;
+  evict(id, "its public key is no longer in the configured key files");
 }
 
 bool Listener::receive(WireMessage& message) {
@@ -83,6 +143,8 @@ bool Listener::receive(WireMessage& message) {
 
 void Listener::maintain(TimePoint now) {
   next_maintenance_ = now + kMaintenanceInterval;
+  if (rebind_at_ && now >= *rebind_at_) rebind(now);
+  if (rebind_at_) poller_.wake_within(*rebind_at_ - now);
   // Read the events after the requests, so that `accepted_` includes every requesting connection.
   zap_.read_requests(now);
   while (const auto event = socket_.next_event()) on_event(*event, now);
@@ -121,6 +183,11 @@ bool Listener::identify(WireMessage& message, const ZmqSocket::Origin& origin) {
   if (found == connections_.end()) return false;
   auto& [id, connection] = *found;
   guard_.on_message(id, message.header.size() + message.bodies.size());
+  if (connection.routing_id.empty()) {
+    // The keys may have changed since the handshake.
+    connection.public_key = origin.public_key;
+    check_key(id, connection);
+  }
   if (connection.state == State::kClosed) return false;
   if (connection.routing_id.empty()) connection.routing_id = message.peer;
   connection.active_at = reads_;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -40,8 +41,13 @@ class Listener final : private ConnectionGuard::Host {
   ~Listener() override;
 
   /// Listens on `endpoint`, with encryption if `keys` has a secret key. May be called for several
-  /// endpoints. Returns INVALID_CONFIG with the system's reason on failure.
+  /// endpoints, of which at most one is encrypted. Returns INVALID_CONFIG with the system's reason
+  /// on failure.
   Status bind(const std::string& endpoint, const CurveKeys& keys = {});
+  /// Replaces the keys of the encrypted endpoint, and closes the connections of peers that are no
+  /// longer admitted. A new secret key closes all connections, because ZeroMQ must then bind again.
+  /// Requires that `keys` has a secret key exactly if an endpoint is encrypted.
+  void set_keys(const CurveKeys& keys);
   /// Returns the most recently bound endpoint, with a wildcard port resolved.
   std::string bound_endpoint() const { return socket_.bound_endpoint(); }
   /// Sets the time allowed for sending queued messages after the listener is destroyed.
@@ -83,16 +89,26 @@ class Listener final : private ConnectionGuard::Host {
     std::string address;
     State state = State::kOpen;
     std::string routing_id = {};  // empty until the first message
+    std::string public_key = {};  // likewise, and empty without encryption
     std::uint64_t active_at = 0;  // the value of `reads_` at the last message or state change
     ZmqSocket::ByteCounter unsent_windowed = {};
     ZmqSocket::ByteCounter unsent_replies = {};
   };
   using Connections = std::map<Id, Connection>;
+  struct BoundEndpoint {
+    std::string endpoint;
+    bool encrypted;
+  };
 
   std::uint64_t arrived_bytes(Id id) override;
   std::uint64_t resident_bytes() override;
   void evict(Id id, std::string_view reason) override;
 
+  Status bind_socket(const BoundEndpoint& bound);
+  /// Replaces the socket with a new one and binds it. Schedules another attempt on failure.
+  void rebind(TimePoint now);
+  /// Closes the connection if its key is no longer admitted.
+  void check_key(Id id, const Connection& connection);
   /// Handles connection events, handshakes and limits.
   void maintain(TimePoint now);
   void on_event(const ZmqSocket::Event& event, TimePoint now);
@@ -105,10 +121,16 @@ class Listener final : private ConnectionGuard::Host {
   bool take_disconnect(WireMessage& message);
   void end(Id id, State state);
 
+  ZmqContext& context_;
   Poller& poller_;
   const Clock& clock_;
   Logger& log_;
   const std::uint64_t max_unread_bytes_;
+  const ZmqSocket::Options socket_options_;
+  std::vector<BoundEndpoint> endpoints_;
+  std::string secret_key_;
+  std::optional<TimePoint> rebind_at_;
+  Duration rebind_backoff_{};
   SocketCloser closer_;
   ZapHandler zap_;
   ZmqSocket socket_;

@@ -223,10 +223,11 @@ void NodeLink::close(TimePoint now) {
 }
 
 ZmqLinkTransport::ZmqLinkTransport(ZmqContext& context, Poller& poller, std::string endpoint,
-                                   ZmqSocket::Options options)
-    : endpoint_(std::move(endpoint)), connection_(context, poller, options) {}
+                                   ZmqSocket::Options options, const CurveKeys* keys)
+    : endpoint_(std::move(endpoint)), keys_(keys), connection_(context, poller, options) {}
 
 Status ZmqLinkTransport::open() {
+  if (keys_ != nullptr) connection_.set_keys(*keys_);
   return connection_.open(endpoint_);
 }
 

@@ -143,8 +143,9 @@ class NodeLink {
 /// context and poller must outlive it. Not thread-safe.
 class ZmqLinkTransport final : public LinkTransport {
  public:
+  /// If `keys` is set, it must outlive the transport, and each open() uses its current value.
   ZmqLinkTransport(ZmqContext& context, Poller& poller, std::string endpoint,
-                   ZmqSocket::Options options);
+                   ZmqSocket::Options options, const CurveKeys* keys = nullptr);
   Status open() override;
   void close(bool deliver) override;
   bool send(std::string header, const std::vector<SharedBytes>& bodies) override;
@@ -159,6 +160,7 @@ class ZmqLinkTransport final : public LinkTransport {
 
  private:
   const std::string endpoint_;
+  const CurveKeys* const keys_;
   OutgoingConnection connection_;
 };
 

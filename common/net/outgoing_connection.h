@@ -30,6 +30,8 @@ class OutgoingConnection {
   OutgoingConnection(const OutgoingConnection&) = delete;
   OutgoingConnection& operator=(const OutgoingConnection&) = delete;
 
+  /// Sets the keys for later calls of open().
+  void set_keys(const CurveKeys& keys) { options_.curve = keys; }
   /// Closes any current connection and starts a new one. Does not block.
   Status open(const std::string& endpoint);
   /// Closes the connection, allowing `linger` for queued frames to be sent.
@@ -74,7 +76,7 @@ class OutgoingConnection {
 
   ZmqContext& context_;
   Poller& poller_;
-  const ZmqSocket::Options options_;
+  ZmqSocket::Options options_;
   const NameLookup::Resolver resolver_;
   std::shared_ptr<Wakeup> looked_up_;
   std::optional<ZmqSocket> socket_;

@@ -14,7 +14,6 @@ namespace {
 // Positions of the frames in a request.
 constexpr std::size_t kZapRoute = 0;
 constexpr std::size_t kZapRequestId = 3;
-constexpr std::size_t kZapDomain = 4;
 constexpr std::size_t kZapAddress = 5;
 constexpr std::size_t kZapMechanism = 7;
 constexpr std::size_t kZapPublicKey = 8;
@@ -23,6 +22,15 @@ constexpr std::size_t kZapPublicKey = 8;
 // last. Delaying the reply lets ZeroMQ read the peer's id first.
 constexpr Duration kZapReplyDelay = std::chrono::milliseconds(2);
 constexpr std::string_view kAssignedIdPrefix = "\x01zap";
+
+/// Returns the peer's public key as Z85 text, or an empty string if the peer does not encrypt.
+std::string zap_public_key(const std::vector<std::string>& frames) {
+  if (frames[kZapMechanism] != "CURVE") return {};
+  const std::string& key = frames.at(kZapPublicKey);
+  std::string text(key.size() * 5 / 4, '\0');
+  zmq_z85_encode(text.data(), reinterpret_cast<const std::uint8_t*>(key.data()), key.size());
+  return text;
+}
 
 }  // namespace
 
@@ -48,11 +56,6 @@ ZapHandler::~ZapHandler() {
   poller_.remove(socket_);
 }
 
-std::string ZapHandler::add_domain(const std::vector<std::string>& public_keys) {
-  domains_.emplace_back(public_keys.begin(), public_keys.end());
-  return std::to_string(domains_.size() - 1);
-}
-
 void ZapHandler::read_requests(TimePoint now) {
   for (auto frames = socket_.receive_frames(); !frames.empty(); frames = socket_.receive_frames()) {
     SEGUE_CHECK(frames.size() > kZapMechanism);
@@ -70,7 +73,8 @@ void ZapHandler::answer_requests(TimePoint now, std::uint64_t user_id) {
                 {{"address", unmapped_address(request.frames[kZapAddress])}, {"reason", reason}});
     }
     socket_.send_frames({request.frames[kZapRoute], "", "1.0", request.frames[kZapRequestId],
-                         reason.empty() ? "200" : "400", "", std::to_string(user_id),
+                         reason.empty() ? "200" : "400", "",
+                         fmt::format("{} {}", user_id, zap_public_key(request.frames)),
                          routing_id_metadata()});
   }
 }
@@ -86,12 +90,9 @@ std::string ZapHandler::refusal(const Request& request, TimePoint now) {
     if (unix_socket || throttle_.take(address, now)) return {};
     return "too many connections from this address ended without a login";
   }
-  const std::set<std::string>& admitted = domains_.at(std::stoul(request.frames[kZapDomain]));
-  const std::string& key = request.frames.at(kZapPublicKey);
-  std::string text(key.size() * 5 / 4, '\0');
-  zmq_z85_encode(text.data(), reinterpret_cast<const std::uint8_t*>(key.data()), key.size());
-  if (admitted.empty() || admitted.contains(text)) return {};
-  return fmt::format("the public key {} is not in the configured key files", text);
+  const std::string key = zap_public_key(request.frames);
+  if (admits(key)) return {};
+  return fmt::format("the public key {} is not in the configured key files", key);
 }
 
 std::string ZapHandler::routing_id_metadata() {

@@ -41,12 +41,17 @@ class ZapHandler {
   ZapHandler(ZmqContext& context, Poller& poller, Logger& log);
   ~ZapHandler();
 
-  /// Returns the name of a new ZAP domain that admits `public_keys`, or everyone if there are none.
-  std::string add_domain(const std::vector<std::string>& public_keys);
+  /// Admits only the encrypted peers that have one of `public_keys`, or all if there are none.
+  void set_admitted(const std::vector<std::string>& public_keys) {
+    admitted_ = {public_keys.begin(), public_keys.end()};
+  }
+  bool admits(const std::string& public_key) const {
+    return admitted_.empty() || admitted_.contains(public_key);
+  }
   /// Reads new requests. Call it after every poller wake-up.
   void read_requests(TimePoint now);
   /// Answers the requests that are due. Every message from a peer admitted by this call carries
-  /// `user_id` in ZmqSocket::Origin.
+  /// `user_id` and the peer's public key in ZmqSocket::Origin.
   void answer_requests(TimePoint now, std::uint64_t user_id);
   /// Records that a peer logged in, so that its handshake does not count against its address.
   void on_login(std::string_view address) { throttle_.refund(address); }
@@ -70,7 +75,7 @@ class ZapHandler {
   ZmqSocket socket_;
   SystemRandom random_;
   HandshakeThrottle throttle_;
-  std::vector<std::set<std::string>> domains_;
+  std::set<std::string> admitted_;
   std::deque<Request> requests_;
 };
 

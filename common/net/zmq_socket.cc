@@ -116,7 +116,9 @@ std::vector<std::string> read_frames(zmq::socket_t& socket) {
 ZmqSocket::Origin origin_of(const zmq::message_t& frame) {
   const char* user_id = zmq_msg_gets(frame.handle(), "User-Id");
   if (user_id == nullptr) return {};
-  return {zmq_msg_get(frame.handle(), ZMQ_SRCFD), std::strtoull(user_id, nullptr, 10)};
+  char* space = nullptr;
+  const std::uint64_t number = std::strtoull(user_id, &space, 10);
+  return {zmq_msg_get(frame.handle(), ZMQ_SRCFD), number, *space == ' ' ? space + 1 : ""};
 }
 
 SharedBytes bytes_of(zmq::message_t frame) {

@@ -86,6 +86,8 @@ class ZmqSocket {
   struct Origin {
     int descriptor = -1;
     std::uint64_t user_id = 0;  // assigned by the ZapHandler
+    /// The sender's CURVE key, or empty without encryption. Valid as long as the message's header.
+    std::string_view public_key = {};
   };
   /// Counts the memory of queued frames. ZeroMQ's I/O thread decrements it when it frees a frame.
   using ByteCounter = std::shared_ptr<std::atomic<std::uint64_t>>;

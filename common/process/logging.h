@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <concepts>
 #include <cstdint>
 #include <initializer_list>
@@ -124,7 +125,8 @@ class Logger {
   void audit(std::string_view event, Fields fields);
 
   /// Returns true if `level` is logged. Use it to skip computing expensive fields.
-  bool enabled(LogLevel level) const { return level >= level_; }
+  bool enabled(LogLevel level) const { return level >= level_.load(std::memory_order_relaxed); }
+  void set_level(LogLevel level) { level_ = level; }
   /// Logs how many events the rate limit has dropped, and flushes the sink.
   void flush();
 
@@ -135,7 +137,7 @@ class Logger {
   void write_suppressed(std::int64_t wall_ms, std::string_view event, std::uint64_t count);
 
   const Clock& clock_;
-  const LogLevel level_;
+  std::atomic<LogLevel> level_;
   std::mutex mutex_;
   std::unique_ptr<LogSink> sink_;
   std::unique_ptr<RateLimits> limits_;

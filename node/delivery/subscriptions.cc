@@ -178,6 +178,11 @@ void Subscriptions::limit_deliveries(PeerId peer, std::uint64_t bytes) {
   peer_of(peer).budget->resize(std::min(bytes, limits_.peer_delivery_bytes), limits_.peer_sessions);
 }
 
+void Subscriptions::set_peer_sessions(std::uint64_t sessions) {
+  limits_.peer_sessions = sessions;
+  for (auto& [id, peer] : peers_) peer.budget->set_sessions(sessions);
+}
+
 void Subscriptions::begin_deliveries() {
   for (auto& [id, peer] : peers_) {
     for (std::size_t visits = 0; visits < kVisitsPerIteration && peer.budget->has_to_visit();

@@ -60,6 +60,8 @@ class Subscriptions {
   void on_resumed(PeerId peer);
   /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
+  /// Changes Limits::peer_sessions.
+  void set_peer_sessions(std::uint64_t sessions);
   void expect_routers(std::size_t routers) { held_.expect_routers(routers); }
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
@@ -168,7 +170,7 @@ class Subscriptions {
   void log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages);
   void refuse(PeerId peer, std::uint64_t number, Code code, std::string entity, std::string text);
 
-  const Limits limits_;
+  Limits limits_;
   QueueTable& queues_;
   ShardTable& shards_;
   PeerOutput& output_;

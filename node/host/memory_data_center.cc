@@ -355,6 +355,12 @@ void MemoryDataCenter::expect_routers(std::size_t routers) {
   parts_->absence.expect_routers(routers);
 }
 
+void MemoryDataCenter::set_limits(std::uint64_t free_disk_limit, std::uint64_t peer_sessions) {
+  parts_->gate.set_free_disk_limit(free_disk_limit);
+  parts_->open().requests.set_free_disk_limit(free_disk_limit);
+  parts_->open().subscriptions.set_peer_sessions(peer_sessions);
+}
+
 void MemoryDataCenter::limit_deliveries(PeerId peer, std::uint64_t bytes) {
   parts_->open().subscriptions.limit_deliveries(peer, bytes);
 }

@@ -119,6 +119,8 @@ class MemoryDataCenter {
   void on_consumers_resumed(PeerId peer);
   /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
+  /// Changes the options of the same names. Call only after restore().
+  void set_limits(std::uint64_t free_disk_limit, std::uint64_t peer_sessions);
   /// Changes Options::routers. Requires at least one.
   void expect_routers(std::size_t routers);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);

@@ -38,6 +38,9 @@ class QueueRequests {
         output_(output),
         clock_(clock) {}
 
+  /// Sets the disk space that later backups leave free.
+  void set_free_disk_limit(std::uint64_t bytes) { backup_options_.keep_free = bytes; }
+
   void on_request(PeerId peer, const v1::QueueRequest& request);
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
   /// object.
@@ -59,7 +62,7 @@ class QueueRequests {
   void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) const;
   void describe(const HostedQueue& hosted, v1::QueueDescription& description) const;
 
-  const storage::BackupOptions backup_options_;
+  storage::BackupOptions backup_options_;
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;

@@ -16,6 +16,8 @@ class ShardMover {
   /// The objects in `context` must outlive the mover. Call close() before stopping the disk, and
   /// stop the disk before destroying the mover.
   explicit ShardMover(MoveContext context) : context_(std::move(context)) {}
+
+  void set_free_disk_limit(std::uint64_t bytes) { context_.options.free_disk_limit = bytes; }
   ShardMover(const ShardMover&) = delete;
   ShardMover& operator=(const ShardMover&) = delete;
 

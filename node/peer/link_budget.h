@@ -38,6 +38,8 @@ class LinkBudget {
     share_ = std::max<std::uint64_t>(1, limit / 2 / std::max<std::uint64_t>(1, sessions));
     to_visit_ = waiting_.size();
   }
+  /// Changes the number of sessions, and keeps the limit.
+  void set_sessions(std::uint64_t sessions) { resize(2 * common_, sessions); }
 
   /// Registers a consumer of `session`. The result is valid until the session's last consumer
   /// leaves.

@@ -17,6 +17,8 @@ class AdmissionControl {
                    std::uint64_t wal_limit)
       : memory_(memory), free_disk_limit_(free_disk_limit), wal_limit_(wal_limit) {}
 
+  void set_free_disk_limit(std::uint64_t bytes) { free_disk_limit_ = bytes; }
+
   /// Returns why publishes are blocked, or an empty string if they are accepted.
   const std::string& reason() const {
     if (!memory_reason_.empty()) return memory_reason_;
@@ -48,7 +50,7 @@ class AdmissionControl {
   bool should_wait_for_gc(const storage::DiskStats& stats, TimePoint now);
 
   const MemoryBudget& memory_;
-  const std::uint64_t free_disk_limit_;
+  std::uint64_t free_disk_limit_;
   const std::uint64_t wal_limit_;
   std::string memory_reason_;
   std::string metadata_reason_;

@@ -35,6 +35,8 @@ class DeliveryPath {
                ShardRoutes& routes, SessionTable& sessions, NodeRequests& requests,
                const LoopTime& time, Logger& log);
 
+  void set_limits(const LimitsConfig& limits) { limits_ = limits; }
+
   // ---- client events; the caller has checked that the queue exists and is accessible
 
   void consume(Session& session, const v1::Consume& consume, const v1::QueueDefinition& queue,
@@ -128,7 +130,7 @@ class DeliveryPath {
   void on_get_reply(SessionId session, QueueId queue, bool no_ack, v1::QueueReply& reply,
                     const SharedBytes& body, const GetCallback& callback);
 
-  const LimitsConfig limits_;
+  LimitsConfig limits_;
   const Duration subscribe_timeout_;
   CatalogView& catalog_;
   ShardRoutes& routes_;

@@ -40,6 +40,8 @@ class SessionCore {
   SessionCore(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
               const LoopTime& time, Logger& log);
 
+  void set_options(const Options& options) { options_ = options; }
+
   // ---- opening
 
   /// Returns CONNECTION_FORCED if the router accepts no more sessions because it is stopping.
@@ -106,7 +108,7 @@ class SessionCore {
   void log_opened(Session& session);
   void log_closed(const Session& session);
 
-  const Options options_;
+  Options options_;
   Paths paths_;
   CatalogView& catalog_;
   SessionTable& sessions_;

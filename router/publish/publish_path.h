@@ -28,6 +28,8 @@ class PublishPath final : private InflightPublishes::Listener {
               CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
               const LoopTime& time, Logger& log);
 
+  void set_limits(const LimitsConfig& limits) { limits_ = limits; }
+
   /// Enables the size limits of virtual hosts. `usage` must outlive this object.
   void set_usage(const VhostUsage& usage) { usage_ = &usage; }
   /// Returns the publish flow-control limits for a new session.
@@ -121,7 +123,7 @@ class PublishPath final : private InflightPublishes::Listener {
   void schedule_flush(const std::shared_ptr<PublishLedger>& ledger);
   void send_notices();
 
-  const LimitsConfig limits_;
+  LimitsConfig limits_;
   const std::uint64_t max_fan_out_bytes_;
   const std::uint32_t shard_timeout_ms_;
   CatalogView& catalog_;

@@ -42,6 +42,8 @@ class RequestPath {
         log_(log),
         replies_(topology, queues, sessions) {}
 
+  void set_max_in_flight(std::uint32_t requests) { max_in_flight_ = requests; }
+
   /// Handles a request. May move from `request`.
   void on_request(Session& session, v1::Request& request);
   void end_session(const Session& session) { in_flight_.erase(session.id()); }
@@ -57,7 +59,7 @@ class RequestPath {
                   const SharedBytes& body, bool with_bodies);
   void dispatch(const RequestContext& context, Session& session, v1::Request& request);
 
-  const std::uint32_t max_in_flight_;
+  std::uint32_t max_in_flight_;
   RequestPool& pool_;
   const CatalogView& catalog_;
   SessionTable& sessions_;

@@ -28,6 +28,9 @@ class ClientServer {
   ClientServer(Options options, SessionCore& core, ClientOutput& output, const LoopTime& time,
                Logger& log);
 
+  /// Changes the limit that new sessions are told in HelloOk.
+  void set_max_message_bytes(std::uint64_t bytes) { shared_.hello_ok.set_max_message_bytes(bytes); }
+
   void on_message(WireMessage& message);
   /// Sends heartbeats and closes sessions that have timed out.
   /// `nodes_congested` is true while the link to any node is congested.

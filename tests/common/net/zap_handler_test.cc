@@ -29,7 +29,7 @@ TEST(ZapHandler, ReplacesTheRoutingIdOfAnEncryptedPeer) {
   ZapHandler handler(context, poller, log);
   const std::string key = generate_secret_key();
   ZmqSocket server(context, ZmqSocket::Kind::kRouter, {});
-  server.set_server_security(handler.add_domain({}), key);
+  server.set_server_security("test", key);
   ASSERT_TRUE(server.bind("tcp://127.0.0.1:*").is_ok());
 
   zmq::context_t client_context;
@@ -56,6 +56,7 @@ TEST(ZapHandler, ReplacesTheRoutingIdOfAnEncryptedPeer) {
   ASSERT_TRUE(eventually([&] { return server.receive(message, &origin); }));
   EXPECT_TRUE(ZapHandler::is_assigned(message.peer)) << message.peer;
   EXPECT_EQ(origin.user_id, 42u);
+  EXPECT_EQ(origin.public_key, public_key_of(key));
 }
 
 }  // namespace
