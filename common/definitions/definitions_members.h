@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -63,6 +64,18 @@ class Members {
     }
     fail(fmt::format("{}.{} must be a list of strings", path_, name));
     return {};
+  }
+  /// Reads the member `tags`, which RabbitMQ allows to be a list or a comma-separated string.
+  std::vector<std::string> tags() {
+    const JsonValue* value = find_member(object_, "tags");
+    if (value == nullptr || !value->is_string()) return texts("tags");
+    std::vector<std::string> found;
+    std::istringstream words(*as_string(*value));
+    for (std::string tag; std::getline(words, tag, ',');) {
+      std::erase(tag, ' ');
+      if (!tag.empty()) found.push_back(tag);
+    }
+    return found;
   }
   /// Reads a non-negative integer. Returns nullopt if the member is missing.
   std::optional<std::uint64_t> limit(const char* name) {

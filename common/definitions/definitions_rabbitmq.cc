@@ -6,7 +6,6 @@
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
-#include <sstream>
 
 #include "common/catalog/password.h"
 #include "common/catalog/policies.h"
@@ -355,6 +354,7 @@ class RabbitReader {
     const std::string hashing = members.text("hashing_algorithm", kHashings[0]);
     const std::string password = members.text("password", "");
     const FieldMap limits = members.fields("limits");
+    const std::vector<std::string> tags = members.tags();
     if (!members.status()) return members.status();
     const std::string label = fmt::format("user '{}'", printable(user.name()));
     std::string why;
@@ -375,30 +375,12 @@ class RabbitReader {
     }
     if (plain) to_.definitions.passwords[user.name()] = password;
     if (!limits.empty()) note(true, label, "its limits are not supported and are ignored");
-    for (const std::string& tag : tags_of(item)) {
+    for (const std::string& tag : tags) {
       if (tag == kAdministratorTag) user.set_administrator(true);
       user.add_tags(tag);
     }
     to_.definitions.users[user.name()] = std::move(user);
     return {};
-  }
-  /// Returns the user's tags, which may be a list or a comma-separated string.
-  static std::vector<std::string> tags_of(const JsonValue& user) {
-    std::vector<std::string> tags;
-    const JsonValue* const value = find_member(user, "tags");
-    if (value == nullptr) return tags;
-    if (value->is_array()) {
-      for (const JsonValue& tag : *value) {
-        if (as_string(tag) != nullptr) tags.push_back(*as_string(tag));
-      }
-    } else if (as_string(*value) != nullptr) {
-      std::istringstream words(*as_string(*value));
-      for (std::string tag; std::getline(words, tag, ',');) {
-        std::erase(tag, ' ');
-        if (!tag.empty()) tags.push_back(tag);
-      }
-    }
-    return tags;
   }
   Status permission(const JsonValue& item, const std::string& path) {
     Members members(item, path);

@@ -171,6 +171,11 @@ Reply list_routers(Call& call) {
   });
 }
 
+/// Segue has no feature flags, but tools ask for them.
+Reply list_feature_flags(Call& call) {
+  return list(call, [](const AddRow&) { return Status(); });
+}
+
 }  // namespace
 
 Result<v1::ClusterStatusOk> cluster_status(Call& call) {
@@ -188,6 +193,7 @@ std::string router_name(const v1::ClusterStatusOk& status) {
 Routes cluster_routes() {
   return {{"GET", "overview", get_overview},
           {"GET", "health/checks/alarms", check_alarms},
+          {"GET", "feature-flags", list_feature_flags},
           {"GET", "nodes", list_nodes},
           {"GET", "nodes/{name}", get_node},
           {"GET", "routers", list_routers}};

@@ -2,11 +2,10 @@
 
 #include <fmt/core.h>
 
-#include <algorithm>
-
 #include "common/base/base64.h"
 #include "common/base/checksum.h"
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
 #include "router/api/url.h"
 
@@ -141,10 +140,7 @@ std::string user_json(const v1::UserDefinition& user) {
   json.begin_object().field("name", user.name()).field("password_hash", user.password_hash());
   json.field("hashing_algorithm", hashing_algorithm(user.password_hash()));
   json.key("tags").begin_array();
-  if (user.administrator() && std::ranges::count(user.tags(), "administrator") == 0) {
-    json.value("administrator");
-  }
-  for (const std::string& tag : user.tags()) json.value(tag);
+  for (const std::string& tag : user_tags(user)) json.value(tag);
   return json.end_array().key("limits").raw("{}").end_object().take();
 }
 

@@ -27,7 +27,4 @@ Result<v1::ClusterStatusOk> cluster_status(Call& call);
 /// Returns the id of the router that reported `status`.
 std::string router_name(const v1::ClusterStatusOk& status);
 
-/// Reads the member `tags`, which is a list or a comma-separated string.
-Result<std::vector<std::string>> read_tags(const JsonValue& body);
-
 }  // namespace segue::router::api

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/definitions/definitions_members.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
@@ -38,10 +39,10 @@ Reply put_user(Call& call) {
   user.set_name(call["name"]);
   user.set_password_hash(members.text("password_hash", ""));
   const std::string password = members.text("password", "");
+  const std::vector<std::string> tags = members.tags();
   SEGUE_RETURN_IF_ERROR(members.status());
   if (members.has("tags")) {
-    SEGUE_ASSIGN_OR_RETURN(tags, read_tags(body));
-    user.set_administrator(std::ranges::count(tags, "administrator") > 0);
+    user.set_administrator(std::ranges::count(tags, kAdministratorTag) > 0);
     user.mutable_tags()->mutable_tags()->Assign(tags.begin(), tags.end());
   }
   if (password.empty()) return change(call, request);
@@ -66,13 +67,10 @@ Reply who_am_i(Call& call) {
   JsonWriter json;
   const std::string& name = call.session.user();
   json.begin_object().field("name", name).key("tags").begin_array();
-  if (name.empty()) return ok(json.value("administrator").end_array().end_object());
+  if (name.empty()) return ok(json.value(kAdministratorTag).end_array().end_object());
   // Only an administrator can read a user's record. Any other user may use this API.
   const Status read = each_user(call.session, name, [&](const v1::UserDescription& user) {
-    json.value("administrator");
-    for (const std::string& tag : user.definition().tags()) {
-      if (tag != "administrator") json.value(tag);
-    }
+    for (const std::string& tag : user_tags(user.definition())) json.value(tag);
     return Status();
   });
   if (!read && read.code() != Code::kAccessRefused) return read;
@@ -123,33 +121,7 @@ Reply delete_permission(Call& call) {
   return change(call, request);
 }
 
-/// Lists a feature that Segue lacks. Tools read these lists while they reconcile users.
-Reply list_nothing(Call& call) {
-  return list(call, [](const AddRow&) { return Status(); });
-}
-
 }  // namespace
-
-Result<std::vector<std::string>> read_tags(const JsonValue& body) {
-  std::vector<std::string> tags;
-  const JsonValue* const value = find_member(body, "tags");
-  if (value == nullptr || value->is_null()) return tags;
-  const Status invalid = bad_request("tags must be a list of strings, or a comma-separated string");
-  if (value->is_string()) {
-    for (const std::string_view tag : split(*as_string(*value), ',')) {
-      std::erase(tags.emplace_back(tag), ' ');
-    }
-  } else if (value->is_array()) {
-    for (const JsonValue& tag : *value) {
-      if (!tag.is_string()) return invalid;
-      tags.push_back(*as_string(tag));
-    }
-  } else {
-    return invalid;
-  }
-  std::erase(tags, "");
-  return tags;
-}
 
 Routes user_routes() {
   return {{"GET", "whoami", who_am_i},
@@ -162,8 +134,7 @@ Routes user_routes() {
           {"GET", "permissions", list_permissions},
           {"GET", "permissions/{vhost}/{name}", get_permission},
           {"PUT", "permissions/{vhost}/{name}", put_permission},
-          {"DELETE", "permissions/{vhost}/{name}", delete_permission},
-          {"GET", "feature-flags", list_nothing}};
+          {"DELETE", "permissions/{vhost}/{name}", delete_permission}};
 }
 
 }  // namespace segue::router::api

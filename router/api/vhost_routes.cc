@@ -29,10 +29,9 @@ Status read_vhost_labels(const JsonValue& body, FieldMap& labels) {
     if (members.has(name)) labels[name].set_string_value(members.text(name, ""));
   }
   if (members.has("tags")) {
-    SEGUE_ASSIGN_OR_RETURN(tags, read_tags(body));
     v1::FieldArray& stored = *labels["tags"].mutable_array_value();
     stored.Clear();
-    for (const std::string& tag : tags) stored.add_values()->set_string_value(tag);
+    for (const std::string& tag : members.tags()) stored.add_values()->set_string_value(tag);
   }
   if (members.boolean("tracing", false)) return bad_request("Segue has no message tracing");
   return members.status();

@@ -1,6 +1,6 @@
 #include "router/requests/audit.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <optional>
@@ -15,6 +15,7 @@ std::string audited_user(const v1::UserChange& user) {
   std::string text = user.name();
   if (!user.password_hash().empty()) text += ", new password";
   if (user.has_administrator()) text += fmt::format(", administrator: {}", user.administrator());
+  if (user.has_tags()) text += fmt::format(", tags: {}", fmt::join(user.tags().tags(), " "));
   return text;
 }
 
