@@ -1,0 +1,90 @@
+// The client of the management API, and the login that it sends.
+
+const TIMEOUT_MS = 60000;
+const LOGIN_KEY = 'segue.login';
+
+/** Dispatches `refused` when the router rejects the login. */
+export const events = new EventTarget();
+
+/** A failed request. `status` is 0 if the router did not answer. */
+export class ApiError extends Error {
+  constructor(status, code, reason) {
+    super(reason);
+    this.status = status;
+    this.forbidden = code === 'access_refused' || status === 403;
+    this.loginRefused = status === 401 && !this.forbidden;
+  }
+}
+
+/** Percent-encodes the values in a template: path`queues/${vhost}/${name}`. */
+export function path(strings, ...values) {
+  return String.raw({raw: strings}, ...values.map(encodeURIComponent));
+}
+
+/** Returns a query string of the parameters that have a value. */
+export function query(parameters) {
+  const pairs = Object.entries(parameters).filter(([, value]) => value);
+  return pairs.map(([name, value]) => path`${name}=${value}`).join('&');
+}
+
+/** Sends this login with every later request of this tab. */
+export function setLogin(user, password) {
+  const bytes = new TextEncoder().encode(`${user}:${password}`);
+  sessionStorage.setItem(LOGIN_KEY, btoa(String.fromCharCode(...bytes)));
+}
+
+export function forgetLogin() {
+  sessionStorage.removeItem(LOGIN_KEY);
+}
+
+async function request(method, url, body, headers = {}) {
+  // A browser resolves these segments even when they are encoded. Purging the queue "." would
+  // delete the queue "contents".
+  if (/\/\.\.?(\/|$)/.test(url.split('?')[0])) {
+    throw new ApiError(400, '', 'A browser cannot address the names "." and "..". Use the CLI.');
+  }
+  const login = sessionStorage.getItem(LOGIN_KEY);
+  let response, text;
+  try {
+    response = await fetch(`api/${url}`, {
+      method,
+      body: body && JSON.stringify(body),
+      cache: 'no-store',
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+      headers: {
+        'X-Requested-With': 'segue-console',
+        ...(body && {'Content-Type': 'application/json'}),
+        ...(login && {Authorization: `Basic ${login}`}),
+        ...headers,
+      },
+    });
+    text = await response.text();
+  } catch {
+    const outcome = method === 'GET' ? '' : ' The change may or may not have been made.';
+    throw new ApiError(0, '', `The router did not answer.${outcome}`);
+  }
+  if (response.ok) return text ? JSON.parse(text) : null;
+
+  // A reverse proxy's error page is not JSON.
+  const isJson = response.headers.get('Content-Type')?.includes('json');
+  const {error, reason} = isJson ? JSON.parse(text) : {};
+  const failure = new ApiError(response.status, error, reason ?? `HTTP status ${response.status}`);
+  if (failure.loginRefused && login === sessionStorage.getItem(LOGIN_KEY)) {
+    events.dispatchEvent(new Event('refused'));
+  }
+  throw failure;
+}
+
+export const get = (url) => request('GET', url);
+export const put = (url, body) => request('PUT', url, body);
+export const post = (url, body) => request('POST', url, body);
+export const remove = (url, headers) => request('DELETE', url, undefined, headers);
+
+/** Like put(), but fails instead of replacing an existing object. */
+export async function create(url, body) {
+  const existing = await get(url).catch((error) => {
+    if (error.status !== 404) throw error;
+  });
+  if (existing) throw new Error('This name is already in use.');
+  return put(url, body);
+}

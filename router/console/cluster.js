@@ -1,0 +1,179 @@
+// The cluster map: nodes with their shards, shard moves, routers and garbage collection.
+
+import {path, post, remove} from './api.js';
+import {act, input, openForm, select} from './dialog.js';
+import {h} from './dom.js';
+import {bytes, count, duration, percent, plural, rate, rateOf} from './format.js';
+import {session} from './session.js';
+import {buttons, number, table, text} from './table.js';
+import {badge, banner, button, card, facts, header, loaded, meter, muted, rowButton}
+  from './widgets.js';
+
+export const nodeState = (node) => [
+  node.running ? badge('running', 'good') : badge('down', 'bad'),
+  node.catalog_leader && badge('catalog leader'),
+  node.draining && badge('draining', 'warn'),
+  node.blocked_reason && badge('blocked', 'bad', node.blocked_reason),
+  node.quarantined > 0 && badge('damaged data', 'bad'),
+];
+
+function moveShard(nodes, shard) {
+  const targets = nodes.filter((node) => node.running && node.name !== shard?.node);
+  openForm({
+    title: 'Move a shard',
+    text: 'The shard stays in service while it is copied, and pauses briefly at the end.',
+    fields: [
+      input('shard', 'Shard', {type: 'number', min: 0, required: true, value: shard?.shard}),
+      select('target', 'To node', targets.map((node) => node.name)),
+      input('limit', 'Rate limit in MiB/s',
+        {type: 'number', min: 0.01, step: 'any', placeholder: 'As configured'}),
+    ],
+    action: 'Move',
+    submit: async ({limit, ...move}) => {
+      if (limit) move.bytes_per_second = Math.round(limit * 2 ** 20);
+      const {moves} = await post('moves', move);
+      return `Shard ${move.shard} is ${moves.length ? 'moving to' : 'already on'} ${move.target}.`;
+    },
+  });
+}
+
+async function rebalance() {
+  const {moves} = await post('moves', {rebalance: true, dry_run: true});
+  if (!moves.length) return 'The cluster is already balanced.';
+  const total = moves.reduce((sum, move) => sum + move.bytes, 0);
+  openForm({
+    title: 'Rebalance the cluster?',
+    text: `This moves ${plural(moves.length, 'shard')} and copies about ${bytes(total)}.`,
+    action: 'Rebalance',
+    submit: async () =>
+      `Started ${plural((await post('moves', {rebalance: true})).moves.length, 'move')}.`,
+  });
+}
+
+const cancelMove = ({shard, node}) => openForm({
+  title: `Stop moving shard ${shard}?`,
+  text: `The shard stays on ${node}, and the partial copy is discarded.`,
+  action: 'Stop move',
+  danger: true,
+  submit: async () => {
+    await remove(path`moves/${shard}`);
+    return `Stopped moving shard ${shard}.`;
+  },
+});
+
+function shardCell(shard, node, nodes) {
+  const {move} = shard;
+  const [style, state] =
+    shard.node !== node.name ? ['arriving', `arriving from ${shard.node}`]
+    : !shard.available ? ['bad', 'unavailable']
+    : move ? ['leaving', `moving to ${move.target}`]
+    : shard.blocked_reason ? ['bad', shard.blocked_reason]
+    : [shard.queues > 0 && 'used', plural(shard.queues, 'queue')];
+  const size = shard.available && shard.bytes != null ? `, ${bytes(shard.bytes)}` : '';
+  return h('li.shard', {
+    key: shard.shard,
+    class: [style, session.admin && 'movable'].filter(Boolean).join(' '),
+    title: `Shard ${shard.shard}: ${state}${size}`,
+    // A shortcut for the mouse. A tab stop on each shard would make the page hard to cross.
+    onclick: session.admin ? () => moveShard(nodes, shard) : null,
+  }, move && h('i', {style: {height: percent(move.copied_bytes, move.total_bytes)}}),
+  h('span', shard.shard));
+}
+
+function nodeCard(node, nodes, shards) {
+  const own = shards.filter((shard) => [shard.node, shard.move?.target].includes(node.name));
+  const memory = bytes(node.mem_used) + (node.mem_limit ? ` of ${bytes(node.mem_limit)}` : '');
+  return card(node.name, nodeState(node), h('div.body',
+    own.length ? h('ul.shards', {'aria-label': `Shards of ${node.name}`},
+      own.map((shard) => shardCell(shard, node, nodes))) : muted('This node has no shards.'),
+    facts(
+      ['Endpoint', node.endpoint],
+      ['Queues', count(node.queues)],
+      ['Ready messages', count(node.messages_ready)],
+      ['Publish rate', rate(rateOf(node, 'publish'))],
+      ['Memory', memory],
+      ['Free disk', bytes(node.disk_free)],
+      ['Write-ahead log', bytes(node.wal_bytes)],
+      ['Uptime', duration(node.uptime)])));
+}
+
+const moveColumns = () => [
+  text('Shard', (shard) => h('strong', shard.shard)),
+  text('Route', ({node, move}) => `${node} → ${move.target}`),
+  text('Phase', ({move}) => [badge(move.phase.replace('_', ' '), 'info'), move.problem]),
+  text('Progress', ({move}) => meter('Copied', move.copied_bytes, move.total_bytes, 'wide')),
+  number('Copied', ({move}) => `${bytes(move.copied_bytes)} of ${bytes(move.total_bytes)}`),
+  number('Elapsed', ({move}) => duration(move.elapsed_ms)),
+  session.admin && buttons((shard) =>
+    rowButton('Stop', `moving shard ${shard.shard}`, () => cancelMove(shard))),
+];
+
+function map(nodes, shards) {
+  const moving = shards.filter((shard) => shard.move);
+  const key = (style, label) => h('li', h('i.shard', {class: style}), label);
+  return [
+    shards.filter((shard) => shard.move_failure && !shard.move).map((shard) =>
+      banner('warn', `The last move of shard ${shard.shard} failed.`, shard.move_failure)),
+    h('ul.legend', key('used', 'Shard with queues'), key('', 'Empty'), key('leaving', 'Leaving'),
+      key('arriving', 'Arriving'), key('bad', 'Unavailable or blocked')),
+    h('div.nodes', nodes.map((node) => nodeCard(node, nodes, shards))),
+    moving.length > 0 &&
+      card('Shard moves', null, table(moveColumns(), moving, (shard) => shard.shard)),
+  ];
+}
+
+const ROUTER_COLUMNS = [
+  text('Router', (router) => h('strong', router.name)),
+  text('State', (router) => [
+    router.running ? badge('running', 'good') : badge('down', 'bad'),
+    router.self && badge('serves this console'),
+  ]),
+  text('Endpoint', (router) => router.endpoint),
+  number('Connections', (router) => count(router.connections)),
+  number('Memory', (router) => bytes(router.mem_used)),
+  number('Uptime', (router) => duration(router.uptime)),
+];
+
+const GC_COLUMNS = [
+  text('Node', (gc) => h('strong', gc.node)),
+  text('State', (gc) => (gc.error ? badge('unknown', 'bad', gc.error)
+    : gc.paused ? badge('paused', 'warn')
+    : gc.running ? badge('collecting', 'info') : badge('automatic', 'good'))),
+  number('Debt', (gc) => bytes(gc.debt_bytes)),
+  number('Compactions', (gc) => count(gc.copies)),
+  number('Freed by compacting', (gc) => bytes(gc.reclaimed_bytes)),
+  number('Freed by dropping', (gc) => bytes(gc.dropped_bytes)),
+];
+
+/** The buttons that control garbage collection at `url`. */
+export function gcButtons(url, paused) {
+  const control = (label, action, outcome) => button(label, () => act(async () => {
+    await post(url, {action});
+    return `Garbage collection ${outcome}.`;
+  }));
+  return session.admin && [
+    control('Run GC', 'run', 'started'),
+    paused ? control('Resume GC', 'resume', 'resumed') : control('Pause GC', 'pause', 'paused'),
+  ];
+}
+
+export function clusterPage(scope) {
+  const nodes = scope.poll('nodes', 10);
+  const shards = scope.poll('shards', (data) => (data?.some((shard) => shard.move) ? 2 : 10));
+  const routers = scope.poll('routers', 10);
+  const gc = session.admin && scope.poll('gc', 10);
+  return () => [
+    header('Cluster',
+      nodes.data && shards.data &&
+        `${plural(shards.data.length, 'shard')} on ${plural(nodes.data.length, 'node')}`,
+      session.admin && nodes.data && [
+        button('Move a shard', () => moveShard(nodes.data)),
+        button('Rebalance', () => act(rebalance)),
+      ]),
+    loaded(nodes, () => loaded(shards, () => map(nodes.data, shards.data))),
+    card('Routers', null,
+      loaded(routers, (rows) => table(ROUTER_COLUMNS, rows, (router) => router.name))),
+    gc && card('Garbage collection', gcButtons('gc', gc.data?.some((node) => node.paused)),
+      loaded(gc, (rows) => table(GC_COLUMNS, rows, (row) => row.node))),
+  ];
+}

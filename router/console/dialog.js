@@ -1,0 +1,152 @@
+// Modal forms, confirmations, and the notes that report their outcome.
+
+import {h, render} from './dom.js';
+import {pairLines, parsePairs} from './format.js';
+import {refreshAll} from './scope.js';
+import {session} from './session.js';
+import {banner} from './widgets.js';
+
+const TOAST_MS = 6000;
+
+export function toast(text, tone = 'good') {
+  const note = document.createElement('div');
+  note.className = `toast name ${tone}`;
+  note.textContent = text;
+  document.getElementById('toasts').append(note);
+  setTimeout(() => note.remove(), TOAST_MS);
+}
+
+/** Runs an action that needs no dialog, and reports the text that it returns or its failure. */
+export async function act(action) {
+  try {
+    const outcome = await action();
+    if (outcome) toast(outcome);
+    refreshAll();
+  } catch (error) {
+    toast(error.message, 'bad');
+  }
+}
+
+// A field is {name, view, read(element)}.
+
+const labelled = (label, control, help, ...extra) =>
+  h('div.field', h('label', h('span', label), control), extra, help && h('small.muted', help));
+
+export const input = (name, label, {help, ...props} = {}) => ({
+  name,
+  view: labelled(label,
+    h('input', {name, autocomplete: 'off', spellcheck: 'false', ...props}), help),
+  read: ({value}) => (props.type === 'number' && value !== '' ? Number(value) : value),
+});
+
+export const textarea = (name, label, {help, ...props} = {}, ...extra) => ({
+  name,
+  view: labelled(label, h('textarea', {name, rows: 3, spellcheck: 'false', ...props}), help, extra),
+  read: ({value}) => value,
+});
+
+/** Each choice is a value or [value, label]. */
+export const select = (name, label, choices, value) => ({
+  name,
+  view: labelled(label, h('select', {name, value}, choices.map((choice) =>
+    h('option', {value: [choice].flat()[0]}, [choice].flat().at(-1))))),
+  read: (element) => element.value,
+});
+
+export const checkbox = (name, label, checked = false) => ({
+  name,
+  view: h('label.check', h('input', {name, type: 'checkbox', checked}), label),
+  read: (element) => element.checked,
+});
+
+export const vhostField = () => select('vhost', 'Virtual host', session.vhosts,
+  new URLSearchParams(location.hash.split('?')[1]).get('vhost') ?? undefined);
+
+/** Edits an object as lines of NAME=VALUE, and offers the names in `suggestions`. */
+export function pairs(name, label, suggestions = [], value = {}) {
+  function onchange({target}) {
+    const area = target.form.elements[name];
+    area.value = `${area.value.trimEnd()}\n${target.value}=`.trimStart();
+    target.value = '';
+    area.focus();
+  }
+  const menu = suggestions.length > 0 && h('select.suggestions',
+    {onchange, 'aria-label': `Add to ${label}`},
+    h('option', {value: ''}, 'Add…'), suggestions.map((key) => h('option', key)));
+  const help = 'One name=value per line. Double quotes make a number a string.';
+  return {
+    ...textarea(name, label, {help, value: pairLines(value).join('\n')}, menu),
+    read: (element) => parsePairs(element.value),
+  };
+}
+
+/** Returns the values of `fields` in `form`, by name. */
+export const readFields = (form, fields) => Object.fromEntries(
+  fields.map(({name, read}) => [name, read(form.elements.namedItem(name))]));
+
+/**
+ * Opens a modal form. `submit(values, progress)` returns the text to report, or throws, which
+ * keeps the form open. `progress(text)` shows the text and returns whether the form is still open.
+ * With `danger`, the focus starts on Cancel, so that Enter destroys nothing.
+ */
+export function openForm({title, text, fields = [], action, danger, submit}) {
+  const dialog = document.body.appendChild(document.createElement('dialog'));
+  let busy, error;
+
+  function progress(note) {
+    busy = note;
+    draw();
+    return dialog.open;
+  }
+
+  async function onsubmit(event) {
+    event.preventDefault();
+    if (busy) return;
+    error = null;
+    progress('Working…');
+    try {
+      toast(await submit(readFields(event.target, fields), progress));
+      dialog.close();
+    } catch (failure) {
+      error = failure;
+      if (!dialog.open) toast(error.message, 'bad');
+    }
+    progress(null);
+    refreshAll();
+  }
+
+  function draw() {
+    render(dialog, h('form', {onsubmit},
+      h('h2', {id: 'dialog-title'}, title),
+      text && h('div.name', {id: 'dialog-text'}, text),
+      fields.map((field) => field.view),
+      error && banner('bad', error.forbidden ? 'Not permitted.' : '', error.message),
+      h('footer.actions',
+        h('span.muted', {role: 'status'}, busy),
+        h('button', {type: 'button', autofocus: danger, onclick: () => dialog.close()}, 'Cancel'),
+        h('button', {class: danger ? 'destroy' : 'primary', 'aria-disabled': Boolean(busy)},
+          action))));
+  }
+
+  dialog.setAttribute('aria-labelledby', 'dialog-title');
+  dialog.setAttribute('aria-describedby', 'dialog-text');
+  dialog.onclose = () => {
+    dialog.remove();
+    // The button that opened the dialog may have been deleted with its row.
+    if (document.activeElement === document.body) document.querySelector('main')?.focus();
+  };
+  draw();
+  dialog.showModal();
+}
+
+/** Asks before it calls `remove`. `consequence` says what is lost. */
+export const confirmDelete = (kind, name, consequence, remove) => openForm({
+  title: `Delete this ${kind}?`,
+  text: [h('p.subject', name), h('p', consequence)],
+  action: 'Delete',
+  danger: true,
+  submit: async () => {
+    await remove();
+    return `Deleted ${kind} ${name}.`;
+  },
+});

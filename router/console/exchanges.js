@@ -1,0 +1,97 @@
+// The list of exchanges, and the page of one exchange.
+
+import {create, path, remove} from './api.js';
+import {bindingsCard} from './bindings.js';
+import {checkbox, confirmDelete, input, openForm, pairs, select, vhostField} from './dialog.js';
+import {h} from './dom.js';
+import {publish} from './messages.js';
+import {list, text, vhostColumn} from './table.js';
+import {badge, button, card, chips, exchangeLink, facts, flags, header, loaded} from './widgets.js';
+
+const TYPES = {
+  direct: 'Routes a message when its routing key equals the binding key.',
+  fanout: 'Routes every message to every binding.',
+  topic: 'Routes by pattern: * matches one word of the routing key, and # any number of words.',
+  headers: 'Routes a message when its headers match the arguments of the binding.',
+  'x-consistent-hash': 'Routes each message to one queue. The binding key is the queue’s weight.',
+};
+
+const builtIn = ({name}) => !name || name.startsWith('amq.');
+
+const addExchange = () => openForm({
+  title: 'Add an exchange',
+  fields: [
+    input('name', 'Name', {required: true}),
+    vhostField(),
+    select('type', 'Type', Object.keys(TYPES)),
+    checkbox('durable', 'Durable: survives a restart', true),
+    checkbox('auto_delete', 'Delete when the last binding is removed'),
+    checkbox('internal', 'Internal: only other exchanges can publish to it'),
+    pairs('arguments', 'Arguments', ['alternate-exchange', 'hash-header', 'hash-property']),
+  ],
+  action: 'Add exchange',
+  submit: async ({name, vhost, ...exchange}) => {
+    await create(path`exchanges/${vhost}/${name}`, exchange);
+    return `Added exchange ${name}.`;
+  },
+});
+
+export function exchangesPage(scope) {
+  const exchanges = list(scope, {
+    url: 'exchanges',
+    seconds: () => 30,
+    noun: 'exchanges',
+    columns: () => [
+      text('Name', (exchange) => [
+        exchangeLink(exchange.vhost, exchange.name),
+        builtIn(exchange) && badge('built in'),
+        flags(exchange),
+      ], 'name'),
+      vhostColumn(undefined, 'vhost'),
+      text('Type', (exchange) => exchange.type, 'type'),
+      text('Arguments', (exchange) => chips(exchange.arguments)),
+    ],
+    key: (exchange) => [exchange.vhost, exchange.name],
+    main: true,
+    search: true,
+    byVhost: true,
+  });
+  return () => [
+    header('Exchanges', 'Exchanges route messages to queues through bindings.',
+      button('Add exchange', addExchange, 'primary')),
+    h('section.card', exchanges()),
+  ];
+}
+
+export function exchangePage(scope, vhost, name) {
+  const url = path`exchanges/${vhost}/${name}`;
+  const isDefault = name === 'amq.default';
+  const poll = scope.poll(url, 30);
+  const bindings = isDefault ? [] : [
+    bindingsCard(scope, 'Outgoing bindings', `${url}/bindings/source`, {vhost, source: name}),
+    bindingsCard(scope, 'Incoming bindings', `${url}/bindings/destination`,
+      {vhost, destination: name, destination_type: 'exchange'}),
+  ];
+
+  const deleteExchange = () => confirmDelete('exchange', name,
+    'This also deletes its bindings. Messages that are already in queues stay there.', async () => {
+      await remove(url);
+      location.hash = '#/exchanges';
+    });
+
+  return () => [
+    h('a.back', {href: '#/exchanges'}, 'Exchanges'),
+    header(isDefault ? 'Default exchange' : name, `Virtual host ${vhost}`, poll.data && [
+      !poll.data.internal && button('Publish', () => publish(vhost, name), 'primary'),
+      !builtIn(poll.data) && button('Delete', deleteExchange, 'danger'),
+    ]),
+    loaded(poll, (exchange) => [
+      card('Settings', flags(exchange), h('div.body', facts(
+        ['Type', exchange.type],
+        ['Routing', isDefault ? 'Routes a message to the queue that its routing key names.'
+                              : TYPES[exchange.type]],
+        ['Arguments', chips(exchange.arguments)]))),
+      bindings.map((view) => view()),
+    ]),
+  ];
+}

@@ -1,0 +1,157 @@
+// The frame around the pages: login, navigation, routing and alarms.
+
+import {events, forgetLogin, get} from './api.js';
+import {clusterPage} from './cluster.js';
+import {connectionsPage, consumersPage} from './connections.js';
+import {h, render} from './dom.js';
+import {exchangePage, exchangesPage} from './exchanges.js';
+import {clock, plural} from './format.js';
+import {icon} from './icons.js';
+import {loginPage} from './login.js';
+import {alarmBanner, overviewPage} from './overview.js';
+import {policiesPage} from './policies.js';
+import {queuePage} from './queue.js';
+import {queuesPage} from './queues.js';
+import {Scope} from './scope.js';
+import {session, startSession} from './session.js';
+import {otherTheme, toggleTheme} from './theme.js';
+import {usersPage} from './users.js';
+import {vhostsPage} from './vhosts.js';
+import {banner, button, empty, failure, loaded} from './widgets.js';
+
+// A page is a function of a Scope that returns a view. `detail` also takes a vhost and a name.
+const SECTIONS = [
+  {id: 'overview', title: 'Overview', page: overviewPage},
+  {id: 'cluster', title: 'Cluster', page: clusterPage},
+  {id: 'queues', title: 'Queues', page: queuesPage, detail: queuePage, group: 'Messaging'},
+  {id: 'exchanges', title: 'Exchanges', page: exchangesPage, detail: exchangePage},
+  {id: 'connections', title: 'Connections', page: connectionsPage},
+  {id: 'consumers', title: 'Consumers', page: consumersPage},
+  {id: 'users', title: 'Users', page: usersPage, group: 'Administration'},
+  {id: 'vhosts', title: 'Virtual hosts', page: vhostsPage},
+  {id: 'policies', title: 'Policies', page: policiesPage},
+];
+const MAX_ALARMS = 3; // on pages other than the overview
+
+const sessionScope = new Scope(redraw);
+const pageScope = new Scope(redraw);
+let view;
+
+function redraw() {
+  if (view) render(document.getElementById('app'), view());
+}
+
+function show(title, next) {
+  document.title = `${title} · Segue`;
+  view = next;
+  redraw();
+}
+
+function endSession() {
+  session.user = null;
+  sessionScope.close();
+  closePage();
+}
+
+function closePage() {
+  pageScope.close();
+  document.querySelectorAll('dialog').forEach((dialog) => dialog.close());
+}
+
+async function start() {
+  endSession();
+  show('Loading', () => h('main.centered', loaded({})));
+  try {
+    enter(await get('whoami'));
+  } catch (error) {
+    if (error.loginRefused) return;
+    show('Error', () => h('main.centered', failure(error), button('Try again', start)));
+  }
+}
+
+function enter(user) {
+  startSession(sessionScope, user);
+  navigate();
+}
+
+function askForLogin(notice) {
+  endSession();
+  forgetLogin();
+  show('Sign in', loginPage(pageScope, notice, enter));
+  document.querySelector('input').focus();
+}
+
+function route() {
+  try {
+    const [id, ...names] = location.hash.slice(2).split('?')[0].split('/').map(decodeURIComponent);
+    const section = SECTIONS.find((candidate) => candidate.id === (id || 'overview'));
+    return {section, names, page: {0: section?.page, 2: section?.detail}[names.length]};
+  } catch {
+    return {names: []}; // invalid percent-encoding
+  }
+}
+
+function navigate() {
+  if (!session.user) return;
+  closePage();
+  const {section, names, page} = route();
+  const content = page?.(pageScope, ...names) ??
+    (() => empty('No such page', 'Choose a page from the navigation.'));
+  const key = location.hash;
+  show(names[1] ?? section?.title ?? 'No such page', () => h('div.shell',
+    button('Skip to content', () => document.querySelector('main').focus(), 'skip'),
+    sidebar(section),
+    h('main', {key, tabindex: -1},
+      warnings(section?.id === 'overview' ? Infinity : MAX_ALARMS),
+      h('div.page', {class: session.overview.error?.status === 0 && 'stale'}, content()))));
+}
+
+function warnings(limit) {
+  const {data, error} = session.overview;
+  if (error?.status === 0) {
+    const time = session.history.samples.at(-1)?.time;
+    return banner('bad', 'The router is unreachable.',
+      time && `This page shows the state at ${clock(time)}. `, 'Retrying every few seconds.');
+  }
+  if (error && !error.forbidden) return banner('bad', 'Alarms are unknown.', error.message);
+  const alarms = data?.alarms ?? [];
+  return [
+    alarms.slice(0, limit).map(alarmBanner),
+    alarms.length > limit &&
+      h('a', {href: '#/overview'}, `Show ${plural(alarms.length - limit, 'more alarm')}`),
+  ];
+}
+
+function sidebar(current) {
+  const {name} = session.user;
+  return h('aside.sidebar',
+    h('div.brand', h('img', {src: 'logo.svg', alt: ''}),
+      h('div', h('strong', 'Segue'), h('small.muted', session.overview.data?.cluster_name))),
+    h('nav', {'aria-label': 'Pages'}, SECTIONS.map((section) => [
+      section.group && h('span.group', section.group),
+      h('a', {href: `#/${section.id}`, 'aria-current': section === current && 'page'},
+        icon(section.id), section.title),
+    ])),
+    h('footer',
+      button([icon(otherTheme()), `Use ${otherTheme()} theme`], toggleTheme),
+      name && button([icon('leave'), 'Sign out'], () => askForLogin()),
+      h('small.muted.name', name ? `Signed in as ${name}` : 'No login required')));
+}
+
+events.addEventListener('refused', () => {
+  if (document.querySelector('form.login')) return;
+  askForLogin(session.user && 'The router asks you to sign in again.');
+});
+addEventListener('themechange', redraw);
+addEventListener('hashchange', () => {
+  navigate();
+  scrollTo(0, 0);
+  if (session.user) document.querySelector('main').focus({preventScroll: true});
+});
+addEventListener('keydown', (event) => {
+  const search = document.querySelector('input[type=search]');
+  if (event.key !== '/' || !search || event.target.closest('input, select, dialog')) return;
+  event.preventDefault();
+  search.focus();
+});
+start();

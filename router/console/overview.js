@@ -1,0 +1,70 @@
+// The overview: totals, charts, alarms and nodes.
+
+import {trafficCharts} from './charts.js';
+import {nodeState} from './cluster.js';
+import {h} from './dom.js';
+import {bytes, count, duration, plural, rate, rateOf} from './format.js';
+import {session} from './session.js';
+import {number, table, text} from './table.js';
+import {badge, banner, card, header, loaded, meter, tile} from './widgets.js';
+
+const ALARMS = {
+  node_down: 'Node down',
+  router_down: 'Router down',
+  disk: 'Low disk space',
+  memory: 'Low memory',
+  catalog: 'Catalog problem',
+  quarantine: 'Damaged data',
+  clock_skew: 'Clock skew',
+};
+
+export const alarmBanner = ({node, resource, reason}) =>
+  banner(resource === 'clock_skew' ? 'warn' : 'bad',
+    `${ALARMS[resource] ?? resource}${node ? `: ${node}` : ''}.`, reason);
+
+const NODE_COLUMNS = [
+  text('Node', (node) => h('strong', node.name)),
+  text('State', nodeState),
+  number('Shards', (node) => count(node.shards)),
+  number('Queues', (node) => count(node.queues)),
+  number('Ready', (node) => count(node.messages_ready)),
+  number('Publish', (node) => rate(rateOf(node, 'publish'))),
+  number('Deliver', (node) => rate(rateOf(node, 'deliver_get'))),
+  number('Memory', (node) => [
+    bytes(node.mem_used),
+    node.mem_limit > 0 && meter('Memory', node.mem_used, node.mem_limit, node.mem_alarm && 'bad'),
+  ]),
+  number('Free disk', (node) => bytes(node.disk_free)),
+  number('Uptime', (node) => duration(node.uptime)),
+];
+
+function totals(overview) {
+  const {queue_totals: messages, object_totals: objects, alarms} = overview;
+  const partial = alarms.some((alarm) => alarm.resource === 'node_down');
+  const link = (id) => h('a', {href: `#/${id}`}, count(objects[id]));
+  return h('dl.tiles',
+    tile('Messages', count(messages.messages),
+      partial ? 'on running nodes only' : `${count(messages.messages_ready)} ready`),
+    tile('Publish rate', rate(rateOf(overview, 'publish')),
+      `${rate(rateOf(overview, 'deliver_get'))} delivered`),
+    tile('Queues', link('queues'), plural(objects.exchanges, 'exchange')),
+    tile('Consumers', link('consumers'),
+      `${count(messages.messages_unacknowledged)} unacknowledged`),
+    tile('Connections', link('connections'), `on router ${overview.node}`));
+}
+
+export function overviewPage(scope) {
+  const nodes = scope.poll('nodes', 10);
+  const charts = trafficCharts(scope, session.history);
+  return () => {
+    const {data} = session.overview;
+    return [
+      header('Overview', data && `Segue ${data.product_version}, router ${data.node}`,
+        data && (data.alarms.length ? badge(plural(data.alarms.length, 'alarm'), 'bad')
+                                    : badge('No alarms', 'good'))),
+      loaded(session.overview, (overview) => [totals(overview), charts()]),
+      card('Nodes', h('a', {href: '#/cluster'}, 'Cluster map'),
+        loaded(nodes, (rows) => table(NODE_COLUMNS, rows, (node) => node.name))),
+    ];
+  };
+}

@@ -1,0 +1,123 @@
+// The page of one queue.
+
+import {path, post, remove} from './api.js';
+import {bindingsCard} from './bindings.js';
+import {History, trafficCharts} from './charts.js';
+import {consumerList} from './connections.js';
+import {confirmDelete, input, openForm} from './dialog.js';
+import {h} from './dom.js';
+import {bytes, count, plural} from './format.js';
+import {messagesCard, publish} from './messages.js';
+import {oldestAge} from './queues.js';
+import {segmentsCard} from './segments.js';
+import {badge, banner, button, card, chips, facts, flags, header, loaded, muted, tile}
+  from './widgets.js';
+
+const REDRIVE_BATCH = 10000;
+
+const purge = (url, queue) => openForm({
+  title: 'Purge this queue?',
+  text: [
+    h('p.subject', queue.name),
+    h('p', `This permanently deletes every ready message, now ${count(queue.messages_ready)}. ` +
+      'Unacknowledged and delayed messages stay.'),
+  ],
+  action: 'Purge',
+  danger: true,
+  submit: async () => {
+    await remove(`${url}/contents`);
+    return `Purged queue ${queue.name}.`;
+  },
+});
+
+const redrive = (url, queue) => openForm({
+  title: 'Redrive dead letters?',
+  text: 'Each dead letter in this queue returns to the queue that dead-lettered it.',
+  fields: [
+    // The limit also ends the loop below if a consumer rejects the messages again.
+    input('limit', 'At most',
+      {type: 'number', min: 1, required: true, value: queue.messages_ready || 1}),
+    input('target', 'To another queue instead', {placeholder: 'Optional'}),
+  ],
+  action: 'Redrive',
+  submit: async ({limit, target}, progress) => {
+    let moved = 0;
+    let last;
+    do {
+      const batch = Math.min(REDRIVE_BATCH, limit - moved);
+      last = await post(`${url}/redrive`, {count: batch, to_queue: target || undefined})
+        .catch((error) => {
+          if (moved) error.message += ` (after moving ${plural(moved, 'message')})`;
+          throw error;
+        });
+      moved += last.moved;
+    } while (last.moved && last.remaining && moved < limit && progress(`Moved ${count(moved)}…`));
+    const skipped = last.skipped ? `, skipped ${count(last.skipped)}` : '';
+    return `Moved ${plural(moved, 'message')}${skipped}.`;
+  },
+});
+
+const deleteQueue = (url, queue) => confirmDelete('queue', queue.name,
+  `This permanently deletes its bindings and ${
+    queue.messages == null ? 'all its messages' : plural(queue.messages, 'message')}.`,
+  async () => {
+    await remove(url);
+    location.hash = '#/queues';
+  });
+
+const tiles = (queue) => h('dl.tiles',
+  tile('Ready', count(queue.messages_ready), `${count(queue.messages_delayed)} delayed`),
+  tile('Unacknowledged', count(queue.messages_unacknowledged),
+    queue.consumers != null && plural(queue.consumers, 'consumer')),
+  tile('Oldest message', oldestAge(queue), 'at the head of the queue'),
+  tile('Message bodies', bytes(queue.message_bytes), `${bytes(queue.memory)} in memory`),
+  tile('On disk', bytes(queue.disk_bytes), 'in segment files'));
+
+const settings = (queue) => card('Settings', null, h('div.body', facts(
+  ['Durable', queue.durable ? 'yes' : 'no'],
+  ['Arguments', chips(queue.arguments)],
+  ['Policy', queue.policy ? h('a', {href: '#/policies'}, queue.policy) : muted('none')],
+  ['Set by policies', chips(queue.effective_policy_definition)])));
+
+export function queuePage(scope, vhost, name) {
+  const url = path`queues/${vhost}/${name}`;
+  const history = new History();
+  const poll = scope.poll(`${url}?allow_down=true`, 2, (queue) => history.add(queue));
+  const charts = trafficCharts(scope, history);
+  const segments = segmentsCard(scope, url);
+  const messages = messagesCard(scope, url);
+  const consumers = consumerList(scope, {url: path`consumers/${vhost}`, parameters: {queue: name}});
+  const bindings = bindingsCard(scope, 'Bindings', `${url}/bindings`,
+    {vhost, destination: name, destination_type: 'queue'});
+
+  return () => {
+    const queue = poll.data;
+    const down = queue?.state === 'down';
+    return [
+      h('a.back', {href: '#/queues'}, 'Queues'),
+      header(name,
+        queue && [
+          `Virtual host ${vhost} · node ${queue.node} · shard ${queue.shard}`,
+          down ? badge('node down', 'bad') : badge('running', 'good'),
+          flags(queue),
+        ],
+        queue && [
+          !down && [
+            button('Publish', () => publish(vhost, '', name), 'primary'),
+            button('Redrive', () => redrive(url, queue)),
+            button('Purge', () => purge(url, queue), 'danger'),
+          ],
+          button('Delete', () => deleteQueue(url, queue), 'danger'),
+        ]),
+      loaded(poll, () => [
+        down && banner('warn', 'The contents of this queue are unknown.',
+          `They cannot be read until node ${queue.node} is running again.`),
+        tiles(queue),
+        charts(),
+        !down && [segments(), messages()],
+        card('Consumers', muted('On this router'), consumers()),
+        h('div.columns', bindings(), settings(queue)),
+      ]),
+    ];
+  };
+}

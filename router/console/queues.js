@@ -1,0 +1,83 @@
+// The list of queues.
+
+import {create, path} from './api.js';
+import {checkbox, input, openForm, pairs, vhostField} from './dialog.js';
+import {h} from './dom.js';
+import {bytes, count, duration, rate, rateOf} from './format.js';
+import {list, number, text, vhostColumn} from './table.js';
+import {badge, button, flags, header, queueLink} from './widgets.js';
+
+/** The queue arguments that a policy can set, without their `x-`. */
+export const POLICY_KEYS = [
+  'message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'dead-letter-exchange',
+  'dead-letter-routing-key', 'delivery-limit', 'consumer-timeout', 'retry-delay',
+  'retry-delay-max', 'retry-factor',
+];
+const ARGUMENTS = [
+  ...POLICY_KEYS, 'max-priority', 'single-active-consumer', 'message-groups',
+  'deduplication-window', 'durability',
+].map((key) => `x-${key}`);
+
+const CHEAP_SORTS = [undefined, 'name', 'vhost', 'node'];
+
+// Sorting by a statistic makes the router query every queue, so it is repeated less often.
+const seconds = (data, sort) =>
+  Math.max(5, (data?.total_count ?? 0) / (CHEAP_SORTS.includes(sort) ? 2000 : 200));
+
+export const oldestAge = (queue) => duration(queue.messages_ready ? queue.head_age_ms : null);
+
+const rateColumn = (title, counter) =>
+  number(title, (queue) => rate(rateOf(queue, counter)), `message_stats.${counter}_details.rate`);
+
+const columns = () => [
+  text('Name', (queue) => [
+    queueLink(queue.vhost, queue.name),
+    queue.state === 'down' && badge('node down', 'bad'),
+    flags(queue),
+  ], 'name'),
+  vhostColumn(undefined, 'vhost'),
+  text('Node', (queue) => queue.node, 'node'),
+  number('Ready', (queue) => count(queue.messages_ready), 'messages_ready'),
+  number('Unacked', (queue) => count(queue.messages_unacknowledged), 'messages_unacknowledged'),
+  number('Consumers', (queue) => count(queue.consumers), 'consumers'),
+  rateColumn('Publish', 'publish'),
+  rateColumn('Deliver', 'deliver_get'),
+  number('Oldest', oldestAge, 'head_age_ms'),
+  number('Disk', (queue) => bytes(queue.disk_bytes), 'disk_bytes'),
+];
+
+const addQueue = () => openForm({
+  title: 'Add a queue',
+  fields: [
+    input('name', 'Name', {required: true}),
+    vhostField(),
+    checkbox('durable', 'Durable: survives a restart', true),
+    checkbox('auto_delete', 'Delete when the last consumer leaves'),
+    pairs('arguments', 'Arguments', ARGUMENTS),
+  ],
+  action: 'Add queue',
+  submit: async ({name, vhost, ...queue}) => {
+    await create(path`queues/${vhost}/${name}`, queue);
+    return `Added queue ${name}.`;
+  },
+});
+
+export function queuesPage(scope) {
+  const queues = list(scope, {
+    url: 'queues',
+    parameters: {allow_down: true},
+    seconds,
+    noun: 'queues',
+    hint: 'Add a queue here, or declare one from a client.',
+    columns,
+    key: (queue) => [queue.vhost, queue.name],
+    main: true,
+    search: true,
+    byVhost: true,
+  });
+  return () => [
+    header('Queues', 'Queues store messages until consumers acknowledge them.',
+      button('Add queue', addQueue, 'primary')),
+    h('section.card', queues()),
+  ];
+}

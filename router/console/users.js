@@ -1,0 +1,120 @@
+// Users and their permissions.
+
+import {create, path, put, remove, setLogin} from './api.js';
+import {checkbox, confirmDelete, input, openForm, vhostField} from './dialog.js';
+import {h} from './dom.js';
+import {session} from './session.js';
+import {buttons, list, text} from './table.js';
+import {badge, button, card, header, muted, rowButton} from './widgets.js';
+
+const ADMINISTRATOR = 'administrator';
+
+/** Adds a user, or edits `user`. */
+function editUser(user) {
+  const first = !session.user.name;
+  const password = {type: 'password', autocomplete: 'new-password', required: !user};
+  openForm({
+    title: user ? 'Edit a user' : 'Add a user',
+    text: user ? h('p.subject', user.name)
+      : first && 'Once the first user exists, every client must log in, including this console.',
+    fields: [
+      !user && input('name', 'Name', {required: true}),
+      input('password', 'Password', {...password, placeholder: user && 'Unchanged'}),
+      input('repeated', 'Repeat the password', password),
+      checkbox('admin', 'Administrator', first || user?.tags.includes(ADMINISTRATOR)),
+    ].filter(Boolean),
+    action: user ? 'Save' : 'Add user',
+    submit: async ({name = user.name, password, repeated, admin}) => {
+      if (password !== repeated) throw new Error('The passwords differ.');
+      const tags = (user?.tags ?? []).filter((tag) => tag !== ADMINISTRATOR);
+      if (admin) tags.push(ADMINISTRATOR);
+      const secret = password ? {password}
+        : {password_hash: user.password_hash, hashing_algorithm: user.hashing_algorithm};
+      await (user ? put : create)(path`users/${name}`, {...secret, tags});
+      if (password && (first || name === session.user.name)) {
+        setLogin(name, password);
+        session.user.name = name;
+      }
+      return `${user ? 'Saved' : 'Added'} user ${name}.`;
+    },
+  });
+}
+
+const deleteUser = ({name}) => confirmDelete('user', name,
+  'This also deletes the user’s permissions and closes the user’s connections.',
+  () => remove(path`users/${name}`));
+
+const RIGHTS = [
+  ['configure', 'Configure', 'Declare and delete'],
+  ['write', 'Write', 'Publish'],
+  ['read', 'Read', 'Consume, browse and purge'],
+];
+
+/** Sets the permission of `current.user`, in `current.vhost` if that is given. */
+const editPermission = (current) => openForm({
+  title: 'Set a permission',
+  text: [
+    h('p.subject', current.vhost ? `${current.user} in ${current.vhost}` : current.user),
+    h('p', 'Each regular expression selects queues and exchanges by name. ' +
+      'An empty one allows nothing.'),
+  ],
+  fields: [
+    !current.vhost && vhostField(),
+    ...RIGHTS.map(([name, label, help]) =>
+      input(name, label, {help, value: current[name] ?? '.*'})),
+  ].filter(Boolean),
+  action: 'Save',
+  submit: async ({vhost = current.vhost, ...rights}) => {
+    await put(path`permissions/${vhost}/${current.user}`, rights);
+    return `Set the permission of ${current.user} in ${vhost}.`;
+  },
+});
+
+const deletePermission = ({user, vhost}) => confirmDelete('permission', `${user} in ${vhost}`,
+  'The user loses access to this virtual host.', () => remove(path`permissions/${vhost}/${user}`));
+
+export function usersPage(scope) {
+  const users = list(scope, {
+    url: 'users',
+    seconds: () => 30,
+    noun: 'users',
+    hint: 'Anyone who can reach the cluster has full access. Add a user to require logins.',
+    columns: () => [
+      text('Name', ({name}) => h('strong', name), 'name'),
+      text('Tags', ({tags}) =>
+        (tags.length ? tags.map((tag) => badge(tag, tag === ADMINISTRATOR && 'info'))
+                     : muted('none'))),
+      buttons((user) => [
+        rowButton('Set permission', `of ${user.name}`, () => editPermission({user: user.name})),
+        rowButton('Edit', user.name, () => editUser(user)),
+        rowButton('Delete', user.name, () => deleteUser(user)),
+      ]),
+    ],
+    key: (user) => user.name,
+    main: true,
+    search: true,
+  });
+  const permissions = session.admin && list(scope, {
+    url: 'permissions',
+    seconds: () => 30,
+    noun: 'permissions',
+    hint: 'A user needs a permission in each virtual host, except for administrators.',
+    columns: () => [
+      text('User', (row) => h('strong', row.user), 'user'),
+      text('Virtual host', (row) => row.vhost, 'vhost'),
+      ...RIGHTS.map(([name, label]) =>
+        text(label, (row) => (row[name] ? h('code', row[name]) : muted('nothing')))),
+      buttons((row) => [
+        rowButton('Edit', `${row.user} in ${row.vhost}`, () => editPermission(row)),
+        rowButton('Delete', `${row.user} in ${row.vhost}`, () => deletePermission(row)),
+      ]),
+    ],
+    key: (row) => [row.user, row.vhost],
+  });
+  return () => [
+    header('Users', 'Who can log in, and what they may do.',
+      session.admin && button('Add user', () => editUser(), 'primary')),
+    h('section.card', users()),
+    permissions && card('Permissions', null, permissions()),
+  ];
+}
