@@ -11,6 +11,8 @@ group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotob
   libjs-chart.js libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest python3-yaml
   python3-jsonschema openssl prometheus)
+group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest)
+group_test+=(chromium chromium-driver python3-selenium)
 
 quiet=false
 packages=()

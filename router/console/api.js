@@ -1,7 +1,10 @@
 // The client of the management API, and the login that it sends.
 
-const TIMEOUT_MS = 60000;
+const READ_TIMEOUT_MS = 20000;
+const WRITE_TIMEOUT_MS = 120000;
 const LOGIN_KEY = 'segue.login';
+
+let changingLogin = false;
 
 /** Dispatches `refused` when the router rejects the login. */
 export const events = new EventTarget();
@@ -33,6 +36,17 @@ export function setLogin(user, password) {
   sessionStorage.setItem(LOGIN_KEY, btoa(String.fromCharCode(...bytes)));
 }
 
+/** Switches to a login once `change`, a request that makes it valid, has succeeded. */
+export async function changeLogin(user, password, change) {
+  changingLogin = true; // Meanwhile, the router may refuse polls that carry the old login.
+  try {
+    await change;
+    setLogin(user, password);
+  } finally {
+    changingLogin = false;
+  }
+}
+
 export function forgetLogin() {
   sessionStorage.removeItem(LOGIN_KEY);
 }
@@ -50,7 +64,7 @@ async function request(method, url, body, headers = {}) {
       method,
       body: body && JSON.stringify(body),
       cache: 'no-store',
-      signal: AbortSignal.timeout(TIMEOUT_MS),
+      signal: AbortSignal.timeout(method === 'GET' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS),
       headers: {
         'X-Requested-With': 'segue-console',
         ...(body && {'Content-Type': 'application/json'}),
@@ -69,7 +83,7 @@ async function request(method, url, body, headers = {}) {
   const isJson = response.headers.get('Content-Type')?.includes('json');
   const {error, reason} = isJson ? JSON.parse(text) : {};
   const failure = new ApiError(response.status, error, reason ?? `HTTP status ${response.status}`);
-  if (failure.loginRefused && login === sessionStorage.getItem(LOGIN_KEY)) {
+  if (failure.loginRefused && !changingLogin && login === sessionStorage.getItem(LOGIN_KEY)) {
     events.dispatchEvent(new Event('refused'));
   }
   throw failure;

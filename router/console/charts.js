@@ -60,7 +60,7 @@ function options(samples, format, css) {
             axis.ticks.push({value});
           }
         },
-        ticks: {...ticks, callback: clock, maxRotation: 0, align: 'inner'},
+        ticks: {...ticks, callback: clock, maxRotation: 0},
       },
       y: {
         min: 0,

@@ -48,7 +48,7 @@ export const textarea = (name, label, {help, ...props} = {}, ...extra) => ({
 /** Each choice is a value or [value, label]. */
 export const select = (name, label, choices, value) => ({
   name,
-  view: labelled(label, h('select', {name, value}, choices.map((choice) =>
+  view: labelled(label, h('select', {name, value, required: true}, choices.map((choice) =>
     h('option', {value: [choice].flat()[0]}, [choice].flat().at(-1))))),
   read: (element) => element.value,
 });

@@ -12,7 +12,7 @@ import {alarmBanner, overviewPage} from './overview.js';
 import {policiesPage} from './policies.js';
 import {queuePage} from './queue.js';
 import {queuesPage} from './queues.js';
-import {Scope} from './scope.js';
+import {Scope, unreachable} from './scope.js';
 import {session, startSession} from './session.js';
 import {otherTheme, toggleTheme} from './theme.js';
 import {usersPage} from './users.js';
@@ -69,8 +69,8 @@ async function start() {
   }
 }
 
-function enter(user) {
-  startSession(sessionScope, user);
+async function enter(user) {
+  await startSession(sessionScope, user);
   navigate();
 }
 
@@ -103,15 +103,15 @@ function navigate() {
     sidebar(section),
     h('main', {key, tabindex: -1},
       warnings(section?.id === 'overview' ? Infinity : MAX_ALARMS),
-      h('div.page', {class: session.overview.error?.status === 0 && 'stale'}, content()))));
+      h('div.page', {class: unreachable() && 'stale'}, content()))));
 }
 
 function warnings(limit) {
   const {data, error} = session.overview;
-  if (error?.status === 0) {
+  if (unreachable()) {
     const time = session.history.samples.at(-1)?.time;
     return banner('bad', 'The router is unreachable.',
-      time && `This page shows the state at ${clock(time)}. `, 'Retrying every few seconds.');
+      time && `Its last status is from ${clock(time)}. `, 'Retrying every few seconds.');
   }
   if (error && !error.forbidden) return banner('bad', 'Alarms are unknown.', error.message);
   const alarms = data?.alarms ?? [];

@@ -2,6 +2,8 @@
 
 import {get} from './api.js';
 
+const RETRY_SECONDS = 5;
+
 const polls = new Set();
 
 document.addEventListener('visibilitychange', () => polls.forEach((poll) => poll.schedule()));
@@ -11,12 +13,19 @@ export function refreshAll() {
   polls.forEach((poll) => poll.refresh());
 }
 
+/** Returns whether the screen may show old data, because the router did not answer a poll. */
+export const unreachable = () => [...polls].some((poll) => poll.error?.status === 0);
+
 const evaluate = (value, ...args) => (typeof value === 'function' ? value(...args) : value);
 
-/** One repeated GET request. `data` is the last answer and `error` the last failure, if any. */
+/**
+ * One repeated GET request. `data` is the last answer and `error` the last failure, if any.
+ * `started` resolves when the first request has ended.
+ */
 class Poll {
   data;
   error;
+  started;
   #timer;
   #finished = -Infinity;
   #running = false;
@@ -52,8 +61,9 @@ class Poll {
   schedule() {
     clearTimeout(this.#timer);
     if (document.hidden || this.#running || !polls.has(this)) return;
-    const seconds = this.error?.forbidden ? Infinity : evaluate(this.seconds, this.data);
-    if (seconds === Infinity) return;
+    const transient = this.error?.status === 0 || this.error?.status >= 500;
+    const seconds = transient ? RETRY_SECONDS : evaluate(this.seconds, this.data);
+    if (seconds === Infinity || this.error?.forbidden) return;
     const delay = this.#finished + 1000 * seconds - performance.now();
     this.#timer = setTimeout(() => this.refresh(), delay);
   }
@@ -82,7 +92,7 @@ export class Scope {
       polls.delete(poll);
       poll.schedule();
     });
-    poll.refresh();
+    poll.started = poll.refresh();
     return poll;
   }
 

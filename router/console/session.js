@@ -10,14 +10,14 @@ export const session = {
   history: null,
 };
 
-/** Starts the polls that run on every page. */
-export function startSession(scope, user) {
+/** Starts the polls that run on every page, and waits for the virtual hosts. */
+export async function startSession(scope, user) {
   const history = new History();
   Object.assign(session, {user, admin: user.tags.includes('administrator'), vhosts: [], history});
   session.overview = scope.poll('overview', 5, (data) => {
     history.add({...data, ...data.queue_totals});
   });
-  scope.poll('vhosts?columns=name', 60, (vhosts) => {
+  await scope.poll('vhosts?columns=name', 60, (vhosts) => {
     session.vhosts = vhosts.map((vhost) => vhost.name);
-  });
+  }).started;
 }

@@ -1,6 +1,6 @@
 // Users and their permissions.
 
-import {create, path, put, remove, setLogin} from './api.js';
+import {changeLogin, create, path, put, remove} from './api.js';
 import {checkbox, confirmDelete, input, openForm, vhostField} from './dialog.js';
 import {h} from './dom.js';
 import {session} from './session.js';
@@ -30,10 +30,12 @@ function editUser(user) {
       if (admin) tags.push(ADMINISTRATOR);
       const secret = password ? {password}
         : {password_hash: user.password_hash, hashing_algorithm: user.hashing_algorithm};
-      await (user ? put : create)(path`users/${name}`, {...secret, tags});
+      const change = (user ? put : create)(path`users/${name}`, {...secret, tags});
       if (password && (first || name === session.user.name)) {
-        setLogin(name, password);
+        await changeLogin(name, password, change);
         session.user.name = name;
+      } else {
+        await change;
       }
       return `${user ? 'Saved' : 'Added'} user ${name}.`;
     },

@@ -1,0 +1,121 @@
+"""Drives the web console in headless Chromium, by the text that a user sees."""
+
+import shutil
+from urllib.parse import quote
+
+from selenium import webdriver
+from selenium.common.exceptions import StaleElementReferenceException
+from selenium.webdriver.chrome.service import Service
+from selenium.webdriver.support.select import Select
+
+from cluster import eventually
+
+# Returns the first displayed element under `scope` that matches a selector and contains a text.
+FIND = """
+    const [scope, selector, text, exact] = arguments;
+    return [...(scope ?? document).querySelectorAll(selector)].find((element) =>
+      element.checkVisibility() &&
+      (exact ? element.textContent === text : element.textContent.includes(text)));
+"""
+
+
+def start_chromium():
+    options = webdriver.ChromeOptions()
+    # Chromium's sandbox does not work as root or in most containers.
+    for flag in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+                 "--no-proxy-server", "--window-size=1440,1000"):
+        options.add_argument(flag)
+    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+    return webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+
+
+class Console:
+    """The console at `url`. Every method that looks for something waits until it appears."""
+
+    def __init__(self, driver, url):
+        self.driver = driver
+        self.url = url
+
+    def open(self, *segments, query=""):
+        """Loads a page from scratch."""
+        self.driver.get("about:blank")
+        self.driver.get(f"{self.url}#/{'/'.join(quote(s, safe='') for s in segments)}{query}")
+
+    def run(self, script, *arguments):
+        return self.driver.execute_script(script, *arguments)
+
+    def refresh(self):
+        """Makes every poll of the page request now, as if its interval had passed."""
+        self.run("return import('./scope.js').then((scope) => scope.refreshAll())")
+
+    def query(self, selector, text="", scope=None, exact=False):
+        return self.run(FIND, scope, selector, text, exact)
+
+    def find(self, selector, text="", scope=None, exact=False):
+        try:
+            return eventually(lambda: self.query(selector, text, scope, exact))
+        except AssertionError:
+            raise AssertionError(f"no {selector} with {text!r} in: {self.texts('body')}") from None
+
+    def gone(self, selector, text=""):
+        eventually(lambda: not self.query(selector, text))
+
+    def after_refresh(self, selector, text=""):
+        """Like find(), for a change made outside the console."""
+        return eventually(lambda: self.query(selector, text) or self.refresh())
+
+    def texts(self, selector):
+        return self.run("return [...document.querySelectorAll(arguments[0])]"
+                        ".map((element) => element.textContent)", selector)
+
+    def card(self, title):
+        return self.find(f"section[aria-label='{title}']")
+
+    def click(self, label, scope=None):
+        def attempt():
+            try:
+                self.find("button, a", label, scope, exact=True).click()
+                return True
+            except StaleElementReferenceException:
+                return False
+
+        eventually(attempt)
+
+    def fill(self, **values):
+        for name, value in values.items():
+            field = self.find(f"form [name='{name}']")
+            if field.tag_name == "select":
+                Select(field).select_by_value(value)
+            elif isinstance(value, bool):
+                if field.is_selected() != value:
+                    field.click()
+            else:
+                field.clear()
+                field.send_keys(value)
+
+    def submit(self, error=None, **values):
+        """Fills in and submits the open dialog. Expects it to close, or else to show `error`."""
+        self.fill(**values)
+        self.find("dialog footer button:last-child").click()
+        if error:
+            self.find("dialog [role=alert]", error)
+        else:
+            eventually(lambda: not self.query("dialog") or self.query("dialog [role=alert]"))
+            assert self.texts("dialog [role=alert]") == []
+
+    def sign_in(self, user, password):
+        self.fill(user=user, password=password)
+        self.click("Sign in")
+
+    def press(self, *keys):
+        webdriver.ActionChains(self.driver).send_keys(*keys).perform()
+
+    def focused(self):
+        return self.driver.switch_to.active_element
+
+    def problems(self):
+        """Returns the script errors, CSP violations and missing files since the last call."""
+        return [entry["message"] for entry in self.driver.get_log("browser")
+                if entry["level"] in ("SEVERE", "WARNING")
+                # The browser also logs failed API requests, which the console handles.
+                and not (entry["source"] == "network" and "/api/" in entry["message"])]
