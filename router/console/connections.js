@@ -50,7 +50,6 @@ export function connectionsPage(scope) {
       text('Address', (row) => row.peer_host, 'peer_host'),
       text('User', (row) => row.user || muted('anonymous'), 'user'),
       vhostColumn(undefined, 'vhost'),
-      text('State', (row) => badge(row.state, row.state === 'running' ? 'good' : 'warn')),
       counter('Consumers', 'consumers'),
       counter('Published', 'published'),
       counter('Unconfirmed', 'unconfirmed'),
@@ -61,6 +60,7 @@ export function connectionsPage(scope) {
     ],
     key: (row) => row.name,
     main: true,
+    search: true,
   });
   return () => [header('Connections', subtitle('connections')), h('section.card', connections())];
 }
@@ -91,6 +91,7 @@ export const consumerList = (scope, options) => list(scope, {
 });
 
 export function consumersPage(scope) {
-  const consumers = consumerList(scope, {url: 'consumers', main: true, byVhost: true});
+  const consumers = consumerList(scope,
+    {url: 'consumers', main: true, search: true, byVhost: true});
   return () => [header('Consumers', subtitle('consumers')), h('section.card', consumers())];
 }

@@ -28,9 +28,7 @@ function editUser(user) {
       if (password !== repeated) throw new Error('The passwords differ.');
       const tags = (user?.tags ?? []).filter((tag) => tag !== ADMINISTRATOR);
       if (admin) tags.push(ADMINISTRATOR);
-      const secret = password ? {password}
-        : {password_hash: user.password_hash, hashing_algorithm: user.hashing_algorithm};
-      const change = (user ? put : create)(path`users/${name}`, {...secret, tags});
+      const change = (user ? put : create)(path`users/${name}`, {password, tags});
       if (password && (first || name === session.user.name)) {
         await changeLogin(name, password, change);
         session.user.name = name;

@@ -1,6 +1,6 @@
 // Virtual hosts.
 
-import {create, path, remove} from './api.js';
+import {create, path, put, remove} from './api.js';
 import {confirmDelete, input, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {count, plural} from './format.js';
@@ -8,13 +8,26 @@ import {session} from './session.js';
 import {buttons, list, number, text} from './table.js';
 import {button, chips, header, rowButton} from './widgets.js';
 
-const addVhost = () => openForm({
-  title: 'Add a virtual host',
-  fields: [input('name', 'Name', {required: true})],
-  action: 'Add virtual host',
-  submit: async ({name}) => {
-    await create(path`vhosts/${name}`, {});
-    return `Added virtual host ${name}.`;
+const LIMITS = {
+  'max-queues': 'Maximum queues',
+  'max-connections': 'Maximum connections per router',
+  'max-bytes': 'Maximum bytes of queued messages',
+};
+
+/** Adds a virtual host, or edits the limits of `vhost`. */
+const editVhost = (vhost) => openForm({
+  title: vhost ? 'Edit a virtual host' : 'Add a virtual host',
+  text: vhost && h('p.subject', vhost.name),
+  fields: [
+    !vhost && input('name', 'Name', {required: true}),
+    ...Object.entries(LIMITS).map(([name, label]) => input(name, label,
+      {type: 'number', min: 0, placeholder: 'No limit', value: vhost?.limits?.[name]})),
+  ].filter(Boolean),
+  action: vhost ? 'Save' : 'Add virtual host',
+  submit: async ({name = vhost.name, ...values}) => {
+    const limits = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ''));
+    await (vhost ? put : create)(path`vhosts/${name}`, {limits});
+    return `${vhost ? 'Saved' : 'Added'} virtual host ${name}.`;
   },
 });
 
@@ -35,8 +48,10 @@ export function vhostsPage(scope) {
       number('Queues', ({name, queues}) =>
         h('a', {href: path`#/queues?vhost=${name}`}, count(queues)), 'queues'),
       number('Connections', ({connections}) => count(connections), 'connections'),
-      session.admin && buttons((vhost) =>
-        vhost.name !== '/' && rowButton('Delete', vhost.name, () => deleteVhost(vhost))),
+      session.admin && buttons((vhost) => [
+        vhost.name !== '/' && rowButton('Delete', vhost.name, () => deleteVhost(vhost)),
+        rowButton('Edit', vhost.name, () => editVhost(vhost)),
+      ]),
     ],
     key: (vhost) => vhost.name,
     main: true,
@@ -44,7 +59,7 @@ export function vhostsPage(scope) {
   });
   return () => [
     header('Virtual hosts', 'Separate namespaces for queues, exchanges and policies.',
-      session.admin && button('Add virtual host', addVhost, 'primary')),
+      session.admin && button('Add virtual host', () => editVhost(), 'primary')),
     h('section.card', vhosts()),
   ];
 }

@@ -225,8 +225,10 @@ def test_closing_a_connection(cluster, console):
 def test_vhosts_and_policies(cluster, console):
     console.open("vhosts")
     console.click("Add virtual host")
-    console.submit(name="shop")
-    console.find("tr", "shop")
+    console.submit(name="shop", **{"max-queues": "5"})
+    console.click("Edit", console.find("tr", "shop"))
+    console.submit(**{"max-bytes": "1000"})
+    assert cluster.get("vhosts/shop")["limits"] == {"max-queues": 5, "max-bytes": 1000}
     console.click("Policies")
     eventually(lambda: "shop" in console.texts("option"))
     console.click("Add policy")
