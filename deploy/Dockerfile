@@ -1,20 +1,10 @@
 # One image with all three programs: segue-router, segue-node, segue.
 #   docker build -t segue -f deploy/Dockerfile .
 FROM debian:bookworm-slim AS build
-RUN apt-get update && apt-get install -y --no-install-recommends \
-      g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev libzmq3-dev cppzmq-dev \
-      libsqlite3-dev libyaml-cpp-dev libspdlog-dev libfmt-dev libcli11-dev nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev \
-    && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
-COPY CMakeLists.txt LICENSE ./
-COPY cmake cmake
-COPY common common
-COPY storage storage
-COPY node node
-COPY router router
-COPY client client
-COPY cli cli
-COPY demo demo
+COPY scripts/deps.sh scripts/lib.sh scripts/
+RUN scripts/deps.sh build && rm -rf /var/lib/apt/lists/*
+COPY . .
 # Mount a compiler cache at /ccache to speed up the build. ccache hashes LANG, so pass the same value.
 ENV CCACHE_DIR=/ccache
 ARG LANG
@@ -26,16 +16,17 @@ RUN cmake -S . -B build/release -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DSEG
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends \
       libprotobuf32 libzmq5 libsqlite3-0 libyaml-cpp0.7 libspdlog1.10 libfmt9 libxxhash0 libre2-9 libsodium23 \
+      libssl3 libprometheus-cpp-core1.0 curl \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue
 COPY --from=build /out/ /usr/local/bin/
-COPY deploy/cluster.yaml deploy/make-secrets.sh /etc/segue/
+COPY deploy/make-secrets.sh /etc/segue/
 # A new volume takes the owner of the directory that it is mounted on.
-RUN install -d -o segue -g segue -m 700 /etc/segue/secrets
+RUN install -d -o segue -g segue -m 700 /etc/segue/secrets /backup
 USER segue
 VOLUME /var/lib/segue
-# Routers listen on 5680 and nodes on 7101.
-EXPOSE 5680 7101
+# By convention, routers listen on 5680 and nodes on 7101. The console is on 15672, and metrics on 15692.
+EXPOSE 5680 7101 15672 15692
 # Makes `auto` the default memory_limit.
 ENV SEGUE_CONTAINER=1
 CMD ["segue", "--help"]

@@ -2,6 +2,7 @@
 #   docker compose -f deploy/compose.yaml up --build
 #   docker compose -f deploy/compose.yaml exec r1 segue status
 # Messages live in the named volumes n1-data, n2-data and n3-data, and survive `down` (not `down -v`).
+# The console is at http://127.0.0.1:15672. The directory config/ is mounted in every container.
 # The first start generates keys and a password in the volume `secrets`. To connect from outside the
 # containers, see docs/how-to/deploy-a-cluster.md.
 x-process: &process
@@ -18,13 +19,13 @@ x-process: &process
   networks: [cluster]
   restart: unless-stopped
   stop_grace_period: 30s
-# Each container checks only its own process, so one failed node does not mark the others unhealthy.
-# The checks go through the router, so they all fail while the router is down.
-x-health: &health
-  interval: 10s
-  timeout: 5s
-  retries: 3
-  start_period: 10s
+  mem_limit: 1g
+  healthcheck:
+    test: ["CMD", "curl", "--silent", "--fail", "http://127.0.0.1:15692/readyz"]
+    interval: 10s
+    timeout: 5s
+    retries: 3
+    start_period: 10s
 
 services:
   init:
@@ -35,34 +36,36 @@ services:
     volumes: ["secrets:/etc/segue/secrets"]
   r1:
     <<: *process
-    command: ["segue-router", "--config", "/etc/segue/cluster.yaml", "--id", "r1"]
-    ports: ["127.0.0.1:5680:5680"]
+    command: ["segue-router", "--config", "/etc/segue/config/cluster.yaml", "--id", "r1"]
+    ports: ["127.0.0.1:5680:5680", "127.0.0.1:15672:15672"]
     networks: [clients, cluster]
-    volumes: ["secrets:/etc/segue/secrets:ro"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "segue", "status", "--member", "r1"]
+    volumes:
+      - ./config:/etc/segue/config:ro
+      - secrets:/etc/segue/secrets:ro
   n1:
     <<: *process
-    command: ["segue-node", "--config", "/etc/segue/cluster.yaml", "--id", "n1"]
-    volumes: ["n1-data:/var/lib/segue", "secrets:/etc/segue/secrets:ro"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "segue", "status", "--member", "n1"]
+    command: ["segue-node", "--config", "/etc/segue/config/cluster.yaml", "--id", "n1"]
+    volumes:
+      - ./config:/etc/segue/config:ro
+      - secrets:/etc/segue/secrets:ro
+      - backup:/backup
+      - n1-data:/var/lib/segue
   n2:
     <<: *process
-    command: ["segue-node", "--config", "/etc/segue/cluster.yaml", "--id", "n2"]
-    volumes: ["n2-data:/var/lib/segue", "secrets:/etc/segue/secrets:ro"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "segue", "status", "--member", "n2"]
+    command: ["segue-node", "--config", "/etc/segue/config/cluster.yaml", "--id", "n2"]
+    volumes:
+      - ./config:/etc/segue/config:ro
+      - secrets:/etc/segue/secrets:ro
+      - backup:/backup
+      - n2-data:/var/lib/segue
   n3:
     <<: *process
-    command: ["segue-node", "--config", "/etc/segue/cluster.yaml", "--id", "n3"]
-    volumes: ["n3-data:/var/lib/segue", "secrets:/etc/segue/secrets:ro"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "segue", "status", "--member", "n3"]
+    command: ["segue-node", "--config", "/etc/segue/config/cluster.yaml", "--id", "n3"]
+    volumes:
+      - ./config:/etc/segue/config:ro
+      - secrets:/etc/segue/secrets:ro
+      - backup:/backup
+      - n3-data:/var/lib/segue
 
 networks:
   clients: {}  # attach applications here
@@ -70,6 +73,7 @@ networks:
 
 volumes:
   secrets:
+  backup:
   n1-data:
   n2-data:
   n3-data:

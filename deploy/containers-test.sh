@@ -1,17 +1,15 @@
 #!/usr/bin/env bash
 # Builds the image, starts deploy/compose.yaml, publishes and consumes from a client container, kills a
 # node's container under load, restarts it, and checks that nothing confirmed was lost. Adds a node
-# and drains another. Also checks that clients need the secrets, and that nodes are on an internal network.
-#
-# Runs on podman, as root, without a registry: the base image is made with debootstrap under the name
-# that the Dockerfile's FROM uses. Called by `./dev containers`.
+# and drains another. Also checks the secrets, the networks, the memory limits, the health checks, the
+# console and a backup. Called by `./dev containers`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 case ${1:-} in
   '') ;;
   -h | --help)
-    sed -n '2,8s/^# \{0,1\}//p' "$0"
+    sed -n '2,5s/^# \{0,1\}//p' "$0"
     exit 0
     ;;
   *)
@@ -20,29 +18,14 @@ case ${1:-} in
     ;;
 esac
 
-readonly base_image=docker.io/library/debian:bookworm-slim
+# shellcheck source=deploy/test-lib.sh
+. deploy/test-lib.sh
+
 readonly project=seguetest$$
 readonly secrets=/etc/segue/secrets
 readonly count=20000
-work=$(mktemp -d)
+readonly config=/etc/segue/config/cluster.yaml
 services=(r1 n1 n2 n3)
-
-say() { printf '== %s\n' "$*"; }
-fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
-
-# These settings let podman run on hosts without systemd or journald.
-if [ -z "${CONTAINERS_CONF:-}" ]; then
-  cat >"$work/containers.conf" <<'CONF'
-[containers]
-default_ulimits = ["nofile=1024:1024", "nproc=1000:1000"]
-log_driver = "k8s-file"
-[engine]
-runtime = "runc"
-cgroup_manager = "cgroupfs"
-events_logger = "file"
-CONF
-  export CONTAINERS_CONF=$work/containers.conf
-fi
 
 compose() { podman-compose -p "$project" -f "$work/compose.yaml" "$@"; }
 container() { podman ps -a --filter "name=${project}_$1" --format '{{.Names}}' | head -n 1; }
@@ -63,46 +46,16 @@ cleanup() {
 }
 trap cleanup EXIT
 
-packages=()
-for pair in podman:podman podman-compose:podman-compose runc:runc debootstrap:debootstrap iptables:iptables; do
-  command -v "${pair%%:*}" >/dev/null || packages+=("${pair##*:}")
-done
-[ -x /usr/lib/podman/netavark ] || packages+=(netavark)
-[ -x /usr/lib/podman/aardvark-dns ] || packages+=(aardvark-dns)
-if [ ${#packages[@]} -gt 0 ]; then
-  say "installing ${packages[*]}"
-  apt-get update -q >"$work/apt.log" 2>&1 || true
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${packages[@]}" >>"$work/apt.log" 2>&1 ||
-    { tail -n 20 "$work/apt.log" >&2; fail "could not install ${packages[*]}"; }
-fi
-
-if ! podman image exists "$base_image"; then
-  say "creating the base image with debootstrap"
-  debootstrap --variant=minbase bookworm "$work/base" >"$work/debootstrap.log" 2>&1 ||
-    { tail -n 20 "$work/debootstrap.log" >&2; fail "debootstrap did not finish"; }
-  # Use the host's APT download settings inside the image.
-  apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/base/etc/apt/apt.conf.d/90host" || true
-  tar -C "$work/base" -c . | podman import - "$base_image" >/dev/null
-  rm -rf "$work/base"
-fi
-
-say "building the image"
-cache=()
-if command -v ccache >/dev/null; then
-  directory=$(ccache --get-config cache_dir)
-  mkdir -p "$directory"
-  cache=(--volume "$directory:/ccache")
-  [ -z "${LANG:-}" ] || cache+=(--build-arg "LANG=$LANG")
-fi
-podman build --isolation=chroot --network=host "${cache[@]}" -t segue:latest -f deploy/Dockerfile . >"$work/build.log" 2>&1 ||
-  { tail -n 40 "$work/build.log" >&2; fail "the image did not build"; }
-printf 'image: %s\n' "$(podman image inspect segue:latest --format '{{.Size}}' | awk '{printf "%.0f MiB", $1/1048576}')"
-user=$(podman image inspect segue:latest --format '{{.Config.User}}')
+prepare_podman
+build_image
+printf 'image: %s\n' "$(podman image inspect "$image" --format '{{.Size}}' | awk '{printf "%.0f MiB", $1/1048576}')"
+user=$(podman image inspect "$image" --format '{{.Config.User}}')
 [ "$user" = segue ] || fail "the image runs as '$user', not as segue"
 
 say "starting one router and three nodes"
-# Remove the fixed host port, so that the test cannot conflict with a running cluster.
-sed -e '/ports:/d' deploy/compose.yaml >"$work/compose.yaml"
+# Let podman choose the host's ports, so that the test cannot conflict with a running cluster.
+sed -E -e 's/"127.0.0.1:[0-9]+:/"127.0.0.1::/g' -e "s|segue:latest|$image|" deploy/compose.yaml >"$work/compose.yaml"
+cp -r deploy/config "$work"
 compose up -d --no-build >"$work/up.log" 2>&1 || { cat "$work/up.log" >&2; fail "compose up"; }
 [ "$(podman wait "$(container init)")" = 0 ] || { cat "$work/up.log" >&2; fail "generating the secrets"; }
 
@@ -138,27 +91,25 @@ router=$(address_in clients r1)
 client() {
   podman run --rm -i --network "${project}_clients" --add-host "r1:$router" -e SEGUE_ROUTER=tcp://r1:5680 \
     -v "$work/router.key.pub:/router.key.pub:ro" -e SEGUE_ROUTER_KEY_FILE=/router.key.pub \
-    -e SEGUE_USER=admin -e "SEGUE_PASSWORD=$password" segue:latest "$@"
+    -e SEGUE_USER=admin -e "SEGUE_PASSWORD=$password" "$image" "$@"
 }
 
-# expect_refusal TEXT COMMAND...: requires the command to fail and print TEXT.
-expect_refusal() {
-  if "${@:2}" </dev/null >"$work/refusal.txt" 2>&1 || ! grep -q "$1" "$work/refusal.txt"; then
-    cat "$work/refusal.txt" >&2
-    fail "expected '$1' from: ${*:2}"
-  fi
-}
-
-wait_until_up() {
-  local deadline=$((SECONDS + 120))
-  until client segue status >"$work/status.txt" 2>&1 && ! grep -qi 'down\|unavailable' "$work/status.txt"; do
-    [ $SECONDS -lt $deadline ] || { cat "$work/status.txt" >&2; fail "the cluster did not come up"; }
-    sleep 1
-  done
-}
+wait_until_up() { eventually client segue status; }
+is_healthy() { podman healthcheck run "$(container "$1")"; }
 
 wait_until_up
-cat "$work/status.txt"
+client segue status
+
+say "checking the memory limits and the console"
+# Each of the four processes uses 80 % of its container's 1 GiB.
+limits=$(client segue status --json | grep -o '"memory_limit":858993456' | wc -l) || true
+[ "$limits" -eq 4 ] || fail "only $limits of 4 processes follow the container's memory limit"
+console=$(podman port "$(container r1)" 15672)
+[[ $console == 127.0.0.1:* ]] || fail "the console is published on $console"
+host_curl() { podman run --rm --network host "$image" curl --silent --show-error --fail --max-time 60 "$@"; }
+expect_output '<html' host_curl "http://$console/"
+expect_refusal 401 host_curl "http://$console/api/overview"
+expect_output segue host_curl --user "admin:$password" "http://$console/api/overview"
 
 say "checking that outsiders are refused"
 expect_refusal ACCESS_REFUSED client env -u SEGUE_USER -u SEGUE_PASSWORD segue status
@@ -187,7 +138,7 @@ for queue in "${queues[@]}"; do
   publishers+=($!)
 done
 podman kill --signal KILL "$(container n2)" >/dev/null
-podman exec "$(container n1)" segue status --member n1 >/dev/null || fail "the health check of n1 while n2 is down"
+is_healthy n1 || fail "the health check of n1 while n2 is down"
 sleep 2
 podman start "$(container n2)" >/dev/null
 update_hosts_files
@@ -201,16 +152,18 @@ podman start "$(container n1)" "$(container n3)" >/dev/null
 update_hosts_files
 wait_until_up
 
-say "adding n4, which the running containers' configuration does not list"
-sed '/^  - id: n3/i\  - {id: n4, endpoint: "tcp://n4:7101", listen: "tcp://0.0.0.0:7101"}' deploy/cluster.yaml >"$work/cluster.yaml"
-chmod 644 "$work/cluster.yaml"
+say "backing up all nodes to the backup volume"
+quietly podman exec "$(container n1)" segue backup --online /backup/test
+expect_output ' 3 nodes' podman exec "$(container n2)" segue check /backup/test
+
+say "adding n4 to the mounted configuration, without restarting the other containers"
+sed -i '/^  - id: n3/i\  - {id: n4, endpoint: "tcp://n4:7101", listen: "tcp://0.0.0.0:7101"}' "$work/config/cluster.yaml"
 podman run --detach --name "${project}_n4" --network "${project}_cluster" --network-alias n4 \
-  -v "${project}_secrets:$secrets:ro" -v "$work/cluster.yaml:/etc/segue/cluster.yaml:ro" \
-  -e SEGUE_ROUTER=tcp://r1:5680 -e "SEGUE_CONFIG=$secrets/cli.json" \
-  segue:latest segue-node --config /etc/segue/cluster.yaml --id n4 >/dev/null
+  -v "${project}_secrets:$secrets:ro" -v "$work/config:/etc/segue/config:ro" \
+  "$image" segue-node --config $config --id n4 >/dev/null
 services+=(n4)
 update_hosts_files
-podman exec "$(container n4)" timeout 120 segue cluster apply /etc/segue/cluster.yaml --wait || fail "adding n4"
+podman exec "$(container r1)" timeout 120 segue cluster apply $config --wait || fail "adding n4"
 [[ $(client segue shard list --json) == *'"node":"n4"'* ]] || fail "n4 received no shards"
 
 say "draining and removing n1, the catalog leader"
@@ -228,7 +181,5 @@ for queue in "${queues[@]}"; do
   printf '%-10s %d lines confirmed, %d consumed, equal\n' "$queue" "$count" "$(wc -l <"$work/$queue.out")"
 done
 podman exec "$(container r1)" segue status >/dev/null || fail "segue status in the router's container"
-for service in "${services[@]}"; do
-  podman exec "$(container "$service")" segue status --member "$service" >/dev/null || fail "the health check of $service"
-done
+for service in r1 n2 n3; do eventually is_healthy "$service"; done
 say "containers: all checks passed"

@@ -1,0 +1,46 @@
+# The cluster that deploy/compose.yaml starts: one router, three nodes. All keys: ../cluster.example.yaml.
+cluster: ${SEGUE_CLUSTER:-segue}
+
+routers:
+  - id: r1
+    endpoint: tcp://r1:5680
+    listen: tcp://0.0.0.0:5680
+    http_listen: 0.0.0.0:15672
+    metrics_listen: 0.0.0.0:15692
+
+nodes:
+  - id: n1
+    endpoint: tcp://n1:7101
+    listen: tcp://0.0.0.0:7101
+    metrics_listen: 0.0.0.0:15692
+  - id: n2
+    endpoint: tcp://n2:7101
+    listen: tcp://0.0.0.0:7101
+    metrics_listen: 0.0.0.0:15692
+  - id: n3
+    endpoint: tcp://n3:7101
+    listen: tcp://0.0.0.0:7101
+    metrics_listen: 0.0.0.0:15692
+
+http:
+  allowed_hosts: [r1]
+
+security:
+  cluster_key_file: /etc/segue/secrets/cluster.key
+  router_key_file: /etc/segue/secrets/router.key
+  require_login: true
+
+storage:
+  data_dir: /var/lib/segue
+  backup_directory: /backup
+  free_disk_limit: ${SEGUE_FREE_DISK_LIMIT:-256MiB}
+
+# `auto` is 80 % of the mem_limit in compose.yaml.
+memory_limit: ${SEGUE_MEMORY_LIMIT:-auto}
+
+# To create exchanges and queues at startup, put a definitions file in this directory and add the line
+# `definitions: definitions.yaml`.
+
+logging:
+  level: ${SEGUE_LOG_LEVEL:-info}
+  format: json

@@ -1,0 +1,102 @@
+# Functions shared by the deployment tests. Source this file from the repository root.
+#
+# The tests run on podman, as root, without a registry: the base image is made with debootstrap under
+# the name that the Dockerfile's FROM uses.
+# shellcheck shell=bash
+
+readonly base_image=docker.io/library/debian:bookworm-slim
+# Set SEGUE_TEST_IMAGE to test an existing image instead of building one.
+readonly image=${SEGUE_TEST_IMAGE:-localhost/segue:latest}
+work=$(mktemp -d)
+
+say() { printf '== %s\n' "$*"; }
+fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
+
+# quietly COMMAND...: runs the command, and prints its output only if it fails.
+quietly() { "$@" >"$work/quiet.log" 2>&1 || { tail -n 40 "$work/quiet.log" >&2; fail "$*"; }; }
+
+# eventually COMMAND...: repeats the command until it succeeds, for up to five minutes.
+eventually() {
+  local deadline=$((SECONDS + 300)) tenths=1
+  until "$@" >"$work/attempt.log" 2>&1; do
+    [ $SECONDS -lt $deadline ] || { cat "$work/attempt.log" >&2; fail "timed out waiting for: $*"; }
+    sleep "$((tenths / 10)).$((tenths % 10))"
+    tenths=$((tenths < 16 ? tenths * 2 : tenths))
+  done
+}
+
+# expect_output PATTERN COMMAND...: requires the command to succeed and print PATTERN.
+expect_output() {
+  quietly "${@:2}"
+  grep -q -- "$1" "$work/quiet.log" || { cat "$work/quiet.log" >&2; fail "expected '$1' from: ${*:2}"; }
+}
+
+# expect_refusal PATTERN COMMAND...: requires the command to fail and print PATTERN.
+expect_refusal() {
+  if "${@:2}" </dev/null >"$work/refusal.txt" 2>&1 || ! grep -q -- "$1" "$work/refusal.txt"; then
+    cat "$work/refusal.txt" >&2
+    fail "expected '$1' from: ${*:2}"
+  fi
+}
+
+# Installs podman and creates the base image, if they are missing.
+prepare_podman() {
+  [ "$(id -u)" -eq 0 ] || fail "this test runs containers as root; run it with sudo"
+  # These settings let podman run on hosts without systemd or journald.
+  if [ -z "${CONTAINERS_CONF:-}" ]; then
+    cat >"$work/containers.conf" <<'CONF'
+[containers]
+default_ulimits = ["nofile=1024:1024", "nproc=1000:1000"]
+log_driver = "k8s-file"
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+CONF
+    export CONTAINERS_CONF=$work/containers.conf
+  fi
+
+  local program packages=()
+  for program in podman podman-compose runc debootstrap iptables; do
+    command -v "$program" >/dev/null || packages+=("$program")
+  done
+  for program in netavark aardvark-dns; do
+    [ -x "/usr/lib/podman/$program" ] || packages+=("$program")
+  done
+  if [ ${#packages[@]} -gt 0 ]; then
+    say "installing ${packages[*]}"
+    apt-get update -q >/dev/null 2>&1 || true
+    DEBIAN_FRONTEND=noninteractive quietly apt-get install -y -q --no-install-recommends "${packages[@]}"
+  fi
+
+  podman image exists "$base_image" && return
+  say "creating the base image with debootstrap"
+  quietly debootstrap --variant=minbase bookworm "$work/base"
+  # Use the host's APT download settings inside the image.
+  apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/base/etc/apt/apt.conf.d/90host" || true
+  tar -C "$work/base" -c . | podman import - "$base_image" >/dev/null
+  rm -rf "$work/base"
+}
+
+podman_build() { quietly podman build --isolation=chroot --network=host "$@"; }
+
+# Builds deploy/Dockerfile as $image, with the host's compiler cache.
+build_image() {
+  [ -z "${SEGUE_TEST_IMAGE:-}" ] || return 0
+  say "building the image"
+  local directory cache=()
+  if command -v ccache >/dev/null; then
+    directory=$(ccache --get-config cache_dir)
+    mkdir -p "$directory"
+    cache=(--volume "$directory:/ccache")
+    [ -z "${LANG:-}" ] || cache+=(--build-arg "LANG=$LANG")
+  fi
+  podman_build "${cache[@]}" -t "$image" -f deploy/Dockerfile .
+}
+
+# derive_image NAME INSTRUCTION...: builds an image from the base image and some Dockerfile instructions.
+derive_image() {
+  mkdir -p "$work/context"
+  printf '%s\n' "FROM $base_image" "${@:2}" >"$work/context/Dockerfile"
+  podman_build -t "$1" "$work/context"
+}
