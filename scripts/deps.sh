@@ -21,7 +21,8 @@ for word in "$@"; do
     --quiet) quiet=true ;;
     build) packages+=("${group_build[@]}") ;;
     test) packages+=("${group_test[@]}") ;;
-    *) die "unknown package group '$word'" "one of: build test" ;;
+    package) packages+=(dpkg-dev) ;;
+    *) die "unknown package group '$word'" "one of: build test package" ;;
   esac
 done
 

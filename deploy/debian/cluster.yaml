@@ -1,0 +1,21 @@
+# One router and one node that only this machine can reach. Clients need no login until you create a user.
+# /usr/share/doc/segue/cluster.example.yaml documents every key.
+cluster: local
+memory_limit: 512MiB
+
+routers:
+  - id: r1
+    endpoint: tcp://127.0.0.1:5680
+    http_listen: 127.0.0.1:15672
+    metrics_listen: 127.0.0.1:15692
+
+nodes:
+  - id: n1
+    endpoint: tcp://127.0.0.1:7411
+    metrics_listen: 127.0.0.1:15693
+
+# The services can write only to these two directories. To use others, add them to ReadWritePaths with
+# `systemctl edit segue-node@`.
+storage:
+  data_dir: /var/lib/segue
+  backup_directory: /var/backups/segue

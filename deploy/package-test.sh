@@ -1,0 +1,133 @@
+#!/usr/bin/env bash
+# Installs the Debian package in a fresh Debian 12 container that runs systemd, and follows
+# docs/how-to/install-the-debian-package.md. Called by `./dev test package` with the programs' directory.
+set -euo pipefail
+bin=$(realpath "${1:?usage: deploy/package-test.sh BIN_DIR}")
+cd "$(dirname "$0")/.."
+# shellcheck source=deploy/test-lib.sh
+. deploy/test-lib.sh
+
+readonly machine=segue-package-$$
+readonly config=/etc/segue/cluster.yaml
+readonly units=(segue-node@n1 segue-router@r1)
+
+run() { podman exec -i -e DEBIAN_FRONTEND=noninteractive "$machine" "$@"; }
+curl() { run curl --silent --show-error --fail --max-time 60 "$@"; }
+process_ids() { run systemctl show --value --property MainPID "$@"; }
+
+cleanup() {
+  local code=$?
+  [ "$code" -eq 0 ] || run journalctl --no-pager --lines 40 >&2 || true
+  podman rm --force --time 0 "$machine" >/dev/null 2>&1 || true
+  rm -rf "$work"
+  exit "$code"
+}
+trap cleanup EXIT
+exec </dev/null
+
+scripts/deps.sh --quiet package
+prepare_podman
+say "building the package, and a later version of it"
+mkdir "$work/old" "$work/new"
+old=$(deploy/debian/build.sh "$bin" "$work/old")
+new=$(SEGUE_PACKAGE_VERSION=$(dpkg-deb --field "$old" Version)+1 deploy/debian/build.sh "$bin" "$work/new")
+dpkg-deb --field "$old" Version Depends
+
+# The container has no network, so download the declared dependencies now, without installing them.
+# Docker's base image forbids starting services and deletes downloaded packages.
+say "booting Debian"
+derive_image localhost/segue-test-systemd \
+  'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean' \
+  'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl' \
+  "RUN apt-get satisfy -y --no-install-recommends --download-only '$(dpkg-deb --field "$old" Depends)'"
+# systemd needs CAP_SYS_ADMIN to set up the services' sandboxes.
+quietly podman run --detach --name "$machine" --systemd always --cap-add SYS_ADMIN --cgroupns private --network none \
+  --security-opt apparmor=unconfined --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 -v "$work:$work:ro" \
+  localhost/segue-test-systemd /lib/systemd/systemd
+eventually run systemctl is-active multi-user.target
+install_package() { run apt-get install -y --no-install-recommends "$1"; }
+
+say "installing the package"
+quietly install_package "$old"
+eventually run segue status
+run segue status
+problems=$(run systemd-analyze verify segue.target "${units[@]/%/.service}" 2>&1) || true
+[ -z "$problems" ] || fail "$problems"
+for port in 15692 15693; do eventually curl "http://127.0.0.1:$port/readyz"; done
+expect_output '<html' curl http://127.0.0.1:15672/
+quietly run segue queue declare orders
+seq 10000 >"$work/sent"
+quietly run segue publish --queue orders --lines --confirm <"$work/sent"
+quietly run segue backup --online /var/backups/segue/test
+
+say "checking the sandbox"
+for unit in "${units[@]}"; do
+  pid=$(process_ids "$unit")
+  expect_output '^segue$' run stat -c %U "/proc/$pid"
+  expect_output '^NoNewPrivs:.1' run cat "/proc/$pid/status"
+  expect_output ' / ro,' run cat "/proc/$pid/mountinfo"
+done
+
+say "reloading a valid and an invalid configuration"
+before=$(process_ids "${units[@]}")
+run sh -c "echo 'logging: {level: loud}' >>$config"
+for unit in "${units[@]}"; do expect_refusal failed run systemctl reload "$unit"; done
+run sed -i s/loud/debug/ $config
+quietly run systemctl reload "${units[@]}"
+# A router logs short sessions only at the debug level.
+logs_sessions() { run segue status && run journalctl --unit segue-router@r1 --grep 'debug.*session_opened'; }
+eventually logs_sessions
+[ "$(process_ids "${units[@]}")" = "$before" ] || fail "reloading restarted a process"
+
+say "killing the node"
+quietly run systemctl kill --signal KILL segue-node@n1
+restarted() { [ "$(run systemctl show --value --property NRestarts segue-node@n1)" = 1 ] && run segue status; }
+eventually restarted
+
+say "adding a second node and retiring the first"
+run sed -i '/^nodes:/a\  - {id: n2, endpoint: "tcp://127.0.0.1:7412"}' $config
+run sh -c "echo 'catalog: {leader: n1}' >>$config"
+quietly run systemctl enable --now segue-node@n2
+quietly run segue node add n2 tcp://127.0.0.1:7412 --wait
+quietly run segue node drain n1 --wait
+quietly run segue node remove n1
+stopped() { [ "$(run systemctl is-active "$1")" = inactive ]; }
+eventually stopped segue-node@n1
+quietly run systemctl disable segue-node@n1
+run sed -i '/- id: n1/,+2d; /^catalog:/d' $config
+
+say "upgrading the package"
+before=$(process_ids segue-node@n2 segue-router@r1)
+expect_output 'still use the old version' install_package "$new"
+[ "$(process_ids segue-node@n2 segue-router@r1)" = "$before" ] || fail "the upgrade restarted a process"
+quietly run systemctl restart segue.target
+eventually run segue status
+for unit in segue-node@n2 segue-router@r1; do
+  expect_output '^/usr/bin/segue-[a-z]*$' run runuser -u segue readlink "/proc/$(process_ids $unit)/exe"
+done
+
+say "rebooting"
+quietly podman restart --time 120 "$machine"
+eventually run segue status
+stopped segue-node@n1 || fail "the disabled node was started"
+
+say "removing and reinstalling"
+quietly run apt-get remove -y segue
+{ stopped segue-node@n2 && stopped segue-router@r1; } || fail "a service survived the removal"
+quietly install_package "$new"
+eventually run segue status
+
+say "purging, and reading the messages after another installation"
+run cp $config /root/cluster.yaml
+expect_output 'Keeping /var/lib/segue' run apt-get purge -y segue
+expect_refusal 'No such file' run ls /etc/segue
+[ -z "$(run find /etc/systemd -name 'segue*')" ] || fail "units are still enabled after the purge"
+quietly install_package "$new"
+quietly run systemctl disable --now segue-node@n1
+run cp /root/cluster.yaml $config
+quietly run systemctl enable segue-node@n2
+quietly run systemctl restart segue.target
+eventually run segue status
+run timeout 120 segue consume orders --count 10000 --ack | cmp - "$work/sent" ||
+  fail "the consumed messages differ from the confirmed ones"
+say "package: all checks passed"
