@@ -1,0 +1,142 @@
+{{/* Templates that describe a pod take a dict of "root" (the chart's context) and "role" (node or router). */}}
+
+{{- define "segue.selector" -}}
+app.kubernetes.io/name: segue
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+{{- with .role }}
+app.kubernetes.io/component: {{ . }}
+{{- end }}
+{{- end }}
+
+{{/* The metadata of an object. It is named after the release, followed by the role if there is one. */}}
+{{- define "segue.metadata" -}}
+name: {{ list .root.Release.Name .role | compact | join "-" | quote }}
+namespace: {{ .root.Release.Namespace | quote }}
+labels:
+  {{- include "segue.selector" . | nindent 2 }}
+  app.kubernetes.io/managed-by: {{ .root.Release.Service }}
+  app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
+{{- end }}
+
+{{/* Everything in cluster.yaml except the nodes. Only a change to this part restarts the pods. */}}
+{{- define "segue.settings" -}}
+{{- mustMergeOverwrite (include "segue.baseSettings" . | fromYaml) .Values.config | toYaml }}
+{{- end }}
+
+{{- define "segue.baseSettings" -}}
+{{- $name := .Release.Name -}}
+cluster: {{ $name | quote }}
+shards: {{ .Values.shards }}
+memory_limit: auto
+routers:
+  # Each router pod fills in its own name and address. Nodes use the defaults, because the list cannot be empty.
+  - id: ${SEGUE_ROUTER_ID:-placeholder}
+    endpoint: tcp://${SEGUE_ROUTER_ADDRESS:-{{ $name }}}:5680
+    listen: tcp://0.0.0.0:5680
+    metrics_listen: 0.0.0.0:15692
+    http_listen: 127.0.0.1:15672
+{{- if .Values.console.tlsSecret }}
+    https_listen: 0.0.0.0:15671
+http:
+  certificate_file: /etc/segue/tls/tls.crt
+  key_file: /etc/segue/tls/tls.key
+  {{- $service := printf "%s.%s" $name .Release.Namespace }}
+  {{- $hosts := list $name $service (print $service ".svc") (print $service ".svc.cluster.local") }}
+  allowed_hosts: {{ concat $hosts .Values.console.allowedHosts | toJson }}
+{{- end }}
+storage:
+  data_dir: /var/lib/segue
+  backup_directory: /backup
+security:
+  require_login: true
+  cluster_key_file:
+    {{- range .Values.secret.clusterKeys }}
+    - /etc/segue/secrets/{{ . }}
+    {{- end }}
+  router_key_file: /etc/segue/secrets/{{ .Values.secret.routerKey }}
+  {{- with .Values.secret.clientKeys }}
+  client_keys_file: /etc/segue/secrets/{{ . }}
+  {{- end }}
+{{- end }}
+
+{{- define "segue.podMetadata" -}}
+labels:
+  {{- include "segue.selector" . | nindent 2 }}
+annotations:
+  checksum/settings: {{ include "segue.settings" .root | sha256sum | quote }}
+  prometheus.io/scrape: "true"
+  prometheus.io/port: "15692"
+  {{- with (get .root.Values (print .role "s")).podAnnotations }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
+{{/* The fields that node and router pods share. */}}
+{{- define "segue.podSpec" -}}
+automountServiceAccountToken: false
+# Service links would define variables that start with SEGUE_.
+enableServiceLinks: false
+terminationGracePeriodSeconds: 60
+securityContext: {{ toJson .root.Values.podSecurityContext }}
+{{- with .root.Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range $field, $value := pick (get .root.Values (print .role "s")) "nodeSelector" "tolerations" "affinity" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels:
+        {{- include "segue.selector" . | nindent 8 }}
+{{- end }}
+
+{{/* The fields that node and router containers share. */}}
+{{- define "segue.container" -}}
+{{- $image := .root.Values.image -}}
+{{- $repository := required "set image.repository to an image built from deploy/Dockerfile" $image.repository -}}
+name: {{ .role }}
+image: "{{ $repository }}:{{ $image.tag | default .root.Chart.AppVersion }}"
+imagePullPolicy: {{ $image.pullPolicy }}
+resources: {{ toJson (get .root.Values (print .role "s")).resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+# Allow an hour to start. Killing a node while it replays its WAL would only start the replay again.
+startupProbe:
+  httpGet: {path: /healthz, port: metrics}
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 1800
+livenessProbe:
+  httpGet: {path: /healthz, port: metrics}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {path: /readyz, port: metrics}
+  periodSeconds: 5
+  timeoutSeconds: 5
+{{- end }}
+
+{{/* The volumes that all pods have. A pod sees only the cluster keys and the entries of the Secret in "files". */}}
+{{- define "segue.volumes" -}}
+- name: config
+  configMap: {name: {{ .root.Release.Name | quote }}}
+- name: secrets
+  secret:
+    secretName: {{ .root.Values.secret.name | default .root.Release.Name | quote }}
+    defaultMode: 0440
+    items:
+      {{- range concat .root.Values.secret.clusterKeys .files | compact }}
+      - {key: {{ quote . }}, path: {{ quote . }}}
+      {{- end }}
+{{- end }}

@@ -1,0 +1,21 @@
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
+{{- fail "the release name is part of host names, so it must be 1 to 40 of a-z 0-9 - and start with a letter" }}
+{{- end }}
+{{- if gt (int .Values.nodes.replicas) (int .Values.shards) }}
+{{- fail "nodes.replicas exceeds shards; each node needs at least one shard" }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "segue.metadata" (dict "root" .) | nindent 2 }}
+data:
+  cluster.yaml: |
+    {{- include "segue.settings" . | nindent 4 }}
+    nodes:
+    {{- $service := print .Release.Name "-node" }}
+    {{- range until (int .Values.nodes.replicas) }}
+    - id: {{ $service }}-{{ . }}
+      endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7101
+      listen: tcp://0.0.0.0:7101
+      metrics_listen: 0.0.0.0:15692
+    {{- end }}

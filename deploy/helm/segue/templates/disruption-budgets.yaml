@@ -1,0 +1,13 @@
+{{- range list "node" "router" }}
+{{- $pods := dict "root" $ "role" . }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "segue.metadata" $pods | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "segue.selector" $pods | nindent 6 }}
+{{- end }}

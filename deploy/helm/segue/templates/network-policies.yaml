@@ -1,0 +1,30 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- range $role, $port := dict "node" 7101 "router" 5680 }}
+{{- $pods := dict "root" $ "role" $role }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "segue.metadata" $pods | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "segue.selector" $pods | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: {{ $port }}}]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "segue.selector" (dict "root" $) | nindent 14 }}
+    {{- /* A rule with an empty `from` would admit everyone, so an empty list omits its rule. */}}
+    {{- if and (eq $role "router") $.Values.networkPolicy.clients }}
+    - ports: [{port: 5680}, {port: 15671}]
+      from: {{ toJson $.Values.networkPolicy.clients }}
+    {{- end }}
+    {{- with $.Values.networkPolicy.monitoring }}
+    - ports: [{port: 15692}]
+      from: {{ toJson . }}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,69 @@
+{{- $node := dict "root" . "role" "node" }}
+{{- $publicKey := print .Values.secret.routerKey ".pub" -}}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "segue.metadata" $node | nindent 2 }}
+spec:
+  clusterIP: None
+  # Nodes must find each other before they can become ready.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "segue.selector" $node | nindent 4 }}
+  ports:
+    - {name: cluster, port: 7101, targetPort: cluster}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "segue.metadata" $node | nindent 2 }}
+spec:
+  serviceName: {{ .Release.Name }}-node
+  replicas: {{ .Values.nodes.replicas }}
+  # The first node of a new cluster waits for a second one. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  # Gives routers time to find a replaced node's new address before the next node stops.
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      {{- include "segue.selector" $node | nindent 6 }}
+  template:
+    metadata:
+      {{- include "segue.podMetadata" $node | nindent 6 }}
+    spec:
+      {{- include "segue.podSpec" $node | nindent 6 }}
+      containers:
+        - {{- include "segue.container" $node | nindent 10 }}
+          command: [segue-node, --config, /etc/segue/config/cluster.yaml, --id, $(SEGUE_NODE_ID)]
+          env:
+            - name: SEGUE_NODE_ID
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: SEGUE_ADMIN_PASSWORD_FILE, value: /etc/segue/secrets/admin-password}
+            # For the `segue` command in this pod.
+            - {name: SEGUE_ROUTER, value: "tcp://{{ .Release.Name }}:5680"}
+            - {name: SEGUE_ROUTER_KEY_FILE, value: /etc/segue/secrets/{{ $publicKey }}}
+          ports:
+            - {name: cluster, containerPort: 7101}
+            - {name: metrics, containerPort: 15692}
+          volumeMounts:
+            - {name: config, mountPath: /etc/segue/config, readOnly: true}
+            - {name: secrets, mountPath: /etc/segue/secrets, readOnly: true}
+            - {name: data, mountPath: /var/lib/segue}
+            {{- if .Values.nodes.backupClaim }}
+            - {name: backup, mountPath: /backup}
+            {{- end }}
+      volumes:
+        {{- include "segue.volumes" (dict "root" . "files" (list "admin-password" $publicKey)) | nindent 8 }}
+        {{- with .Values.nodes.backupClaim }}
+        - name: backup
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.nodes.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.nodes.storage.size }}}

@@ -1,0 +1,65 @@
+{{- $router := dict "root" . "role" "router" }}
+{{- $tls := .Values.console.tlsSecret -}}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "segue.metadata" (dict "root" .) | nindent 2 }}
+  annotations: {{ toJson .Values.service.annotations }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    {{- include "segue.selector" $router | nindent 4 }}
+  ports:
+    - {name: segue, port: 5680, targetPort: segue}
+    {{- if $tls }}
+    - {name: https, port: 15671, targetPort: https}
+    {{- end }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "segue.metadata" $router | nindent 2 }}
+spec:
+  replicas: {{ .Values.routers.replicas }}
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels:
+      {{- include "segue.selector" $router | nindent 6 }}
+  template:
+    metadata:
+      {{- include "segue.podMetadata" $router | nindent 6 }}
+    spec:
+      {{- include "segue.podSpec" $router | nindent 6 }}
+      containers:
+        - {{- include "segue.container" $router | nindent 10 }}
+          command: [segue-router, --config, /etc/segue/config/cluster.yaml, --id, $(SEGUE_ROUTER_ID)]
+          env:
+            # Pod names are unique, so an old and a new router never share an id during an update.
+            - name: SEGUE_ROUTER_ID
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: SEGUE_ROUTER_ADDRESS
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+          ports:
+            - {name: segue, containerPort: 5680}
+            - {name: metrics, containerPort: 15692}
+            {{- if $tls }}
+            - {name: https, containerPort: 15671}
+            {{- end }}
+          lifecycle:
+            # Keep serving until the Service has stopped sending new connections to this pod.
+            preStop:
+              exec: {command: [sleep, "5"]}
+          volumeMounts:
+            - {name: config, mountPath: /etc/segue/config, readOnly: true}
+            - {name: secrets, mountPath: /etc/segue/secrets, readOnly: true}
+            {{- if $tls }}
+            - {name: tls, mountPath: /etc/segue/tls, readOnly: true}
+            {{- end }}
+      volumes:
+        {{- $files := list .Values.secret.routerKey .Values.secret.clientKeys }}
+        {{- include "segue.volumes" (dict "root" . "files" $files) | nindent 8 }}
+        {{- with $tls }}
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}

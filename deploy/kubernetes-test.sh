@@ -1,0 +1,197 @@
+#!/usr/bin/env bash
+# Starts a one-machine Kubernetes cluster in a privileged container, installs the Helm chart, and follows
+# docs/how-to/run-on-kubernetes.md while a client publishes. Called by `./dev test kubernetes`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=deploy/test-lib.sh
+. deploy/test-lib.sh
+
+readonly machine=segue-kubernetes-$$
+readonly chart=/deploy/helm/segue
+readonly programs=(etcd coredns helm kubectl kubelet kube-{apiserver,controller-manager,scheduler,proxy})
+readonly conda_packages=(etcd coredns kubernetes-{server,client,helm})
+readonly queues=(q{1..8})
+
+in_machine() { podman exec "$machine" "$@"; }
+kubectl() { in_machine kubectl --namespace messaging "$@"; }
+helm() { in_machine helm --namespace messaging "$@"; }
+upgrade() { quietly helm upgrade segue $chart --reuse-values --wait --timeout 10m "$@"; }
+segue_in() { kubectl exec "$1" -- segue --user admin --password-file /etc/segue/secrets/admin-password "${@:2}"; }
+segue() { segue_in segue-node-0 "$@"; }
+client() { in_machine kubectl exec client -- "$@"; }
+
+cleanup() {
+  local code=$?
+  if [ "$code" -ne 0 ] && podman container exists "$machine"; then
+    kubectl get pods,events >&2 || podman logs --tail 15 "$machine" >&2 || true
+    kubectl logs --selector app.kubernetes.io/name=segue --prefix --tail 15 >&2 || true
+  fi
+  podman rm --force --volumes --time 0 "$machine" >/dev/null 2>&1 || true
+  wait
+  rm -rf "$work"
+  exit "$code"
+}
+trap cleanup EXIT
+
+have_programs() { for program in "${programs[@]}"; do type -P "$program" >/dev/null || return 1; done; }
+PATH=$PWD/build/kubernetes/bin:$PATH
+if ! have_programs; then
+  command -v micromamba >/dev/null ||
+    fail "this test needs ${programs[*]}. Put them on PATH, or install micromamba so that the test can install them"
+  say "installing ${conda_packages[*]} in build/kubernetes"
+  quietly micromamba create --yes --prefix "$PWD/build/kubernetes" --channel conda-forge "${conda_packages[@]}"
+fi
+
+prepare_podman
+build_image
+derive_image localhost/segue-test-pause 'CMD ["sleep", "infinity"]'
+derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get install -y --no-install-recommends \
+  containerd containernetworking-plugins curl iproute2 iptables openssl'
+
+say "starting Kubernetes"
+mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/deploy:ro" -v "$work:/test")
+for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
+quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
+  --pids-limit -1 --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
+  localhost/segue-test-kubernetes /deploy/kubernetes-test-machine.sh
+eventually kubectl wait --for condition=Ready node/machine
+for name in "$image" localhost/segue-test-pause; do
+  podman save --quiet "$name" | quietly podman exec -i "$machine" ctr --namespace k8s.io images import -
+done
+kubectl version
+
+# The API server refuses pods that violate the strictest Pod Security Standard.
+quietly kubectl create namespace messaging
+quietly kubectl label namespace messaging pod-security.kubernetes.io/enforce=restricted
+
+# add_volume NAME ACCESS_MODE: there is no storage provisioner, so volumes are directories of the machine.
+add_volume() {
+  in_machine mkdir "/volumes/$1"
+  quietly podman exec -i "$machine" kubectl apply -f - <<END
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: $1}
+spec:
+  capacity: {storage: 20Gi}
+  accessModes: [$2]
+  local: {path: /volumes/$1}
+  nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}
+END
+}
+for number in 0 1 2 3; do add_volume "data-$number" ReadWriteOnce; done
+add_volume backup ReadWriteMany
+quietly podman exec -i "$machine" kubectl apply -f - <<END
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: backup, namespace: messaging}
+spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
+END
+
+mkdir "$work/secrets"
+quietly podman run --rm --network none --user 0 -v "$work/secrets:/etc/segue/secrets" "$image" sh /etc/segue/make-secrets.sh
+password=$(cat "$work/secrets/admin-password")
+quietly kubectl create secret generic segue --from-file /test/secrets
+quietly in_machine openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=segue.messaging -keyout /test/tls.key -out /test/tls.crt
+quietly kubectl create secret tls console --cert /test/tls.crt --key /test/tls.key
+
+cat >"$work/values.yaml" <<END
+image: {repository: ${image%:*}, tag: "${image##*:}"}
+nodes: {backupClaim: backup, resources: {limits: {memory: 640Mi}}}
+console: {tlsSecret: console}
+# A busy test machine can take longer than the default to replace a pod.
+config: {timeouts: {shard_unavailable_timeout: 5m}}
+END
+
+say "validating the chart"
+quietly helm lint --strict $chart --values /test/values.yaml
+render() { helm template segue $chart --values /test/values.yaml "$@"; }
+expect_refusal image.repository helm template segue $chart
+expect_refusal replica render --set nodes.replica=4
+expect_refusal memory render --set routers.resources.limits.memory=null
+expect_refusal memory_limit render --set config.memory_limit=8GiB
+expect_refusal 'exceeds shards' render --set nodes.replicas=33
+# Also validate the options that the installation below does not use.
+for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,networkPolicy.monitoring=null \
+  'image.pullSecrets={registry},secret.clientKeys=clients.pub,nodes.storage.className=fast,service.type=LoadBalancer' \
+  'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a'; do
+  render --set "$options" >"$work/rendered.yaml"
+  quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
+done
+
+say "installing the chart"
+quietly helm install segue $chart --values /test/values.yaml --wait --timeout 10m
+eventually segue status
+segue status
+expect_output '"memory_limit":536870912' segue status --json
+restarts=$(kubectl get pods -o 'jsonpath={..restartCount}')
+[ "$restarts" = '0 0 0 0 0' ] || fail "expected five pods without restarts, but the restart counts are $restarts"
+expect_refusal 'No such file' kubectl exec segue-node-0 -- ls /etc/segue/secrets/router.key
+expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/segue/secrets/admin-password
+
+say "checking the metrics, the console and the HTTP API"
+curl() { in_machine curl --silent --show-error --fail --max-time 60 "$@"; }
+for address in $(kubectl get pods -o 'jsonpath={..podIP}'); do
+  expect_output '^segue_' curl "http://$address:15692/metrics"
+done
+kubectl port-forward deployment/segue-router 15672 >/dev/null 2>&1 &
+eventually curl http://127.0.0.1:15672/
+https=(--cacert /test/tls.crt --resolve "segue.messaging:15671:$(kubectl get service segue -o 'jsonpath={.spec.clusterIP}')")
+expect_refusal 401 curl "${https[@]}" https://segue.messaging:15671/api/overview
+expect_output segue curl "${https[@]}" --user "admin:$password" https://segue.messaging:15671/api/overview
+
+say "starting a client that publishes through the Service until the end of the test"
+for queue in "${queues[@]}"; do
+  quietly segue queue declare "$queue"
+  quietly segue binding create amq.fanout "$queue"
+done
+quietly in_machine kubectl run client --image "$image" --image-pull-policy Never --env SEGUE_ROUTER=segue.messaging:5680 \
+  --env SEGUE_USER=admin --env "SEGUE_PASSWORD=$password" --env SEGUE_ROUTER_KEY_FILE=/tmp/key.pub -- sleep infinity
+eventually client sh -c "echo '$(cat "$work/secrets/router.key.pub")' >/tmp/key.pub"
+# shellcheck disable=SC2016  # the pod's shell expands the variables
+client sh -c 'i=0; until [ -e /tmp/stop ]; do seq $((i + 1)) $((i += 10)); sleep 0.2; done | tee /tmp/sent |
+  segue publish --exchange amq.fanout --lines --confirm --timeout 5m' >"$work/publish.log" 2>&1 &
+publisher=$!
+
+say "scaling up to four nodes and three routers"
+pod_ids() { kubectl get pods "$@" -o 'jsonpath={..metadata.uid}'; }
+before=$(pod_ids segue-node-{0,1,2})
+upgrade --set nodes.replicas=4,routers.replicas=3
+quietly segue_in segue-node-3 cluster apply /etc/segue/config/cluster.yaml --wait
+expect_output '"node":"segue-node-3"' segue shard list --json
+[ "$(pod_ids segue-node-{0,1,2})" = "$before" ] || fail "scaling up replaced running nodes"
+
+say "changing a setting, which replaces every pod"
+before=$(pod_ids)
+upgrade --set config.limits.max_sessions=5000
+quietly kubectl rollout status statefulset/segue-node deployment/segue-router
+replaced() { ! pod_ids | grep -F "${before// /$'\n'}"; }
+eventually replaced
+eventually segue status
+
+say "checking that the disruption budget protects a second node"
+evict() { kubectl drain machine --pod-selector "statefulset.kubernetes.io/pod-name=$1" --timeout "$2"; }
+quietly evict segue-node-1 5m
+expect_refusal 'disruption budget' evict segue-node-2 10s
+quietly kubectl uncordon machine
+eventually segue status
+
+say "scaling down to two nodes and one router"
+quietly segue node drain segue-node-2 segue-node-3 --wait
+quietly segue node remove segue-node-2 segue-node-3
+upgrade --set nodes.replicas=2,routers.replicas=1
+quietly kubectl delete pvc data-segue-node-2 data-segue-node-3
+eventually segue status
+segue status
+
+say "backing up, and consuming everything"
+client touch /tmp/stop
+wait $publisher || { cat "$work/publish.log" >&2; fail "publishing"; }
+quietly segue backup --online /backup/test
+quietly kubectl exec segue-node-0 -- segue check /backup/test
+client cat /tmp/sent >"$work/sent"
+count=$(wc -l <"$work/sent")
+for queue in "${queues[@]}"; do
+  client timeout 120 segue consume "$queue" --count "$count" --ack | cmp - "$work/sent" ||
+    fail "$queue: the consumed messages differ from the confirmed ones"
+done
+say "kubernetes: all checks passed; each of ${#queues[@]} queues delivered the $count confirmed messages in order"
