@@ -27,6 +27,8 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
   tidy        run clang-tidy
+  package     install the Debian package in a container that runs systemd
+  kubernetes  install the Helm chart in a one-machine Kubernetes cluster
 
 Options:
   --only REGEX      run only the tests whose names match, for example 'storage/Wal'
@@ -136,6 +138,12 @@ check_benchmark_help() {
 phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
 phase_containers() { step containers deploy/containers-test.sh; }
+phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
+
+phase_package() {
+  step 'build programs' build release segue segue-router segue-node &&
+    step package deploy/package-test.sh build/release/bin
+}
 
 phase_release() {
   step 'build programs' build release segue segue-router segue-node &&
@@ -199,7 +207,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation asan fuzz tsan separate tidy)
+      phases+=(crash simulation asan fuzz tsan separate tidy package kubernetes)
       fuzz_seconds=60
       ;;
     *)
