@@ -78,7 +78,7 @@ spec:
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}
 END
 }
-for number in 0 1 2 3; do add_volume "data-$number" ReadWriteOnce; done
+for number in 0 1 2 3 4; do add_volume "data-$number" ReadWriteOnce; done
 add_volume backup ReadWriteMany
 quietly podman exec -i "$machine" kubectl apply -f - <<END
 apiVersion: v1
@@ -180,6 +180,8 @@ quietly segue node drain segue-node-2 segue-node-3 --wait
 quietly segue node remove segue-node-2 segue-node-3
 upgrade --set nodes.replicas=2,routers.replicas=1
 quietly kubectl delete pvc data-segue-node-2 data-segue-node-3
+three_pods_left() { [ "$(pod_ids | wc -w)" -eq 3 ]; }
+eventually three_pods_left
 eventually segue status
 segue status
 
@@ -194,4 +196,15 @@ for queue in "${queues[@]}"; do
   client timeout 120 segue consume "$queue" --count "$count" --ack | cmp - "$work/sent" ||
     fail "$queue: the consumed messages differ from the confirmed ones"
 done
-say "kubernetes: all checks passed; each of ${#queues[@]} queues delivered the $count confirmed messages in order"
+echo "each of ${#queues[@]} queues delivered the $count confirmed messages in order"
+
+say "recovering a node that has lost its volume"
+quietly kubectl delete pvc/data-segue-node-1 pod/segue-node-1
+eventually kubectl wait pod/segue-node-1 --for 'jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}=73'
+quietly kubectl debug segue-node-1 --copy-to recovery --container node --same-node --keep-labels \
+  --share-processes=false --profile restricted -- sleep infinity
+eventually kubectl exec recovery -- true
+quietly kubectl exec recovery -- segue-node --config /etc/segue/config/cluster.yaml --id segue-node-1 --accept-data-loss
+quietly kubectl delete pod recovery segue-node-1 --now
+eventually segue status
+say "kubernetes: all checks passed"
