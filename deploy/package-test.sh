@@ -130,4 +130,12 @@ quietly run systemctl restart segue.target
 eventually run segue status
 run timeout 120 segue consume orders --count 10000 --ack | cmp - "$work/sent" ||
   fail "the consumed messages differ from the confirmed ones"
+
+say "adding keys and the first administrator"
+quietly run sh -ec 'cd /root; segue keygen cluster.key; segue keygen router.key; echo test-password >admin-password
+  install -g segue -m 640 cluster.key router.key admin-password /etc/segue
+  echo SEGUE_ADMIN_PASSWORD_FILE=/etc/segue/admin-password >/etc/default/segue'
+run sh -c "echo 'security: {cluster_key_file: cluster.key, router_key_file: router.key, require_login: true}' >>$config"
+quietly run systemctl restart segue.target
+eventually run segue status --router-key-file /root/router.key.pub --user admin --password-file /root/admin-password
 say "package: all checks passed"
