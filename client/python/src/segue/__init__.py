@@ -1,0 +1,28 @@
+"""A client for the Segue message broker.
+
+`segue.connect()` opens a blocking connection, and `segue.aio.connect()` opens one for asyncio.
+"""
+
+from . import aio
+from ._blocking import Connection, Consumer, connect
+from ._core.publishes import Confirmation
+from ._delivery import Delivery
+from ._errors import Error, ErrorCode
+from ._options import Options
+from ._values import DeclaredQueue, Properties, QueueStatus, Table
+
+__all__ = [
+    "Confirmation",
+    "Connection",
+    "Consumer",
+    "DeclaredQueue",
+    "Delivery",
+    "Error",
+    "ErrorCode",
+    "Options",
+    "Properties",
+    "QueueStatus",
+    "Table",
+    "aio",
+    "connect",
+]

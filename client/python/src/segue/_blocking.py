@@ -1,0 +1,111 @@
+"""The blocking interface: the coroutines of segue.aio, run to completion on the calling thread."""
+
+import functools
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+from . import aio
+from ._delivery import Delivery
+from ._driver import Driver, ThreadWaiter
+from ._options import Options, with_arguments_of
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _run(coroutine: Coroutine[Any, Any, T]) -> T:
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        result: T = stop.value
+        return result
+    raise AssertionError("a coroutine suspended although it waits with a ThreadWaiter")
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
+    """Returns a method with the arguments and documentation of `method` that blocks instead of suspending."""
+
+    @functools.wraps(method)
+    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return _run(method(self._inner, *args, **kwargs))
+
+    return wrapper
+
+
+class Consumer:
+    """A subscription, which resumes after a reconnect. Iterating yields deliveries until it is closed. Thread-safe."""
+
+    def __init__(self, inner: aio.Consumer) -> None:
+        self._inner = inner
+
+    receive = _blocking(aio.Consumer.receive)
+    set_prefetch = _blocking(aio.Consumer.set_prefetch)
+    close = _blocking(aio.Consumer.close)
+
+    def __iter__(self) -> Iterator[Delivery]:
+        return iter(self.receive, None)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def _blocking_consumer(
+    method: Callable[Concatenate[Any, P], Coroutine[Any, Any, aio.Consumer]]
+) -> Callable[Concatenate[Any, P], Consumer]:
+    @functools.wraps(method)
+    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Consumer:
+        return Consumer(_run(method(self._inner, *args, **kwargs)))
+
+    return wrapper
+
+
+class Connection:
+    """A connection that reconnects, resends and resubscribes automatically. Thread-safe.
+
+    Failures raise Error. A `timeout` is in seconds, and defaults to Options.timeout. After TIMEOUT or DISCONNECTED, an
+    operation may or may not have taken effect.
+    """
+
+    def __init__(self, inner: aio.Connection) -> None:
+        self._inner = inner
+
+    declare_queue = _blocking(aio.Connection.declare_queue)
+    delete_queue = _blocking(aio.Connection.delete_queue)
+    purge_queue = _blocking(aio.Connection.purge_queue)
+    queue_status = _blocking(aio.Connection.queue_status)
+    declare_exchange = _blocking(aio.Connection.declare_exchange)
+    delete_exchange = _blocking(aio.Connection.delete_exchange)
+    bind = _blocking(aio.Connection.bind)
+    unbind = _blocking(aio.Connection.unbind)
+    publish = _blocking(aio.Connection.publish)
+    wait_for_confirms = _blocking(aio.Connection.wait_for_confirms)
+    wait_for_confirm = _blocking(aio.Connection.wait_for_confirm)
+    consume = _blocking_consumer(aio.Connection.consume)
+    get = _blocking(aio.Connection.get)
+    ack_confirmed = _blocking(aio.Connection.ack_confirmed)
+    call = _blocking(aio.Connection.call)
+    reply = _blocking(aio.Connection.reply)
+    close = _blocking(aio.Connection.close)
+
+    @property
+    def router(self) -> str | None:
+        """The endpoint of the current router, or None while there is no session."""
+        return self._inner.router
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        _run(self._inner.__aexit__(*exception))
+
+
+@with_arguments_of(Options)
+def connect(options: Options) -> Connection:
+    """Connects to a cluster. See Options for the arguments.
+
+    Raises DISCONNECTED if no router answers in time, or the routers' error, such as ACCESS_REFUSED, if all refuse.
+    """
+    return Connection(_run(aio.Connection._open(Driver(options, ThreadWaiter))))

@@ -1,0 +1,155 @@
+import logging
+
+from google.protobuf.message import DecodeError
+
+from .._errors import Error, ErrorCode
+from .._options import Options
+from ..v1 import client_pb2 as pb
+from .calls import Calls
+from .consumers import Consumers
+from .publishes import Publishes
+from .requests import Requests
+from .routers import Routers
+from .session import Session
+from .signal import Signal
+
+log = logging.getLogger("segue")
+
+
+class Protocol:
+    """The state of a connection across its sessions.
+
+    The owner keeps a socket connected for `session`, passes its messages to receive() and its failure to lose(), and
+    calls poll() after any change and at the time that poll() returned. Times are seconds on a monotonic clock.
+    """
+
+    def __init__(self, options: Options) -> None:
+        self.routers = Routers(options.endpoints)
+        self.requests = Requests()
+        self.publishes = Publishes(options)
+        self.consumers = Consumers(self.requests)
+        self.calls = Calls(self.consumers)
+        self.session: Session | None = None
+        #: Fires when a session opens.
+        self.opened = Signal()
+        #: Set once the connection has ended for good.
+        self.error: Error | None = None
+        self._hello = pb.Hello(
+            protocol_version=1,
+            client_name=options.client_name,
+            producer_id=options.producer_id,
+            vhost=options.vhost,
+            user=options.user,
+            password=options.password,
+            heartbeat_ms=round(options.heartbeat * 1000),
+            accepts_window=True,
+        )
+
+    @property
+    def open_session(self) -> Session | None:
+        return self.session if self.session and self.session.open else None
+
+    def close(self, error: Error) -> None:
+        if self.error:
+            return
+        self.error = error
+        if session := self.open_session:
+            self.consumers.send(session, session.last_sent)
+            session.send(pb.ClientFrame(close=pb.Close()))
+
+    def poll(self, now: float) -> float:
+        """Runs the timers and adds frames to the session's output. Returns the time of the next call."""
+        session = self.session
+        if self.error:
+            return now
+        if not session:
+            if now < self.routers.next_attempt:
+                return self.routers.next_attempt
+            self.session = session = Session(self.routers.current, now)
+            self._hello.catalog_index = self.requests.catalog_index
+            session.send(pb.ClientFrame(hello=self._hello))
+        heartbeat = session.limits.heartbeat_ms / 1000
+        patience = 2 * heartbeat if session.open else self.routers.attempt_timeout
+        expiry = session.last_received + patience
+        if now >= expiry:
+            self.lose(Error(ErrorCode.DISCONNECTED, f"the router was silent for {patience:g} s"), now)
+            return now
+        if not session.open:
+            return expiry
+        # In this order, a request sees the effect of earlier publishes and settlements.
+        self.publishes.send(session)
+        self.consumers.send(session, now)
+        self.requests.send(session)
+        if now >= session.last_sent + heartbeat / 2:
+            session.send(pb.ClientFrame(heartbeat=pb.Heartbeat()))
+            session.last_sent = now
+        return min(expiry, session.last_sent + heartbeat / 2, self.consumers.deadline)
+
+    def receive(self, parts: list[bytes], now: float) -> None:
+        """Handles one ZeroMQ message from the router."""
+        if not self.session or self.error:
+            return
+        try:
+            frame = pb.RouterFrame.FromString(parts[0])
+            if self.session.accept(frame, now):
+                self._dispatch(self.session, frame, b"".join(parts[1:]))
+        except DecodeError:
+            text = "received a malformed frame; check that the endpoint belongs to a router"
+            self.lose(Error(ErrorCode.FRAME_ERROR, text), now)
+        except Error as error:
+            self.lose(error.copy(), now)
+
+    def lose(self, reason: Error, now: float) -> None:
+        """Ends the session or the connection attempt, and schedules the next attempt."""
+        session, self.session = self.session, None
+        if not session:
+            return
+        self.routers.failed(reason, now - session.started if session.open else 0, now)
+        if not session.open:
+            log.debug("cannot connect to %s: %s", session.endpoint, reason)
+            if self.routers.all_refused():
+                self.close(Error(reason.code, f"every router refused the client: {self.routers.describe_errors()}"))
+            return
+        log.warning("lost the connection to %s: %s", session.endpoint, reason)
+        self.routers.errors.clear()
+        self.publishes.end_session()
+        self.consumers.end_session()
+        self.requests.end_session(reason)
+        self.calls.end_session()
+        # A new session would repeat the invalid frame, or evict the program that now uses the producer id.
+        if reason.code in (ErrorCode.FRAME_ERROR, ErrorCode.NOT_ALLOWED):
+            self.close(reason)
+
+    def _dispatch(self, session: Session, frame: pb.RouterFrame, bodies: bytes) -> None:
+        kind = frame.WhichOneof("body")
+        if session.open == (kind == "hello_ok"):
+            raise Error(ErrorCode.FRAME_ERROR, f"the router sent an unexpected {kind} frame")
+        match kind:
+            case "hello_ok":
+                log.info("connected to router %s at %s", frame.hello_ok.router_id, session.endpoint)
+                session.limits, session.open = frame.hello_ok, True
+                self.publishes.begin_session(session.limits)
+                self.consumers.begin_session(session)
+                self.opened.fire()
+            case "reply":
+                self.requests.on_reply(frame.reply, bodies)
+            case "confirm":
+                self.publishes.on_confirm(frame.confirm)
+            case "return_message":
+                self.publishes.on_return(frame.return_message)
+            case "credit":
+                self.publishes.on_credit(frame.credit)
+            case "deliver":
+                self.consumers.on_deliver(session, frame.deliver, bodies)
+                self.calls.dispatch()
+            case "consumer_cancelled":
+                self.consumers.on_cancelled(frame.consumer_cancelled)
+            case "settle_ok" if frame.settle_ok.confirm_id:
+                error = frame.settle_ok.error if frame.settle_ok.HasField("error") else None
+                self.requests.on_reply(pb.Reply(request_id=frame.settle_ok.confirm_id, error=error), b"")
+            case "settle_ok":
+                log.warning("a settlement had no effect: %s", frame.settle_ok.error.text)
+            case "blocked":
+                log.warning("the broker is holding back publishes: %s", frame.blocked.reason)
+            case "unblocked":
+                log.info("the broker accepts publishes for shards %s again", list(frame.unblocked.shards))

@@ -1,0 +1,90 @@
+import itertools
+from collections import OrderedDict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from .._errors import Error, ErrorCode
+from ..v1 import client_pb2 as pb
+from .session import FRAME_OVERHEAD_BYTES, Session
+from .signal import Signal
+
+# Below the routers' default limits on outstanding requests and confirmed settlements.
+_MAX_IN_FLIGHT = 1000
+
+
+@dataclass(eq=False)
+class Request:
+    """A Request frame, or a Settle frame that asks for confirmation, and its answer."""
+
+    frame: pb.ClientFrame
+    #: Whether to send the frame again if the session ends before the answer.
+    repeatable: bool = False
+    #: Whether the frame refers to the current session, and so must not be sent in a later one.
+    session_only: bool = False
+    #: Called with the answer, even if the caller has stopped waiting.
+    on_done: Callable[["Request"], None] | None = None
+    id: int = 0
+    done: bool = False
+    abandoned: bool = False
+    error: Error | None = None
+    reply: pb.Reply = field(default_factory=pb.Reply)
+    bodies: bytes = b""
+    changed: Signal = field(default_factory=Signal)
+
+
+class Requests:
+    """Sends requests and matches them with their answers."""
+
+    def __init__(self) -> None:
+        self.catalog_index = 0
+        self._ids = itertools.count(1)
+        self._waiting: OrderedDict[int, Request] = OrderedDict()
+        self._sent: dict[int, Request] = {}
+
+    def submit(self, request: Request) -> Request:
+        request.id = next(self._ids)
+        if request.frame.HasField("settle"):
+            request.frame.settle.confirm_id = request.id
+        else:
+            request.frame.request.request_id = request.id
+        self._waiting[request.id] = request
+        return request
+
+    def abandon(self, request: Request) -> None:
+        """Ensures that a request is not sent, or not sent again, after its caller has stopped waiting."""
+        request.abandoned = True
+        self._waiting.pop(request.id, None)
+
+    def send(self, session: Session) -> None:
+        while self._waiting and len(self._sent) < _MAX_IN_FLIGHT:
+            _, request = self._waiting.popitem(last=False)
+            size, limit = request.frame.ByteSize() + FRAME_OVERHEAD_BYTES, session.limits.max_frame_bytes
+            if size > limit:
+                text = f"the request has {size} bytes, but the router accepts at most {limit} (limits.max_frame_bytes)"
+                self._finish(request, Error(ErrorCode.CONTENT_TOO_LARGE, text))
+            else:
+                self._sent[request.id] = request
+                session.send(request.frame)
+
+    def on_reply(self, reply: pb.Reply, bodies: bytes) -> None:
+        self.catalog_index = max(self.catalog_index, reply.catalog_index)
+        if request := self._sent.pop(reply.request_id, None):
+            request.reply, request.bodies = reply, bodies
+            self._finish(request, Error(reply.error.code, reply.error.text) if reply.HasField("error") else None)
+
+    def end_session(self, reason: Error) -> None:
+        text = f"the connection was lost, so the operation may or may not have taken effect ({reason})"
+        sent, waiting = self._sent, self._waiting
+        self._sent, self._waiting = {}, OrderedDict()
+        for request in [*sent.values(), *waiting.values()]:
+            if request.session_only or request.abandoned or (request.id in sent and not request.repeatable):
+                self._finish(request, Error(ErrorCode.DISCONNECTED, text))
+            else:
+                self._waiting[request.id] = request
+
+    @staticmethod
+    def _finish(request: Request, error: Error | None) -> None:
+        request.done, request.error = True, error
+        if request.on_done:
+            request.on_done(request)
+        request.changed.fire()

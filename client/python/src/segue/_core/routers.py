@@ -1,0 +1,46 @@
+import random
+
+from .._errors import Error, ErrorCode
+
+_MIN_BACKOFF = 0.05
+_MAX_BACKOFF = 2.0
+_ATTEMPT_TIMEOUT = 2.0
+# A shorter session counts as a failed attempt, so that a router that ends every session is not flooded.
+_STABLE_UPTIME = 1.0
+_REFUSALS = {ErrorCode.ACCESS_REFUSED, ErrorCode.NOT_FOUND, ErrorCode.FRAME_ERROR, ErrorCode.NOT_IMPLEMENTED}
+
+
+class Routers:
+    """Chooses the router and the time of the next connection attempt."""
+
+    def __init__(self, endpoints: list[str]) -> None:
+        self.next_attempt = 0.0
+        #: The last failure of each router since a session was open.
+        self.errors: dict[str, Error] = {}
+        self._endpoints = endpoints
+        self._index = 0
+        self._failures = 0
+
+    @property
+    def current(self) -> str:
+        return self._endpoints[self._index]
+
+    @property
+    def attempt_timeout(self) -> float:
+        return _ATTEMPT_TIMEOUT * min(1 + self._failures // len(self._endpoints), 4)
+
+    def failed(self, error: Error, uptime: float, now: float) -> None:
+        """Moves on to the next router, with a backoff once all have failed."""
+        self.errors[self.current] = error
+        self._index = (self._index + 1) % len(self._endpoints)
+        self._failures = 0 if uptime >= _STABLE_UPTIME else self._failures + 1
+        rounds, position = divmod(self._failures, len(self._endpoints))
+        if position == 0:
+            self.next_attempt = now + min(_MIN_BACKOFF * 2 ** min(rounds, 10), _MAX_BACKOFF) * random.uniform(0.5, 1)
+
+    def all_refused(self) -> bool:
+        """Returns True if every router has refused the client for a reason that a retry cannot fix."""
+        return all(router in self.errors and self.errors[router].code in _REFUSALS for router in self._endpoints)
+
+    def describe_errors(self) -> str:
+        return "; ".join(f"{router}: {self.errors.get(router, 'no answer')}" for router in self._endpoints)

@@ -1,0 +1,78 @@
+"""A received message and its settlement."""
+
+from functools import cached_property
+
+from ._core.consumers import Message
+from ._driver import Driver
+from ._errors import Error, ErrorCode
+from ._values import Properties, decode_properties
+from .v1 import types_pb2
+
+_MAX_DELAY = 3650 * 24 * 3600
+
+
+class Delivery:
+    """A message from a queue. Thread-safe.
+
+    Settle it once, with ack(), nack(), reject() or release(). These methods never wait, so asyncio code calls them
+    without `await`. They do nothing with `no_ack`, or after a reconnect or close, because the broker has then already
+    requeued the message. Settling twice raises PRECONDITION_FAILED.
+    """
+
+    def __init__(self, driver: Driver, message: Message) -> None:
+        self.body = message.body
+        #: True if the message may have been delivered before.
+        self.redelivered = message.redelivered
+        #: The number of earlier deliveries that ended without an acknowledgement.
+        self.delivery_count = message.delivery_count
+        self._driver = driver
+        self._message = message
+        self._settled = False
+
+    def __repr__(self) -> str:
+        return f"<Delivery of {len(self.body)} bytes with routing key {self.routing_key!r}>"
+
+    @property
+    def exchange(self) -> str:
+        return self._message.header.exchange
+
+    @property
+    def routing_key(self) -> str:
+        return self._message.header.routing_key
+
+    @cached_property
+    def properties(self) -> Properties:
+        return decode_properties(self._message.header.properties)
+
+    def ack(self) -> None:
+        """Removes the message from its queue. See also Connection.ack_confirmed()."""
+        self._settle(types_pb2.OUTCOME_ACK)
+
+    def nack(self, delay: float = 0) -> None:
+        """Requeues the message as a failed delivery, after `delay` seconds or else the queue's retry backoff."""
+        if not 0 <= delay <= _MAX_DELAY:
+            raise ValueError(f"the delay is {delay} seconds; it must be from 0 to ten years")
+        self._settle(types_pb2.OUTCOME_REQUEUE, round(delay * 1000))
+
+    def reject(self) -> None:
+        """Dead-letters the message, or discards it if the queue has no dead-letter exchange."""
+        self._settle(types_pb2.OUTCOME_REJECT)
+
+    def release(self) -> None:
+        """Requeues the message without counting a failed delivery."""
+        self._settle(types_pb2.OUTCOME_RELEASE)
+
+    def extend(self) -> None:
+        """Restarts the acknowledgement timeout (x-consumer-timeout). The message stays unsettled."""
+        self._settle(types_pb2.OUTCOME_EXTEND)
+
+    def _settle(self, outcome: int, delay_ms: int = 0) -> None:
+        with self._driver.lock:
+            self._mark(settled=outcome != types_pb2.OUTCOME_EXTEND)
+            self._driver.core.consumers.settle(self._message, outcome, delay_ms)
+        self._driver.wake()
+
+    def _mark(self, settled: bool) -> None:
+        if self._settled:
+            raise Error(ErrorCode.PRECONDITION_FAILED, "the delivery is already settled")
+        self._settled = settled

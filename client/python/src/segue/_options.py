@@ -1,0 +1,78 @@
+"""The settings of a connection."""
+
+import os
+from collections.abc import Callable, Sequence
+from dataclasses import KW_ONLY, dataclass, field
+from typing import ParamSpec, TypeVar
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Options:
+    """The arguments of connect(). Times are in seconds."""
+
+    #: Router endpoints, tried in order: tcp://HOST:PORT, HOST:PORT or ipc://PATH. A string may hold several, separated
+    #: by commas. The default is $SEGUE_ROUTER, or else the local router.
+    routers: str | Sequence[str] = field(default_factory=lambda: os.environ.get("SEGUE_ROUTER") or "127.0.0.1:5680")
+    _: KW_ONLY
+    vhost: str = "/"
+    #: The credentials, required if the cluster has users.
+    user: str = ""
+    password: str = field(default="", repr=False)
+    #: A file of router public keys. Without it nothing is encrypted, not even the password. Key files are read again
+    #: for each reconnect.
+    router_key_file: str | os.PathLike[str] | None = None
+    #: A file with this client's secret key. Needed only if the routers restrict client keys.
+    client_key_file: str | os.PathLike[str] | None = None
+    #: Identifies the application in the broker's logs.
+    client_name: str = "segue-python"
+    #: The id, up to 64 bytes, by which the broker recognizes resent messages. Set it only to deduplicate across
+    #: restarts of the application, and set `first_seq` to the lowest Confirmation.seq that was not confirmed.
+    producer_id: bytes = field(default_factory=lambda: os.urandom(16))
+    first_seq: int = 1
+    #: The client reconnects after two intervals without a complete frame, so the largest message must arrive in one.
+    heartbeat: float = 10.0
+    #: How long connect() tries to reach a router.
+    connect_timeout: float = 10.0
+    #: How long other operations wait, unless they are given their own timeout.
+    timeout: float = 30.0
+    #: publish() waits while this many messages, or bytes of bodies and headers, are unconfirmed.
+    max_in_flight_messages: int = 1000
+    max_in_flight_bytes: int = 64 << 20
+    #: Must not exceed the routers' limits.max_batch_messages.
+    max_batch_messages: int = 1000
+
+    def __post_init__(self) -> None:
+        if not self.endpoints:
+            raise ValueError("routers is empty; specify at least one router")
+        if not 1 <= len(self.producer_id) <= 64:
+            raise ValueError(f"producer_id has {len(self.producer_id)} bytes; it must have 1 to 64")
+        if self.client_key_file and not self.router_key_file:
+            raise ValueError("client_key_file requires router_key_file")
+        if not 0.1 <= self.heartbeat <= 600:
+            raise ValueError(f"heartbeat is {self.heartbeat}; it must be from 0.1 to 600 seconds")
+        for name in ("first_seq", "max_in_flight_messages", "max_in_flight_bytes", "max_batch_messages"):
+            if getattr(self, name) < 1:
+                raise ValueError(f"{name} is {getattr(self, name)}; it must be 1 or more")
+
+    @property
+    def endpoints(self) -> list[str]:
+        """Returns `routers` as ZeroMQ endpoints."""
+        routers = self.routers.replace(",", " ").split() if isinstance(self.routers, str) else self.routers
+        return [router if "://" in router else f"tcp://{router}" for router in routers]
+
+
+def with_arguments_of(make: Callable[P, Options]) -> Callable[[Callable[[Options], T]], Callable[P, T]]:
+    """Turns a function of one Options object into a function with the arguments of `make`."""
+
+    def decorate(function: Callable[[Options], T]) -> Callable[P, T]:
+        def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
+            return function(make(*args, **kwargs))
+
+        wrapper.__name__ = wrapper.__qualname__ = function.__name__
+        wrapper.__doc__ = function.__doc__
+        return wrapper
+
+    return decorate

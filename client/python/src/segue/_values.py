@@ -1,0 +1,125 @@
+"""Plain values of the public interface, and their conversion to and from protobuf."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+from typing import Any
+
+from .v1 import types_pb2
+
+#: Message headers or arguments. A value is None, a bool, int, float, str, bytes or datetime, a list or a Table.
+Table = Mapping[str, Any]
+
+# A router ends the session if a header is nested more than about 20 tables deep.
+_MAX_NESTING = 16
+_EPOCH = datetime.fromtimestamp(0, UTC)
+_MILLISECOND = timedelta(milliseconds=1)
+_SCALARS = {bool: "bool_value", int: "int_value", float: "double_value", str: "string_value", bytes: "bytes_value"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Properties:
+    """A message's properties: those of AMQP, plus Segue's delays and groups. Empty or 0 means not set."""
+
+    content_type: str = ""
+    content_encoding: str = ""
+    headers: Table = field(default_factory=dict)
+    #: Informational only. Durability depends on the queue.
+    delivery_mode: int = 0
+    priority: int = 0
+    correlation_id: str = ""
+    reply_to: str = ""
+    #: The time to live in milliseconds, as decimal digits.
+    expiration: str = ""
+    message_id: str = ""
+    #: Unix time in milliseconds.
+    timestamp_ms: int = 0
+    type: str = ""
+    user_id: str = ""
+    app_id: str = ""
+    #: Postpones delivery by this long, or until this Unix time.
+    delay_ms: int = 0
+    deliver_at_ms: int = 0
+    group_id: str = ""
+
+
+@dataclass(frozen=True)
+class DeclaredQueue:
+    """The result of declaring a queue. `created` is False if the queue already existed."""
+
+    name: str
+    created: bool
+    ready: int
+    consumers: int
+
+
+@dataclass(frozen=True)
+class QueueStatus:
+    """The numbers of a queue's messages in each state, and of its consumers."""
+
+    ready: int
+    unacked: int
+    delayed: int
+    consumers: int
+
+
+def encode_table(table: Table | None, depth: int = 0) -> dict[str, types_pb2.FieldValue]:
+    return {name: _encode_value(value, depth) for name, value in (table or {}).items()}
+
+
+def _encode_value(value: object, depth: int) -> types_pb2.FieldValue:
+    if depth > _MAX_NESTING:
+        raise ValueError(f"a header or argument is nested more than {_MAX_NESTING} levels deep")
+    encoded = types_pb2.FieldValue()
+    if kind := next((kind for scalar, kind in _SCALARS.items() if isinstance(value, scalar)), None):
+        setattr(encoded, kind, value)
+    elif isinstance(value, datetime):
+        encoded.timestamp_ms = (value.astimezone(UTC) - _EPOCH) // _MILLISECOND
+    elif isinstance(value, Mapping):
+        encoded.table_value.CopyFrom(types_pb2.FieldTable(fields=encode_table(value, depth + 1)))
+    elif isinstance(value, list | tuple):
+        encoded.array_value.CopyFrom(types_pb2.FieldArray(values=[_encode_value(item, depth + 1) for item in value]))
+    elif value is not None:
+        raise TypeError(f"a header or argument cannot have type {type(value).__name__}; convert it to str or bytes")
+    return encoded
+
+
+def _decode_value(value: types_pb2.FieldValue) -> object:
+    match value.WhichOneof("kind"):
+        case None:
+            return None
+        case "timestamp_ms":
+            try:
+                return _EPOCH + value.timestamp_ms * _MILLISECOND
+            except OverflowError:
+                return value.timestamp_ms  # outside the years 1 to 9999
+        case "table_value":
+            return {name: _decode_value(item) for name, item in value.table_value.fields.items()}
+        case "array_value":
+            return [_decode_value(item) for item in value.array_value.values]
+        case scalar:
+            return getattr(value, str(scalar))
+
+
+def decode_properties(encoded: types_pb2.Properties) -> Properties:
+    values = {key.name: value for key, value in encoded.ListFields() if key.name in Properties.__dataclass_fields__}
+    values["headers"] = {name: _decode_value(value) for name, value in encoded.headers.items()}
+    return Properties(**values)
+
+
+def encode_header(exchange: str, routing_key: str, mandatory: bool, properties: Properties | None) -> bytes:
+    """Returns a serialized MessageHeader. Equal headers give equal bytes, so a batch can share them."""
+    address = _encode_address(exchange, routing_key, mandatory)
+    if properties is None:
+        return address
+    values = {name: value for name, value in vars(properties).items() if value}
+    values["headers"] = encode_table(properties.headers)
+    # Concatenating serialized protobuf messages merges them.
+    header = types_pb2.MessageHeader(properties=types_pb2.Properties(**values))
+    return address + header.SerializeToString(deterministic=True)
+
+
+@lru_cache(maxsize=1024)
+def _encode_address(exchange: str, routing_key: str, mandatory: bool) -> bytes:
+    return types_pb2.MessageHeader(exchange=exchange, routing_key=routing_key, mandatory=mandatory).SerializeToString()
