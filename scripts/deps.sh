@@ -13,6 +13,11 @@ group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck pyt
   python3-jsonschema openssl prometheus)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest)
 group_test+=(chromium chromium-driver python3-selenium)
+  nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
+group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck)
+# For the Python client.
+group_test+=(python3-zmq python3-protobuf python3-pytest python3-pip python3-venv python3-setuptools python3-wheel
+  mypy mypy-protobuf)
 
 quiet=false
 packages=()

@@ -1,0 +1,55 @@
+"""Installs the package as a user would, so that the tests see the current schema, and provides the fixtures."""
+
+import importlib
+import subprocess
+import sys
+import tempfile
+
+import pytest
+from python_cluster import PACKAGE, Cluster, Proxy
+
+INSTALLED = tempfile.TemporaryDirectory(prefix="segue-python-")
+PIP = [sys.executable, "-m", "pip", "--quiet", "--no-cache-dir", "install", "--no-build-isolation", "--no-index"]
+subprocess.run([*PIP, "--root-user-action=ignore", "--no-deps", "--target", INSTALLED.name, PACKAGE], check=True)
+sys.path.insert(0, INSTALLED.name)
+segue = importlib.import_module("segue")
+
+
+def pytest_unconfigure():
+    INSTALLED.cleanup()
+
+
+@pytest.fixture(scope="session")
+def installed():
+    """The directory that holds the installed package."""
+    return INSTALLED.name
+
+
+@pytest.fixture(scope="session")
+def cluster():
+    """A cluster for tests that leave its processes alone, and use only their own queues and exchanges."""
+    with Cluster() as started:
+        yield started
+
+
+@pytest.fixture
+def connection(cluster):
+    with segue.connect(cluster.routers) as opened:
+        yield opened
+
+
+@pytest.fixture
+def name(request):
+    """A name that no other test uses."""
+    return request.node.name
+
+
+@pytest.fixture
+def queue(connection, name):
+    return connection.declare_queue(name).name
+
+
+@pytest.fixture
+def proxy(cluster):
+    with Proxy(cluster.routers[0]) as started:
+        yield started

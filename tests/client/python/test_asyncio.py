@@ -1,0 +1,83 @@
+import asyncio
+
+import pytest
+import segue
+from python_checks import drain, fails_with, fill
+from python_cluster import LONG, eventually
+
+
+def test_both_interfaces_have_the_same_methods():
+    for blocking, suspending in [(segue.Connection, segue.aio.Connection), (segue.Consumer, segue.aio.Consumer)]:
+        assert {name for name in vars(blocking) if name[0] != "_"} == {n for n in vars(suspending) if n[0] != "_"}
+
+
+def test_tasks_publish_and_consume_concurrently(cluster, name):
+    async def consume(connection, count):
+        bodies = []
+        async with await connection.consume(name) as consumer:
+            async for delivery in consumer:
+                bodies.append(int(delivery.body))
+                delivery.ack()
+                if len(bodies) == count:
+                    return bodies
+
+    async def publish(connection, number):
+        await connection.wait_for_confirm(await connection.publish(name, str(number)))
+
+    async def main():
+        async with await segue.aio.connect(cluster.routers, max_in_flight_messages=100) as connection:
+            await connection.declare_queue(name)
+            received, *_ = await asyncio.gather(consume(connection, 500), *(publish(connection, n) for n in range(500)))
+            assert sorted(received) == list(range(500))
+            with fails_with("NOT_FOUND"):
+                await connection.get("missing")
+
+    asyncio.run(asyncio.wait_for(main(), LONG))
+
+
+def test_more_concurrent_requests_and_calls_than_the_router_allows_at_once(cluster, queue):
+    async def serve(connection):
+        async for request in await connection.consume(queue, no_ack=True):
+            await connection.reply(request, request.body)
+
+    async def main():
+        async with await segue.aio.connect(cluster.routers) as connection:
+            await asyncio.gather(*(connection.queue_status(queue) for _ in range(2500)))
+            server = asyncio.create_task(serve(connection))
+            replies = await asyncio.gather(*(connection.call(queue, str(number)) for number in range(200)))
+            assert [int(reply.body) for reply in replies] == list(range(200))
+        await server
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("operation", ["get", "consume"])
+def test_a_cancelled_task_keeps_no_message(cluster, connection, queue, operation):
+    async def main():
+        async with await segue.aio.connect(cluster.routers) as cancelled:
+            task = asyncio.create_task(getattr(cancelled, operation)(queue))
+            await asyncio.sleep(0)  # runs the task until it waits
+            if task.done():
+                return False
+            eventually(lambda: connection.queue_status(queue).unacked == 1)
+            task.cancel()
+            await asyncio.wait([task])
+            eventually(lambda: connection.queue_status(queue) == segue.QueueStatus(1, 0, 0, 0))
+            return True
+
+    bodies = fill(connection, queue, 1)
+    eventually(lambda: asyncio.run(main()))
+    assert drain(connection, queue) == bodies
+
+
+def test_publishing_survives_a_reconnect(proxy, connection, queue):
+    async def main():
+        async with await segue.aio.connect(proxy.endpoint) as publisher:
+            for number in range(5000):
+                await publisher.publish(queue, str(number))
+                if number == 2500:
+                    proxy.disconnect()
+
+    asyncio.run(main())
+    assert proxy.connections > 1
+    assert drain(connection, queue) == [b"%d" % number for number in range(5000)]

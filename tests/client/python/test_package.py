@@ -1,0 +1,39 @@
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+from python_cluster import LONG, PACKAGE, ROOT, Cluster
+
+EXAMPLES = re.findall(r"```python\n(.*?)```", (PACKAGE / "README.md").read_text(), re.DOTALL)
+
+
+def test_the_readme_examples_run(installed):
+    with Cluster() as cluster:
+        environment = {"PYTHONPATH": installed, "SEGUE_ROUTER": cluster.routers[0]}
+        printed = [
+            subprocess.check_output([sys.executable, "-c", example], env=environment, text=True, timeout=LONG)
+            for example in EXAMPLES
+        ]
+    assert printed == ["", "message 1 is on disk\n", "b'order 1'\nb'order 2'\nb'order 3'\n", "b'desserts'\n"]
+
+
+def test_types(installed, tmp_path):
+    """Checks the package and the examples, and that a type checker finds a user's mistakes."""
+    shutil.copytree(f"{installed}/segue", tmp_path / "segue")
+    assert (tmp_path / "segue/py.typed").exists()
+    schema = ["segue/v1/client.proto", "segue/v1/types.proto"]
+    subprocess.run(["protoc", f"-I{ROOT}/common/proto", f"--mypy_out=quiet:{tmp_path}", *schema], check=True)
+    for number, example in enumerate(EXAMPLES):
+        (tmp_path / f"example{number}.py").write_text(example)
+    # In strict mode, each comment is an error unless its line has that mistake.
+    (tmp_path / "mistakes.py").write_text(
+        "import segue\n"
+        "connection = segue.connect(usr='me')  # type: ignore[call-arg]\n"
+        "connection.publish('q', 5)  # type: ignore[arg-type]\n"
+        "connection.consume('q').receive().ack()  # type: ignore[union-attr]\n"
+    )
+    command = [sys.executable, "-m", "mypy", f"--config-file={PACKAGE}/pyproject.toml", f"--cache-dir={os.devnull}", "."]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr

@@ -1,0 +1,124 @@
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import segue
+from python_checks import drain, fails_with, fill
+from python_cluster import LONG, Cluster, Proxy, eventually
+
+
+@pytest.mark.parametrize("routers", [1, 2], ids=["restart", "failover"])
+def test_killing_routers_during_pipelined_publishing_loses_and_repeats_nothing(routers):
+    with Cluster(routers) as cluster, segue.connect(cluster.routers) as connection:
+        connection.declare_queue("q")
+        bodies = [b"%d" % number for number in range(30_000)]
+        confirmations = []
+        for number, body in enumerate(bodies):
+            confirmations.append(connection.publish("q", body))
+            if number % 7000 == 6999:
+                eventually(lambda: connection.router)
+                victim = cluster.router_id(connection.router)
+                cluster.kill(victim)
+                cluster.start(victim)
+        connection.wait_for_confirms()
+        assert all(each.done and not each.error for each in confirmations)
+        assert drain(connection, "q") == bodies
+
+
+def test_messages_that_were_stored_but_not_confirmed_are_not_stored_again():
+    with Cluster(routers=2) as cluster, Proxy(cluster.routers[0]) as proxy:
+        with segue.connect(cluster.routers[1]) as observer:
+            observer.declare_queue("q")
+            with segue.connect([proxy.endpoint, cluster.routers[1]]) as connection:
+                assert connection.router == proxy.endpoint
+                proxy.drop_replies = True
+                confirmations = [connection.publish("q", b"%d" % number) for number in range(500)]
+                eventually(lambda: observer.queue_status("q").ready == 500)
+                assert not any(each.done for each in confirmations)
+                cluster.kill("r1")
+                connection.publish("q", b"500")
+                connection.wait_for_confirms()
+                assert connection.router == cluster.routers[1]
+            assert drain(observer, "q") == [b"%d" % number for number in range(501)]
+
+
+def test_consumers_resume_after_failover_and_node_restart():
+    with Cluster(routers=2) as cluster, segue.connect(cluster.routers) as connection:
+        connection.declare_queue("q")
+        fill(connection, "q", 4)
+        consumer = connection.consume("q", prefetch=2)
+        connection.ack_confirmed(consumer.receive(LONG))
+        stale = [consumer.receive(LONG), consumer.receive(LONG)]
+        cluster.kill(cluster.router_id(connection.router))
+        again = [consumer.receive(LONG), consumer.receive(LONG)]
+        assert [(each.body, each.redelivered) for each in again] == [(b"1", True), (b"2", True)]
+        # Tags start again in the new session, where the old tags would settle other messages.
+        stale[0].ack()
+        with fails_with("DISCONNECTED"):
+            connection.ack_confirmed(stale[1])
+        assert connection.queue_status("q") == segue.QueueStatus(1, 2, 0, 1)
+        cluster.kill("n1")
+        cluster.start("n1")
+        for body in (b"1", b"2", b"3"):
+            delivery = consumer.receive(LONG)
+            assert delivery.body == body
+            connection.ack_confirmed(delivery)
+
+
+def test_a_silent_router_is_replaced_and_a_declare_is_repeated(proxy, name):
+    with segue.connect(proxy.endpoint, heartbeat=0.5) as connection:
+        proxy.drop_replies = True
+        assert connection.declare_queue(name).name == name
+        assert proxy.connections > 1
+
+
+def test_a_purge_is_not_repeated(proxy, connection, queue):
+    fill(connection, queue, 1)
+    with ThreadPoolExecutor() as pool, segue.connect(proxy.endpoint) as purger:
+        proxy.drop_replies = True
+        purged = pool.submit(purger.purge_queue, queue)
+        eventually(lambda: connection.queue_status(queue).ready == 0)
+        proxy.disconnect()
+        with fails_with("DISCONNECTED", match="may or may not"):
+            purged.result()
+
+
+def test_a_call_fails_with_its_session_and_later_calls_work(proxy, connection, queue):
+    requests = connection.consume(queue, no_ack=True)
+    with ThreadPoolExecutor() as pool, segue.connect(proxy.endpoint) as caller:
+        reply = pool.submit(caller.call, queue, b"lost")
+        assert requests.receive(LONG).body == b"lost"
+        proxy.disconnect()
+        with fails_with("DISCONNECTED"):
+            reply.result()
+        reply = pool.submit(caller.call, queue, b"second")
+        request = requests.receive(LONG)
+        connection.reply(request, request.body)
+        assert reply.result().body == b"second"
+
+
+def test_a_consumer_of_an_exclusive_queue_reports_that_the_queue_is_gone(proxy, name):
+    with segue.connect(proxy.endpoint) as connection:
+        consumer = connection.consume(connection.declare_queue(name, exclusive=True).name)
+        proxy.disconnect()
+        with pytest.raises(segue.Error) as caught:
+            consumer.receive(LONG)
+        assert caught.value.code in (segue.ErrorCode.NOT_FOUND, segue.ErrorCode.RESOURCE_LOCKED)
+
+
+def test_a_producer_id_deduplicates_across_connections_and_has_one_owner(cluster, connection, queue):
+    with segue.connect(cluster.routers, producer_id=queue.encode()[:64]) as first:
+        fill(first, queue, 3)
+        with segue.connect(cluster.routers, producer_id=queue.encode()[:64], first_seq=3) as second:
+            assert [second.publish(queue, body).seq for body in (b"2", b"3")] == [3, 4]
+        eventually(lambda: first.router is None)
+        with fails_with("NOT_ALLOWED"):
+            first.publish(queue, b"evicted")
+    assert drain(connection, queue) == [b"0", b"1", b"2", b"3"]
+
+
+def test_unusable_endpoints_are_skipped_and_named(cluster, tmp_path):
+    dead = f"ipc://{tmp_path}/none"
+    with segue.connect(["nonsense", dead, *cluster.routers]) as connection:
+        assert connection.router == cluster.routers[0]
+    with fails_with("DISCONNECTED", match=dead):
+        segue.connect(dead, connect_timeout=0.1)

@@ -1,0 +1,65 @@
+import subprocess
+
+import pytest
+import segue
+from python_checks import drain, fails_with, fill
+from python_cluster import Cluster, eventually, program
+
+
+@pytest.fixture
+def keys(tmp_path):
+    for name in ("router", "next", "client", "stranger"):
+        subprocess.run([program("segue"), "keygen", tmp_path / name], check=True, capture_output=True)
+    return tmp_path
+
+
+def test_login():
+    with Cluster(security={"require_login": True}, environment={"SEGUE_ADMIN_PASSWORD": "right password"}) as cluster:
+        with segue.connect(cluster.routers, user="admin", password="right password") as connection:
+            connection.declare_queue("q")
+        with fails_with("ACCESS_REFUSED"):
+            segue.connect(cluster.routers, user="admin", password="wrong")
+        with fails_with("ACCESS_REFUSED"):
+            segue.connect(cluster.routers)
+        with fails_with("NOT_FOUND"):
+            segue.connect(cluster.routers, user="admin", password="right password", vhost="missing")
+    assert "secret" not in repr(segue.Options(password="secret"))
+
+
+def test_encryption_and_key_rotation(keys):
+    trusted = keys / "trusted.pub"
+    trusted.write_text("# routers\n" + (keys / "router.pub").read_text())
+    with Cluster(security={"router_key_file": str(keys / "router")}) as cluster:
+        with segue.connect(cluster.routers, router_key_file=trusted) as connection:
+            connection.declare_queue("q")
+            trusted.write_text(trusted.read_text() + (keys / "next.pub").read_text())
+            cluster.config["security"]["router_key_file"] = str(keys / "next")
+            cluster.kill("r1")
+            cluster.start("r1")
+            assert fill(connection, "q", 100) == drain(connection, "q")
+
+
+def test_wrong_keys_are_refused(keys, caplog):
+    def assert_refused(reason, **options):
+        def refused():
+            with fails_with("DISCONNECTED"):
+                segue.connect(cluster.routers, connect_timeout=0.1, **options)
+            return reason in caplog.text
+
+        caplog.clear()
+        eventually(refused)
+
+    caplog.set_level("DEBUG", "segue")
+    security = {"router_key_file": str(keys / "router"), "client_keys_file": str(keys / "client.pub")}
+    with Cluster(security=security) as cluster:
+        segue.connect(cluster.routers, router_key_file=keys / "router.pub", client_key_file=keys / "client").close()
+        assert_refused("handshake failed")
+        assert_refused("handshake failed", router_key_file=keys / "next.pub", client_key_file=keys / "client")
+        assert_refused("client's key", router_key_file=keys / "router.pub", client_key_file=keys / "stranger")
+
+
+def test_unusable_key_files(keys):
+    with pytest.raises(ValueError, match="no valid public key"):
+        segue.connect(router_key_file=keys / "router")
+    with pytest.raises(FileNotFoundError):
+        segue.connect(router_key_file=keys / "missing")
