@@ -38,7 +38,7 @@ def test_outcomes(connection, name):
     assert (letter.body, letter.properties.headers["x-death"][0]["reason"]) == (b"0", "rejected")
 
 
-def test_extend_leaves_a_delivery_unsettled(connection, queue, caplog):
+def test_extend(connection, queue, caplog):
     fill(connection, queue, 1)
     delivery = connection.consume(queue, arguments={"x-consumer-timeout": 3_600_000}).receive(LONG)
     delivery.extend()
@@ -46,6 +46,13 @@ def test_extend_leaves_a_delivery_unsettled(connection, queue, caplog):
     connection.ack_confirmed(delivery)
     assert connection.queue_status(queue) == segue.QueueStatus(0, 0, 0, 1)
     assert not caplog.text
+
+    # The broker's complaint about a delivery that has timed out shows that extend() reaches it.
+    fill(connection, connection.declare_queue(queue + ".short").name, 1)
+    with connection.consume(queue + ".short", arguments={"x-consumer-timeout": 1}) as consumer:
+        expired, _ = consumer.receive(LONG), consumer.receive(LONG)
+        expired.extend()
+        eventually(lambda: "had no effect" in caplog.text)
 
 
 def test_prefetch(connection, queue):
@@ -133,7 +140,7 @@ def test_failed_calls(connection, queue):
 
 
 def test_an_idle_application_keeps_its_session(cluster, name):
-    with segue.connect(cluster.routers, heartbeat=1) as connection:
+    with segue.connect(cluster.routers, heartbeat=2) as connection:
         connection.declare_queue(name, exclusive=True)
-        time.sleep(2.5)  # the behaviour under test: more than two heartbeat intervals without a call
+        time.sleep(5)  # the behaviour under test: more than two heartbeat intervals without a call
         assert fill(connection, name, 1) == drain(connection, name)

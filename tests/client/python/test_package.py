@@ -34,6 +34,6 @@ def test_types(installed, tmp_path):
         "connection.publish('q', 5)  # type: ignore[arg-type]\n"
         "connection.consume('q').receive().ack()  # type: ignore[union-attr]\n"
     )
-    command = [sys.executable, "-m", "mypy", f"--config-file={PACKAGE}/pyproject.toml", f"--cache-dir={os.devnull}", "."]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    options = [f"--config-file={PACKAGE}/pyproject.toml", f"--cache-dir={os.devnull}"]
+    result = subprocess.run([sys.executable, "-m", "mypy", *options, "."], cwd=tmp_path, capture_output=True, text=True)
     assert result.returncode == 0, result.stdout + result.stderr

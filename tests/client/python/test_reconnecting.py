@@ -15,7 +15,6 @@ def test_killing_routers_during_pipelined_publishing_loses_and_repeats_nothing(r
         for number, body in enumerate(bodies):
             confirmations.append(connection.publish("q", body))
             if number % 7000 == 6999:
-                eventually(lambda: connection.router)
                 victim = cluster.router_id(connection.router)
                 cluster.kill(victim)
                 cluster.start(victim)
@@ -44,17 +43,17 @@ def test_messages_that_were_stored_but_not_confirmed_are_not_stored_again():
 def test_consumers_resume_after_failover_and_node_restart():
     with Cluster(routers=2) as cluster, segue.connect(cluster.routers) as connection:
         connection.declare_queue("q")
-        fill(connection, "q", 4)
+        fill(connection, "q", 3)
         consumer = connection.consume("q", prefetch=2)
         connection.ack_confirmed(consumer.receive(LONG))
         stale = [consumer.receive(LONG), consumer.receive(LONG)]
         cluster.kill(cluster.router_id(connection.router))
         again = [consumer.receive(LONG), consumer.receive(LONG)]
         assert [(each.body, each.redelivered) for each in again] == [(b"1", True), (b"2", True)]
-        # Tags start again in the new session, where the old tags would settle other messages.
         stale[0].ack()
         with fails_with("DISCONNECTED"):
             connection.ack_confirmed(stale[1])
+        connection.wait_for_confirm(connection.publish("q", b"3"))
         assert connection.queue_status("q") == segue.QueueStatus(1, 2, 0, 1)
         cluster.kill("n1")
         cluster.start("n1")
@@ -62,6 +61,17 @@ def test_consumers_resume_after_failover_and_node_restart():
             delivery = consumer.receive(LONG)
             assert delivery.body == body
             connection.ack_confirmed(delivery)
+
+
+def test_an_old_delivery_cannot_settle_the_message_that_now_has_its_tag(proxy, connection, queue):
+    fill(connection, queue, 1)
+    with segue.connect(proxy.endpoint) as worker:
+        stale = worker.get(queue)
+        proxy.disconnect()
+        eventually(lambda: proxy.connections > 1 and worker.queue_status(queue).ready == 1)
+        assert worker.get(queue).redelivered
+        stale.ack()
+        assert worker.queue_status(queue).unacked == 1
 
 
 def test_a_silent_router_is_replaced_and_a_declare_is_repeated(proxy, name):
