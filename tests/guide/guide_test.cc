@@ -109,6 +109,7 @@ class Guide : public ::testing::Test {
     const std::filesystem::path bin = SEGUE_BIN_DIR;
     std::filesystem::create_directories(dir_.path() + "/segue/build");
     std::filesystem::create_symlink(bin.parent_path(), dir_.path() + "/segue/build/release");
+    std::filesystem::create_symlink(SEGUE_SOURCE_DIR "/client", dir_.path() + "/segue/client");
     environment_ = {"HOME=" + dir_.path(), "SEGUE_ROUTER=" + router(), "CXX=" SEGUE_CXX,
                     "CXXFLAGS=" SEGUE_CXX_FLAGS,
                     "PATH=" + bin.string() + ":/usr/local/bin:/usr/bin:/bin"};
