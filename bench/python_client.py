@@ -83,9 +83,10 @@ def publish_with_segue(segue, port, body, count, window):
     """Returns the seconds from the first publish to the last confirm."""
     with segue.connect(f"127.0.0.1:{port}", max_in_flight_messages=window, connect_timeout=START_TIMEOUT) as connection:
         connection.declare_queue(QUEUE, arguments={"x-durability": "sync"})
+        properties = segue.Properties(delivery_mode=2)  # has no effect, but gives both clients the same work
         start = time.perf_counter()
         for _ in range(count):
-            connection.publish(QUEUE, body)
+            connection.publish(QUEUE, body, properties=properties)
         connection.wait_for_confirms()
         elapsed = time.perf_counter() - start
         assert connection.delete_queue(QUEUE) == count

@@ -1,9 +1,10 @@
 """Plain values of the public interface, and their conversion to and from protobuf."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
+from operator import attrgetter
 from typing import Any
 
 from .v1 import types_pb2
@@ -42,6 +43,10 @@ class Properties:
     delay_ms: int = 0
     deliver_at_ms: int = 0
     group_id: str = ""
+
+
+_SCALAR_PROPERTIES = [each.name for each in fields(Properties) if each.name != "headers"]
+_get_scalars = attrgetter(*_SCALAR_PROPERTIES)
 
 
 @dataclass(frozen=True)
@@ -103,7 +108,7 @@ def _decode_value(value: types_pb2.FieldValue) -> object:
 
 
 def decode_properties(encoded: types_pb2.Properties) -> Properties:
-    values = {key.name: value for key, value in encoded.ListFields() if key.name in Properties.__dataclass_fields__}
+    values = {key.name: value for key, value in encoded.ListFields() if key.name in _SCALAR_PROPERTIES}
     values["headers"] = {name: _decode_value(value) for name, value in encoded.headers.items()}
     return Properties(**values)
 
@@ -113,11 +118,20 @@ def encode_header(exchange: str, routing_key: str, mandatory: bool, properties: 
     address = _encode_address(exchange, routing_key, mandatory)
     if properties is None:
         return address
-    values = {name: value for name, value in vars(properties).items() if value}
-    values["headers"] = encode_table(properties.headers)
-    # Concatenating serialized protobuf messages merges them.
-    header = types_pb2.MessageHeader(properties=types_pb2.Properties(**values))
-    return address + header.SerializeToString(deterministic=True)
+    # Concatenating serialized protobuf messages merges them. Headers are mutable, so they cannot be cached.
+    scalars = _get_scalars(properties)
+    if properties.headers:
+        return address + _encode_properties(scalars, properties.headers)
+    return address + _encode_cached(scalars)
+
+
+def _encode_properties(scalars: tuple[Any, ...], headers: Table | None = None) -> bytes:
+    values = {name: value for name, value in zip(_SCALAR_PROPERTIES, scalars) if value}
+    encoded = types_pb2.Properties(headers=encode_table(headers), **values)
+    return types_pb2.MessageHeader(properties=encoded).SerializeToString(deterministic=True)
+
+
+_encode_cached = lru_cache(maxsize=1024)(_encode_properties)
 
 
 @lru_cache(maxsize=1024)
