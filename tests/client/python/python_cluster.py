@@ -73,7 +73,9 @@ class Cluster:
         return [member for member, process in self._processes.items() if process.poll() is not None]
 
     def start(self, member):
-        (self._path / "cluster.yaml").write_text(json.dumps(self.config))
+        # Another process may be reading the file, so replace it atomically.
+        (self._path / "new.yaml").write_text(json.dumps(self.config))
+        (self._path / "new.yaml").rename(self._path / "cluster.yaml")
         # setpriv ends the process if the tests are killed.
         command = ["setpriv", "--pdeathsig", "KILL", program("segue-router" if member[0] == "r" else "segue-node")]
         with open(self._path / "log", "a") as log:
