@@ -9,15 +9,11 @@ group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotob
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libspdlog-dev libfmt-dev libcli11-dev
   nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev prometheus-cpp-dev
   libjs-chart.js libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
-group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest python3-yaml
-  python3-jsonschema openssl prometheus)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest)
-group_test+=(chromium chromium-driver python3-selenium)
-  nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
-group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck)
+# For the HTTP API, the metrics and the console.
+group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
 # For the Python client.
-group_test+=(python3-zmq python3-protobuf python3-pytest python3-pip python3-venv python3-setuptools python3-wheel
-  mypy mypy-protobuf)
+group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 
 quiet=false
 packages=()
