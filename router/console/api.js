@@ -1,5 +1,7 @@
 // The client of the management API, and the login that it sends.
 
+import {sentence} from './format.js';
+
 const READ_TIMEOUT_MS = 20000;
 const WRITE_TIMEOUT_MS = 120000;
 const LOGIN_KEY = 'segue.login';
@@ -12,7 +14,7 @@ export const events = new EventTarget();
 /** A failed request. `status` is 0 if the router did not answer. */
 export class ApiError extends Error {
   constructor(status, code, reason) {
-    super(reason);
+    super(sentence(reason));
     this.status = status;
     this.forbidden = code === 'access_refused' || status === 403;
     this.loginRefused = status === 401 && !this.forbidden;

@@ -3,7 +3,7 @@
 import {path, post, remove} from './api.js';
 import {act, input, openForm, select} from './dialog.js';
 import {h} from './dom.js';
-import {bytes, count, duration, percent, plural, rate, rateOf} from './format.js';
+import {bytes, count, duration, percent, plural, rate, rateOf, sentence} from './format.js';
 import {session} from './session.js';
 import {buttons, number, table, text} from './table.js';
 import {badge, banner, button, card, facts, header, loaded, meter, muted, rowButton}
@@ -113,7 +113,8 @@ function map(nodes, shards) {
   const key = (style, label) => h('li', h('i.shard', {class: style}), label);
   return [
     shards.filter((shard) => shard.move_failure && !shard.move).map((shard) =>
-      banner('warn', `The last move of shard ${shard.shard} failed.`, shard.move_failure)),
+      banner('warn', `The last move of shard ${shard.shard} failed.`,
+        sentence(shard.move_failure))),
     h('ul.legend', key('used', 'Shard with queues'), key('', 'Empty'), key('leaving', 'Leaving'),
       key('arriving', 'Arriving'), key('bad', 'Unavailable or blocked')),
     h('div.nodes', nodes.map((node) => nodeCard(node, nodes, shards))),

@@ -12,6 +12,10 @@ export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? '
 export const percent = (part, total) => `${total ? Math.min(100, (100 * part) / total) : 0}%`;
 export const clock = (ms) => new Date(ms).toLocaleTimeString('en-GB');
 
+/** Turns one of the router's messages into a sentence. */
+export const sentence = (text) =>
+  text.replace(/^./, (letter) => letter.toUpperCase()).replace(/[^.]$/, '$&.');
+
 export const bytes = known((value) => {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
   let unit = 0;

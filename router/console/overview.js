@@ -3,7 +3,7 @@
 import {trafficCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {h} from './dom.js';
-import {bytes, count, duration, plural, rate, rateOf} from './format.js';
+import {bytes, count, duration, plural, rate, rateOf, sentence} from './format.js';
 import {session} from './session.js';
 import {number, table, text} from './table.js';
 import {badge, banner, card, header, loaded, meter, tile} from './widgets.js';
@@ -20,7 +20,7 @@ const ALARMS = {
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(resource === 'clock_skew' ? 'warn' : 'bad',
-    `${ALARMS[resource] ?? resource}${node ? `: ${node}` : ''}.`, reason);
+    `${ALARMS[resource] ?? resource}${node ? `: ${node}` : ''}.`, sentence(reason));
 
 const NODE_COLUMNS = [
   text('Node', (node) => h('strong', node.name)),

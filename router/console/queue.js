@@ -66,12 +66,14 @@ const deleteQueue = (url, queue) => confirmDelete('queue', queue.name,
   });
 
 const tiles = (queue) => h('dl.tiles',
-  tile('Ready', count(queue.messages_ready), `${count(queue.messages_delayed)} delayed`),
+  tile('Ready', count(queue.messages_ready),
+    queue.messages_delayed != null && `${count(queue.messages_delayed)} delayed`),
   tile('Unacknowledged', count(queue.messages_unacknowledged),
     queue.consumers != null && plural(queue.consumers, 'consumer')),
   tile('Oldest message', oldestAge(queue), 'at the head of the queue'),
-  tile('Message bodies', bytes(queue.message_bytes), `${bytes(queue.memory)} in memory`),
-  tile('On disk', bytes(queue.disk_bytes), 'in segment files'));
+  tile('Message bodies', bytes(queue.message_bytes), 'in this queue'),
+  tile('On disk', bytes(queue.disk_bytes),
+    queue.memory != null && `${bytes(queue.memory)} in memory`));
 
 const settings = (queue) => card('Settings', null, h('div.body', facts(
   ['Durable', queue.durable ? 'yes' : 'no'],

@@ -26,6 +26,7 @@ class Poll {
   data;
   error;
   started;
+  #answered;
   #timer;
   #finished = -Infinity;
   #running = false;
@@ -33,6 +34,11 @@ class Poll {
 
   constructor(url, seconds, changed) {
     Object.assign(this, {url, seconds, changed});
+  }
+
+  /** Whether `data` belongs to an earlier URL, such as the previous page of a list. */
+  get outdated() {
+    return this.#answered !== evaluate(this.url);
   }
 
   /** Requests now, or right after the request in flight. */
@@ -51,6 +57,7 @@ class Poll {
       // While the router is unreachable, the last answer stays on the screen, marked as stale.
       if (error?.status !== 0) this.data = data;
       this.error = error;
+      this.#answered = url;
     }
     if (this.#again) this.refresh();
     else this.schedule();

@@ -89,7 +89,7 @@ export function segmentsCard(scope, queueUrl) {
 
   function body({items, more}) {
     const dense = items.length > LABELLED_BARS;
-    const [narrowest, widest] = dense ? [6, 32] : [20, 150];
+    const [narrowest, widest] = dense ? [6, 32] : [20, 128];
     const valid = sum(items, 'valid_bytes');
     const key = (style, label, value) => h('li', h('i', {class: style}), label, h('strong', value));
     return [

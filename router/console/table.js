@@ -138,5 +138,8 @@ export function list(scope, options) {
                       : empty(`No ${noun}`, options.hint);
   }
 
-  return () => [(search || byVhost) && toolbar(), loaded(poll, body)];
+  return () => [
+    (search || byVhost) && toolbar(),
+    h('div.results', {'aria-busy': poll.outdated}, loaded(poll, body)),
+  ];
 }

@@ -49,8 +49,8 @@ export function vhostsPage(scope) {
         h('a', {href: path`#/queues?vhost=${name}`}, count(queues)), 'queues'),
       number('Connections', ({connections}) => count(connections), 'connections'),
       session.admin && buttons((vhost) => [
-        vhost.name !== '/' && rowButton('Delete', vhost.name, () => deleteVhost(vhost)),
         rowButton('Edit', vhost.name, () => editVhost(vhost)),
+        vhost.name !== '/' && rowButton('Delete', vhost.name, () => deleteVhost(vhost)),
       ]),
     ],
     key: (vhost) => vhost.name,
