@@ -48,6 +48,7 @@ endfunction()
 
 segue_tests(common LIBRARIES segue_common)
 segue_tests(storage LIBRARIES segue_storage OPTIMIZE)
+segue_tests(http LIBRARIES segue_http)
 segue_tests(node LIBRARIES segue_node_core)
 segue_tests(router LIBRARIES segue_router_core)
 segue_tests(simulation LIBRARIES segue_node_core segue_router_core OPTIMIZE)
