@@ -79,7 +79,11 @@ ApiSession::ApiSession(const Session& session, PostToRouter post, std::shared_pt
       channel_(std::move(channel)) {}
 
 ApiSession::~ApiSession() {
-  post([](SessionCore&, Session& session) { session.drop(Status(Code::kOk, "request complete")); });
+  post([](SessionCore&, Session& session) {
+    // Messages that a failed request leaves unsettled must not approach their delivery limit.
+    session.set_interrupted();
+    session.drop(Status(Code::kOk, "request complete"));
+  });
 }
 
 void ApiSession::post(std::function<void(SessionCore&, Session&)> task) {

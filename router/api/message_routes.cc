@@ -103,10 +103,7 @@ Reply get_messages(Call& call) {
     row.begin_object().field("redelivered", delivery->redelivered);
     row.field("message_count", delivery->remaining);
     write_message(row, delivery->message.header, delivery->message.body, format);
-    if (const Status added = rows.add(call, row); !added) {
-      SEGUE_RETURN_IF_ERROR(call.session.settle(tags, v1::OUTCOME_RELEASE));
-      return added;
-    }
+    SEGUE_RETURN_IF_ERROR(rows.add(call, row));
   }
   SEGUE_RETURN_IF_ERROR(call.session.settle(tags, mode->second));
   return ok(rows.array.end_array());
