@@ -97,24 +97,26 @@ class ConnectionClose final : public EveryRouterCommand {
     const std::size_t slash = id_.rfind('/');
     const auto session =
         parse_number(id_.substr(slash + 1), 1, std::numeric_limits<std::uint64_t>::max());
-    if (slash == std::string::npos || slash == 0 || !session) {
+    if (slash == 0 || !session) {
       return usage_error(fmt::format("{} is not an id from `segue connection list`, such as r1/17",
                                      quote_argument(id_)));
     }
-    router_ = id_.substr(0, slash);
+    if (slash != std::string::npos) router_ = id_.substr(0, slash);
     session_ = *session;
     return {};
   }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(id_, {"ID", "the connection's id, such as r1/17"});
+    options.positional(
+        id_, {"ID", "the connection's id, such as r1/17; without r1/, the first router is used"});
     options.text(reason_, {"reason", 0, "TEXT", "an explanation for the client, up to 200 bytes"});
     options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, std::vector<Router>& routers, int connect_code) override {
-    const auto router = std::ranges::find(routers, router_, &Router::id);
+    const auto router =
+        router_.empty() ? routers.begin() : std::ranges::find(routers, router_, &Router::id);
     if (router == routers.end()) {
       console.note(fmt::format("segue: cannot close connection {}: not connected to router {}",
                                printable(id_), printable(router_)));

@@ -32,7 +32,7 @@ std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& status) {
     if (!node.connected()) {
       alarms.push_back(
           {node.id(), "node_down",
-           fmt::format("the node is unreachable, with {}", counted(node.shards(), "shard")),
+           fmt::format("it is unreachable and holds {}", counted(node.shards(), "shard")),
            node.shards() > 0});
     }
     if (!node.blocked_reason().empty()) {
@@ -102,6 +102,11 @@ Reply get_overview(Call& call) {
   write_message_stats(json, totals.traffic());
   write_alarms(json, alarms_of(status));
   return single(call, {}, [&](const AddRow& add) { return add("", json.end_object().take()); });
+}
+
+Reply get_cluster_name(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  return ok(JsonWriter().begin_object().field("name", status.cluster()).end_object());
 }
 
 Reply check_alarms(Call& call) {
@@ -193,6 +198,8 @@ std::string router_name(const v1::ClusterStatusOk& status) {
 Routes cluster_routes() {
   return {{"GET", "overview", get_overview},
           {"GET", "health/checks/alarms", check_alarms},
+          {"GET", "health/checks/local-alarms", check_alarms},
+          {"GET", "cluster-name", get_cluster_name},
           {"GET", "feature-flags", list_feature_flags},
           {"GET", "nodes", list_nodes},
           {"GET", "nodes/{name}", get_node},

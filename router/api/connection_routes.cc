@@ -59,6 +59,12 @@ std::string consumer_json(const v1::ConsumerDescription& consumer, const std::st
   return json.key("arguments").raw("{}").end_object().take();
 }
 
+/// Returns the path's {name} without the router id that `segue connection list` puts before it.
+std::string session_in_path(const Call& call) {
+  const std::string name = call["name"];
+  return name.substr(name.rfind('/') + 1);
+}
+
 /// Adds the connections that match the path's {vhost} and {name}.
 Status add_connections(Call& call, RenderConnection render, const AddRow& add) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
@@ -66,7 +72,7 @@ Status add_connections(Call& call, RenderConnection render, const AddRow& add) {
   return each_session(call.session, {}, [&](const Connection& connection) {
     const std::string name = std::to_string(connection.id());
     if (call.has("vhost") && connection.vhost() != call["vhost"]) return Status();
-    if (call.has("name") && name != call["name"]) return Status();
+    if (call.has("name") && name != session_in_path(call)) return Status();
     return add(fmt::format("{} {} {} {}", name, connection.client_name(), connection.user(),
                            connection.address()),
                render(connection, router));
@@ -87,7 +93,7 @@ Reply get_connection(Call& call) {
 }
 
 Reply close_connection(Call& call) {
-  const Result<std::uint64_t> id = parse_number("name", call["name"]);
+  const Result<std::uint64_t> id = parse_number("name", session_in_path(call));
   if (!id) return not_found("connection", call["name"]);
   v1::Request request;
   request.mutable_close_session()->set_session(*id);

@@ -102,6 +102,7 @@ Status ManagementServer::reload(const ClusterConfig& config) {
     SEGUE_ASSIGN_OR_RETURN(
         certificate, http::load_certificate(config.http.certificate_file, config.http.key_file));
     server_->set_certificate(certificate);
+    log_.info("certificate_loaded", {{"file", config.http.certificate_file}});
   }
   const std::lock_guard lock(hosts_mutex_);
   hosts_ = config.http.allowed_hosts;

@@ -32,6 +32,18 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Error"}
+  /health/checks/local-alarms:
+    get:
+      summary: The same as /health/checks/alarms
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /cluster-name:
+    get:
+      summary: Get the cluster's name
+      responses:
+        "200": {$ref: "#/components/responses/ClusterName"}
+        default: {$ref: "#/components/responses/Error"}
   /aliveness-test/{vhost}:
     parameters:
       - {$ref: "#/components/parameters/vhost"}
@@ -787,6 +799,9 @@ components:
         for a request from another origin, 404, 405, 413 for a body that is too large, 421 for an unknown host name,
         and 503 if the request may succeed later.
       content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    ClusterName:
+      description: OK
+      content: {application/json: {schema: {type: object, properties: {name: {type: string}}}}}
     Overview: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Overview"}}}}
     WhoAmI: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/WhoAmI"}}}}
     Health: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}}

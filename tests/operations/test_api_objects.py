@@ -195,6 +195,7 @@ def test_connections_and_consumers(make_cluster):
     assert [channel["consumer_count"] for channel in cluster.get("channels")] == [1]
     assert cluster.get("overview")["object_totals"]["connections"] == 1
     path = "connections/" + connection["name"]
+    assert cluster.get("connections/r1%2F" + connection["name"])["name"] == connection["name"]
     cluster.api("DELETE", path, status=204, headers={"X-Reason": "maintenance"})
     cluster.wait_for_log("r1", "closed by an operator: maintenance")
     cluster.api("GET", path, status=404)

@@ -67,7 +67,8 @@ def test_close_ends_one_connection(cluster):
     ids = [connection["id"] for connection in listed(cluster, "connection")]
     assert closed not in ids and kept in ids
     cluster.segue("connection", "close", closed, code=1)
-    for malformed in ("17", "r1/", "/17", "r1/x"):
+    cluster.segue("connection", "close", kept.split("/")[1])
+    for malformed in ("r1/", "/17", "r1/x"):
         cluster.segue("connection", "close", malformed, code=64)
 
 
