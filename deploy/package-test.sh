@@ -74,9 +74,8 @@ run sh -c "echo 'logging: {level: loud}' >>$config"
 for unit in "${units[@]}"; do expect_refusal failed run systemctl reload "$unit"; done
 run sed -i s/loud/debug/ $config
 quietly run systemctl reload "${units[@]}"
-# A router logs short sessions only at the debug level.
-logs_sessions() { run segue status && run journalctl --unit segue-router@r1 --grep 'debug.*session_opened'; }
-eventually logs_sessions
+reloaded() { run journalctl --unit "$1" | grep 'event=config_reloaded .*logging.level'; }
+for unit in "${units[@]}"; do eventually reloaded "$unit"; done
 [ "$(process_ids "${units[@]}")" = "$before" ] || fail "reloading restarted a process"
 
 say "killing the node"
