@@ -232,6 +232,24 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_queue_unacked_messages{vhost="/", queue="stuck"}', values: 5x30}
+      - {series: 'segue_queue_acked_messages_total{vhost="/", queue="stuck"}', values: 0+10x5 50x24}
+      - {series: 'segue_queue_unacked_messages{vhost="/", queue="busy"}', values: 5x30}
+      - {series: 'segue_queue_acked_messages_total{vhost="/", queue="busy"}', values: 0+1x30}
+      - {series: 'segue_queue_unacked_messages{vhost="/", queue="idle-until-now"}', values: 0x24 1x5}
+      - {series: 'segue_queue_acked_messages_total{vhost="/", queue="idle-until-now"}', values: 7x30}
+    alert_rule_test:
+      - {alertname: SegueConsumersStuck, eval_time: 22m}
+      - alertname: SegueConsumersStuck
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {severity: warning, vhost: /, queue: stuck}
+            exp_annotations:
+              summary: Consumers of stuck in / hold messages and acknowledge none.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueconsumersstuck
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_queue_ready_messages{vhost="/", queue="orders"}', values: 5x20}
       - {series: 'segue_queue_consumers{vhost="/", queue="orders"}', values: 1x4 0x15}
       - {series: 'segue_queue_ready_messages{vhost="/", queue="parked"}', values: 5x20}

@@ -124,6 +124,14 @@ groups:
           summary: "Consumers of {{ $labels.queue }} in {{ $labels.vhost }} are over 15 minutes behind."
           runbook_url: docs/how-to/respond-to-alerts.md#segueoldmessages
 
+      - alert: SegueConsumersStuck
+        expr: segue_queue_unacked_messages > 0 and rate(segue_queue_acked_messages_total[5m]) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumers of {{ $labels.queue }} in {{ $labels.vhost }} hold messages and acknowledge none."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueconsumersstuck
+
       - alert: SegueNoConsumers
         expr: >-
           segue_queue_ready_messages > 0 and segue_queue_consumers == 0
