@@ -19,7 +19,7 @@ def test_login():
             connection.declare_queue("q")
         with fails_with("ACCESS_REFUSED"):
             segue.connect(cluster.routers, user="admin", password="wrong")
-        with fails_with("ACCESS_REFUSED"):
+        with fails_with("ACCESS_REFUSED", "pass user= and password="):
             segue.connect(cluster.routers)
         with fails_with("NOT_FOUND"):
             segue.connect(cluster.routers, user="admin", password="right password", vhost="missing")

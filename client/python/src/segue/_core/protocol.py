@@ -108,7 +108,10 @@ class Protocol:
         if not session.open:
             log.debug("cannot connect to %s: %s", session.endpoint, reason)
             if self.routers.all_refused():
-                self.close(Error(reason.code, f"every router refused the client: {self.routers.describe_errors()}"))
+                text = f"every router refused the client: {self.routers.describe_errors()}"
+                if reason.code == ErrorCode.ACCESS_REFUSED and not self._hello.password:
+                    text += "; pass user= and password= to connect(), which ignores SEGUE_USER and SEGUE_PASSWORD"
+                self.close(Error(reason.code, text))
             return
         log.warning("lost the connection to %s: %s", session.endpoint, reason)
         self.routers.errors.clear()
