@@ -1,6 +1,7 @@
 #include "common/rules/catalog_rules.h"
 
 #include <fmt/core.h>
+#include <google/protobuf/io/coded_stream.h>
 
 #include <algorithm>
 #include <set>
@@ -272,9 +273,23 @@ Status check_open(const CatalogState& state, const v1::CatalogOperation& operati
 
 }  // namespace
 
+Status check_nesting(const v1::CatalogOperation& operation) {
+  // Protobuf parses 100 levels, of which the enclosing messages need a few. A table takes three
+  // levels, and an array two.
+  constexpr int kMaxOperationNesting = 80;
+  const std::string bytes = operation.SerializeAsString();
+  google::protobuf::io::CodedInputStream input(reinterpret_cast<const std::uint8_t*>(bytes.data()),
+                                               static_cast<int>(bytes.size()));
+  input.SetRecursionLimit(kMaxOperationNesting);
+  if (v1::CatalogOperation().ParseFromCodedStream(&input)) return {};
+  return Status(Code::kPreconditionFailed,
+                "the arguments are nested too deeply; use at most 24 levels of tables and arrays");
+}
+
 CatalogDecision CatalogRules::decide(const CatalogState& state,
                                      const v1::CatalogOperation& operation) {
   CatalogDecision decision;
+  if (!(decision.status = check_nesting(operation)).is_ok()) return decision;
   if (!(decision.status = check_open(state, operation)).is_ok()) {
     decision.entity = target_vhost(operation);
     return decision;

@@ -56,4 +56,8 @@ class CatalogRules {
   Random& random_;
 };
 
+/// Returns PRECONDITION_FAILED if the operation's tables and arrays are nested so deeply that a
+/// frame or log entry which contains them could not be parsed.
+Status check_nesting(const v1::CatalogOperation& operation);
+
 }  // namespace segue

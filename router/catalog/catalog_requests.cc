@@ -6,7 +6,20 @@
 
 namespace segue::router {
 
+namespace {
+
+// A request is given up after this many failed links, in case it causes the failures itself.
+constexpr int kMaxLinksLost = 3;
+
+}  // namespace
+
 void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bool no_op_only) {
+  // The leader cannot check this itself, because it could not parse the frame.
+  if (const Status nesting = check_nesting(operation); !nesting) {
+    v1::CatalogOutcome refused;
+    *refused.mutable_error() = make_error(nesting, "");
+    return callback(refused);
+  }
   if (no_op_only || nodes_.catalog_leader() == nullptr) {
     if (auto outcome = no_op_outcome(operation)) return callback(*outcome);
   }
@@ -28,7 +41,7 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
   const std::uint64_t id = next_id_++;
   Pending& pending = pending_
                          .emplace(id, Pending{v1::CatalogRequest(), std::move(callback), nullptr,
-                                              time_.now + leader_wait_, false})
+                                              time_.now + leader_wait_, 0})
                          .first->second;
   pending.request.set_request_id(id);
   if (short_of_memory_)
@@ -77,6 +90,7 @@ void CatalogRequests::take_back(Pending& pending) {
 void CatalogRequests::on_node_up(Node& node) {
   if (!node.leads_catalog()) return;
   for (auto& [id, pending] : pending_) {
+    if (pending.links_lost == kMaxLinksLost) continue;
     if (pending.sent_to == nullptr) send_to(node, pending);
     // A former leader may still return this operation, and later ones must not overtake it.
     if (pending.sent_to != &node) return;
@@ -86,8 +100,8 @@ void CatalogRequests::on_node_up(Node& node) {
 void CatalogRequests::on_node_down(Node& node) {
   for (auto& [id, pending] : pending_) {
     if (pending.sent_to != &node) continue;
-    pending.sent_before = true;
     take_back(pending);
+    if (++pending.links_lost == kMaxLinksLost) pending.deadline = time_.now;
   }
 }
 
@@ -108,7 +122,7 @@ void CatalogRequests::on_tick() {
                              "--recover-catalog (docs/how-to/recover-the-catalog.md)"
                            : "the catalog leader is not reachable: nothing can be declared, bound "
                              "or deleted until it is back";
-    if (pending.sent_to != nullptr || pending.sent_before) {
+    if (pending.sent_to != nullptr || pending.links_lost > 0) {
       text += "; the operation may have been applied";
     }
     v1::CatalogOutcome outcome;

@@ -55,7 +55,7 @@ class CatalogRequests {
     Callback callback;
     Node* sent_to;  // null while waiting for a leader
     TimePoint deadline;
-    bool sent_before;
+    int links_lost;  // how often the link failed while the leader may have had the request
   };
 
   void send_to(Node& leader, Pending& pending);

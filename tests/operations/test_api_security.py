@@ -163,3 +163,18 @@ def test_listening_beyond_loopback_needs_logins(make_cluster):
     check = subprocess.run([BIN / "segue-router", "--check", "--config", cluster.config_file],
                            capture_output=True, text=True, timeout=TIMEOUT)
     assert check.returncode == 78 and "security.require_login" in check.stderr
+
+
+def test_deeply_nested_arguments_never_reach_the_catalog(cluster):
+    cluster.api("PUT", "queues/%2F/q")
+    value = 1
+    for depth in range(1, 60):
+        value = {"x": value}
+        binding = {"arguments": value}
+        if depth > 25:
+            refused = cluster.api("POST", "bindings/%2F/e/amq.headers/q/q", binding, 400)
+            assert "nested" in refused.json["reason"]
+        else:
+            cluster.api("POST", "bindings/%2F/e/amq.direct/q/q", binding, 201)
+    assert len(cluster.get("bindings")) == 26
+    assert "node_down" not in cluster.log("r1")
