@@ -45,6 +45,12 @@ Reply put_user(Call& call) {
     user.set_administrator(std::ranges::count(tags, kAdministratorTag) > 0);
     user.mutable_tags()->mutable_tags()->Assign(tags.begin(), tags.end());
   }
+  if (password.empty() && user.password_hash().empty() &&
+      (members.has("password") || members.has("password_hash"))) {
+    return bad_request(
+        "a user cannot have an empty password; omit the field to keep the current "
+        "password, or delete the user to prevent logins");
+  }
   if (password.empty()) return change(call, request);
   if (const Status valid = check_password(password); !valid) {
     return bad_request("the password " + valid.message());

@@ -28,7 +28,8 @@ function editUser(user) {
       if (password !== repeated) throw new Error('The passwords differ.');
       const tags = (user?.tags ?? []).filter((tag) => tag !== ADMINISTRATOR);
       if (admin) tags.push(ADMINISTRATOR);
-      const change = (user ? put : create)(path`users/${name}`, {password, tags});
+      const settings = password ? {password, tags} : {tags};
+      const change = (user ? put : create)(path`users/${name}`, settings);
       if (password && (first || name === session.user.name)) {
         await changeLogin(name, password, change);
         session.user.name = name;

@@ -44,6 +44,8 @@ def test_login(secured):
     scripted = secured.api("GET", "whoami", status=401, login=None, headers={"X-Requested-With": "x"})
     assert "WWW-Authenticate" not in scripted.headers
     assert secured.get("whoami") == {"name": "root", "tags": ["administrator"]}
+    for field in ("password", "password_hash"):
+        secured.api("PUT", "users/app", {field: ""}, 400)
     secured.api("PUT", "users/app", {"password": "new"})
     secured.api("GET", "whoami", status=401, login=APP)
 
