@@ -129,13 +129,14 @@ class Connection : public std::enable_shared_from_this<Connection> {
     });
   }
 
-  /// Charges a body to the listener's budget. Returns false if it does not fit.
+  /// Raises this connection's share of the listener's budget to `bytes`. Returns false if they do
+  /// not fit.
   bool reserve(std::size_t bytes) {
     if (bytes <= kSmallBodyBytes) return true;
-    const std::size_t used = site_->buffered_bytes;
-    if (used > 0 && used + bytes > site_->limits.max_buffered_bytes) return false;
+    const std::size_t others = site_->buffered_bytes - reserved_;
+    if (others > 0 && others + bytes > site_->limits.max_buffered_bytes) return false;
     reserved_ = bytes;
-    site_->buffered_bytes += bytes;
+    site_->buffered_bytes = others + bytes;
     return true;
   }
   void release() {
@@ -168,10 +169,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
       if (error == beast::http::error::need_more && input_.size() <= site_->limits.max_header_bytes)
         break;
       if (error) return refuse(error);
+      // Count only what has arrived, so that announcing a large body blocks nobody.
+      if (!reserve(parser_->get().body().size())) return refuse(503, kBusy);
       if (had_header || parser_->is_done()) continue;
-      if (!reserve(parser_->content_length().value_or(site_->limits.max_body_bytes))) {
-        return refuse(503, kBusy);
-      }
       if (beast::iequals(parser_->get()[beast::http::field::expect], "100-continue")) {
         head_ = "HTTP/1.1 100 Continue\r\n\r\n";
         return write(&Connection::parse);

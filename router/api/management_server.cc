@@ -41,6 +41,8 @@ http::Response serve_file(const http::Request& request, std::string_view name) {
   if (request.header("if-none-match") != tag) {
     response = {200, std::string(file->second), kTypes.at(name.substr(name.rfind('.')))};
   }
+  // The files are small enough for the limit on connections to bound their memory.
+  response.reservation = std::make_shared<bool>();
   response.headers = {{"ETag", tag}, {"Cache-Control", "no-cache"}};
   return response;
 }
