@@ -159,8 +159,9 @@ void RouterProcess::sleep() {
 void RouterProcess::shut_down(ShutdownSignals& signals) {
   router_.begin_drain();
   const TimePoint deadline = clock_.now() + config_.timeouts.shutdown;
-  while (!router_.drained() && clock_.now() < deadline && signals.take() == 0) {
-    if (!run_iteration() && !router_.drained()) sleep();
+  const auto drained = [&] { return router_.drained() && management_.idle(); };
+  while (!drained() && clock_.now() < deadline && signals.take() == 0) {
+    if (!run_iteration() && !drained()) sleep();
   }
   router_.close_sessions();
   nodes_.close(clock_.now());

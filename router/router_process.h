@@ -39,7 +39,7 @@ class RouterProcess final : private ClientOutput {
   /// Binds the client endpoint and the HTTP listeners. Returns INVALID_CONFIG on failure.
   Status start();
   /// Serves clients until a shutdown signal arrives, then waits up to timeouts.shutdown for
-  /// in-flight publishes to be confirmed.
+  /// in-flight publishes to be confirmed and API requests to be answered.
   void run(ShutdownSignals& signals, ConfigReloader& reloader);
 
  private:

@@ -32,7 +32,8 @@ Result<JsonValue> Call::body() const {
   const auto values = std::ranges::count_if(
       request.body, [](char letter) { return letter == ',' || letter == '[' || letter == '{'; });
   SEGUE_RETURN_IF_ERROR(
-      memory.add(4 * request.body.size() + kBytesPerValue * static_cast<std::size_t>(values)));
+      memory.add(4 * request.body.size() + kBytesPerValue * static_cast<std::size_t>(values),
+                 "send a smaller body (`segue definitions import` has no such limit)"));
   SEGUE_ASSIGN_OR_RETURN(document, parse_json(request.body));
   if (!document.is_object()) return bad_request("the body must be a JSON object");
   for (const char* name : {"durable", "auto_delete", "internal", "exclusive", "tracing", "count",

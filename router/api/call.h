@@ -49,6 +49,8 @@ struct Route {
   std::string_view method;
   std::string_view path;
   Reply (*handler)(Call&);
+  /// True if the handler publishes or reads messages. RouteTable sets it.
+  bool has_messages = false;
 };
 using Routes = std::vector<Route>;
 

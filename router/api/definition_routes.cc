@@ -50,7 +50,7 @@ class DefinitionsExport {
   }
   Status add(const std::string& row) {
     json_.raw(row);
-    return call_.memory.add(3 * row.size());
+    return call_.memory.add(3 * row.size(), "use `segue definitions export`");
   }
 
   Status users() {

@@ -16,7 +16,6 @@ namespace segue::router::api {
 
 namespace {
 
-constexpr std::size_t kWorkers = 16;
 // A request that has waited this long for a worker is refused, because its client has probably
 // left.
 constexpr std::chrono::seconds kMaxWaitForWorker{30};
@@ -82,9 +81,8 @@ ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, 
     : self_(self),
       post_(std::move(post)),
       log_(log),
-      budget_(
-          std::make_shared<std::atomic<std::int64_t>>(MemoryShares{self.memory_limit}.api_bytes())),
-      workers_(kWorkers) {}
+      budget_(std::make_shared<std::atomic<std::int64_t>>(
+          MemoryShares{self.memory_limit}.api_bytes())) {}
 
 Status ManagementServer::start(const ClusterConfig& config, http::Server& server) {
   server_ = &server;
@@ -172,7 +170,7 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
                           Result<std::shared_ptr<ApiSession>> session) {
     const Status& failure = session.status();
     if (session) {
-      workers_.post([this, job, held = *session] { job->respond(run(*job, *held)); });
+      dispatch(job, *std::move(session));
     } else if (failure.code() == Code::kAccessRefused) {
       job->respond(refuse_login(
           job->request, anonymous ? "log in with Basic authentication" : failure.message()));
@@ -185,23 +183,32 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
   });
 }
 
-http::Response ManagementServer::run(const Job& job, ApiSession& session) const {
+void ManagementServer::dispatch(const std::shared_ptr<Job>& job,
+                                std::shared_ptr<ApiSession> session) {
+  WorkerPool& workers = job->match.route->has_messages ? message_workers_
+                        : job->request.method == "GET" ? read_workers_
+                                                       : change_workers_;
+  workers.post([job, held = std::move(session), memory = std::make_shared<MemoryCharge>(budget_)] {
+    http::Response response = run(*job, *held, *memory);
+    // The handler may have removed messages, so its response must not be refused for its size.
+    memory->set(response.body.capacity());
+    response.reservation = memory;
+    job->respond(std::move(response));
+  });
+}
+
+http::Response ManagementServer::run(const Job& job, ApiSession& session, MemoryCharge& memory) {
   if (std::chrono::steady_clock::now() - job.arrival > kMaxWaitForWorker) {
     return http::error_response(503, "the API is busy with other requests; retry later");
   }
-  const auto memory = std::make_shared<MemoryCharge>(budget_);
-  Call call{job.request, job.url, job.match.parameters, session, *memory};
+  Call call{job.request, job.url, job.match.parameters, session, memory};
   if (call.has("vhost")) {
     const Status entered =
         call["vhost"].empty() ? not_found("virtual host", "") : session.enter(call["vhost"]);
     if (!entered) return response_of(entered);
   }
   Reply reply = job.match.route->handler(call);
-  if (!reply) return response_of(reply.status());
-  // The handler may have removed messages, so its response must not be refused for its size.
-  memory->set(reply->body.capacity());
-  reply->reservation = memory;
-  return *std::move(reply);
+  return reply ? *std::move(reply) : response_of(reply.status());
 }
 
 }  // namespace segue::router::api

@@ -35,6 +35,8 @@ class ManagementServer {
   Status start(const ClusterConfig& config, http::Server& server);
   /// Applies the certificate and the allowed hosts. Changes nothing on failure. Requires start().
   Status reload(const ClusterConfig& config);
+  /// Returns true if every request that has logged in has sent its response.
+  bool idle() const { return budget_.use_count() == 1; }
 
  private:
   struct Job;
@@ -44,17 +46,22 @@ class ManagementServer {
   void handle(http::Request request, const http::Respond& respond);
   bool accepts_host(const http::Request& request);
   void log_in(const std::shared_ptr<Job>& job, Credentials credentials);
-  http::Response run(const Job& job, ApiSession& session) const;
+  void dispatch(const std::shared_ptr<Job>& job, std::shared_ptr<ApiSession> session);
+  static http::Response run(const Job& job, ApiSession& session, MemoryCharge& memory);
 
   const RouterConfig& self_;
   const PostToRouter post_;
   Logger& log_;
   http::Server* server_ = nullptr;
   const RouteTable routes_;
-  const MemoryCharge::Budget budget_;
-  std::mutex hosts_mutex_;  // protects hosts_, which reload() replaces
+  const MemoryCharge::Budget budget_;  // each request in progress holds one reference
+  std::mutex hosts_mutex_;             // protects hosts_, which reload() replaces
   std::vector<std::string> hosts_;
-  WorkerPool workers_;
+  // Changes and messages can wait long for a node that is down, so each kind of request has its own
+  // workers. Each message worker can also hold a few copies of one message outside the budget.
+  WorkerPool read_workers_{8};
+  WorkerPool change_workers_{8};
+  WorkerPool message_workers_{3};
 };
 
 }  // namespace segue::router::api

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <fmt/core.h>
+
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -21,14 +23,15 @@ class MemoryCharge {
   MemoryCharge(const MemoryCharge&) = delete;
   MemoryCharge& operator=(const MemoryCharge&) = delete;
 
-  /// Adds `bytes` to the charge. Returns RESOURCE_ERROR if the budget is exhausted.
-  Status add(std::size_t bytes) {
+  /// Adds `bytes` to the charge. Returns RESOURCE_ERROR with `advice` if the budget is exhausted.
+  Status add(std::size_t bytes, const char* advice = "use page and page_size") {
     const auto amount = static_cast<std::int64_t>(bytes);
     bytes_ += amount;
     if ((*budget_ -= amount) >= 0) return {};
     return Status(Code::kResourceError,
-                  "the router has too little memory for this request; use page and page_size, "
-                  "send less at once, or raise the router's memory_limit");
+                  fmt::format("the router has too little memory for this request; {}, retry later, "
+                              "or raise the router's memory_limit",
+                              advice));
   }
   /// Replaces the charge, even if that overdraws the budget.
   void set(std::size_t bytes) {

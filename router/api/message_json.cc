@@ -77,6 +77,23 @@ void write_message(JsonWriter& json, const v1::MessageHeader& header, std::strin
   json.field("payload", body.substr(0, size)).field("payload_encoding", "string");
 }
 
+std::size_t message_json_bytes(const v1::MessageHeader& header, std::string_view body,
+                               const PayloadFormat& format) {
+  constexpr std::size_t kLongestEscape = 6;
+  const std::size_t others = 512 + kLongestEscape * header.ByteSizeLong();
+  const std::string_view shown = body.substr(0, format.max_bytes);
+  if (format.always_base64 || !is_utf8(body)) return others + shown.size() / 3 * 4;
+  std::size_t bytes = 0;
+  for (std::string_view rest = shown; !rest.empty();) {
+    const Utf8Character next = next_utf8(rest);
+    bytes += !is_printable(next.code_point)      ? kLongestEscape
+             : rest[0] == '"' || rest[0] == '\\' ? 2
+                                                 : next.size;
+    rest.remove_prefix(next.size);
+  }
+  return others + bytes;
+}
+
 Result<Message> read_message(const JsonValue& body) {
   Members members(body, "body");
   Message message;

@@ -18,6 +18,10 @@ struct PayloadFormat {
 void write_message(JsonWriter& json, const v1::MessageHeader& header, std::string_view body,
                    const PayloadFormat& format);
 
+/// Returns an upper bound on the bytes that write_message() writes.
+std::size_t message_json_bytes(const v1::MessageHeader& header, std::string_view body,
+                               const PayloadFormat& format);
+
 /// Reads a message, except for its exchange, from the body of a publish request.
 Result<Message> read_message(const JsonValue& body);
 

@@ -16,7 +16,7 @@ constexpr std::uint64_t kMaxMessagesPerCall = 10'000;
 // A call that reads or redrives messages ends early after this time.
 constexpr std::chrono::seconds kMessageCallTime{3};
 // A call that returns messages ends early once its response has this size.
-constexpr std::size_t kMessageResponseBytes = 16 << 20;
+constexpr std::size_t kMessageResponseBytes = 4 << 20;
 constexpr std::size_t kRedriveBatchMessages = 128;
 constexpr std::size_t kRedriveBatchBytes = 32 << 10;
 
@@ -47,18 +47,28 @@ class MessageTaker {
       std::chrono::steady_clock::now() + kMessageCallTime;
 };
 
-/// Collects the JSON objects of messages, within the limits on a response.
-struct MessageRows {
-  Status add(Call& call, JsonWriter& row) {
-    const std::string text = row.end_object().take();
-    array.raw(text);
-    bytes += text.size();
-    return call.memory.add(3 * text.size());
-  }
-  bool full() const { return bytes >= kMessageResponseBytes; }
+/// Writes messages into a response, within the limits on its size and memory.
+class MessageWriter {
+ public:
+  MessageWriter(Call& call, PayloadFormat format) : call_(call), format_(format) {}
 
-  JsonWriter array = std::move(JsonWriter().begin_array());
-  std::size_t bytes = 0;
+  /// Begins an object and writes the message's members. The caller ends the object.
+  Status begin_message(const v1::MessageHeader& header, std::string_view body) {
+    const std::size_t bytes = message_json_bytes(header, body, format_);
+    bytes_ += bytes;
+    // The payload is encoded, quoted and appended to a string that grows by doubling.
+    SEGUE_RETURN_IF_ERROR(call_.memory.add(4 * bytes, "read fewer messages, or use truncate"));
+    write_message(json.begin_object(), header, body, format_);
+    return {};
+  }
+  bool full() const { return bytes_ >= kMessageResponseBytes; }
+
+  JsonWriter json;
+
+ private:
+  Call& call_;
+  const PayloadFormat format_;
+  std::size_t bytes_ = 0;
 };
 
 Reply publish_message(Call& call) {
@@ -93,20 +103,19 @@ Reply get_messages(Call& call) {
         "ackmode must be ack_requeue_true, ack_requeue_false, reject_requeue_true "
         "or reject_requeue_false");
   }
-  MessageRows rows;
+  MessageWriter rows(call, format);
+  rows.json.begin_array();
   std::vector<std::uint64_t> tags;
   while (!rows.full()) {
     SEGUE_ASSIGN_OR_RETURN(delivery, taker.next());
     if (!delivery) break;
     tags.push_back(delivery->tag);
-    JsonWriter row;
-    row.begin_object().field("redelivered", delivery->redelivered);
-    row.field("message_count", delivery->remaining);
-    write_message(row, delivery->message.header, delivery->message.body, format);
-    SEGUE_RETURN_IF_ERROR(rows.add(call, row));
+    SEGUE_RETURN_IF_ERROR(rows.begin_message(delivery->message.header, delivery->message.body));
+    rows.json.field("redelivered", delivery->redelivered);
+    rows.json.field("message_count", delivery->remaining).end_object();
   }
   SEGUE_RETURN_IF_ERROR(call.session.settle(tags, mode->second));
-  return ok(rows.array.end_array());
+  return ok(rows.json.end_array());
 }
 
 Reply browse_messages(Call& call) {
@@ -114,7 +123,8 @@ Reply browse_messages(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(count, call.number("count", 20));
   SEGUE_ASSIGN_OR_RETURN(truncate, call.number("truncate", UINT64_MAX));
   const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
-  MessageRows rows;
+  MessageWriter rows(call, {false, truncate});
+  rows.json.begin_object().key("items").begin_array();
   bool more = true;
   while (more && count > 0 && !rows.full() && std::chrono::steady_clock::now() < deadline) {
     v1::Request request;
@@ -132,11 +142,9 @@ Reply browse_messages(Call& call) {
         const auto header = batch.header_index().empty() ? 0 : batch.header_index().at(index);
         const std::string_view payload = rest.substr(0, batch.sizes().at(index));
         rest.remove_prefix(payload.size());
-        JsonWriter row;
-        row.begin_object().field("position", std::to_string(place));
-        write_message(row, batch.headers().at(static_cast<int>(header)), payload,
-                      {false, truncate});
-        SEGUE_RETURN_IF_ERROR(rows.add(call, row));
+        SEGUE_RETURN_IF_ERROR(
+            rows.begin_message(batch.headers().at(static_cast<int>(header)), payload));
+        rows.json.field("position", std::to_string(place)).end_object();
         after = place;
         --count;
       }
@@ -145,9 +153,8 @@ Reply browse_messages(Call& call) {
     after = page.through();
     more = page.more();
   }
-  JsonWriter json;
-  json.begin_object().key("items").raw(rows.array.end_array().take());
-  return ok(json.field("next", std::to_string(after)).field("more", more).end_object());
+  rows.json.end_array().field("next", std::to_string(after)).field("more", more);
+  return ok(rows.json.end_object());
 }
 
 /// Republishes messages and acknowledges each original after its copy is confirmed. A failure can

@@ -1131,7 +1131,7 @@ components:
       type: object
       required: [ackmode]
       properties:
-        count: {type: integer, description: "Defaults to 1. A call returns at most 10,000 messages or about 16 MiB."}
+        count: {type: integer, description: "Defaults to 1. A call returns at most 10,000 messages or about 4 MiB."}
         ackmode: {enum: [ack_requeue_true, reject_requeue_true, ack_requeue_false, reject_requeue_false]}
         encoding: {enum: [auto, base64]}
         truncate: {type: integer}

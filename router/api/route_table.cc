@@ -24,10 +24,11 @@ std::optional<Call::Parameters> match_path(std::string_view path, const Url& url
 
 }  // namespace
 
-RouteTable::RouteTable() {
-  for (const Routes& group : {queue_routes(), message_routes(), exchange_routes(), policy_routes(),
-                              vhost_routes(), user_routes(), definition_routes(),
-                              connection_routes(), cluster_routes(), storage_routes()}) {
+RouteTable::RouteTable() : routes_(message_routes()) {
+  for (Route& route : routes_) route.has_messages = true;
+  for (const Routes& group :
+       {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(), user_routes(),
+        definition_routes(), connection_routes(), cluster_routes(), storage_routes()}) {
     routes_.insert(routes_.end(), group.begin(), group.end());
   }
 }

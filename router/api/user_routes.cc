@@ -57,7 +57,7 @@ Reply put_user(Call& call) {
   }
   // Hashing is expensive, so first make sure that the caller may manage users.
   SEGUE_RETURN_IF_ERROR(each_user(call.session, user.name(), [](const auto&) { return Status(); }));
-  SEGUE_RETURN_IF_ERROR(call.memory.add(kPasswordHashingBytes));
+  SEGUE_RETURN_IF_ERROR(call.memory.add(kPasswordHashingBytes, "send password_hash instead"));
   user.set_password_hash(hash_password(password));
   return change(call, request);
 }

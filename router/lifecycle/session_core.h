@@ -62,9 +62,10 @@ class SessionCore {
     paths_.request.on_request(session, request);
   }
   /// Ignores the batch while the router is stopping. It stays unconfirmed, so the client resends it
-  /// after reconnecting.
+  /// after reconnecting. A management session cannot resend, and may finish its request.
   void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies) {
-    if (!draining_) paths_.publish.on_publish(session, batch, std::move(bodies));
+    if (draining_ && !session.identity().management) return;
+    paths_.publish.on_publish(session, batch, std::move(bodies));
   }
   void settle(Session& session, const v1::Settle& settle) {
     paths_.delivery.on_settle(session, settle);

@@ -115,6 +115,9 @@ class Cluster:
     def start_all(self):
         for entry in self.config["nodes"] + self.config["routers"]:
             self.start(entry["id"])
+        self.wait_until_connected()
+
+    def wait_until_connected(self):
         for entry in self.config["routers"]:
             for node in self.config["nodes"]:
                 self.wait_for_log(entry["id"], f"event=node_up node={node['id']} ")

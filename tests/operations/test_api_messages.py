@@ -1,8 +1,11 @@
 """Publishing, reading and redriving messages through the management API."""
 
 import base64
+import contextlib
+import signal
+from concurrent.futures import ThreadPoolExecutor
 
-from cluster import eventually
+from cluster import eventually, fetch
 
 
 def publish(cluster, queue, payload, status=200, **message):
@@ -99,3 +102,47 @@ def test_redrive_moves_what_it_can_and_keeps_the_rest(cluster):
 def test_aliveness_test_leaves_no_queue(cluster):
     assert cluster.get("aliveness-test/%2F") == {"status": "ok"}
     eventually(lambda: cluster.get("queues?columns=name") == [])
+
+
+def test_a_stopping_router_returns_the_messages_that_it_removed(cluster):
+    cluster.api("PUT", "queues/%2F/q")
+    cluster.segue("publish", "--queue", "q", "--lines", stdin="x\n" * 20000)
+    address, taken = cluster.address(), []
+
+    def take_until_stopped():
+        body = {"ackmode": "ack_requeue_false", "count": 20}
+        with contextlib.suppress(OSError):
+            while (response := fetch(address, "POST", "/api/queues/%2F/q/get", body)).status == 200:
+                taken.extend(response.json)
+
+    with ThreadPoolExecutor(3) as pool:
+        takers = [pool.submit(take_until_stopped) for _ in range(3)]
+        eventually(lambda: len(taken) > 100)
+        assert cluster.stop("r1") == 0
+    assert [taker.result() for taker in takers] == [None] * 3
+    cluster.start("r1")
+    cluster.wait_until_connected()
+    assert cluster.get("queues/%2F/q")["messages"] == 20000 - len(taken)
+
+
+def test_waiting_publishes_do_not_block_other_requests(make_cluster):
+    cluster = make_cluster(settings={"timeouts": {"shard_unavailable_timeout": "1h"}})
+    cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(20)]})
+    lost = next(queue["name"] for queue in cluster.get("queues") if queue["node"] == "n2")
+    cluster.stop("n2", signal.SIGKILL)
+    with ThreadPoolExecutor(24) as pool:
+        waiting = [pool.submit(publish, cluster, lost, "x") for _ in range(24)]
+        eventually(lambda: cluster.get("routers")[0]["unconfirmed"] >= 3)
+        cluster.api("PUT", "vhosts/a", status=201)
+        assert not any(request.done() for request in waiting)
+        cluster.stop("r1", signal.SIGKILL)
+
+
+def test_a_payload_is_charged_before_it_is_encoded(make_cluster):
+    cluster = make_cluster(router={"memory_limit": "64MiB"})
+    cluster.api("PUT", "queues/%2F/q", {"arguments": {"x-delivery-limit": 0}})
+    cluster.segue("publish", "--queue", "q", "--lines", stdin="\x01" * 1_000_000)
+    assert "truncate" in cluster.api("GET", "queues/%2F/q/messages", status=503).json["reason"]
+    cluster.api("POST", "queues/%2F/q/get", {"ackmode": "ack_requeue_false"}, 503)
+    [message] = eventually(lambda: take(cluster, "q", "ack_requeue_false", truncate=2))
+    assert message["payload"] == "\x01\x01"
