@@ -19,7 +19,6 @@ namespace {
 constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "storage.free_disk_limit",
     "limits.max_message_bytes",
-    "limits.max_batch_messages",
     "limits.max_unconfirmed",
     "limits.publish_credit_bytes",
     "limits.delivery_window_bytes",
