@@ -1,3 +1,4 @@
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -144,3 +145,21 @@ def test_an_idle_application_keeps_its_session(cluster, name):
         connection.declare_queue(name, exclusive=True)
         time.sleep(5)  # the behaviour under test: more than two heartbeat intervals without a call
         assert fill(connection, name, 1) == drain(connection, name)
+
+
+def test_a_signal_handler_may_close_a_consumer_that_holds_the_lock(connection, queue, monkeypatch):
+    consumer = connection.consume(queue)
+    previous = signal.signal(signal.SIGUSR1, lambda *_: consumer.close())
+    waiter = connection._inner._driver._waiter
+
+    def interrupted_waiter():
+        monkeypatch.undo()
+        signal.raise_signal(signal.SIGUSR1)
+        return waiter()
+
+    # The driver creates a waiter while it holds its lock.
+    monkeypatch.setattr(connection._inner._driver, "_waiter", interrupted_waiter)
+    try:
+        assert list(consumer) == []
+    finally:
+        signal.signal(signal.SIGUSR1, previous)

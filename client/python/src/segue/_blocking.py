@@ -1,6 +1,8 @@
 """The blocking interface: the coroutines of segue.aio, run to completion on the calling thread."""
 
 import functools
+import inspect
+import threading
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
@@ -32,6 +34,22 @@ def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> 
     return wrapper
 
 
+def _closing(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, None]]) -> Callable[Concatenate[Any, P], None]:
+    """Like _blocking(), but the method may also be called from a signal handler."""
+    close = _blocking(method)
+
+    @functools.wraps(method)
+    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        caller = inspect.currentframe()
+        while caller and (caller := caller.f_back):
+            if caller.f_globals.get("__package__", "") in (__package__, f"{__package__}._core"):
+                # A handler has interrupted this package, which may hold a lock until the handler returns.
+                return threading.Thread(target=close, args=(self, *args), kwargs=kwargs).start()
+        close(self, *args, **kwargs)
+
+    return wrapper
+
+
 class Consumer:
     """A subscription, which resumes after a reconnect. Iterating yields deliveries until it is closed. Thread-safe."""
 
@@ -40,7 +58,7 @@ class Consumer:
 
     receive = _blocking(aio.Consumer.receive)
     set_prefetch = _blocking(aio.Consumer.set_prefetch)
-    close = _blocking(aio.Consumer.close)
+    close = _closing(aio.Consumer.close)
 
     def __iter__(self) -> Iterator[Delivery]:
         return iter(self.receive, None)
@@ -49,7 +67,7 @@ class Consumer:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.close()
+        _run(self._inner.close())
 
 
 def _blocking_consumer(
@@ -88,7 +106,7 @@ class Connection:
     ack_confirmed = _blocking(aio.Connection.ack_confirmed)
     call = _blocking(aio.Connection.call)
     reply = _blocking(aio.Connection.reply)
-    close = _blocking(aio.Connection.close)
+    close = _closing(aio.Connection.close)
 
     @property
     def router(self) -> str | None:
