@@ -6,7 +6,6 @@ from urllib.parse import quote
 from selenium import webdriver
 from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.chrome.service import Service
-from selenium.webdriver.support.select import Select
 
 from cluster import eventually
 
@@ -23,7 +22,7 @@ def start_chromium():
     options = webdriver.ChromeOptions()
     # Chromium's sandbox does not work as root or in most containers.
     for flag in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                 "--no-proxy-server", "--window-size=1440,1000"):
+                 "--no-proxy-server", "--force-prefers-reduced-motion", "--window-size=1200,900"):
         options.add_argument(flag)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
     return webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
@@ -84,14 +83,8 @@ class Console:
     def fill(self, **values):
         for name, value in values.items():
             field = self.find(f"form [name='{name}']")
-            if field.tag_name == "select":
-                Select(field).select_by_value(value)
-            elif isinstance(value, bool):
-                if field.is_selected() != value:
-                    field.click()
-            else:
-                field.clear()
-                field.send_keys(value)
+            # Typing each key would make the tests much slower.
+            self.run("arguments[0].value = arguments[1]", field, value)
 
     def submit(self, error=None, **values):
         """Fills in and submits the open dialog. Expects it to close, or else to show `error`."""

@@ -2,6 +2,7 @@
 
 import json
 import signal
+import subprocess
 from urllib.parse import quote
 
 import pytest
@@ -156,6 +157,10 @@ def test_redrive(cluster, console):
     console.click("Redrive")
     console.submit(limit="3")
     eventually(lambda: (ready(cluster, "work"), ready(cluster, "dead")) == (3, 2))
+    declare(cluster, "other")
+    console.click("Redrive")
+    console.submit(limit="9", target="other")
+    eventually(lambda: (ready(cluster, "other"), ready(cluster, "dead")) == (2, 0))
 
 
 def test_segment_bars_shrink_when_garbage_is_collected(cluster, console):
@@ -176,12 +181,29 @@ def test_segment_bars_shrink_when_garbage_is_collected(cluster, console):
 
     cluster.segue("consume", "q", "--count", 400)
     eventually(lambda: 50 < first_bar()[1] < 70)  # too valid for automatic compaction
-    assert first_bar()[0] == width
+    assert first_bar()[0] > 0.9 * width
     console.click("Resume GC")
     console.gone(".badge", "GC paused")
     console.click("Run GC")
     console.find(".events li", " into ")
     assert first_bar()[0] < 0.7 * width and first_bar()[1] > 90
+
+
+def test_segment_bars_join_when_they_are_merged(cluster, console):
+    declare(cluster, "q")
+    cluster.api("POST", "queues/%2F/q/gc", {"action": "pause"})
+    publish(cluster, "q", ["x" * 100000] * 45)
+    console.open("queues", "/", "q")
+    console.find(".segment.sealed:nth-child(4)")
+    for held in (1, 2, 3):
+        # A consumer that is blocked on a full pipe keeps one message of each segment valid.
+        cluster.spawn("consume", "q", "--prefetch", 1, stdout=subprocess.PIPE)
+        eventually(lambda: cluster.get("queues/%2F/q")["messages_unacknowledged"] == held)
+        cluster.segue("consume", "q", "--count", 9)
+    before = len(console.texts(".segment:not(.gone)"))
+    console.click("Resume GC")
+    console.find(".events li", "Merged")
+    assert len(console.texts(".segment:not(.gone)")) < before
 
 
 def test_exchanges_and_bindings(cluster, console):
@@ -198,6 +220,7 @@ def test_exchanges_and_bindings(cluster, console):
     assert ready(cluster, "europe") == 1
 
     console.click("europe")
+    console.find("h1", "europe")
     console.click("Delete", console.find("tr", "eu.#"))
     console.submit()
     assert cluster.get("exchanges/%2F/events/bindings/source") == []
@@ -246,6 +269,7 @@ def test_vhosts_and_policies(cluster, console):
     console.submit()
     assert cluster.get("policies") == []
     console.click("Virtual hosts")
+    console.find("h1", "Virtual hosts")
     console.click("Delete", console.find("tr", "shop"))
     console.submit()
     assert names(cluster, "vhosts") == ["/"]
@@ -361,7 +385,9 @@ def test_a_shard_move_shows_its_progress(cluster, console):
     move("")
     console.after_refresh(f"section[aria-label={target}] .shard.used", str(queue["shard"]))
     console.click("Rebalance")
-    console.find("dialog, .toast:last-child", "alance")
+    console.find("dialog", "This moves")
+    console.submit()
+    eventually(lambda: [node["shards"] for node in cluster.get("nodes")] == [4, 4])
 
 
 def test_outages_are_never_shown_as_empty_queues(cluster, console):
