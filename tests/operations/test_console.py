@@ -1,6 +1,7 @@
 """The web console, in headless Chromium against a real cluster."""
 
 import json
+import random
 import signal
 import subprocess
 from urllib.parse import quote
@@ -26,7 +27,10 @@ def driver():
 
 @pytest.fixture
 def cluster(make_cluster):
-    return make_cluster(settings={"storage": {"checkpoint_interval": "1s"}})
+    # On its own loopback address, a restarted router finds its port still free.
+    host = ".".join(["127", *(str(random.randrange(2, 255)) for _ in range(3))])
+    return make_cluster(settings={"storage": {"checkpoint_interval": "1s"}},
+                        router={"http_listen": f"{host}:0"})
 
 
 @pytest.fixture
