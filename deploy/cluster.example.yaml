@@ -263,7 +263,7 @@ http:
   # Host names by which browsers and tools may reach the management API, or '*' for any. By default
   # only IP addresses, localhost and the hosts in the router's own addresses are accepted.
   # Unit: host name. Default: see above.
-  # allowed_hosts: [segue.example.com]
+  # allowed_hosts: segue.example.com
 
 metrics:
   # Maximum number of queues per node that get their own time series. The longest queues are chosen.

@@ -63,6 +63,9 @@ constexpr AccessRow kAccessRows[] = {
     {"AFCWRDON.", "list_policies {}"},
     {"AFCWRDON.", "list_vhosts {}"},
     {"AFCWRDON.", "cluster_status {}"},
+    {"AFCWRDON.", "list_sessions {}"},
+    {"AFCWRDON.", "list_consumers {}"},
+    {"AFCWRDON.", "close_session {session: 2}"},
     {"AFCWRD...", "list_segments {queue: 'q'}"},
     {"AFCWRDON.", "collect_garbage {}"},
     {"AFCWRD...", "collect_garbage {queue: 'q'}"},
@@ -190,6 +193,11 @@ TEST_F(AccessMatrix, ListsShowAnObjectToExactlyItsRoles) {
   EXPECT_EQ(roles_seeing("x", "list_exchanges {}"), "AFCWR...");
   EXPECT_EQ(roles_seeing("q", "list_bindings {}"), "AFCWR...");
   EXPECT_EQ(roles_seeing("amq.gen-1", "list_bindings {exchange: 'x'}"), "A.......");
+  EXPECT_EQ(roles_seeing("q", "list_queues {names: 'q'}"), "AFCWRD..");
+  EXPECT_EQ(roles_seeing("amq.gen-1", "list_queues {names: 'amq.gen-1'}"), "A.......");
+  EXPECT_EQ(roles_seeing("x", "list_exchanges {name: 'x'}"), "AFCWR...");
+  EXPECT_EQ(roles_seeing("v", "list_vhosts {name: 'v'}"), "A......N");
+  EXPECT_EQ(roles_seeing("W", "list_sessions {}"), "A..W....");
   EXPECT_EQ(roles_seeing("p", "list_policies {}"), "AFCWRDO.");
   EXPECT_EQ(roles_seeing("v", "list_vhosts {}"), "A......N");
 }

@@ -163,6 +163,18 @@ TEST_F(RequestPathTest, AsksTheLeaderAgainAfterAReset) {
   EXPECT_NE(late.error().text().find("may have been applied"), std::string::npos);
 }
 
+TEST_F(RequestPathTest, GivesUpARequestWhoseLinkKeepsFailing) {
+  declare("new");
+  for (int attempt = 0; attempt < 3; ++attempt) {
+    EXPECT_EQ(n1.catalog_requests().size(), 1u);
+    down("n1");
+    up("n1");
+  }
+  advance(seconds(1));
+  EXPECT_TRUE(n1.catalog_requests().empty());
+  EXPECT_EQ(client->next_reply().error().code(), number(Code::kCatalogUnavailable));
+}
+
 TEST_F(RequestPathTest, TimesOutIfTheViewNeverReceivesTheChange) {
   declare("new");
   v1::CatalogOutcome done;
