@@ -173,10 +173,13 @@ def test_deeply_nested_arguments_never_reach_the_catalog(cluster):
     for depth in range(1, 60):
         value = {"x": value}
         binding = {"arguments": value}
-        if depth > 25:
+        if depth > 26:
             refused = cluster.api("POST", "bindings/%2F/e/amq.headers/q/q", binding, 400)
             assert "nested" in refused.json["reason"]
         else:
             cluster.api("POST", "bindings/%2F/e/amq.direct/q/q", binding, 201)
-    assert len(cluster.get("bindings")) == 26
     assert "node_down" not in cluster.log("r1")
+    for name in ("r1", "n1", "n2"):
+        cluster.stop(name)
+    cluster.start_all()
+    assert len(cluster.get("bindings")) == 27
