@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,8 +47,8 @@ std::vector<const v1::QueueDefinition*> candidate_queues(const CatalogState& sta
                                                          const std::string& position) {
   if (request.names().empty()) return state.list_queues(vhost, position, kSearchStep);
   std::vector<const v1::QueueDefinition*> found;
-  for (const std::string& name : request.names() | std::views::take(kMaxPage)) {
-    if (const auto* queue = state.find_queue(vhost, name)) found.push_back(queue);
+  for (int i = 0; i < std::min<int>(request.names_size(), kMaxPage); ++i) {
+    if (const auto* queue = state.find_queue(vhost, request.names(i))) found.push_back(queue);
   }
   return found;
 }
