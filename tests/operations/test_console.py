@@ -152,15 +152,15 @@ def test_queue_actions(cluster, console):
 
 def test_redrive(cluster, console):
     declare(cluster, "dead")
-    declare(cluster, "work", **{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
-    publish(cluster, "work", range(5))
-    cluster.api("POST", "queues/%2F/work/get",
+    declare(cluster, "jobs", **{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+    publish(cluster, "jobs", range(5))
+    cluster.api("POST", "queues/%2F/jobs/get",
                 {"count": 5, "ackmode": "reject_requeue_false", "encoding": "auto"})
     eventually(lambda: ready(cluster, "dead") == 5)
     console.open("queues", "/", "dead")
     console.click("Redrive")
     console.submit(limit="3")
-    eventually(lambda: (ready(cluster, "work"), ready(cluster, "dead")) == (3, 2))
+    eventually(lambda: (ready(cluster, "jobs"), ready(cluster, "dead")) == (3, 2))
     declare(cluster, "other")
     console.click("Redrive")
     console.submit(limit="9", target="other")
