@@ -28,7 +28,7 @@ class ClientServer {
   ClientServer(Options options, SessionCore& core, ClientOutput& output, const LoopTime& time,
                Logger& log);
 
-  /// Changes the limit that new sessions are told in HelloOk.
+  /// Sets the message size limit that HelloOk reports to new sessions.
   void set_max_message_bytes(std::uint64_t bytes) { shared_.hello_ok.set_max_message_bytes(bytes); }
 
   void on_message(WireMessage& message);
