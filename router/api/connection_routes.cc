@@ -69,7 +69,7 @@ std::string session_in_path(const Call& call) {
 Status add_connections(Call& call, RenderConnection render, const AddRow& add) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   const std::string router = router_name(status);
-  return each_session(call.session, {}, [&](const Connection& connection) {
+  return each_session(call.session, [&](const Connection& connection) {
     const std::string name = std::to_string(connection.id());
     if (call.has("vhost") && connection.vhost() != call["vhost"]) return Status();
     if (call.has("name") && name != session_in_path(call)) return Status();
