@@ -41,6 +41,7 @@ struct NodeConfig {
   std::string data_dir;                       // defaults to <storage.data_dir>/<id>
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
   std::string metrics_listen = {};            // host:port, or empty for no metrics
+  std::string zone = {};                      // replicas are spread over different zones
 
   /// Returns the absolute path `<data_dir>.<name>`. A marker file there outlives the directory.
   /// "started" records that the node has run, and "removed" that it has left the cluster.
@@ -76,6 +77,32 @@ struct GcConfig {
 struct MovesConfig {
   // The rate limit of a move whose request specifies none. 0 means no limit.
   std::uint64_t bytes_per_second = 32ull << 20;
+};
+
+/// How nodes reach the etcd cluster that stores the placement of replicated shards.
+struct EtcdConfig {
+  std::vector<std::string> endpoints;  // http:// or https:// URLs
+  std::string prefix = "/segue";       // the cluster's keys start with <prefix>/<cluster>/
+  std::string ca_file;
+  std::string certificate_file;
+  std::string key_file;
+  std::string user;
+  std::string password;
+
+  bool operator==(const EtcdConfig&) const = default;
+};
+
+/// Settings for replication and failover. See docs/design/replication.md.
+struct ReplicationConfig {
+  std::uint32_t factor = 1;
+  std::uint32_t min_in_sync = 1;  // defaults to a majority of `factor`
+  // How long a leader may be silent before it is replaced. The other timeouts are derived from it.
+  std::chrono::milliseconds failure_timeout{1500};
+  // How long a node may be unreachable before its replicas are rebuilt on other nodes.
+  std::chrono::milliseconds replace_after{std::chrono::minutes(10)};
+  EtcdConfig etcd;
+
+  bool enabled() const { return !etcd.endpoints.empty(); }
 };
 
 /// Selects when publishes to durable queues are confirmed, unless a queue overrides it.
@@ -153,6 +180,7 @@ struct ClusterConfig {
   StorageConfig storage;
   GcConfig gc;
   MovesConfig moves;
+  ReplicationConfig replication;
   DurabilityConfig durability;
   LimitsConfig limits;
   TimeoutsConfig timeouts;

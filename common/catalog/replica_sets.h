@@ -1,0 +1,43 @@
+#pragma once
+
+// Questions about a replicated shard's records that nodes, routers and tools all ask.
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "segue/v1/types.pb.h"
+
+namespace segue {
+
+/// Returns true if etcd decides where the shard is served.
+inline bool is_replicated(const v1::ShardPlacement& placement) {
+  return placement.mode() >= v1::ShardPlacement::MODE_CONVERTED;
+}
+
+/// Returns the node that should lead a replicated shard.
+inline const std::string& preferred_leader(const v1::ShardPlacement& placement) {
+  return placement.has_move() ? placement.move().target() : placement.home();
+}
+
+/// Returns the replica on `node`, or null.
+inline const v1::ReplicaSet::Replica* find_replica(const v1::ReplicaSet& set,
+                                                   std::string_view node) {
+  for (const v1::ReplicaSet::Replica& replica : set.replicas()) {
+    if (replica.node() == node) return &replica;
+  }
+  return nullptr;
+}
+
+inline bool is_in_sync(const v1::ReplicaSet& set, std::string_view node) {
+  const v1::ReplicaSet::Replica* replica = find_replica(set, node);
+  return replica != nullptr && replica->in_sync();
+}
+
+inline std::uint32_t count_in_sync(const v1::ReplicaSet& set) {
+  return static_cast<std::uint32_t>(std::count_if(set.replicas().begin(), set.replicas().end(),
+                                                  [](const auto& one) { return one.in_sync(); }));
+}
+
+}  // namespace segue
