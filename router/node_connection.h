@@ -24,6 +24,7 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   NodeLink& link() { return link_; }
 
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override;
+  void reset(const Status& reason) override { link_.reset(reason, clock_.now()); }
   bool congested() const override { return link_.congested(clock_.now()); }
 
  private:

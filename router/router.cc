@@ -20,6 +20,7 @@
 #include "router/nodes/node_probes.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/shard_leaders.h"
 #include "router/nodes/shard_routes.h"
 #include "router/publish/publish_path.h"
 #include "router/requests/cluster_report.h"
@@ -74,13 +75,14 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
         // reply before its own timeout expires.
         catalog(time, config.timeouts.request / 2),
+        leaders(catalog.state(), nodes),
         follower(nodes, catalog, log),
         probes(catalog.state(), time),
-        routes(shares.request_bytes(), catalog.state(), nodes, time, *this),
+        routes(shares.request_bytes(), catalog.state(), leaders, nodes, time, *this),
         node_requests(config.timeouts.request, routes, time),
-        catalog_requests(nodes, catalog.state(), random, kLeaderWait, config.timeouts.request,
-                         time),
-        lookup(router_id, incarnation, catalog),
+        catalog_requests(nodes, leaders, catalog.state(), random, kLeaderWait,
+                         config.timeouts.request, time),
+        lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
                 catalog, routes, sessions, time, log),
@@ -92,8 +94,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         lists(lookup, node_requests, usage, sessions),
         garbage(lookup, nodes, node_requests),
         backups(nodes, node_requests),
-        report(self_of(config, router_id, start.now), catalog, nodes, publish.shards(), sessions,
-               time),
+        report(self_of(config, router_id, start.now), catalog, leaders, nodes, publish.shards(),
+               sessions, time),
         placement(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                   topology, report),
         connections(catalog, sessions, delivery),
@@ -140,7 +142,16 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     node_requests.send_waiting();
   }
 
-  /// Follows a handover of the catalog leadership, and reports clock skew.
+  /// Stops treating a frozen or cut-off node as the catalog leader once it has been replaced.
+  void drop_former_catalog_leaders() {
+    for (const auto& [id, node] : nodes.all()) {
+      if (!node->hello.catalog_leader() || !leaders.has_lost_catalog(*node)) continue;
+      node->hello.set_catalog_leader(false);
+      node->catalog_stale = false;
+    }
+  }
+
+  /// Follows changes of the shard leaders and the catalog leader, and reports clock skew.
   void on_node_state(Node& node) {
     if (node.measure_clock_skew(time.wall_ms)) {
       log.warn("clock_skew",
@@ -148,7 +159,16 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 {"node_ahead_ms", node.clock_skew_ms},
                 {"advice", "delays and TTLs will be inexact; synchronize the clocks"}});
     }
-    const bool leads = node.state.leads_catalog();
+    leaders.on_node_state(node);
+    routes.follow_leaders();
+    drop_former_catalog_leaders();
+    follow_catalog_role(node);
+    // A former leader may be cut off from the other nodes, so its feed is not enough.
+    if (leaders.can_fail_over(ShardId(0))) follower.follow_all_if_leaderless();
+  }
+
+  void follow_catalog_role(Node& node) {
+    const bool leads = node.state.leads_catalog() && !leaders.has_lost_catalog(node);
     if (node.state.catalog_term() == 0 || leads == node.hello.catalog_leader()) return;
     node.hello.set_catalog_leader(leads);
     node.catalog_stale = false;
@@ -169,6 +189,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   NodeTable nodes;
   SessionTable sessions;
   CatalogView catalog;
+  ShardLeaders leaders;
   CatalogFollower follower;
   NodeProbes probes;
   ShardRoutes routes;
@@ -274,6 +295,8 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   components_->log.info("node_up", {{"node", id},
                                     {"incarnation", hello.incarnation()},
                                     {"catalog_leader", hello.catalog_leader()}});
+  components_->leaders.on_node_state(*node);
+  components_->drop_former_catalog_leaders();
   components_->follower.on_node_up(*node);
   components_->routes.on_node_up(*node);
   // Notify the publish path before the request paths, so that resent publishes reach the node ahead
@@ -299,6 +322,8 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->publish.shards().on_node_down(*node);
   components_->delivery.on_node_down(*node);
   components_->routes.on_node_down(*node);
+  // The nodes that take over its shards will report the same bytes.
+  if (components_->leaders.can_fail_over(ShardId(0))) components_->usage.forget_node(id);
 }
 
 Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
@@ -321,12 +346,14 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       return components_->node_requests.on_replies(*node, *frame.mutable_queue_replies(), bodies);
     case v1::NodeFrame::kCatalogReplies:
       for (v1::CatalogReply& reply : *frame.mutable_catalog_replies()->mutable_replies()) {
-        components_->catalog_requests.on_reply(reply);
+        components_->catalog_requests.on_reply(*node, reply);
       }
       break;
     case v1::NodeFrame::kCatalogFeed:
       components_->follower.on_feed(*node, frame.catalog_feed());
-      components_->routes.follow_catalog();
+      components_->leaders.on_catalog_changed();
+      components_->drop_former_catalog_leaders();
+      components_->routes.follow_leaders();
       break;
     case v1::NodeFrame::kState:
       node->state = frame.state();
@@ -345,6 +372,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
 void Router::on_tick() {
   update_time();
   components_->catalog.on_tick();
+  components_->routes.on_tick();
   components_->catalog_requests.on_tick();
   components_->node_requests.on_tick();
   components_->publish.shards().on_tick();

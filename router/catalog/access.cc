@@ -289,6 +289,7 @@ Status check_request(const Users& users, const std::string& user, const std::str
       return rights.administrator("managing users and permissions");
     case v1::Request::kChangeCluster:
     case v1::Request::kShardStatus:
+    case v1::Request::kOverridePlacement:
       return rights.administrator("managing nodes and shards");
     case v1::Request::kNodeBackup:
       return rights.administrator("backing up a node");

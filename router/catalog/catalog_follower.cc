@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/catalog/replica_sets.h"
+
 namespace segue::router {
 
 void CatalogFollower::follow(Node& node) {
@@ -29,7 +31,11 @@ void CatalogFollower::on_node_up(Node& node) {
 }
 
 void CatalogFollower::on_node_down(Node& node) {
-  if (followed_.erase(node.id) > 0 && !follows_leader()) follow_all();
+  if (followed_.erase(node.id) > 0) follow_all_if_leaderless();
+}
+
+void CatalogFollower::follow_all_if_leaderless() {
+  if (!follows_leader()) follow_all();
 }
 
 void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
@@ -37,7 +43,8 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
   if (followed == followed_.end()) return;
   if (!node.catalog_stale) apply_feed(node, feed, followed->second);
   // A former leader still waits for acknowledgements before it sends its last replies.
-  if (node.hello.catalog_leader() || node.state.catalog_term() > 1) {
+  if (node.hello.catalog_leader() || node.state.catalog_term() > 1 ||
+      is_replicated(view_.state().placement(ShardId(0)))) {
     node.outbox.catalog_applied(view_.index());
   }
 }

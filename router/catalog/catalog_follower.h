@@ -22,6 +22,8 @@ class CatalogFollower {
 
   void on_node_up(Node& node);
   void on_node_down(Node& node);
+  /// Subscribes to all connected nodes, unless one of them leads the catalog.
+  void follow_all_if_leaderless();
   void on_feed(Node& node, const v1::CatalogFeed& feed);
 
  private:

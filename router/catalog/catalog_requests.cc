@@ -1,5 +1,6 @@
 #include "router/catalog/catalog_requests.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "router/base/errors.h"
@@ -41,7 +42,7 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
   const std::uint64_t id = next_id_++;
   Pending& pending = pending_
                          .emplace(id, Pending{v1::CatalogRequest(), std::move(callback), nullptr,
-                                              time_.now + leader_wait_, 0})
+                                              leader_deadline(), 0})
                          .first->second;
   pending.request.set_request_id(id);
   if (short_of_memory_)
@@ -66,16 +67,24 @@ std::optional<v1::CatalogOutcome> CatalogRequests::no_op_outcome(
   return outcome;
 }
 
+TimePoint CatalogRequests::leader_deadline() const {
+  return time_.now + (can_fail_over() ? std::max(leader_wait_, timeout_ * 3 / 4) : leader_wait_);
+}
+
 void CatalogRequests::send_to(Node& leader, Pending& pending) {
   pending.sent_to = &leader;
   pending.deadline = time_.now + timeout_;
   leader.outbox.catalog_request(pending.request);
 }
 
-void CatalogRequests::on_reply(v1::CatalogReply& reply) {
+void CatalogRequests::on_reply(const Node& node, v1::CatalogReply& reply) {
   const auto found = pending_.find(reply.request_id());
-  if (found == pending_.end()) return;
-  if (reply.not_leader()) return take_back(found->second);
+  if (found == pending_.end() || found->second.sent_to != &node) return;
+  if (reply.not_leader()) {
+    // A leader that loses its lease also returns operations that it has already logged.
+    if (can_fail_over()) found->second.may_be_applied = true;
+    return take_back(found->second);
+  }
   const Callback callback = std::move(found->second.callback);
   pending_.erase(found);
   callback(*reply.mutable_outcome());
@@ -84,7 +93,8 @@ void CatalogRequests::on_reply(v1::CatalogReply& reply) {
 void CatalogRequests::take_back(Pending& pending) {
   if (pending.sent_to != nullptr) pending.sent_to->hello.set_catalog_leader(false);
   pending.sent_to = nullptr;
-  pending.deadline = time_.now + leader_wait_;
+  pending.overdue_at.reset();
+  pending.deadline = leader_deadline();
 }
 
 void CatalogRequests::on_node_up(Node& node) {
@@ -101,12 +111,45 @@ void CatalogRequests::on_node_down(Node& node) {
   for (auto& [id, pending] : pending_) {
     if (pending.sent_to != &node) continue;
     take_back(pending);
+    pending.may_be_applied = true;
     if (++pending.links_lost == kMaxLinksLost) pending.deadline = time_.now;
   }
 }
 
+void CatalogRequests::abandon_former_leader(const Node& leader) {
+  const auto oldest = std::find_if(pending_.begin(), pending_.end(),
+                                   [](const auto& one) { return one.second.sent_to != nullptr; });
+  if (oldest == pending_.end() || oldest->second.sent_to == &leader) return;
+  Pending& pending = oldest->second;
+  if (!pending.overdue_at) pending.overdue_at = time_.now + kFormerLeaderWait;
+  if (time_.now < *pending.overdue_at) return;
+  pending.sent_to->channel->reset(Status(
+      Code::kCatalogUnavailable, "node " + pending.sent_to->id +
+                                     " does not answer, and has lost the catalog to another node"));
+}
+
+std::string CatalogRequests::why_expired(const Pending& pending) const {
+  if (pending.sent_to != nullptr) return "the catalog leader did not reply in time";
+  if (nodes_.leader_is_stale()) {
+    return "the catalog leader lost its data or has an old copy: nothing can be declared, bound or "
+           "deleted until you run it once with --recover-catalog "
+           "(docs/how-to/recover-the-catalog.md)";
+  }
+  const std::string problem = can_fail_over() ? leaders_.problem(ShardId(0)) : "";
+  if (!problem.empty()) {
+    return "nothing can be declared, bound or deleted while shard 0, which stores the catalog, is "
+           "not served: " +
+           problem;
+  }
+  return "the catalog leader is not reachable: nothing can be declared, bound or deleted until it "
+         "is back";
+}
+
 void CatalogRequests::on_tick() {
-  if (Node* leader = nodes_.catalog_leader()) on_node_up(*leader);
+  if (Node* leader = nodes_.catalog_leader()) {
+    if (can_fail_over()) abandon_former_leader(*leader);
+    on_node_up(*leader);
+  }
   std::vector<std::pair<Callback, v1::CatalogOutcome>> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {
     Pending& pending = at->second;
@@ -115,14 +158,8 @@ void CatalogRequests::on_tick() {
       ++at;
       continue;
     }
-    std::string text = pending.sent_to != nullptr ? "the catalog leader did not reply in time"
-                       : nodes_.leader_is_stale()
-                           ? "the catalog leader lost its data or has an old copy: nothing can be "
-                             "declared, bound or deleted until you run it once with "
-                             "--recover-catalog (docs/how-to/recover-the-catalog.md)"
-                           : "the catalog leader is not reachable: nothing can be declared, bound "
-                             "or deleted until it is back";
-    if (pending.sent_to != nullptr || pending.links_lost > 0) {
+    std::string text = why_expired(pending);
+    if (pending.sent_to != nullptr || pending.may_be_applied) {
       text += "; the operation may have been applied";
     }
     v1::CatalogOutcome outcome;

@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <string>
 
 #include "common/base/clock.h"
 #include "common/base/loop_time.h"
@@ -11,6 +12,7 @@
 #include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/shard_leaders.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue::router {
@@ -25,11 +27,12 @@ class CatalogRequests {
   /// Receives the result. `outcome.error` is set on failure.
   using Callback = std::function<void(v1::CatalogOutcome& outcome)>;
 
-  /// An operation waits up to `leader_wait` for the leader to become available. Once sent, it waits
-  /// up to `timeout` for the reply.
-  CatalogRequests(NodeTable& nodes, const CatalogState& catalog, Random& random,
-                  Duration leader_wait, Duration timeout, const LoopTime& time)
+  /// An operation waits up to `leader_wait` for the leader to become available, or longer if a
+  /// failover may be under way. Once sent, it waits up to `timeout` for the reply.
+  CatalogRequests(NodeTable& nodes, const ShardLeaders& leaders, const CatalogState& catalog,
+                  Random& random, Duration leader_wait, Duration timeout, const LoopTime& time)
       : nodes_(nodes),
+        leaders_(leaders),
         catalog_(catalog),
         rules_(UINT32_MAX, random),
         leader_wait_(leader_wait),
@@ -41,7 +44,7 @@ class CatalogRequests {
   /// With `no_op_only`, nothing is sent. A declare or bind that changes nothing succeeds, and any
   /// other operation fails with CATALOG_UNAVAILABLE.
   void send(v1::CatalogOperation operation, Callback callback, bool no_op_only = false);
-  void on_reply(v1::CatalogReply& reply);
+  void on_reply(const Node& node, v1::CatalogReply& reply);
   void on_node_up(Node& node);
   void on_node_down(Node& node);
   void on_tick();
@@ -56,8 +59,15 @@ class CatalogRequests {
     Node* sent_to;  // null while waiting for a leader
     TimePoint deadline;
     int links_lost;  // how often the link failed while the leader may have had the request
+    bool may_be_applied = false;
+    std::optional<TimePoint> overdue_at = {};  // set once another node than `sent_to` leads
   };
 
+  bool can_fail_over() const { return leaders_.can_fail_over(ShardId(0)); }
+  TimePoint leader_deadline() const;
+  /// Resets the link to a replaced leader that holds up the oldest operation.
+  void abandon_former_leader(const Node& leader);
+  std::string why_expired(const Pending& pending) const;
   void send_to(Node& leader, Pending& pending);
   /// Takes `pending` from a node that is down or no longer leads, to wait for the next leader.
   void take_back(Pending& pending);
@@ -66,6 +76,7 @@ class CatalogRequests {
   std::optional<v1::CatalogOutcome> no_op_outcome(const v1::CatalogOperation& operation);
 
   NodeTable& nodes_;
+  const ShardLeaders& leaders_;
   const CatalogState& catalog_;
   CatalogRules rules_;
   const Duration leader_wait_;

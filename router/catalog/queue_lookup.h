@@ -4,6 +4,7 @@
 
 #include "common/base/status.h"
 #include "router/catalog/catalog_view.h"
+#include "router/nodes/shard_leaders.h"
 #include "router/session/request_context.h"
 
 namespace segue::router {
@@ -13,8 +14,12 @@ class QueueLookup {
  public:
   /// `router_id` and `incarnation` (a random id chosen at startup) identify this router process as
   /// the owner of exclusive queues.
-  QueueLookup(std::string router_id, std::uint64_t incarnation, const CatalogView& catalog)
-      : router_id_(std::move(router_id)), incarnation_(incarnation), catalog_(catalog) {}
+  QueueLookup(std::string router_id, std::uint64_t incarnation, const CatalogView& catalog,
+              const ShardLeaders& leaders)
+      : router_id_(std::move(router_id)),
+        incarnation_(incarnation),
+        catalog_(catalog),
+        leaders_(leaders) {}
 
   /// Returns the queue. Fails with NOT_FOUND if it does not exist, or RESOURCE_LOCKED if it is
   /// exclusive to another session.
@@ -22,8 +27,8 @@ class QueueLookup {
                                             const std::string& name) const;
   /// Returns the cluster-wide identity of `session`, as stored in the catalog.
   v1::SessionOwner owner(SessionId session) const;
-  const std::string& node_id(const v1::QueueDefinition& queue) const {
-    return catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
+  std::string node_id(const v1::QueueDefinition& queue) const {
+    return leaders_.of(ShardId(static_cast<std::uint16_t>(queue.shard()))).node;
   }
   /// Returns the queue's description from the catalog, without message counts.
   v1::QueueDescription describe(const v1::QueueDefinition& queue) const;
@@ -38,6 +43,7 @@ class QueueLookup {
   std::string router_id_;
   std::uint64_t incarnation_;
   const CatalogView& catalog_;
+  const ShardLeaders& leaders_;
 };
 
 }  // namespace segue::router

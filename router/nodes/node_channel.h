@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/base/status.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
@@ -14,6 +15,8 @@ class NodeChannel {
   /// Assigns `frame` a sequence number and sends it. `bodies` follow in one further ZeroMQ frame. A
   /// failed send drops the connection and may call Router::on_node_down() before returning.
   virtual void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) = 0;
+  /// Drops the connection, and calls Router::on_node_down() before returning. The link reconnects.
+  virtual void reset(const Status& reason) = 0;
   /// Returns true while frames are queued on a slow link. Requests do not time out meanwhile.
   virtual bool congested() const { return false; }
 };

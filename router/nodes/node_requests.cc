@@ -9,6 +9,17 @@
 
 namespace segue::router {
 
+namespace {
+
+/// Returns true if repeating the request could hide from the client what the first attempt did.
+bool removes_messages(const v1::QueueRequest& request) {
+  return request.has_purge() || request.has_cancel_delayed() || request.get().no_ack();
+}
+
+constexpr const char* kMayHaveRun = "; the request may have been executed";
+
+}  // namespace
+
 void NodeRequests::fail(std::uint64_t id, const Callback& callback, Code code, std::string text) {
   v1::QueueReply reply;
   reply.set_request_id(id);
@@ -41,8 +52,9 @@ std::uint64_t NodeRequests::add(const std::string& node_id, Pending pending) {
          fmt::format("node {} is not known to this router", in_quotes(node_id)));
     return 0;
   }
-  if (!node->up && !pending.options.wait_for_node) {
-    fail(0, pending.callback, Code::kShardUnavailable, node->unreachable());
+  if (!node->up && !pending.options.wait_for_node && !awaits_route(pending)) {
+    fail(0, pending.callback, Code::kShardUnavailable,
+         pending.route != nullptr ? pending.route->problem() : node->unreachable());
     return 0;
   }
   const std::uint64_t id = next_id_++;
@@ -90,11 +102,22 @@ void NodeRequests::send_waiting() {
 }
 
 void NodeRequests::on_route_switched(const ShardRoute& route) {
+  std::vector<std::pair<std::uint64_t, Callback>> lost;
   for (auto& [id, pending] : pending_) {
     if (pending.route != &route) continue;
-    // A leader answers every request that changed its shard before it hands the shard over.
+    // A leader answers every request that changed its shard before it hands the shard over. A
+    // leader that was replaced may not have.
+    if (pending.sent && route.can_fail_over() && removes_messages(pending.request)) {
+      lost.emplace_back(id, std::move(pending.callback));
+    }
     pending.sent = false;
     pending.node = route.node;
+  }
+  for (const auto& [id, callback] : lost) pending_.erase(id);
+  for (const auto& [id, callback] : lost) {
+    fail(id, callback, Code::kShardUnavailable,
+         fmt::format("the leader of shard {} was replaced before it replied{}", route.shard.value,
+                     kMayHaveRun));
   }
 }
 
@@ -104,7 +127,9 @@ void NodeRequests::on_node_down(Node& node) {
     Pending& pending = at->second;
     if (pending.node != &node || !pending.sent) {
       ++at;
-    } else if (pending.options.idempotent && pending.options.wait_for_node) {
+    } else if ((pending.options.idempotent && pending.options.wait_for_node) ||
+               (pending.route != nullptr && pending.route->can_fail_over() &&
+                !removes_messages(pending.request))) {
       pending.sent = false;
       ++at;
     } else {
@@ -114,8 +139,19 @@ void NodeRequests::on_node_down(Node& node) {
   }
   for (const auto& [id, callback] : lost) {
     fail(id, callback, Code::kShardUnavailable,
-         fmt::format("node {} disconnected before it replied: {}", node.id, node.why_down()));
+         fmt::format("node {} disconnected before it replied: {}{}", node.id, node.why_down(),
+                     kMayHaveRun));
   }
+}
+
+bool NodeRequests::awaits_route(const Pending& pending) const {
+  const ShardRoute* route = pending.route;
+  if (route == nullptr) return false;
+  // The request waits only for the pause of a move or a failover. A much longer pause counts as an
+  // outage.
+  const TimePoint since = route->paused() ? route->paused_at : pending.node->last_frame_at;
+  if (route->can_fail_over()) return time_.now < since + timeout_ / 2;
+  return pending.node->up && time_.now < since + timeout_ / 4;
 }
 
 bool NodeRequests::has_expired(const Pending& pending) const {
@@ -123,9 +159,7 @@ bool NodeRequests::has_expired(const Pending& pending) const {
   if (pending.node->channel->congested()) return false;
   if (pending.sent) return !options.no_timeout && time_.now >= pending.deadline;
   if (options.wait_for_node) return time_.now >= pending.deadline;
-  // The request waits only for the pause of a move. A much longer pause counts as an outage.
-  return !pending.node->up ||
-         (!options.no_timeout && time_.now >= pending.route->paused_at + timeout_ / 4);
+  return !(options.no_timeout && pending.node->up) && !awaits_route(pending);
 }
 
 void NodeRequests::on_tick() {

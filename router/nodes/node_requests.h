@@ -16,7 +16,8 @@
 namespace segue::router {
 
 /// Sends queue requests to nodes. Completes each exactly once, with the node's reply or with an
-/// error if the node is down or times out. Not thread-safe.
+/// error if the node is down or times out. A request about a replicated shard waits for a failover,
+/// and is repeated unless it may already have removed messages. Not thread-safe.
 class NodeRequests {
  public:
   /// Receives the reply and may move from it. `reply.error` is set on failure. `bodies` holds the
@@ -72,6 +73,8 @@ class NodeRequests {
 
   std::uint64_t add(const std::string& node_id, Pending pending);
   static void send_if_possible(Pending& pending);
+  /// Returns true if a request without `wait_for_node` should still wait for its route.
+  bool awaits_route(const Pending& pending) const;
   bool has_expired(const Pending& pending) const;
   void on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies);
   void fail(std::uint64_t id, const Callback& callback, Code code, std::string text);

@@ -17,6 +17,7 @@ constexpr std::uint64_t kReportsToProveSkew = 8;
 class ClosedChannel final : public NodeChannel {
  public:
   void send(v1::PeerFrame /*frame*/, const std::vector<SharedBytes>& /*bodies*/) override {}
+  void reset(const Status& /*reason*/) override {}
 };
 
 }  // namespace

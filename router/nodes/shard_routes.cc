@@ -24,7 +24,11 @@ std::string ShardRoute::problem() const {
   if (node == nullptr) {
     return fmt::format("node {} is not known to this router", in_quotes(node_id));
   }
-  if (!node->up) return node->unreachable();
+  const std::string announced = leaders->problem(shard);
+  if (!node->up) return node->unreachable() + (announced.empty() ? "" : "; " + announced);
+  if (!announced.empty()) {
+    return fmt::format("node {} is not serving shard {}: {}", node_id, shard.value, announced);
+  }
   return fmt::format("node {} is not serving shard {}; `segue shard list` shows why", node_id,
                      shard.value);
 }
@@ -34,9 +38,11 @@ const ShardRoute& ShardRoutes::of(ShardId shard) {
   Entry& route = found->second;
   if (added) {
     route.shard = shard;
-    route.node_id = catalog_.node_of(shard);
+    route.leaders = &leaders_;
+    const ShardLeaders::Leader leader = leaders_.of(shard);
+    route.node_id = leader.node;
     route.node = nodes_.find(route.node_id);
-    route.epoch = catalog_.placement(shard).epoch();
+    route.epoch = leader.epoch;
   }
   return route;
 }
@@ -120,13 +126,21 @@ void ShardRoutes::on_not_leader(const ShardRoute& route) {
   request(entry, v1::ShardAttach::STEP_JOIN);
 }
 
-void ShardRoutes::follow_catalog() {
+void ShardRoutes::follow_leaders() {
   for (auto& [shard, route] : routes_) {
-    const v1::ShardPlacement& placement = catalog_.placement(shard);
-    const Node* leader = nodes_.find(placement.node());
+    const auto [id, epoch] = leaders_.of(shard);
+    const Node* leader = nodes_.find(id);
     if (leader == nullptr || route.phase == ShardRoute::Phase::kLeaving) continue;
-    if (leader == route.node && placement.epoch() == route.epoch) continue;
+    if (leader == route.node && epoch == route.epoch) continue;
+    if (leader == route.node && route.can_fail_over()) {
+      // The node may already be working on publishes in its new epoch. It answers all of them, so
+      // leaving and resending would only create duplicates.
+      route.epoch = epoch;
+      if (leader->up) on_not_leader(route);
+      continue;
+    }
     pause(route, ShardRoute::Phase::kLeaving);
+    route.left_at = time_.now;
     if (route.node != nullptr && route.node->up) {
       request(route, v1::ShardAttach::STEP_LEAVE);
     } else {
@@ -135,12 +149,23 @@ void ShardRoutes::follow_catalog() {
   }
 }
 
+void ShardRoutes::on_tick() {
+  for (const auto& [shard, route] : routes_) {
+    if (route.phase != ShardRoute::Phase::kLeaving || !route.can_fail_over()) continue;
+    if (time_.now < route.left_at + kFormerLeaderWait) continue;
+    route.node->channel->reset(
+        Status(Code::kShardUnavailable,
+               fmt::format("node {} does not answer, and has lost shard {} to another node",
+                           route.node_id, shard.value)));
+  }
+}
+
 void ShardRoutes::switch_node(Entry& route) {
-  const v1::ShardPlacement& placement = catalog_.placement(route.shard);
-  if (Node* leader = nodes_.find(placement.node())) {
+  const auto [id, epoch] = leaders_.of(route.shard);
+  if (Node* leader = nodes_.find(id)) {
     route.node = leader;
     route.node_id = leader->id;
-    route.epoch = placement.epoch();
+    route.epoch = epoch;
   }
   route.phase = ShardRoute::Phase::kJoining;
   listener_.on_route_switched(route);
@@ -196,8 +221,8 @@ void ShardRoutes::on_node_up(Node& node) {
   for (const auto& [shard, route] : routes_) {
     if (route.node == &node && route.paused()) request(route, v1::ShardAttach::STEP_JOIN);
   }
-  // The node may have been unknown when the catalog named it.
-  follow_catalog();
+  // The node may have been unknown when the catalog named it, and its hello announces its shards.
+  follow_leaders();
 }
 
 void ShardRoutes::on_node_down(const Node& node) {

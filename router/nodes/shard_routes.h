@@ -11,6 +11,7 @@
 #include "common/base/loop_time.h"
 #include "common/catalog/catalog_state.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/shard_leaders.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
@@ -24,6 +25,7 @@ struct ShardRoute {
   };
 
   ShardId shard{};
+  const ShardLeaders* leaders = nullptr;
   std::string node_id{};
   Node* node = nullptr;  // null only until the router has a link to the shard's first leader
   Phase phase = Phase::kOpen;
@@ -31,6 +33,7 @@ struct ShardRoute {
 
   bool paused() const { return phase != Phase::kOpen; }
   bool usable() const { return !paused() && node != nullptr && node->up; }
+  bool can_fail_over() const { return leaders->can_fail_over(shard); }
   /// Returns the reason why the route is not usable.
   std::string problem() const;
 };
@@ -39,7 +42,7 @@ using RouteFilter = std::function<bool(const ShardRoute&)>;
 
 /// Follows each shard from leader to leader, so that nothing sent to it is lost or reordered
 /// (docs/decisions/0032). A route pauses when its node returns something unexecuted, or when the
-/// catalog shows a new epoch. Consumer commands and settles then wait here. Publishes and requests
+/// shard has a new epoch. Consumer commands and settles then wait here. Publishes and requests
 /// wait with their owners, which keep them until they are answered anyway. Not thread-safe.
 class ShardRoutes {
  public:
@@ -57,10 +60,12 @@ class ShardRoutes {
   /// `max_held_bytes` limits the waiting commands and settles of all routes. A route that exceeds
   /// it gives up its subscriptions, as after a link failure. The references must outlive this
   /// object.
-  ShardRoutes(std::uint64_t max_held_bytes, const CatalogState& catalog, NodeTable& nodes,
-              const LoopTime& time, Listener& listener)
+  ShardRoutes(std::uint64_t max_held_bytes, const CatalogState& catalog,
+              const ShardLeaders& leaders, NodeTable& nodes, const LoopTime& time,
+              Listener& listener)
       : max_held_bytes_(max_held_bytes),
         catalog_(catalog),
+        leaders_(leaders),
         nodes_(nodes),
         time_(time),
         listener_(listener) {}
@@ -81,8 +86,10 @@ class ShardRoutes {
   bool take_returned(const Node& node, const v1::ConsumerEvent& event);
   /// Handles the reply to a ShardAttach request. Returns false for any other reply.
   bool take_reply(const Node& node, const v1::QueueReply& reply);
-  /// Redirects the routes whose placement has changed. Call after the catalog has advanced.
-  void follow_catalog();
+  /// Redirects the routes whose leader has changed. Call after each update of ShardLeaders.
+  void follow_leaders();
+  /// Resets the link to a replaced leader that does not answer.
+  void on_tick();
   void on_node_up(Node& node);
   /// Call after the users of the routes have handled the failure.
   void on_node_down(const Node& node);
@@ -91,6 +98,7 @@ class ShardRoutes {
   using Item = std::variant<v1::ConsumerCommand, v1::PeerSettle>;
   struct Entry : ShardRoute {
     std::uint64_t epoch = 0;
+    TimePoint left_at{};  // when STEP_LEAVE was sent
     /// While paused: the link that the consumers were last used on, or 0 if they were given up.
     std::uint64_t link_id = 0;
     std::vector<Item> returned{};  // older than everything in `held`
@@ -109,6 +117,7 @@ class ShardRoutes {
 
   const std::uint64_t max_held_bytes_;
   const CatalogState& catalog_;
+  const ShardLeaders& leaders_;
   NodeTable& nodes_;
   const LoopTime& time_;
   Listener& listener_;

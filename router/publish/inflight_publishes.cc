@@ -32,6 +32,15 @@ bool is_temporary(const v1::Error& error) {
          error.code() == static_cast<std::uint32_t>(Code::kShardUnavailable);
 }
 
+// Keeps a rejection from implying that an earlier attempt stored nothing.
+v1::Error with_earlier_attempt(const PendingPublish& publish, v1::Error error) {
+  if (publish.sent_before) {
+    *error.mutable_text() +=
+        "; the message was in flight when its node failed or disconnected and may have been stored";
+  }
+  return error;
+}
+
 }  // namespace
 
 InflightPublishes::InflightPublishes(ShardRoutes& routes, Duration timeout, const LoopTime& time,
@@ -158,7 +167,8 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   ++in_flight_;
   backlog.peer->in_flight_bytes += window_cost(publish);
   --backlog.unsent;
-  const auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
+  auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
+  while (backlog.unsent > 0 && next != backlog.pending.end() && next->second->sent) ++next;
   backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
   publish.wire.set_resumes(std::exchange(backlog.resumes, false));
   backlog.peer->node->outbox.publish(publish.wire, publish.bodies, publish.required_index);
@@ -181,17 +191,28 @@ void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) 
   } else {
     if (backlog.paused) refuse_overtaken(backlog, *found->second);
     backlog.backoff = kMinBackoff;
-    listener_.on_stored(*found->second, confirm);
+    report_stored(*found->second, confirm);
     complete(backlog, found);
   }
   if (backlog.paused) retry_if_due(backlog);
   pump(*backlog.peer);
 }
 
+void InflightPublishes::report_stored(const PendingPublish& publish,
+                                      const v1::ShardConfirm& confirm) {
+  if (!publish.sent_before) return listener_.on_stored(publish, confirm);
+  v1::ShardConfirm qualified = confirm;
+  for (v1::QueueRefusal& refused : *qualified.mutable_refusals()) {
+    *refused.mutable_error() = with_earlier_attempt(publish, refused.error());
+  }
+  listener_.on_stored(publish, qualified);
+}
+
 void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
                                    const v1::ShardConfirm& confirm) {
   const v1::Error& error = confirm.error();
   const bool temporary = is_temporary(error);
+  if (confirm.outcome_unknown()) found->second->sent_before = true;
   if (confirm.not_leader()) {
     routes_.on_not_leader(*backlog.route);
   } else if (temporary) {
@@ -200,7 +221,7 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
   if (temporary && !confirm.refused() && !found->second->ledger->closed()) {
     keep_refused(backlog, *found->second);
   } else {
-    listener_.on_refused(*found->second, error);
+    listener_.on_refused(*found->second, with_earlier_attempt(*found->second, error));
     complete(backlog, found);
   }
 }
@@ -275,10 +296,8 @@ void InflightPublishes::retry_if_due(Backlog& backlog) {
 v1::Error InflightPublishes::refusal(const Backlog& backlog, const PendingPublish& publish) const {
   const bool reachable = backlog.route->usable();
   std::string text = fmt::format("shard {}: {}", backlog.shard.value, unavailable_reason(backlog));
-  if (publish.sent_before) {
-    text += "; the message was in flight when the node disconnected and may have been stored";
-  }
-  return make_error(reachable ? Code::kShardBlocked : Code::kShardUnavailable, "", std::move(text));
+  const Code code = reachable ? Code::kShardBlocked : Code::kShardUnavailable;
+  return with_earlier_attempt(publish, make_error(code, "", std::move(text)));
 }
 
 // ---- nodes

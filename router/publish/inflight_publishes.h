@@ -117,6 +117,7 @@ class InflightPublishes {
   void became_unavailable(Backlog& backlog);
   void resume(Backlog& backlog);
   void retry_if_due(Backlog& backlog);
+  void report_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm);
   void on_refusal(Backlog& backlog, Pending::iterator found, const v1::ShardConfirm& confirm);
   void pause(Backlog& backlog, const v1::Error& error);
   void keep_refused(Backlog& backlog, PendingPublish& publish);

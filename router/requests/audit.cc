@@ -61,6 +61,15 @@ std::optional<std::string> audited_object(const v1::Request& request) {
     case v1::Request::kChangeCluster:
       if (request.change_cluster().dry_run()) return std::nullopt;
       return request.change_cluster().ShortDebugString();
+    case v1::Request::kOverridePlacement: {
+      const v1::OverridePlacement& change = request.override_placement();
+      std::string text = change.node();
+      if (change.has_force_leader())
+        text += fmt::format(", force leader of shard {}", change.force_leader());
+      if (change.restore_size() > 0)
+        text += fmt::format(", restore {} records", change.restore_size());
+      return text;
+    }
     case v1::Request::kCollectGarbage:
       if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS)
         return std::nullopt;

@@ -13,7 +13,7 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_version(SEGUE_VERSION);
   status.set_shard_count(catalog_.state().shard_count());
   status.set_catalog_index(catalog_.index().value);
-  status.set_catalog_leader(catalog_leader_id(catalog_.state(), self_.catalog_leader));
+  status.set_catalog_leader(catalog_leader());
   status.set_catalog_available(nodes_.catalog_leader() != nullptr && catalog_.complete());
   status.set_link_heartbeat_ms(static_cast<std::uint32_t>(self_.link_heartbeat.count()));
   status.set_queues(catalog_.state().queue_count());
@@ -22,6 +22,14 @@ v1::ClusterStatusOk ClusterReport::report() const {
   add_nodes(status);
   add_shards(status);
   return status;
+}
+
+std::string ClusterReport::catalog_leader() const {
+  if (!leaders_.can_fail_over(ShardId(0))) {
+    return catalog_leader_id(catalog_.state(), self_.catalog_leader);
+  }
+  const Node* connected = nodes_.catalog_leader();
+  return connected != nullptr ? connected->id : leaders_.of(ShardId(0)).node;
 }
 
 std::uint64_t ClusterReport::milliseconds_since(TimePoint start) const {
@@ -86,13 +94,15 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_silent_ms(milliseconds_since(node->last_frame_at));
     std::uint32_t shards = 0;
     for (std::uint32_t shard = 0; shard < catalog_.state().shard_count(); ++shard) {
-      if (catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(shard))) == id) ++shards;
+      if (leaders_.of(ShardId(static_cast<std::uint16_t>(shard))).node == id) ++shards;
     }
     description.set_shards(shards);
     const v1::NodeMember* member = catalog_.state().find_member(id);
     description.set_draining(member != nullptr &&
                              member->state() == v1::NodeMember::STATE_DRAINING);
+    description.set_zone(node->state.zone());
     if (!node->up) continue;
+    description.set_etcd_problem(node->state.etcd_problem());
     description.set_clock_skew_ms(node->clock_skew_ms);
     description.set_pid(node->hello.pid());
     description.set_machine(node->hello.machine());
@@ -119,11 +129,15 @@ void ClusterReport::add_shards(v1::ClusterStatusOk& status) const {
     v1::ShardDescription& description = *status.add_shards();
     description.set_shard(number);
     *description.mutable_placement() = catalog_.state().placement(shard);
-    description.set_node(catalog_.state().node_of(shard));
-    Node* node = nodes_.find(description.node());
-    description.set_available(node != nullptr && node->up);
+    const ShardLeaders::Leader leader = leaders_.of(shard);
+    description.set_node(leader.node);
+    description.mutable_placement()->set_node(leader.node);
+    description.mutable_placement()->set_epoch(leader.epoch);
+    description.set_available(leaders_.is_available(shard));
+    description.set_problem(leaders_.problem(shard));
     description.set_queues(number < queues.size() ? queues[number] : 0);
-    description.set_blocked_reason(shards_.unavailable_reason(shard, node));
+    description.set_blocked_reason(shards_.unavailable_reason(shard, nodes_.find(leader.node)));
+    if (description.blocked_reason().empty()) description.set_blocked_reason(description.problem());
   }
 }
 

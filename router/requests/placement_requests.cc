@@ -1,5 +1,7 @@
 #include "router/requests/placement_requests.h"
 
+#include <fmt/core.h>
+
 #include <cstddef>
 #include <utility>
 
@@ -7,6 +9,28 @@
 #include "router/base/errors.h"
 
 namespace segue::router {
+
+namespace {
+
+void add_replica_reports(const google::protobuf::Map<std::string, v1::ShardReports>& reports,
+                         v1::ClusterStatusOk& status) {
+  for (const v1::NodeDescription& node : status.nodes()) {
+    const auto found = reports.find(node.id());
+    if (found == reports.end()) continue;
+    for (const v1::ReplicaReport& report : found->second.replicas()) {
+      if (report.shard() >= status.shard_count()) continue;
+      v1::ShardDescription& shard = *status.mutable_shards(static_cast<int>(report.shard()));
+      v1::ReplicaReport& added = *shard.add_replicas() = report;
+      added.set_node(node.id());
+      // A leader announces itself before it serves.
+      if (node.id() != shard.node() || report.serving()) continue;
+      shard.set_available(false);
+      if (shard.problem().empty()) shard.set_problem(report.problem());
+    }
+  }
+}
+
+}  // namespace
 
 void PlacementRequests::collect_reports(std::function<void(const Reports&)> done) {
   struct Collection {
@@ -50,8 +74,26 @@ void PlacementRequests::shard_status(const RequestContext& context) {
         shard.set_blocked_reason(report.problem());
       }
     }
+    add_replica_reports(reports, status);
     context.reply(std::move(reply));
   });
+}
+
+void PlacementRequests::override_placement(const RequestContext& context,
+                                           const v1::OverridePlacement& request) {
+  Node* const node = nodes_.find(request.node());
+  if (node == nullptr) {
+    return context.fail(
+        make_error(Code::kNotFound, request.node(),
+                   fmt::format("node {} is not a member of the cluster; see `segue node list`",
+                               in_quotes(request.node()))));
+  }
+  v1::QueueRequest query;
+  *query.mutable_override_placement() = request;
+  requests_.send(node, node->id, std::move(query), {}, {},
+                 [context](v1::QueueReply& reply, const SharedBytes&) {
+                   reply.has_error() ? context.fail(reply.error()) : context.done();
+                 });
 }
 
 void PlacementRequests::change_cluster(const RequestContext& context,

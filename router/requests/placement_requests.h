@@ -32,6 +32,8 @@ class PlacementRequests {
 
   void shard_status(const RequestContext& context);
   void change_cluster(const RequestContext& context, const v1::ClusterChange& change);
+  /// Forwards the request to the node that it names. Needs no catalog leader.
+  void override_placement(const RequestContext& context, const v1::OverridePlacement& request);
 
  private:
   using Reports = google::protobuf::Map<std::string, v1::ShardReports>;

@@ -130,6 +130,8 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       return queues_.cancel_delayed(context, request.cancel_delayed());
     case v1::Request::kChangeCluster:
       return placement_.change_cluster(context, request.change_cluster());
+    case v1::Request::kOverridePlacement:
+      return placement_.override_placement(context, request.override_placement());
     case v1::Request::kShardStatus:
       return placement_.shard_status(context);
     case v1::Request::kListSessions:

@@ -44,6 +44,7 @@ class Clients final : public segue::router::ClientOutput {
 /// A fake node that confirms every publish and never replies to requests.
 class Node final : public segue::router::NodeChannel {
  public:
+  void reset(const segue::Status&) override {}
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override {
     std::uint64_t size = 0;
     for (const SharedBytes& chunk : bodies) size += chunk.size();

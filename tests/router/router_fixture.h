@@ -69,6 +69,8 @@ class FakeNode final : public NodeChannel {
     frames.push_back(std::move(sent));
   }
 
+  void reset(const Status&) override { on_reset(); }
+
   /// Removes and returns the recorded publishes. The functions below do the same for other frame
   /// types.
   std::vector<Publish> publishes() {
@@ -131,6 +133,7 @@ class FakeNode final : public NodeChannel {
 
   /// If set, send() drops the frame and calls this function instead.
   std::function<void()> fail_send;
+  std::function<void()> on_reset = [] { ADD_FAILURE() << "the link was reset"; };
   std::vector<Sent> frames;
 
  private:

@@ -75,6 +75,7 @@ constexpr AccessRow kAccessRows[] = {
     {"A........", "node_backup {node: 'n1'}"},
     {"A........", "change_cluster {rebalance: true}"},
     {"A........", "shard_status {}"},
+    {"A........", "override_placement {node: 'n1' force_leader: 0}"},
     {"A........", "set_policy {name: 'q'}"},
     {"A........", "delete_policy {name: 'q'}"},
     {"A........", "vhost_declare {vhost {name: 'v'}}"},

@@ -54,7 +54,8 @@ class AuthenticatorTest : public testing::Test {
   CaptureLogger log_;
   CatalogView catalog_{time_};
   NodeTable nodes_;
-  CatalogRequests leader_{nodes_, catalog_.state(), random_, {}, {}, time_};
+  ShardLeaders leaders_{catalog_.state(), nodes_};
+  CatalogRequests leader_{nodes_, leaders_, catalog_.state(), random_, {}, {}, time_};
   Task work_;
   Task done_;
   RunInBackground background_ = [this](Task work, Task done) {

@@ -26,6 +26,7 @@ TEST(NodeTable, NamesAnUnreachableNodeOnlyOnce) {
 
 TEST(NodeTable, ReportsLastingClockSkewOnce) {
   struct Idle final : NodeChannel {
+    void reset(const Status&) override {}
     void send(v1::PeerFrame, const std::vector<SharedBytes>&) override {}
   } channel;
   NodeTable nodes;

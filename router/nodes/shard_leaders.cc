@@ -1,0 +1,92 @@
+#include "router/nodes/shard_leaders.h"
+
+#include "common/catalog/replica_sets.h"
+
+namespace segue::router {
+
+void ShardLeaders::raise(ShardId shard, const std::string& node, std::uint64_t epoch) {
+  Leader& leader = replicated_[shard];
+  if (leader.node.empty() || epoch > leader.epoch) leader = {node, epoch};
+}
+
+void ShardLeaders::on_node_state(const Node& node) {
+  auto& notices = notices_[node.id];
+  notices.clear();
+  for (const v1::ShardNotice& announced : node.state.shards()) {
+    if (announced.shard() >= kMaxShards) continue;
+    const ShardId shard(static_cast<std::uint16_t>(announced.shard()));
+    notices[shard] = announced;
+    if (announced.leads()) raise(shard, node.id, announced.epoch());
+  }
+}
+
+void ShardLeaders::on_catalog_changed() {
+  for (const v1::ShardPlacement& placement : catalog_.placements()) {
+    if (!is_replicated(placement)) continue;
+    raise(ShardId(static_cast<std::uint16_t>(placement.shard())), placement.node(),
+          placement.epoch());
+  }
+}
+
+ShardLeaders::Leader ShardLeaders::of(ShardId shard) const {
+  const v1::ShardPlacement& placement = catalog_.placement(shard);
+  const auto found = replicated_.find(shard);
+  if (found != replicated_.end() && found->second.epoch >= placement.epoch()) return found->second;
+  return {placement.node(), placement.epoch()};
+}
+
+bool ShardLeaders::can_fail_over(ShardId shard) const {
+  return replicated_.contains(shard);
+}
+
+const v1::ShardNotice* ShardLeaders::notice(const Node* node, ShardId shard) const {
+  if (node == nullptr || !node->up) return nullptr;
+  const auto notices = notices_.find(node->id);
+  if (notices == notices_.end()) return nullptr;
+  const auto found = notices->second.find(shard);
+  return found == notices->second.end() ? nullptr : &found->second;
+}
+
+const v1::ShardNotice* ShardLeaders::leader_notice(ShardId shard) const {
+  const v1::ShardNotice* found = notice(nodes_.find(of(shard).node), shard);
+  return found != nullptr && found->leads() ? found : nullptr;
+}
+
+bool ShardLeaders::is_available(ShardId shard) const {
+  if (const v1::ShardNotice* claim = leader_notice(shard)) return claim->problem().empty();
+  const Node* node = nodes_.find(of(shard).node);
+  if (node == nullptr || !node->up) return false;
+  // A converted shard is served as a single copy until it has a record in etcd.
+  const v1::ShardPlacement& placement = catalog_.placement(shard);
+  if (placement.mode() == v1::ShardPlacement::MODE_CONVERTED) {
+    return !placement.has_replica_set() && problem(shard).empty();
+  }
+  return placement.mode() == v1::ShardPlacement::MODE_SINGLE;
+}
+
+std::string ShardLeaders::problem(ShardId shard) const {
+  // A follower that is cut off also misses its leader, so the leader's own word counts first.
+  if (const v1::ShardNotice* claim = leader_notice(shard)) return claim->problem();
+  const v1::ShardNotice* newest = nullptr;
+  for (const auto& [id, node] : nodes_.all()) {
+    const v1::ShardNotice* found = notice(node.get(), shard);
+    if (found == nullptr || found->problem().empty()) continue;
+    if (newest == nullptr || found->epoch() > newest->epoch()) newest = found;
+  }
+  if (newest != nullptr) return newest->problem();
+  return catalog_.placement(shard).mode() == v1::ShardPlacement::MODE_NEW && !can_fail_over(shard)
+             ? "replication starts when every node is running and has reached etcd"
+             : "";
+}
+
+bool ShardLeaders::has_lost_catalog(const Node& node) const {
+  const ShardId first(0);
+  if (!can_fail_over(first)) return false;
+  const Node* leader = nodes_.find(of(first).node);
+  if (leader == &node) return false;
+  const v1::ShardNotice* own = notice(&node, first);
+  return (own != nullptr && own->leads()) ||
+         (leader != nullptr && leader->up && leader->state.leads_catalog());
+}
+
+}  // namespace segue::router

@@ -1,0 +1,63 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "common/base/clock.h"
+#include "common/base/ids.h"
+#include "common/catalog/catalog_state.h"
+#include "router/nodes/node_table.h"
+#include "segue/v1/peer.pb.h"
+
+namespace segue::router {
+
+/// How long a leader that has been replaced may take to send its last replies. After that it counts
+/// as frozen or cut off, and its link is reset.
+inline constexpr Duration kFormerLeaderWait = std::chrono::milliseconds(500);
+
+/// Knows which node leads each shard. For a single copy, the catalog decides. For a replicated
+/// shard, the highest epoch that the catalog or any node has ever named decides, so that a failover
+/// does not depend on the catalog leader. Not thread-safe.
+class ShardLeaders {
+ public:
+  struct Leader {
+    std::string node;
+    std::uint64_t epoch = 0;
+  };
+
+  /// The references must outlive this object.
+  ShardLeaders(const CatalogState& catalog, NodeTable& nodes) : catalog_(catalog), nodes_(nodes) {}
+
+  /// Reads the announcements in `node.state`. Call whenever that changes.
+  void on_node_state(const Node& node);
+  /// Call after the catalog has advanced.
+  void on_catalog_changed();
+
+  /// Returns the shard's latest leader, which may be down. Its id is empty for an unknown shard.
+  Leader of(ShardId shard) const;
+  /// Returns true if another node can take the shard over without the help of its leader.
+  bool can_fail_over(ShardId shard) const;
+  /// Returns true if the shard's leader is connected and has not reported that it cannot serve.
+  bool is_available(ShardId shard) const;
+  /// Returns the announced reason why the shard is not served, or "" if there is none.
+  std::string problem(ShardId shard) const;
+  /// Returns true if `node` must not be taken for the catalog leader, whatever it claims, because
+  /// another node has taken over shard 0.
+  bool has_lost_catalog(const Node& node) const;
+
+ private:
+  void raise(ShardId shard, const std::string& node, std::uint64_t epoch);
+  /// Returns the current announcement of a connected node, or null.
+  const v1::ShardNotice* notice(const Node* node, ShardId shard) const;
+  /// Returns the announcement with which the latest leader claims the shard, or null.
+  const v1::ShardNotice* leader_notice(ShardId shard) const;
+
+  const CatalogState& catalog_;
+  NodeTable& nodes_;
+  std::map<ShardId, Leader> replicated_;
+  std::map<std::string, std::map<ShardId, v1::ShardNotice>> notices_;  // by node id
+};
+
+}  // namespace segue::router
