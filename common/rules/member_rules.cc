@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 
+#include "common/catalog/replica_sets.h"
 #include "common/config/config_values.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
@@ -49,7 +50,13 @@ Status add_member(MemberMap& members, const v1::NodeMember& node) {
 
 /// Describes the work that keeps `node` in the cluster, or returns an empty string.
 std::string remaining_duty(const CatalogState& state, const std::string& node) {
-  const auto owned = std::ranges::count(state.placements(), node, &v1::ShardPlacement::node);
+  const auto replicas = std::ranges::count_if(state.placements(), [&](const auto& record) {
+    return find_replica(record.replica_set(), node) != nullptr;
+  });
+  if (replicas > 0) return "has " + counted(static_cast<std::uint64_t>(replicas), "replica");
+  const auto owned = std::ranges::count_if(state.placements(), [&](const auto& record) {
+    return record.node() == node || (is_replicated(record) && record.home() == node);
+  });
   if (owned > 0) return "owns " + counted(static_cast<std::uint64_t>(owned), "shard");
   for (const v1::ShardPlacement& record : state.placements()) {
     if (record.move().target() == node || record.previous_node() == node) {
@@ -68,6 +75,27 @@ Status remove_member(const CatalogState& state, MemberMap& members, const std::s
   }
   members[node].set_state(v1::NodeMember::STATE_REMOVED);
   return {};
+}
+
+bool is_active_member(const MemberMap::value_type& member) {
+  return member.second.state() == v1::NodeMember::STATE_ACTIVE;
+}
+
+/// Refuses to take a node out of service unless enough active nodes remain for all replicas.
+Status check_room_for_replicas(const CatalogState& state, const MemberMap& members) {
+  const bool loses_node = std::ranges::any_of(state.members(), [&](const auto& before) {
+    return is_active_member(before) && !is_active_member(*members.find(before.first));
+  });
+  std::uint32_t factor = 0;
+  for (const v1::ShardPlacement& record : state.placements()) {
+    factor = std::max(factor, record.replica_set().factor());
+  }
+  const auto active = static_cast<std::uint64_t>(std::ranges::count_if(members, is_active_member));
+  if (!loses_node || active >= factor) return {};
+  return Status(Code::kPreconditionFailed,
+                fmt::format("{} would remain, but each shard needs {} replicas; first add a node "
+                            "with `segue node add`, or lower replication.factor",
+                            counted(active, "active node"), factor));
 }
 
 }  // namespace
@@ -107,9 +135,8 @@ Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChan
     SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
     members[node].set_state(v1::NodeMember::STATE_DRAINING);
   }
-  for (const auto& [id, member] : members) {
-    if (member.state() == v1::NodeMember::STATE_ACTIVE) return members;
-  }
+  SEGUE_RETURN_IF_ERROR(check_room_for_replicas(state, members));
+  if (std::ranges::any_of(members, is_active_member)) return members;
   return Status(
       Code::kPreconditionFailed,
       "the last active node cannot be drained or removed; add another with `segue node add` first");

@@ -22,21 +22,21 @@ MovePlanner::MovePlanner(std::vector<Shard> shards,
 }
 
 void MovePlanner::add_load(std::uint32_t shard) {
-  const auto& [source, destination, bytes] = shards_[shard];
-  const auto found = loads_.find(destination);
+  const Shard& planned = shards_[shard];
+  const auto found = loads_.find(planned.destination);
   if (found == loads_.end()) return;
-  found->second.shards.emplace(bytes, shard);
-  found->second.bytes += bytes;
-  if (source != destination) found->second.incoming_bytes += bytes;
+  found->second.shards.emplace(planned.bytes, shard);
+  found->second.bytes += planned.bytes;
+  if (!planned.is_stored_on(planned.destination)) found->second.incoming_bytes += planned.bytes;
 }
 
 void MovePlanner::remove_load(std::uint32_t shard) {
-  const auto& [source, destination, bytes] = shards_[shard];
-  const auto found = loads_.find(destination);
+  const Shard& planned = shards_[shard];
+  const auto found = loads_.find(planned.destination);
   if (found == loads_.end()) return;
-  found->second.shards.erase({bytes, shard});
-  found->second.bytes -= bytes;
-  if (source != destination) found->second.incoming_bytes -= bytes;
+  found->second.shards.erase({planned.bytes, shard});
+  found->second.bytes -= planned.bytes;
+  if (!planned.is_stored_on(planned.destination)) found->second.incoming_bytes -= planned.bytes;
 }
 
 std::uint64_t MovePlanner::room_on(const std::string& node) const {
@@ -47,8 +47,8 @@ std::uint64_t MovePlanner::room_on(const std::string& node) const {
 }
 
 bool MovePlanner::fits(std::uint32_t shard, const std::string& node) const {
-  const auto& [source, destination, bytes] = shards_[shard];
-  return node == source || node == destination || bytes < room_on(node);
+  const Shard& planned = shards_[shard];
+  return planned.is_stored_on(node) || node == planned.destination || planned.bytes < room_on(node);
 }
 
 void MovePlanner::assign(std::uint32_t shard, const std::string& node) {

@@ -14,11 +14,18 @@ namespace segue {
 class MovePlanner {
  public:
   struct Shard {
-    /// The node that stores the shard now.
+    /// The node that stores the shard now, or the home of a replicated shard.
     std::string source;
     /// The node that will store it. Equal to `source` if the shard stays.
     std::string destination;
     std::uint64_t bytes = 0;
+    /// The nodes that have a replica.
+    std::set<std::string> replicas = {};
+
+    /// Returns true if `node` needs no further space to take over the shard.
+    bool is_stored_on(const std::string& node) const {
+      return node == source || replicas.contains(node);
+    }
   };
 
   /// `shards` is indexed by shard number. `available_bytes` lists the nodes that may receive

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/catalog/replica_sets.h"
 #include "common/rules/member_rules.h"
 #include "common/rules/move_planner.h"
 #include "common/text/number_format.h"
@@ -41,11 +42,21 @@ bool is_valid_succession(const v1::ShardPlacement& current, const v1::ShardPlace
          wanted.copy() != 0 && wanted.epoch() == current.epoch() + 1;
 }
 
+/// Returns the node that has the shard if no move is pending. Plans ignore failovers, because the
+/// leadership returns to the shard's home by itself.
+const std::string& home_of(const v1::ShardPlacement& record) {
+  return is_replicated(record) ? record.home() : record.node();
+}
+
 std::vector<MovePlanner::Shard> shards_to_plan(const CatalogState& state,
                                                const v1::ChangeClusterOp& operation) {
   std::vector<MovePlanner::Shard> shards;
   for (const v1::ShardPlacement& record : state.placements()) {
-    shards.push_back({record.node(), record.has_move() ? record.move().target() : record.node()});
+    const std::string& home = home_of(record);
+    shards.push_back({home, record.has_move() ? record.move().target() : home});
+    for (const v1::ReplicaSet::Replica& replica : record.replica_set().replicas()) {
+      shards.back().replicas.insert(replica.node());
+    }
   }
   // Both nodes may report a shard that has just moved.
   for (const auto& [node, reports] : operation.reports()) {
@@ -95,7 +106,7 @@ class PlacementChange {
   void write(CatalogDecision& decision) const {
     for (const v1::ShardPlacement& current : state_.placements()) {
       const std::uint32_t shard = current.shard();
-      const auto& [source, destination, bytes] = planner_.shards()[shard];
+      const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
       if (source == destination) {
         if (current.has_move()) replace(current, decision).clear_move();
         continue;
@@ -106,7 +117,7 @@ class PlacementChange {
       planned.set_shard(shard);
       planned.set_source(source);
       planned.set_target(destination);
-      planned.set_bytes(bytes);
+      planned.set_bytes(replicas.contains(destination) ? 0 : bytes);
       planned.set_bytes_per_second(rate_for(current));
       if (is_new || planned.bytes_per_second() != current.move().bytes_per_second()) {
         queue_move(planned, replace(current, decision));
@@ -149,14 +160,21 @@ class PlacementChange {
                     node));
   }
 
+  /// Checks that the shard's data can be reached. A replicated shard does not need its home.
+  Status check_can_leave(std::uint32_t shard) const {
+    const v1::ShardPlacement& record = state_.placements()[shard];
+    return is_replicated(record) ? Status() : check_is_up(record.node());
+  }
+
   Status cancel_moves() {
     for (const std::uint32_t shard : change_.cancel_move()) {
       SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
-      planner_.assign(shard, state_.placements()[shard].node());
+      planner_.assign(shard, home_of(state_.placements()[shard]));
     }
     for (const v1::ShardPlacement& record : state_.placements()) {
-      if (drains(state_.members(), record.node()) && !drains(members_, record.node())) {
-        planner_.assign(record.shard(), record.node());
+      const std::string& home = home_of(record);
+      if (drains(state_.members(), home) && !drains(members_, home)) {
+        planner_.assign(record.shard(), home);
       }
     }
     return {};
@@ -165,9 +183,9 @@ class PlacementChange {
   Status move_shard(std::uint32_t shard, const std::string& target) {
     SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
     SEGUE_RETURN_IF_ERROR(check_accepts_shards(members_, target));
-    const auto& [source, destination, bytes] = planner_.shards()[shard];
+    const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
     if (target != source && target != destination) {
-      SEGUE_RETURN_IF_ERROR(check_is_up(source));
+      SEGUE_RETURN_IF_ERROR(check_can_leave(shard));
       SEGUE_RETURN_IF_ERROR(check_is_up(target));
     }
     if (!planner_.fits(shard, target)) {
@@ -190,7 +208,7 @@ class PlacementChange {
     // Placing the largest shards first spreads the bytes most evenly.
     std::multimap<std::uint64_t, std::uint32_t, std::greater<>> leaving;
     for (std::uint32_t shard = 0; shard < state_.shard_count(); ++shard) {
-      const auto& [source, destination, bytes] = planner_.shards()[shard];
+      const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
       if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(shard);
       // Repeating a drain gives up on targets that have gone down since.
       const bool stuck = drains(members_, source) && requested_.contains(shard) &&
@@ -198,7 +216,7 @@ class PlacementChange {
       if (!stuck && !drains(members_, destination)) continue;
       planner_.assign(shard, source);
       if (!drains(members_, source)) continue;
-      const Status up = check_is_up(source);
+      const Status up = check_can_leave(shard);
       if (!up && requested_.contains(shard)) return up;
       if (up) leaving.emplace(bytes, shard);
     }
@@ -236,6 +254,11 @@ Status decide_swap_placement(const CatalogState& state, const v1::ShardPlacement
                              CatalogDecision& decision) {
   SEGUE_RETURN_IF_ERROR(check_shard_exists(state, wanted.shard()));
   const v1::ShardPlacement& current = state.placements()[wanted.shard()];
+  if (current.mode() != v1::ShardPlacement::MODE_SINGLE) {
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("shard {} is replicated, so etcd decides its placement", wanted.shard()));
+  }
   if (wanted.SerializeAsString() == current.SerializeAsString()) return {};
   if (wanted.version() != current.version() + 1) {
     return Status(

@@ -185,5 +185,68 @@ TEST_F(PlacementRulesTest, ANewRateOrACancelEndsTheRunningAttempt) {
   EXPECT_FALSE(swap("node: 'n2' version: 5 epoch: 1 copy: 6"));
 }
 
+/// The shards have two replicas, on their home and the next node. n2 is dead, so n3 leads its
+/// shards.
+class ReplicatedPlacementTest : public PlacementRulesTest {
+ protected:
+  ReplicatedPlacementTest() {
+    for (std::uint32_t shard = 0; shard < 6; ++shard) {
+      const std::uint32_t home = shard % 3 + 1;
+      place(shard, home, home == 2 ? 3 : home, home % 3 + 1);
+    }
+    operation_.mutable_reports()->erase("n2");
+  }
+
+  void place(std::uint32_t shard, std::uint32_t home, std::uint32_t leader, std::uint32_t other) {
+    apply(fmt::format(
+        "shard_assigned {{shard: {0} mode: MODE_REPLICATED home: 'n{1}' node: 'n{2}' "
+        "replica_set {{factor: 2 replicas {{node: 'n{1}'}} replicas {{node: 'n{3}'}}}}}}",
+        shard, home, leader, other));
+  }
+};
+
+TEST_F(ReplicatedPlacementTest, AFailoverDoesNotUnbalanceThePlan) {
+  reports("n2").set_available_bytes(1000);
+  ASSERT_TRUE(change("rebalance: true"));
+  EXPECT_EQ(targets(), "------");
+}
+
+TEST_F(ReplicatedPlacementTest, AMoveToTheCurrentLeaderChangesOnlyTheTarget) {
+  ASSERT_TRUE(change("move {shard: 1 target: 'n3'}"));
+  EXPECT_EQ(targets(), "-3----");
+  EXPECT_EQ(state_.placements()[1].home(), "n2");
+  EXPECT_EQ(state_.placements()[1].replica_set().replicas_size(), 2);
+  ASSERT_TRUE(change("cancel_move: 1"));
+  EXPECT_EQ(targets(), "------");
+}
+
+TEST_F(ReplicatedPlacementTest, ANodeWithAReplicaNeedsNoSpace) {
+  reports("n1").set_available_bytes(0);
+  reports("n3").set_available_bytes(0);
+  ASSERT_TRUE(change("move {shard: 2 target: 'n1'}"));
+  EXPECT_EQ(decision_.plan.moves(0).bytes(), 0u);
+  expect_refusal("move {shard: 0 target: 'n3'}", "no space");
+}
+
+TEST_F(ReplicatedPlacementTest, ADeadNodeCanBeDrainedAndThenRemoved) {
+  ASSERT_TRUE(change("drain: 'n2'"));
+  EXPECT_EQ(decision_.plan.moves_size(), 2);
+  for (const std::uint32_t shard : {1, 4}) place(shard, 3, 3, 1);
+  expect_refusal("remove: 'n2'", "has 2 replicas");
+  for (const std::uint32_t shard : {0, 3}) place(shard, 1, 1, 3);
+  EXPECT_TRUE(change("remove: 'n2'"));
+}
+
+TEST_F(ReplicatedPlacementTest, KeepsAsManyActiveNodesAsTheFactor) {
+  expect_refusal("drain: ['n1', 'n2']", "needs 2 replicas; first add a node");
+  EXPECT_TRUE(change("drain: ['n1', 'n2'] add {id: 'n4' endpoint: 'ipc://n4'}"));
+}
+
+TEST_F(ReplicatedPlacementTest, NodesCannotSwapThePlacement) {
+  EXPECT_EQ(swap("shard: 0 node: 'n1' version: 1").code(), Code::kPreconditionFailed);
+  apply("shard_assigned {shard: 0 node: 'n1' mode: MODE_NEW}");
+  EXPECT_EQ(swap("shard: 0 node: 'n1' version: 1").code(), Code::kPreconditionFailed);
+}
+
 }  // namespace
 }  // namespace segue
