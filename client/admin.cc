@@ -366,6 +366,24 @@ Result<std::vector<PlannedMove>> Admin::change_cluster(const ClusterChange& chan
   return wait<std::vector<PlannedMove>>(core_, [&] { return change_cluster_async(change); });
 }
 
+Status Admin::force_leader(std::uint32_t shard, const std::string& node) {
+  v1::Request request;
+  request.mutable_override_placement()->set_node(printable(node));
+  request.mutable_override_placement()->set_force_leader(shard);
+  return wait<void>(core_,
+                    [&] { return send_request<void>(core_, std::move(request), false, nullptr); });
+}
+
+Status Admin::restore_placement(const std::string& node, const std::vector<std::string>& records) {
+  v1::Request request;
+  request.mutable_override_placement()->set_node(printable(node));
+  for (const std::string& record : records) {
+    if (request.mutable_override_placement()->add_restore()->ParseFromString(record)) continue;
+    return Error{ErrorCode::kPreconditionFailed, {}, "a record was not returned by shard_status()"};
+  }
+  return wait<void>(core_, [&] { return send_request(core_, std::move(request)); });
+}
+
 namespace {
 
 Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& bodies) {

@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "common/base/utf8.h"
+#include "common/catalog/replica_summary.h"
 
 namespace segue::client {
 
@@ -326,11 +327,53 @@ ClusterDescription from_wire(const v1::ClusterStatusOk& wire) {
                              node.draining(),
                              std::chrono::milliseconds(node.clock_skew_ms()),
                              traffic_of(node.traffic()),
-                             node.consumers()});
+                             node.consumers(),
+                             node.zone(),
+                             node.etcd_problem()});
   }
   for (const auto& shard : wire.shards()) cluster.shards.push_back(from_wire(shard));
   return cluster;
 }
+
+namespace {
+
+ReplicaDescription replica_of(const v1::ShardDescription& shard, const std::string& node,
+                              bool in_sync) {
+  ReplicaDescription replica{node, in_sync};
+  for (const v1::ReplicaReport& report : shard.replicas()) {
+    if (report.node() != node) continue;
+    replica.answered = true;
+    if (report.role() == v1::ReplicaReport::ROLE_NONE) continue;
+    replica.position = {report.last_epoch(), report.last_index(), report.committed(),
+                        report.last_message_ms()};
+  }
+  const v1::ReplicaReport::Follower& follower = follower_report(shard, node);
+  replica.rebuilding = follower.rebuilding();
+  replica.lag_entries = follower.lag_entries();
+  replica.lag_bytes = follower.lag_bytes();
+  return replica;
+}
+
+ShardReplication replication_of(const v1::ShardDescription& shard) {
+  ShardReplication replication{shard.placement().home(), is_under_replicated(shard)};
+  const v1::ReplicaSet& newest = newest_replica_set(shard);
+  replication.version = newest.version();
+  replication.record = newest.SerializeAsString();
+  for (const auto& replica : newest.replicas()) {
+    replication.replicas.push_back(replica_of(shard, replica.node(), replica.in_sync()));
+    replication.needed_nodes.insert(replica.node());
+  }
+  for (const auto& replica : shard.placement().replica_set().replicas()) {
+    replication.needed_nodes.insert(replica.node());
+  }
+  for (const v1::ReplicaReport& report : shard.replicas()) {
+    if (find_replica(newest, report.node()) != nullptr) continue;
+    replication.unlisted.push_back(replica_of(shard, report.node(), false));
+  }
+  return replication;
+}
+
+}  // namespace
 
 ShardDescription from_wire(const v1::ShardDescription& wire) {
   ShardDescription shard{wire.shard(), wire.node(), wire.available(), wire.queues(),
@@ -341,6 +384,8 @@ ShardDescription from_wire(const v1::ShardDescription& wire) {
   shard.move_bytes_per_second = placement.move().bytes_per_second();
   shard.previous_node = placement.previous_node();
   shard.move_failure = placement.move_failure();
+  shard.problem = wire.problem();
+  if (placement.mode() != v1::ShardPlacement::MODE_SINGLE) shard.replication = replication_of(wire);
   if (!wire.has_report()) return shard;
   const v1::ShardReport& report = wire.report();
   shard.report = ShardReport{

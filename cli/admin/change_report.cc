@@ -64,6 +64,11 @@ std::vector<std::string> underfilled_nodes(const client::ClusterDescription& clu
     if (!node.draining || std::ranges::count(change.cancel_drain, node.id) > 0)
       counts[node.id] = node.shards;
   }
+  for (const client::ShardDescription& shard : cluster.shards) {
+    // Plans count homes, whereas nodes count the shards that they lead.
+    if (counts.contains(shard.node)) --counts[shard.node];
+    if (counts.contains(shard.home())) ++counts[shard.home()];
+  }
   for (const std::string& id : change.drain) counts.erase(id);
   for (const client::PlannedMove& move : moves) {
     if (counts.contains(move.source)) --counts[move.source];

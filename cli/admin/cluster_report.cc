@@ -1,6 +1,6 @@
 #include "cli/admin/cluster_report.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>
@@ -25,6 +25,51 @@ std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
   return count;
 }
 
+bool replicates(const client::ClusterDescription& cluster) {
+  return !cluster.shards.empty() && cluster.shards.front().replication.has_value();
+}
+
+std::vector<std::string> in_sync_nodes(const client::ShardReplication& replication) {
+  std::vector<std::string> nodes;
+  for (const client::ReplicaDescription& replica : replication.replicas) {
+    if (replica.in_sync) nodes.push_back(replica.node);
+  }
+  std::ranges::sort(nodes);
+  return nodes;
+}
+
+bool lacks_replicas(const client::ShardDescription& shard) {
+  return shard.replication && shard.replication->under_replicated;
+}
+
+std::vector<std::uint32_t> under_replicated_shards(const client::ClusterDescription& cluster) {
+  std::vector<std::uint32_t> numbers;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (lacks_replicas(shard)) numbers.push_back(shard.shard);
+  }
+  return numbers;
+}
+
+/// Describes the replicas that are not in sync, or else the largest lag of the others.
+std::string lag_cell(const client::ShardReplication& replication) {
+  std::vector<std::string> parts;
+  std::uint64_t largest = 0;
+  for (const client::ReplicaDescription& replica : replication.replicas) {
+    largest = std::max(largest, replica.lag_entries);
+    if (replica.in_sync) continue;
+    parts.push_back(replica.node + " " +
+                    (replica.rebuilding        ? "rebuilding"
+                     : replica.lag_entries > 0 ? grouped(replica.lag_entries) + " behind"
+                                               : "out of sync"));
+  }
+  return parts.empty() ? grouped(largest) : fmt::format("{}", fmt::join(parts, ", "));
+}
+
+/// Returns why the shard is not served, or why its move is waiting.
+const std::string& problem_of(const client::ShardDescription& shard) {
+  return shard.problem.empty() && shard.report ? shard.report->problem : shard.problem;
+}
+
 std::string membership_state(const client::ClusterDescription& cluster,
                              const client::NodeDescription& node) {
   if (!node.draining) return "active";
@@ -43,8 +88,18 @@ std::optional<std::uint64_t> shard_bytes_on(const client::ClusterDescription& cl
   return bytes;
 }
 
+std::string_view replicated_move_phase(const client::ShardDescription& shard) {
+  if (shard.node == shard.move_target) return "finishing";
+  for (const client::ReplicaDescription& replica : shard.replication->replicas) {
+    if (replica.node != shard.move_target) continue;
+    return replica.in_sync ? "switching" : replica.rebuilding ? "copying" : "catching up";
+  }
+  return "queued";
+}
+
 std::string_view move_phase(const client::ShardDescription& shard) {
   if (shard.move_target.empty()) return shard.previous_node.empty() ? "" : "finishing";
+  if (shard.replication) return replicated_move_phase(shard);
   if (!shard.report) return "pending";
   switch (shard.report->phase) {
     case client::ShardReport::Phase::kCopying:
@@ -81,7 +136,35 @@ std::string move_summary(const client::ClusterDescription& cluster) {
 
 std::string shard_state(const client::ShardDescription& shard) {
   if (!shard.available) return "DOWN";
-  return shard.blocked_reason.empty() ? "up" : "BLOCKED";
+  if (!shard.blocked_reason.empty()) return "BLOCKED";
+  return lacks_replicas(shard) ? "DEGRADED" : "up";
+}
+
+/// Returns a table with a row per shard. `moves` adds the sizes and the progress of moves.
+Table shard_table(const client::ClusterDescription& cluster, bool moves) {
+  constexpr auto kRight = Table::Align::kRight;
+  const bool replicated = replicates(cluster);
+  std::vector<Table::Column> columns{
+      {"SHARD", kRight}, {replicated ? "LEADER" : "NODE"}, {"STATE"}, {"QUEUES", kRight}};
+  if (replicated) columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
+  if (moves) columns.insert(columns.end(), {{"SIZE", kRight}, {"MOVE"}});
+  Table table(std::move(columns));
+  for (const client::ShardDescription& shard : cluster.shards) {
+    std::vector<std::string> row{std::to_string(shard.shard), shard.node, shard_state(shard),
+                                 grouped(shard.queues)};
+    if (replicated) {
+      const auto replication = shard.replication.value_or(client::ShardReplication{});
+      row.push_back(shard.home());
+      row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(replication), ",")));
+      row.push_back(lag_cell(replication));
+    }
+    if (moves) {
+      row.push_back(shard.report ? human_bytes(shard.report->bytes) : "-");
+      row.push_back(move_cell(shard));
+    }
+    table.add(std::move(row));
+  }
+  return table;
 }
 
 Table router_table(const client::ClusterDescription& cluster) {
@@ -134,8 +217,8 @@ Table node_table(const client::ClusterDescription& cluster) {
 }
 
 // Returns the warnings that `segue status` prints below the node table: nodes and shards that block
-// publishes, and damaged messages. Shards are grouped by node and reason. A shard is omitted if the
-// same reason was already printed for its node.
+// publishes, damaged messages and degraded replication. Shards are grouped by node and reason. A
+// shard is omitted if the same reason was already printed for its node.
 std::string reasons(const client::ClusterDescription& cluster) {
   std::string out;
   for (const client::NodeDescription& node : cluster.nodes) {
@@ -150,6 +233,10 @@ std::string reasons(const client::ClusterDescription& cluster) {
           "\nthe clock of {} differs from the router's by {}; synchronize the clocks, because TTLs "
           "and delays depend on them",
           printable(node.id), human_duration(in_ms(std::chrono::abs(node.clock_skew))));
+    }
+    if (!node.etcd_problem.empty()) {
+      out += fmt::format("\n{} cannot use etcd, so failover may not work: {}", printable(node.id),
+                         printable(node.etcd_problem));
     }
     if (node.quarantined == 0) continue;
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
@@ -167,6 +254,10 @@ std::string reasons(const client::ClusterDescription& cluster) {
     out += fmt::format("\npublishes to {} {} on {} are blocked: {}",
                        numbers.size() == 1 ? "shard" : "shards", ranges(numbers),
                        printable(key.first), printable(key.second));
+  }
+  if (const auto numbers = under_replicated_shards(cluster); !numbers.empty()) {
+    out += fmt::format("\n{} under-replicated ({}); see `segue shard list`",
+                       counted(numbers.size(), "shard"), ranges(numbers));
   }
   return out.empty() ? out : out + "\n";
 }
@@ -198,8 +289,21 @@ void write_nodes(JsonWriter& json, const client::ClusterDescription& cluster) {
     if (const auto bytes = shard_bytes_on(cluster, node.id)) json.field("bytes", *bytes);
     json.field("clock_skew_ms", std::int64_t{node.clock_skew.count()});
     json.field("quarantined", node.quarantined);
+    json.field("zone", node.zone).field("etcd_problem", node.etcd_problem);
     json.field("uptime_ms", in_ms(node.uptime));
     json.field("silent_ms", in_ms(node.silent)).field("pid", node.pid).end_object();
+  }
+  json.end_array();
+}
+
+void write_replication(JsonWriter& json, const client::ShardDescription& shard) {
+  json.field("home", shard.home()).key("in_sync").begin_array();
+  for (const std::string& node : in_sync_nodes(*shard.replication)) json.value(node);
+  json.end_array().key("replicas").begin_array();
+  for (const client::ReplicaDescription& replica : shard.replication->replicas) {
+    json.begin_object().field("node", replica.node).field("in_sync", replica.in_sync);
+    json.field("rebuilding", replica.rebuilding).field("lag_entries", replica.lag_entries);
+    json.field("lag_bytes", replica.lag_bytes).end_object();
   }
   json.end_array();
 }
@@ -214,8 +318,10 @@ void write_shards(JsonWriter& json, const client::ClusterDescription& cluster) {
     json.field("move_failure", shard.move_failure);
     if (shard.report) {
       json.field("bytes", shard.report->bytes).field("copied_bytes", shard.report->copied_bytes);
-      json.field("total_bytes", shard.report->total_bytes).field("problem", shard.report->problem);
+      json.field("total_bytes", shard.report->total_bytes);
     }
+    if (shard.report || shard.replication) json.field("problem", problem_of(shard));
+    if (shard.replication) write_replication(json, shard);
     json.end_object();
   }
   json.end_array();
@@ -231,8 +337,16 @@ const client::NodeDescription* find_node(const client::ClusterDescription& clust
   return found == cluster.nodes.end() ? nullptr : &*found;
 }
 
+std::size_t replicas_on(const client::ClusterDescription& cluster, const std::string& node) {
+  return static_cast<std::size_t>(std::ranges::count_if(cluster.shards, [&](const auto& shard) {
+    return shard.replication &&
+           (shard.home() == node || shard.replication->needed_nodes.contains(node));
+  }));
+}
+
 bool is_drained(const client::ClusterDescription& cluster, const client::NodeDescription& node) {
   return node.draining && node.shards == 0 && cluster.catalog_leader != node.id &&
+         replicas_on(cluster, node.id) == 0 &&
          std::ranges::count(cluster.shards, node.id, &client::ShardDescription::previous_node) == 0;
 }
 
@@ -244,6 +358,12 @@ bool healthy(const client::ClusterDescription& cluster) {
     if (!node.connected) return false;
   }
   return cluster.catalog_available && unavailable_shards(cluster) == 0;
+}
+
+bool degraded(const client::ClusterDescription& cluster) {
+  return std::ranges::any_of(cluster.shards, lacks_replicas) ||
+         std::ranges::any_of(cluster.nodes,
+                             [](const auto& node) { return !node.etcd_problem.empty(); });
 }
 
 MemberHealth member_health(const client::ClusterDescription& cluster, const std::string& id) {
@@ -281,7 +401,9 @@ MemberHealth member_health(const client::ClusterDescription& cluster, const std:
 std::string cluster_json(const client::ClusterDescription& cluster) {
   JsonWriter json;
   json.begin_object().field("cluster", cluster.cluster).field("version", cluster.version);
-  json.field("healthy", healthy(cluster)).field("shard_count", cluster.shard_count);
+  json.field("healthy", healthy(cluster) && !degraded(cluster));
+  json.field("shard_count", cluster.shard_count);
+  json.field("under_replicated_shards", under_replicated_shards(cluster).size());
   json.field("catalog_index", cluster.catalog_index);
   json.field("catalog_leader", cluster.catalog_leader);
   json.field("catalog_available", cluster.catalog_available);
@@ -303,15 +425,7 @@ std::string cluster_text(const client::ClusterDescription& cluster, bool shards)
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
   out += move_summary(cluster);
-  if (shards) {
-    Table table(
-        {{"SHARD", Table::Align::kRight}, {"NODE"}, {"STATE"}, {"QUEUES", Table::Align::kRight}});
-    for (const client::ShardDescription& shard : cluster.shards) {
-      table.add(
-          {std::to_string(shard.shard), shard.node, shard_state(shard), grouped(shard.queues)});
-    }
-    out += "\n" + table.text();
-  }
+  if (shards) out += "\n" + shard_table(cluster, false).text();
   return out;
 }
 
@@ -341,17 +455,12 @@ std::string nodes_json(const client::ClusterDescription& cluster) {
 }
 
 std::string shards_text(const client::ClusterDescription& cluster) {
-  constexpr auto kRight = Table::Align::kRight;
-  Table table(
-      {{"SHARD", kRight}, {"NODE"}, {"STATE"}, {"QUEUES", kRight}, {"SIZE", kRight}, {"MOVE"}});
   std::string problems;
   for (const client::ShardDescription& shard : cluster.shards) {
-    table.add({std::to_string(shard.shard), shard.node, shard_state(shard), grouped(shard.queues),
-               shard.report ? human_bytes(shard.report->bytes) : "-", move_cell(shard)});
-    if (!shard.report || shard.report->problem.empty()) continue;
-    problems += fmt::format("shard {}: {}\n", shard.shard, printable(shard.report->problem));
+    if (problem_of(shard).empty()) continue;
+    problems += fmt::format("shard {}: {}\n", shard.shard, printable(problem_of(shard)));
   }
-  return table.text() + (problems.empty() ? "" : "\n" + problems);
+  return shard_table(cluster, true).text() + (problems.empty() ? "" : "\n" + problems);
 }
 
 std::string shards_json(const client::ClusterDescription& cluster) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <string>
 
 #include "segue/cluster.h"
@@ -8,6 +9,10 @@ namespace segue::cli {
 
 /// Returns true if every node is connected and the catalog and all shards are available.
 bool healthy(const client::ClusterDescription& cluster);
+
+/// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
+/// failure may then make shards unavailable.
+bool degraded(const client::ClusterDescription& cluster);
 
 /// The health of one router or node.
 struct MemberHealth {
@@ -34,6 +39,8 @@ std::string shards_json(const client::ClusterDescription& cluster);
 /// Returns the node with `id`, or null. The result points into `cluster`.
 const client::NodeDescription* find_node(const client::ClusterDescription& cluster,
                                          const std::string& id);
+/// Returns the number of replicated shards that still need `node`.
+std::size_t replicas_on(const client::ClusterDescription& cluster, const std::string& node);
 /// Returns true if `node` has finished draining and can be removed.
 bool is_drained(const client::ClusterDescription& cluster, const client::NodeDescription& node);
 

@@ -20,8 +20,13 @@ std::string layout_change(const client::ClusterDescription& before,
   }
   // Epochs also reveal a shard that has moved away and back.
   for (std::size_t i = 0; i < std::min(before.shards.size(), after.shards.size()); ++i) {
-    if (before.shards[i].epoch == after.shards[i].epoch) continue;
-    return fmt::format("shard {} moved to node {}", i, after.shards[i].node);
+    const client::ShardDescription& was = before.shards[i];
+    const client::ShardDescription& is = after.shards[i];
+    if (was.epoch != is.epoch) return fmt::format("shard {} moved to node {}", i, is.node);
+    if (is.replication &&
+        (!was.replication || was.replication->version != is.replication->version)) {
+      return fmt::format("the replicas of shard {} changed", i);
+    }
   }
   return {};
 }

@@ -10,7 +10,7 @@ namespace segue::cli {
 bool layout_is_changing(const client::ClusterDescription& cluster);
 
 /// Describes the first shard or catalog leadership that has moved between two reports of one
-/// cluster. Returns an empty string if there is none.
+/// cluster, or the first change of replicas. Returns an empty string if there is none.
 std::string layout_change(const client::ClusterDescription& before,
                           const client::ClusterDescription& after);
 

@@ -58,9 +58,9 @@ void add_ended_move(const client::ClusterChange& change, const client::PlannedMo
                     const client::ShardDescription& shard, MoveProgress& progress) {
   // Any target satisfies a drain, and a later drain may have chosen another one.
   const bool drained =
-      std::ranges::count(change.drain, move.source) > 0 && shard.node != move.source;
+      std::ranges::count(change.drain, move.source) > 0 && shard.home() != move.source;
   progress.bytes += move.bytes;
-  if (shard.node == move.target || drained) {
+  if (shard.home() == move.target || drained) {
     ++progress.finished_moves;
     progress.copied_bytes += move.bytes;
     return;
@@ -78,10 +78,14 @@ void add_drain(const client::ClusterDescription& cluster, const std::string& id,
   if (!node->draining)
     return progress.failures.push_back(fmt::format("the drain of {} was cancelled", id));
   for (const client::ShardDescription& shard : cluster.shards)
-    progress.running |= shard.previous_node == id || (shard.node == id && shard.moving());
+    progress.running |= shard.previous_node == id || (shard.home() == id && shard.moving());
   if (progress.running || !progress.failures.empty()) return;
-  if (node->shards > 0) {
+  const std::size_t replicas = replicas_on(cluster, id);
+  if (std::ranges::count(cluster.shards, id, &client::ShardDescription::home) > 0) {
     progress.failures.push_back(fmt::format("node {} still owns shards; repeat the command", id));
+  } else if (replicas > 0) {
+    progress.running = true;
+    progress.obstacle = fmt::format("node {} still has {}", id, counted(replicas, "replica"));
   } else if (cluster.catalog_leader == id) {
     progress.running = true;
     progress.obstacle = fmt::format("node {} is handing over the catalog", id);
@@ -132,7 +136,7 @@ std::vector<client::PlannedMove> pending_moves(const client::ClusterDescription&
   std::vector<client::PlannedMove> moves;
   for (const client::ShardDescription& shard : cluster.shards) {
     if (shard.move_target.empty()) continue;
-    moves.push_back({shard.shard, shard.node, shard.move_target,
+    moves.push_back({shard.shard, shard.home(), shard.move_target,
                      shard.report ? shard.report->bytes : 0, shard.move_bytes_per_second});
   }
   return moves;

@@ -96,13 +96,14 @@ class NodeList final : public SessionCommand {
 }  // namespace
 
 CommandEntry node_add_command() {
-  return {"node add", "add a node to the running cluster",
-          "Start the node first, with a configuration file that lists it, or use --wait. A node "
-          "with another cluster's key or data is refused. The new node has no shards until you run "
-          "`segue rebalance --apply`.\n\n"
-          "Example:\n"
-          "  segue node add n4 tcp://10.0.0.4:7411 --wait\n",
-          [] { return std::make_unique<NodeAdd>(); }};
+  return {
+      "node add", "add a node to the running cluster",
+      "Start the node first, with a configuration file that lists it, or use --wait. A node "
+      "with another cluster's key or data is refused. The new node has no shards until you run "
+      "`segue rebalance --apply`, but a replicated cluster gives it follower replicas at once.\n\n"
+      "Example:\n"
+      "  segue node add n4 tcp://10.0.0.4:7411 --wait\n",
+      [] { return std::make_unique<NodeAdd>(); }};
 }
 
 CommandEntry node_list_command() {
@@ -119,6 +120,8 @@ CommandEntry node_drain_command() {
       "The node receives no new shards. If it is the catalog leader, another node takes over. Name "
       "all nodes that will leave in one command, so that no shard moves twice. The drain "
       "continues if this command or any process is restarted.\n\n"
+      "In a replicated cluster the node may be down, and the drain ends when it has no replicas. "
+      "At least replication.factor nodes must stay active.\n\n"
       "Examples:\n"
       "  segue node drain n1 --wait && segue node remove n1\n"
       "  segue node drain n1 --cancel\n",
@@ -127,7 +130,8 @@ CommandEntry node_drain_command() {
 
 CommandEntry node_remove_command() {
   return {"node remove", "remove a drained node from the cluster",
-          "Refuses a node that owns shards or leads the catalog. The removed node exits, and its "
+          "Refuses a node that owns shards, has replicas or leads the catalog. The removed node "
+          "exits, and its "
           "data directory can then be deleted.\n\n"
           "Example:\n"
           "  segue node remove n1\n",

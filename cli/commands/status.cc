@@ -14,7 +14,8 @@ namespace {
 constexpr const char* kStatusDescription =
     "Shows the cluster as seen by the connected router. Suitable as a health check: exits with 0 "
     "if all routers, nodes and shards are available, 1 if any is down, and 69 if no router is "
-    "reachable.\n\n"
+    "reachable. A replicated cluster also gives 1 while a shard is under-replicated or a node "
+    "cannot use etcd, so 0 means that it is safe to restart a node.\n\n"
     "Counts come from each node's latest heartbeat (timeouts.link_heartbeat), and their age is "
     "shown if a heartbeat is overdue. Use `segue queue list` for current counts. A killed node is "
     "DOWN immediately; a machine or network failure is detected after two heartbeats.\n\n"
@@ -41,7 +42,7 @@ class StatusCommand final : public SessionCommand {
     if (member_) return report_member(console, *cluster);
     add_unserved_shards(connection.admin(), *cluster);
     console.write(json_ ? cluster_json(*cluster) : cluster_text(*cluster, shards_));
-    return healthy(*cluster) ? kExitOk : kExitRefused;
+    return healthy(*cluster) && !degraded(*cluster) ? kExitOk : kExitRefused;
   }
 
  private:

@@ -351,6 +351,16 @@ class Admin {
   Result<std::vector<PlannedMove>> change_cluster(const ClusterChange& change);
   std::future<Result<std::vector<PlannedMove>>> change_cluster_async(const ClusterChange& change);
 
+  /// Makes `node` the leader of a replicated shard with whatever data it has, and discards all
+  /// other copies. This can lose confirmed messages. Returns once the node has accepted the
+  /// request; shard_status() shows the result. Needs no catalog leader, and is not retried.
+  Status force_leader(std::uint32_t shard, const std::string& node);
+
+  /// Makes `node` write `records` (see ShardReplication::record) to etcd, wherever etcd has no
+  /// record or an older one. Returns once the node has accepted the request. Needs no catalog
+  /// leader.
+  Status restore_placement(const std::string& node, const std::vector<std::string>& records);
+
   /// Sets the timeout for later calls. The default is ConnectionOptions::request_timeout.
   void set_timeout(std::chrono::milliseconds timeout);
 

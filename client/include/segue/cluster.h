@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -215,6 +216,9 @@ struct NodeDescription {
   /// The totals of the node's queues.
   Traffic traffic{};
   std::uint64_t consumers = 0;
+  std::string zone{};
+  /// Why the node cannot use the placement records in etcd. Empty if it can, or needs none.
+  std::string etcd_problem{};
 };
 
 /// A node's report on one of its shards.
@@ -233,13 +237,58 @@ struct ShardReport {
   std::string problem{};
 };
 
+/// One node's copy of a replicated shard. Only Admin::shard_status() sets the fields after
+/// `in_sync`.
+struct ReplicaDescription {
+  /// How far the log of a copy reaches. Logs are compared by epoch, and then by index.
+  struct Position {
+    std::uint64_t epoch = 0;
+    std::uint64_t index = 0;
+    /// The index of the last entry that the node knows to be committed.
+    std::uint64_t committed = 0;
+    /// The time of the last committed message, in Unix milliseconds, or 0.
+    std::int64_t last_message_ms = 0;
+  };
+
+  std::string node;
+  /// True if the replica has every confirmed message, and can therefore become the leader.
+  bool in_sync = false;
+  /// True if the node reported on the shard.
+  bool answered = false;
+  /// Unset if the node did not answer, or has no usable copy.
+  std::optional<Position> position{};
+  /// True while the replica waits for a snapshot from the leader, or receives one.
+  bool rebuilding = false;
+  /// The part of the leader's log that the replica has not synced. 0 if the leader did not answer.
+  std::uint64_t lag_entries = 0;
+  std::uint64_t lag_bytes = 0;
+};
+
+/// The replication of one shard, according to the newest record that the catalog or a node knows.
+struct ShardReplication {
+  /// The preferred leader.
+  std::string home{};
+  /// True if fewer replicas are in sync than the setting replication.factor asks for.
+  bool under_replicated = false;
+  /// Includes the leader.
+  std::vector<ReplicaDescription> replicas{};
+  /// Copies that nodes still have, but that the record does not list.
+  std::vector<ReplicaDescription> unlisted{};
+  /// The nodes that cannot be removed yet, because this record or the catalog's lists them.
+  std::set<std::string> needed_nodes{};
+  /// Increases with every change of the record. 0 if there is none.
+  std::uint64_t version = 0;
+  /// The record in an opaque form, for Admin::restore_placement().
+  std::string record{};
+};
+
 struct ShardDescription {
   std::uint32_t shard = 0;
   std::string node;
   bool available = false;
   std::uint64_t queues = 0;
   std::string blocked_reason{};
-  /// Increases each time the shard changes its node.
+  /// Increases each time the shard changes its leader.
   std::uint64_t epoch = 0;
   /// The target of a queued or running move, and the move's rate limit (0 for none).
   std::string move_target{};
@@ -250,7 +299,15 @@ struct ShardDescription {
   std::string move_failure{};
   /// Set by Admin::shard_status(), if the shard's node answered.
   std::optional<ShardReport> report{};
+  /// Unset if the cluster does not replicate.
+  std::optional<ShardReplication> replication{};
+  /// Why a replicated shard is not available, if a node has reported a reason.
+  std::string problem{};
 
+  /// Returns the node from which a move starts. That is `node`, except after a failover.
+  const std::string& home() const {
+    return replication && !replication->home.empty() ? replication->home : node;
+  }
   bool moving() const { return !move_target.empty() || !previous_node.empty(); }
 };
 

@@ -43,6 +43,21 @@ TEST(ChangeReport, NamesTheNodesThatARebalanceLeavesShort) {
   EXPECT_EQ(underfilled_nodes(cluster, {}, {}), Nodes{});
 }
 
+TEST_F(MoveProgressTest, AReplicatedDrainEndsWithTheLastReplica) {
+  cluster_.catalog_leader = "n2";
+  cluster_.nodes[0].connected = false;
+  cluster_.shards[0].node = "n2";
+  cluster_.shards[0].replication = {.home = "n1", .needed_nodes = {"n1", "n2"}};
+  EXPECT_EQ(pending_moves(cluster_).at(0).source, "n1");
+  cluster_.shards[0].move_target.clear();
+  cluster_.shards[0].replication->home = "n2";
+  EXPECT_TRUE(progress().running);
+  EXPECT_EQ(progress().obstacle, "node n1 still has 1 replica");
+  cluster_.shards[0].replication->needed_nodes.erase("n1");
+  EXPECT_FALSE(progress().running);
+  EXPECT_TRUE(progress().failures.empty());
+}
+
 TEST_F(MoveProgressTest, PrefersTheMeasuredRateAndNamesObstacles) {
   EXPECT_EQ(progress().seconds_left, 10u);
   cluster_.shards[0].report = {.phase = client::ShardReport::Phase::kCopying,
