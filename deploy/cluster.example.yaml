@@ -90,6 +90,10 @@ nodes:
     # Address of /metrics, /healthz and /readyz, which need no login. By default there is none.
     # Unit: host:port. Default: see above.
     # metrics_listen: 127.0.0.1:15693
+    # Failure domain of this node, such as a rack or an availability zone. A shard's replicas are
+    # placed in different zones where possible. By default there is none.
+    # Unit: text. Default: see above.
+    # zone: a
   - id: n2
     endpoint: tcp://127.0.0.1:7412
   - id: n3
@@ -160,6 +164,48 @@ moves:
   # Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.
   # Unit: bytes. From 0 to 1TiB. Default: 32MiB.
   bytes_per_second: 32MiB
+
+replication:
+  # Number of replicas of each shard, including the leader. More than 1 requires etcd.endpoints, and
+  # at least that many nodes.
+  # Unit: count. From 1 to 7. Default: 1.
+  factor: 1
+  # A shard is served only while it has this many in-sync replicas. Must not exceed factor. Defaults
+  # to a majority of factor.
+  # Unit: count. From 1 to 7. Default: see above.
+  # min_in_sync: 2
+  # How long a shard's leader may be silent before another replica takes over. Must be the same on
+  # all nodes.
+  # Unit: duration. From 300ms to 1m. Default: 1500ms.
+  failure_timeout: 1500ms
+  # How long a node may be unreachable before its replicas are rebuilt on other nodes.
+  # Unit: duration. From 1s to 365d. Default: 10m.
+  replace_after: 10m
+  etcd:
+    # Client URL of each etcd member, as http://host:port or https://host:port. Setting this key
+    # turns replication on, which cannot be undone. By default each shard has one copy.
+    # Unit: URL. Default: see above.
+    # endpoints: http://127.0.0.1:2379
+    # The cluster's keys in etcd start with <prefix>/<cluster>/.
+    # Unit: text. Default: /segue.
+    prefix: /segue
+    # PEM certificates of the authorities that sign etcd's certificates, relative to this file.
+    # Defaults to the system's authorities.
+    # Unit: path. Default: see above.
+    # ca_file: etcd-ca.crt
+    # PEM client certificate that nodes present to etcd, relative to this file. By default there is
+    # none.
+    # Unit: path. Default: see above.
+    # certificate_file: etcd-client.crt
+    # PEM private key of that certificate, relative to this file. By default there is none.
+    # Unit: path. Default: see above.
+    # key_file: etcd-client.key
+    # The etcd user that nodes log in as. Requires password. By default nodes do not log in.
+    # Unit: text. Default: see above.
+    # user: segue
+    # Password of that user. Use an environment variable to keep it out of this file.
+    # Unit: text. Default: see above.
+    # password: ${ETCD_PASSWORD}
 
 limits:
   # Maximum message size. Must not exceed max_frame_bytes.

@@ -43,6 +43,11 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
   resolve(config.http.certificate_file);
   resolve(config.http.key_file);
   resolve(config.security.client_keys_file);
+  ReplicationConfig& replication = config.replication;
+  resolve(replication.etcd.ca_file);
+  resolve(replication.etcd.certificate_file);
+  resolve(replication.etcd.key_file);
+  if (!reader.has("replication.min_in_sync")) replication.min_in_sync = replication.factor / 2 + 1;
   config.durability.sync = config.durability.interval.count() == 0;
   // Unlike a node, a router cannot move messages to disk, so it does not inherit a tiny limit.
   constexpr std::uint64_t kMinInheritedLimit = 256 << 20;

@@ -1,4 +1,5 @@
 #include <fmt/core.h>
+#include <algorithm>
 #include <map>
 
 #include "common/config/config_reader.h"
@@ -157,10 +158,51 @@ void check_certificate(const ConfigReader& reader, const ClusterConfig& config,
   }
 }
 
+void check_replication(const ConfigReader& reader, const ClusterConfig& config,
+                       ConfigProblems& problems) {
+  const ReplicationConfig& replication = config.replication;
+  const EtcdConfig& etcd = replication.etcd;
+  const auto refuse_if = [&](bool wrong, std::string_view key, std::string_view problem) {
+    const std::string path = fmt::format("replication.{}", key);
+    if (wrong) problems.add(reader.position(path), path, problem);
+  };
+  refuse_if(replication.factor > 1 && !replication.enabled(), "factor",
+            "a factor above 1 requires replication.etcd.endpoints; see docs/how-to/replicate.md");
+  refuse_if(replication.factor > config.nodes.size(), "factor",
+            fmt::format("expected at most the number of nodes ({}), found {}; each replica of a "
+                        "shard needs its own node",
+                        config.nodes.size(), replication.factor));
+  refuse_if(replication.min_in_sync > replication.factor, "min_in_sync",
+            fmt::format("expected at most replication.factor ({}), found {}", replication.factor,
+                        replication.min_in_sync));
+  refuse_if(
+      etcd.prefix.empty() || etcd.prefix.ends_with('/'), "etcd.prefix",
+      "expected a prefix such as /segue, without a final slash, found " + in_quotes(etcd.prefix));
+  const bool has_tls = std::ranges::any_of(
+      etcd.endpoints, [](const std::string& url) { return url.starts_with("https://"); });
+  constexpr std::string_view kNeedsTls = "requires an https:// URL in replication.etcd.endpoints";
+  refuse_if(!has_tls && !etcd.ca_file.empty(), "etcd.ca_file", kNeedsTls);
+  refuse_if(!has_tls && !etcd.certificate_file.empty(), "etcd.certificate_file", kNeedsTls);
+  refuse_if(!etcd.certificate_file.empty() && etcd.key_file.empty(), "etcd.certificate_file",
+            "requires replication.etcd.key_file");
+  refuse_if(!etcd.key_file.empty() && etcd.certificate_file.empty(), "etcd.key_file",
+            "requires replication.etcd.certificate_file");
+  refuse_if(!etcd.user.empty() && etcd.password.empty(), "etcd.user",
+            "requires a replication.etcd.password that is not empty");
+  refuse_if(!etcd.password.empty() && etcd.user.empty(), "etcd.password",
+            "requires replication.etcd.user");
+  Duplicates urls(reader, problems);
+  for (std::size_t i = 0; i < etcd.endpoints.size(); ++i) {
+    urls.check(etcd.endpoints[i], fmt::format("replication.etcd.endpoints[{}]", i));
+  }
+}
+
 }  // namespace
 
 void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
                         ConfigProblems& problems) {
+  // A rejected value leaves its default in place, which would cause misleading errors here.
+  if (problems.empty()) check_replication(reader, config, problems);
   check_duplicates(reader, config, problems);
   check_sizes(reader, config, problems);
   check_durations(reader, config, problems);

@@ -101,6 +101,24 @@ Status check_http_address(std::string_view text) {
   return refuse_endpoint("host:port without a scheme, such as 127.0.0.1:15672", text);
 }
 
+Status check_server_url(std::string_view text) {
+  if (text.find('@') != std::string_view::npos) {
+    // The URL is not quoted, because it may contain a password.
+    return {Code::kInvalidConfig,
+            "expected a URL without credentials; use the keys 'user' and 'password'"};
+  }
+  if (text.starts_with("http://") || text.starts_with("https://")) {
+    const std::string_view address = text.substr(text.find("//") + 2);
+    const std::size_t colon = address.rfind(':');
+    const std::string_view host = address.substr(0, colon);
+    if (colon != std::string_view::npos && is_port(address.substr(colon + 1)) &&
+        (is_ip6(host) || is_host_name(host))) {
+      return Status::ok();
+    }
+  }
+  return refuse_endpoint("http://host:port or https://host:port, without a path", text);
+}
+
 Status check_allowed_host(std::string_view text) {
   if (text == "*" || is_host_name(text)) return Status::ok();
   return refuse_endpoint("a host name without a scheme or port, or '*'", text);

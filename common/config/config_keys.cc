@@ -1,6 +1,7 @@
 #include "common/config/config_keys.h"
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <array>
 
 #include "common/base/ids.h"
@@ -98,6 +99,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"nodes[].metrics_listen", kAddress, false, "", kNone, kNone, "",
      "Address of /metrics, /healthz and /readyz, which need no login. By default there is none.",
      SEGUE_ELEMENT_FIELD(nodes, metrics_listen)},
+    {"nodes[].zone", kText, false, "", kNone, kNone, "",
+     "Failure domain of this node, such as a rack or an availability zone. A shard's replicas are "
+     "placed in different zones where possible. By default there is none.",
+     SEGUE_ELEMENT_FIELD(nodes, zone)},
 
     {"catalog.leader", kId, false, "", kNone, kNone, "",
      "Node that leads the catalog of a new cluster, and is preferred when a leader is drained. "
@@ -159,6 +164,46 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"moves.bytes_per_second", kSize, false, "32MiB", 0, kTiB, "",
      "Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.",
      SEGUE_FIELD(moves.bytes_per_second)},
+
+    {"replication.factor", kCount, false, "1", 1, 7, "",
+     "Number of replicas of each shard, including the leader. More than 1 requires etcd.endpoints, "
+     "and at least that many nodes.",
+     SEGUE_FIELD(replication.factor)},
+    {"replication.min_in_sync", kCount, false, "", 1, 7, "",
+     "A shard is served only while it has this many in-sync replicas. Must not exceed factor. "
+     "Defaults to a majority of factor.",
+     SEGUE_FIELD(replication.min_in_sync)},
+    {"replication.failure_timeout", kDuration, false, "1500ms", 300, 60 * kSecond, "",
+     "How long a shard's leader may be silent before another replica takes over. Must be the same "
+     "on all nodes.",
+     SEGUE_FIELD(replication.failure_timeout)},
+    {"replication.replace_after", kDuration, false, "10m", kSecond, 365 * kDay, "",
+     "How long a node may be unreachable before its replicas are rebuilt on other nodes.",
+     SEGUE_FIELD(replication.replace_after)},
+    {"replication.etcd.endpoints", kUrls, false, "", kNone, kNone, "",
+     "Client URL of each etcd member, as http://host:port or https://host:port. Setting this key "
+     "turns replication on, which cannot be undone. By default each shard has one copy.",
+     SEGUE_FIELD(replication.etcd.endpoints)},
+    {"replication.etcd.prefix", kText, false, "/segue", kNone, kNone, "",
+     "The cluster's keys in etcd start with <prefix>/<cluster>/.",
+     SEGUE_FIELD(replication.etcd.prefix)},
+    {"replication.etcd.ca_file", kPath, false, "", kNone, kNone, "",
+     "PEM certificates of the authorities that sign etcd's certificates, relative to this file. "
+     "Defaults to the system's authorities.",
+     SEGUE_FIELD(replication.etcd.ca_file)},
+    {"replication.etcd.certificate_file", kPath, false, "", kNone, kNone, "",
+     "PEM client certificate that nodes present to etcd, relative to this file. By default there "
+     "is none.",
+     SEGUE_FIELD(replication.etcd.certificate_file)},
+    {"replication.etcd.key_file", kPath, false, "", kNone, kNone, "",
+     "PEM private key of that certificate, relative to this file. By default there is none.",
+     SEGUE_FIELD(replication.etcd.key_file)},
+    {"replication.etcd.user", kText, false, "", kNone, kNone, "",
+     "The etcd user that nodes log in as. Requires password. By default nodes do not log in.",
+     SEGUE_FIELD(replication.etcd.user)},
+    {"replication.etcd.password", kSecret, false, "", kNone, kNone, "",
+     "Password of that user. Use an environment variable to keep it out of this file.",
+     SEGUE_FIELD(replication.etcd.password)},
 
     {"limits.max_message_bytes", kSize, false, "16MiB", kKiB, kGiB, "",
      "Maximum message size. Must not exceed max_frame_bytes.",
@@ -347,6 +392,18 @@ Status check_path(std::string_view text) {
   return refuse(fmt::format("a path of 1 to {} bytes", kMaxPath), text);
 }
 
+Status check_plain_text(std::string_view text) {
+  constexpr std::size_t kMaxText = 255;
+  const auto is_control = [](unsigned char letter) { return letter < 0x20 || letter == 0x7F; };
+  if (text.size() <= kMaxText && std::ranges::none_of(text, is_control)) return Status::ok();
+  return refuse(fmt::format("at most {} bytes without control characters", kMaxText), text);
+}
+
+Status append_text(Status checked, std::string_view text, const ConfigField& field) {
+  if (checked.is_ok()) std::get<std::vector<std::string>*>(field)->emplace_back(text);
+  return checked;
+}
+
 Status set_text(Status checked, std::string_view text, const ConfigField& field) {
   if (checked.is_ok()) *std::get<std::string*>(field) = text;
   return checked;
@@ -363,6 +420,11 @@ std::string_view unit_of(ConfigType type) {
       return "host:port";
     case kHosts:
       return "host name";
+    case kUrls:
+      return "URL";
+    case kText:
+    case kSecret:
+      return "text";
     case kPath:
     case kPaths:
       return "path";
@@ -402,11 +464,15 @@ Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConf
       return set_text(check_path(text), text, field);
     case kAddress:
       return set_text(check_http_address(text), text, field);
+    case kText:
+    case kSecret:
+      return set_text(check_plain_text(text), text, field);
     case kPaths:
+      return append_text(check_path(text), text, field);
     case kHosts:
-      SEGUE_RETURN_IF_ERROR(key.type == kPaths ? check_path(text) : check_allowed_host(text));
-      std::get<std::vector<std::string>*>(field)->emplace_back(text);
-      return Status::ok();
+      return append_text(check_allowed_host(text), text, field);
+    case kUrls:
+      return append_text(check_server_url(text), text, field);
     case kSize:
     case kCount:
     case kMilliseconds:

@@ -20,6 +20,9 @@ enum class ConfigType {
   kListen,
   kAddress,  // host:port of an HTTP listener
   kHosts,    // a host name or a list of host names
+  kUrls,     // the URL of a server, or a list of such URLs
+  kText,
+  kSecret,  // text that no message may contain
   kPath,
   kPaths,         // a path or a list of paths
   kSize,          // a size in bytes

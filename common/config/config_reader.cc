@@ -28,6 +28,11 @@ bool is_section(std::string_view schema) {
   return false;
 }
 
+bool takes_list(const ConfigKey& key) {
+  return key.type == ConfigType::kPaths || key.type == ConfigType::kHosts ||
+         key.type == ConfigType::kUrls;
+}
+
 std::string list_schema(const std::string& schema) {
   return schema + "[]";
 }
@@ -106,8 +111,7 @@ void ConfigReader::read_entry(const ConfigNode::Entry& entry, const Scope& scope
     return report_unknown(entry, scope);
   }
   positions_[inner.path] = entry.position;
-  if (key != nullptr && (key->type == ConfigType::kPaths || key->type == ConfigType::kHosts) &&
-      entry.value.kind == ConfigNode::Kind::kList) {
+  if (key != nullptr && takes_list(*key) && entry.value.kind == ConfigNode::Kind::kList) {
     read_paths(*key, entry.value, inner);
   } else if (key != nullptr && !(section && entry.value.kind == ConfigNode::Kind::kMap)) {
     read_value(*key, entry.value, inner);
@@ -169,15 +173,21 @@ void ConfigReader::read_value(const ConfigKey& key, const ConfigNode& node, cons
         fmt::format("expected a value ({}), found {}", config_key_facts(key), describe(node)));
   }
   const Result<std::string> text = expand_environment(node.scalar, environment_);
-  if (!text) return problems_.add(node.position, scope.path, text.status().message());
-  const Status status = set_config_value(key, *text, config_, scope.element);
+  const Status status = text ? set_config_value(key, *text, config_, scope.element) : text.status();
   if (status.is_ok()) {
     positions_[scope.path] = node.position;
-  } else {
-    const bool expanded = *text != node.scalar;
+  } else if (key.type == ConfigType::kSecret) {
     problems_.add(
         node.position, scope.path,
-        status.message() + (expanded ? fmt::format(" (from {})", in_quotes(node.scalar)) : ""));
+        text ? "expected at most 255 bytes without control characters"
+             : "the value, which is not shown, names an unset environment variable or "
+               "has a single dollar sign; set the variable, or write $$ for a dollar sign");
+  } else {
+    // A URL may contain a password.
+    const bool show_source = text && *text != node.scalar && key.type != ConfigType::kUrls;
+    problems_.add(
+        node.position, scope.path,
+        status.message() + (show_source ? fmt::format(" (from {})", in_quotes(node.scalar)) : ""));
   }
 }
 

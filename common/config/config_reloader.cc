@@ -35,6 +35,12 @@ constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "logging.level",
 });
 
+/// Returns true if `key` can be reloaded, within the limits of hold_back().
+bool is_reloaded(std::string_view key) {
+  return key.starts_with("replication.") || key == "nodes[].zone" ||
+         std::ranges::count(kReloadedKeys, key) > 0;
+}
+
 sigset_t reload_signal() {
   sigset_t signals;
   sigemptyset(&signals);
@@ -63,6 +69,12 @@ void hold_back(const ClusterConfig& running, const LimitsConfig& at_start, Clust
     if (edited.limits.*limit <= at_start.*limit) continue;
     edited.limits.*limit = at_start.*limit;
     need_restart.emplace_back(key);
+  }
+  // The leases that other nodes hold rely on this timeout.
+  auto& timeout = edited.replication.failure_timeout;
+  if (running.replication.enabled() && timeout != running.replication.failure_timeout) {
+    timeout = running.replication.failure_timeout;
+    need_restart.emplace_back("replication.failure_timeout");
   }
   // Encryption stays on or off, because the addresses that it protects do not change either.
   const SecurityConfig& before = running.security;
@@ -102,6 +114,10 @@ void copy_reloaded(ClusterConfig& from, ClusterConfig& to) {
     if (std::ranges::count(kReloadedKeys, key.path) == 0) continue;
     copy_field(key.field(from, 0), key.field(to, 0));
   }
+  to.replication = from.replication;
+  for (NodeConfig& node : to.nodes) {
+    if (const NodeConfig* edited = from.find_node(node.id)) node.zone = edited->zone;
+  }
   to.security.cluster_keys = from.security.cluster_keys;
   to.security.router_keys = from.security.router_keys;
 }
@@ -111,6 +127,7 @@ void copy_reloaded(ClusterConfig& from, ClusterConfig& to) {
 ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
                        const LimitsConfig& at_start, const std::string& id) {
   ReloadPlan plan{running};
+  if (running.find_node(id) == nullptr) edited.replication = running.replication;  // a router
   hold_back(running, at_start, edited, plan.need_restart);
   ClusterConfig scratch = running;
   for (const ConfigKey& key : config_keys()) {
@@ -119,8 +136,7 @@ ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
     if (!from || !to) continue;
     if (copy_field(key.field(edited, *from), key.field(scratch, *to)) ||
         has_other_keys(key.path, running.security, edited.security)) {
-      const bool reloaded = std::ranges::count(kReloadedKeys, key.path) > 0;
-      (reloaded ? plan.applied : plan.need_restart).emplace_back(key.path);
+      (is_reloaded(key.path) ? plan.applied : plan.need_restart).emplace_back(key.path);
     }
   }
   copy_reloaded(edited, plan.config);
@@ -145,6 +161,13 @@ void ConfigReloader::poll(const Apply& apply) {
 Status ConfigReloader::reload(const Apply& apply) {
   Result<ClusterConfig> edited = load_server_config(role_, arguments_);
   if (!edited) return edited.status();
+  if (role_ == ServerRole::kNode && config_.replication.enabled() &&
+      !edited->replication.enabled()) {
+    return {Code::kInvalidConfig,
+            fmt::format("{}: replication cannot be turned off; restore replication.etcd.endpoints, "
+                        "and set replication.factor to 1 to keep one copy of each shard",
+                        arguments_.config)};
+  }
   ReloadPlan plan = plan_reload(config_, *std::move(edited), at_start_, arguments_.id);
   SEGUE_RETURN_IF_ERROR(apply(plan.config));
   copy_reloaded(plan.config, config_);

@@ -21,7 +21,8 @@ struct ReloadPlan {
 };
 
 /// Decides which settings of `edited` the server `id` takes over. `at_start` holds the limits that
-/// the server started with. The entries of other routers and nodes are ignored.
+/// the server started with. The entries of other routers and nodes are ignored, except for their
+/// zones. A router ignores the replication settings.
 ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
                        const LimitsConfig& at_start, const std::string& id);
 

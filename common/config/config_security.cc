@@ -8,6 +8,7 @@
 #include "common/base/curve_keys.h"
 #include "common/config/config_values.h"
 #include "common/process/key_file.h"
+#include "common/process/regular_file.h"
 
 namespace segue {
 namespace {
@@ -73,6 +74,21 @@ Status load_router_keys(SecurityConfig& security) {
   // Admit the router's own key too, so that health checks on its machine need no other.
   clients->push_back(public_key_of(*secret));
   security.router_keys.peer_keys = *std::move(clients);
+  return {};
+}
+
+Status check_etcd_files(const EtcdConfig& etcd) {
+  constexpr std::size_t kMaxPemBytes = 4 << 20;
+  for (const auto& [key, path] :
+       {std::pair("ca_file", etcd.ca_file), std::pair("certificate_file", etcd.certificate_file),
+        std::pair("key_file", etcd.key_file)}) {
+    if (path.empty()) continue;
+    const Result<std::string> text = read_regular_file(path, kMaxPemBytes);
+    if (text && text->find("-----BEGIN ") != std::string::npos) continue;
+    return {Code::kInvalidConfig,
+            fmt::format("cannot read replication.etcd.{} '{}': {}", key, path,
+                        text ? "it is not in PEM format" : text.status().message())};
+  }
   return {};
 }
 

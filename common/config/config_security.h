@@ -15,4 +15,7 @@ Status load_cluster_keys(SecurityConfig& security);
 /// Fills `security.router_keys` from the configured files, if any.
 Status load_router_keys(SecurityConfig& security);
 
+/// Returns INVALID_CONFIG if a certificate or key file for etcd is unreadable or not in PEM format.
+Status check_etcd_files(const EtcdConfig& etcd);
+
 }  // namespace segue

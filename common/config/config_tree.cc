@@ -87,7 +87,8 @@ class TreeBuilder final : public YAML::EventHandler {
   static void refuse_tag(const YAML::Mark& mark, const std::string& tag) {
     // yaml-cpp reports "?" for an untagged node and "!" for a quoted scalar.
     if (!tag.empty() && tag != "?" && tag != "!") {
-      throw Refusal{position_of(mark), "tags are not supported, found " + in_quotes(tag)};
+      // The tag is not shown, because it may be a password that starts with "!".
+      throw Refusal{position_of(mark), "tags are not supported; quote a value that starts with !"};
     }
   }
 

@@ -37,6 +37,8 @@ Status check_endpoint(std::string_view text, EndpointUse use);
 
 /// Checks that `text` is the `host:port` of an HTTP listener. Port 0 selects any free port.
 Status check_http_address(std::string_view text);
+/// Checks that `text` is `http://host:port` or `https://host:port`.
+Status check_server_url(std::string_view text);
 /// Checks that `text` is a host name without a port, or `*`.
 Status check_allowed_host(std::string_view text);
 

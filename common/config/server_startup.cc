@@ -43,6 +43,7 @@ Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments&
   }
   SEGUE_RETURN_IF_ERROR(load_cluster_keys(config->security));
   if (role == ServerRole::kRouter) SEGUE_RETURN_IF_ERROR(load_router_keys(config->security));
+  if (role == ServerRole::kNode) SEGUE_RETURN_IF_ERROR(check_etcd_files(config->replication.etcd));
   const std::string& id = arguments.id;
   if (id.empty()) return config;
   resolve_auto_memory(config->nodes);

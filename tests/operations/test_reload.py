@@ -226,3 +226,18 @@ def test_certificate_and_allowed_hosts(make_cluster, tmp_path):
     assert "changed=limits.max_sessions,http.allowed_hosts" in reload(cluster, "r1").replace('"', "")
     assert served() == new
     cluster.api("GET", "overview", **named)
+
+
+def test_replication_settings(make_cluster, tmp_path):
+    cluster = make_cluster(nodes=1)
+    etcd = {"endpoints": ["https://127.0.0.1:1"], "user": "u", "password": "hunter2",
+            "ca_file": str(tmp_path / "absent")}
+    cluster.config["replication"] = {"etcd": etcd}
+    assert "config_reloaded" in reload(cluster, "r1")
+    assert "cannot read replication.etcd.ca_file" in reload(cluster, "n1")
+    del etcd["ca_file"]
+    assert "changed=replication.etcd.endpoints," in reload(cluster, "n1")
+    del cluster.config["replication"]
+    assert "config_reloaded" in reload(cluster, "r1")
+    assert "replication cannot be turned off" in reload(cluster, "n1")
+    assert "hunter2" not in cluster.log("n1") + cluster.log("r1")

@@ -106,12 +106,12 @@ struct KeyLine {
   std::string name;
   std::string value;
   bool commented_out = false;
-  bool indented = false;
+  std::size_t indent = 0;  // the column of the key's name, after removing a comment's "# "
 };
 
 std::optional<KeyLine> parse_key_line(std::string_view line) {
   KeyLine key;
-  key.indented = line.starts_with(' ') || line.starts_with("#  ");
+  const std::size_t length = line.size();
   line.remove_prefix(std::min(line.find_first_not_of(' '), line.size()));
   key.commented_out = line.starts_with("# ");
   if (key.commented_out) line.remove_prefix(std::min(line.find_first_not_of("# "), line.size()));
@@ -119,6 +119,7 @@ std::optional<KeyLine> parse_key_line(std::string_view line) {
   const std::size_t end = line.find_first_not_of("abcdefghijklmnopqrstuvwxyz_");
   if (end == 0 || end == std::string_view::npos || line[end] != ':') return std::nullopt;
   key.name = line.substr(0, end);
+  key.indent = length - line.size() - (key.commented_out ? 2 : 0);
   line.remove_prefix(end + 1);
   if (line.starts_with(' ')) key.value = line.substr(line.find_first_not_of(' '));
   return key;
@@ -128,7 +129,7 @@ std::optional<KeyLine> parse_key_line(std::string_view line) {
 std::map<std::string, ExampleKey> read_example_keys(const std::string& text) {
   std::map<std::string, ExampleKey> keys;
   std::istringstream lines(text);
-  std::string section;
+  std::map<std::size_t, std::string> sections;  // the paths of the open sections, by indent
   std::string comment;
   for (std::string line; std::getline(lines, line);) {
     const std::optional<KeyLine> key = parse_key_line(line);
@@ -137,12 +138,15 @@ std::map<std::string, ExampleKey> read_example_keys(const std::string& text) {
     } else if (!key) {
       const std::size_t start = std::min(line.find_first_not_of("# "), line.size());
       comment += (comment.empty() ? "" : " ") + line.substr(start);
-    } else if (key->value.empty()) {
-      section = key->name + (key->name == "routers" || key->name == "nodes" ? "[]" : "");
-      comment.clear();
     } else {
-      keys.emplace(!key->indented ? key->name : section + "." + key->name,
-                   ExampleKey{key->value, comment, key->commented_out});
+      sections.erase(sections.lower_bound(key->indent), sections.end());
+      const std::string path =
+          (sections.empty() ? "" : sections.rbegin()->second + ".") + key->name;
+      if (key->value.empty()) {
+        sections[key->indent] = path + (path == "routers" || path == "nodes" ? "[]" : "");
+      } else {
+        keys.emplace(path, ExampleKey{key->value, comment, key->commented_out});
+      }
       comment.clear();
     }
   }
