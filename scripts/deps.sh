@@ -8,10 +8,12 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libspdlog-dev libfmt-dev libcli11-dev
   nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev prometheus-cpp-dev
-  libjs-chart.js libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
+  libcurl4-openssl-dev libjs-chart.js libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest)
 # For the HTTP API, the metrics and the console.
 group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
+# For replication.
+group_test+=(etcd-server)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 
@@ -22,8 +24,9 @@ for word in "$@"; do
     --quiet) quiet=true ;;
     build) packages+=("${group_build[@]}") ;;
     test) packages+=("${group_test[@]}") ;;
+    etcd) packages+=(etcd-server) ;;
     package) packages+=(dpkg-dev) ;;
-    *) die "unknown package group '$word'" "one of: build test package" ;;
+    *) die "unknown package group '$word'" "one of: build test etcd package" ;;
   esac
 done
 
@@ -46,23 +49,27 @@ if [ "$(id -u)" -ne 0 ]; then
     die "packages are missing and sudo is not installed" "as root: apt-get install ${missing[*]}"
   as_root=(sudo)
 fi
-# The tests start their own Prometheus. Debian's service would listen on all interfaces, now and after
-# every boot. A Prometheus that was already installed is left alone.
-new_prometheus=false
-if [[ " ${missing[*]} " == *" prometheus "* ]]; then
-  new_prometheus=true
-  say "masking the prometheus service; undo with: systemctl unmask prometheus"
+# The tests and `segue up` start their own Prometheus and etcd. Debian's services would run now and after
+# every boot, Prometheus on all interfaces. A server that was already installed is left alone.
+new_services=()
+for package in "${missing[@]}"; do
+  case $package in prometheus | etcd-server) new_services+=("${package%-server}") ;; esac
+done
+for service in "${new_services[@]}"; do
+  say "masking the $service service; undo with: systemctl unmask $service"
   "${as_root[@]}" mkdir -p /etc/systemd/system
-  [ -e /etc/systemd/system/prometheus.service ] ||
-    "${as_root[@]}" ln -s /dev/null /etc/systemd/system/prometheus.service
-fi
+  [ -e "/etc/systemd/system/$service.service" ] ||
+    "${as_root[@]}" ln -s /dev/null "/etc/systemd/system/$service.service"
+done
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -qq
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends \
   "${missing[@]}"
-if $new_prometheus && [ ! -d /run/systemd/system ]; then
+if [ ! -d /run/systemd/system ]; then
   # Other init systems ignore the mask.
-  "${as_root[@]}" /usr/sbin/invoke-rc.d --quiet prometheus stop
-  "${as_root[@]}" /usr/sbin/update-rc.d prometheus disable
+  for service in "${new_services[@]}"; do
+    "${as_root[@]}" /usr/sbin/invoke-rc.d --quiet "$service" stop
+    "${as_root[@]}" /usr/sbin/update-rc.d "$service" disable
+  done
 fi
 for package in "${missing[@]}"; do
   installed "$package" || die "package $package is still missing after apt-get install"

@@ -1,0 +1,45 @@
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "node/etcd/etcd_client.h"
+#include "node/replication/record_store.h"
+
+namespace segue::node {
+
+/// Stores the records in etcd, by running an EtcdClient on its own thread.
+class EtcdStore final : public RecordStore {
+ public:
+  /// Does not connect yet. Requires at least one endpoint. `wakeup` is called on the store's thread
+  /// when a result is ready, and never after the destructor has returned.
+  EtcdStore(EtcdConfig config, std::string cluster, std::function<void()> wakeup);
+  /// Abandons a running exchange, whose swaps may still take effect.
+  ~EtcdStore() override;
+
+  void exchange(std::vector<RecordSwap> swaps) override;
+  std::optional<Result<StoredRecords>> take_result() override;
+
+ private:
+  void run();
+  /// Waits for the next exchange. Returns nullopt if the store is being destroyed.
+  std::optional<std::vector<RecordSwap>> next_request();
+
+  EtcdClient client_;
+  const std::function<void()> wakeup_;
+  bool exchanging_ = false;  // true until the result is taken; reactor thread only
+
+  std::mutex mutex_;  // guards the next three members, which pass between the two threads
+  std::optional<std::vector<RecordSwap>> request_;
+  std::optional<Result<StoredRecords>> result_;
+  bool stopping_ = false;
+  std::condition_variable requested_;
+  std::thread thread_;
+};
+
+}  // namespace segue::node
