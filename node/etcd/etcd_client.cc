@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
@@ -144,21 +145,24 @@ EtcdClient::EtcdClient(EtcdConfig config, std::string cluster)
 
 Result<StoredRecords> EtcdClient::exchange(const std::vector<RecordSwap>& swaps) {
   Code code = Code::kOk;
-  std::vector<std::string> problems;
+  std::map<std::string, std::set<std::string>> problems;  // the endpoints that had each problem
   // All members have the same users, so another one would refuse too.
-  while (problems.size() < config_.endpoints.size() && code != Code::kAccessRefused) {
+  for (std::size_t i = 0; i < config_.endpoints.size() && code != Code::kAccessRefused; ++i) {
     Result<StoredRecords> records = exchange_once(swaps);
     if (records) return records;
     code = records.status().code();
-    problems.push_back(
-        fmt::format("etcd at {}: {}", config_.endpoints[endpoint_], records.status().message()));
-    endpoint_ = (endpoint_ + 1) % config_.endpoints.size();
+    problems[records.status().message()].insert(config_.endpoints[endpoint_]);
+    if (code != Code::kAccessRefused) endpoint_ = (endpoint_ + 1) % config_.endpoints.size();
   }
   // A token names a position in etcd's log. An etcd that has lost its data waits for that position
   // instead of rejecting the token.
   token_.clear();
-  std::ranges::sort(problems);
-  return Status(code, fmt::to_string(fmt::join(problems, "; ")));
+  std::string message;
+  for (const auto& [problem, endpoints] : problems) {
+    message += fmt::format("{}etcd at {}: {}", message.empty() ? "" : "; ",
+                           fmt::join(endpoints, ", "), problem);
+  }
+  return Status(code, message);
 }
 
 Result<StoredRecords> EtcdClient::exchange_once(const std::vector<RecordSwap>& swaps) {
