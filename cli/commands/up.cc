@@ -7,6 +7,7 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
+#include <memory>
 #include <set>
 #include <sstream>
 
@@ -17,6 +18,7 @@
 #include "cli/local_cluster/config_watcher.h"
 #include "cli/local_cluster/listen_check.h"
 #include "cli/local_cluster/local_cluster.h"
+#include "cli/local_cluster/local_etcd.h"
 #include "cli/local_cluster/node_admission.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
@@ -46,6 +48,9 @@ constexpr const char* kUpDescription =
     "Raising --nodes adds nodes, even while another `segue up` is running the cluster. With "
     "--config, new entries in the file are started. Nodes removed with `segue node remove` are not "
     "started again.\n\n"
+    "--replicas keeps that many copies of each shard, so that the cluster survives the loss of a "
+    "node. It also runs etcd, which must be installed. An existing cluster is converted, which "
+    "cannot be undone. Later runs keep the number unless --replicas changes it.\n\n"
     "A process that exits is restarted unless --no-restart is given. If one exits during startup, "
     "or the last one exits permanently, the command exits with that process's code. Ctrl-C stops "
     "the routers and then the nodes; a second Ctrl-C kills them.\n\n"
@@ -54,6 +59,7 @@ constexpr const char* kUpDescription =
     "startup.\n\n"
     "Examples:\n"
     "  segue up\n"
+    "  segue up --replicas 3\n"
     "  segue up --nodes 1 --data-dir /tmp/segue\n"
     "  segue up --config deploy/cluster.example.yaml --definitions definitions.yaml\n";
 
@@ -90,6 +96,10 @@ class UpCommand final : public Command {
         nodes_,
         {"nodes", 'n', "N", "number of nodes, 1 to 64 (default: as in the existing data, or 3)"}, 1,
         64);
+    options.number(replicas_,
+                   {"replicas", 0, "N",
+                    "copies of each shard, 1 to 7 (default: as in the existing data, or 1)"},
+                   1, 7);
     options.text(data_dir_,
                  {"data-dir", 'd', "DIR",
                   "directory for data and logs (default: $SEGUE_DATA_DIR or ./segue-data)"});
@@ -116,7 +126,7 @@ class UpCommand final : public Command {
   }
 
   Status check(const OptionTable& options) override {
-    for (const char* name : {"nodes", "endpoint", "http"}) {
+    for (const char* name : {"nodes", "replicas", "endpoint", "http"}) {
       if (config_ && options.given(name)) {
         return usage_error(fmt::format("--{} cannot be combined with --config", name));
       }
@@ -143,6 +153,7 @@ class UpCommand final : public Command {
     if (!config) return fail(console, config.status());
     LocalCluster::Options options{config_path_, own_directory(), data_dir_ + "/logs", !no_restart_};
     if (definitions_) options.node_arguments = {"--definitions", *definitions_};
+    if (etcd_) options.etcd = etcd_->command();
     LocalCluster cluster(*config, std::move(options));
     if (config_) {
       console.note(fmt::format("data: {} (from {})\nlogs: {}/logs", directories(*config), *config_,
@@ -153,10 +164,8 @@ class UpCommand final : public Command {
     report_removed_nodes(console, *config);
     const Status started = cluster.start();
     if (!started.is_ok()) return fail(console, started);
-    int code = wait_until_ready(console, cluster, *config);
+    int code = complete_startup(console, cluster, *config);
     if (code == kExitOk) {
-      const Status admitted = admit_nodes(console, *config, new_nodes_, ready_timeout_);
-      if (!admitted) console.note("segue: " + admitted.message());
       print_ready(console, *config, cluster);
       code = supervise(console, cluster);
     }
@@ -166,6 +175,10 @@ class UpCommand final : public Command {
  private:
   // Adds nodes to the cluster of another `segue up`, which starts them when its file changes.
   int grow(Console& console, const Status& locked) const {
+    if (replicas_ && *replicas_ != configured_replicas(data_dir_).value_or(1)) {
+      return fail(console,
+                  Status(locked.code(), locked.message() + "; stop it to change --replicas"));
+    }
     const auto added = grow_cluster_yaml(data_dir_, static_cast<std::uint32_t>(*nodes_));
     if (!added) return fail(console, added.status());
     if (added->empty()) return fail(console, locked);
@@ -254,6 +267,7 @@ class UpCommand final : public Command {
     std::error_code error;
     data_dir_ = std::filesystem::absolute(data_dir_, error).lexically_normal().string();
     while (data_dir_.size() > 1 && data_dir_.back() == '/') data_dir_.pop_back();
+    if (!config_) SEGUE_RETURN_IF_ERROR(prepare_replication());
     // For a new directory, check the endpoints first so that a failure leaves nothing behind. For
     // an existing one, lock first, because "already running" is the more useful error.
     const bool fresh = !std::filesystem::exists(data_dir_, error);
@@ -269,11 +283,41 @@ class UpCommand final : public Command {
     return config_ ? Status::ok() : generate_config();
   }
 
+  std::uint32_t wanted_nodes() const {
+    const std::size_t present = nodes_with_data(data_dir_).size();
+    return static_cast<std::uint32_t>(nodes_.value_or(present == 0 ? 3 : present));
+  }
+
+  // Decides the replication factor, and prepares etcd if the cluster needs it. Creates no files.
+  Status prepare_replication() {
+    const std::optional<std::uint32_t> configured = configured_replicas(data_dir_);
+    std::error_code error;
+    const bool has_etcd = std::filesystem::exists(LocalEtcd::directory(data_dir_), error);
+    if (has_etcd && !configured && !replicas_) {
+      return Status(
+          Code::kInvalidConfig,
+          fmt::format("the cluster in {} is replicated, but its cluster.yaml is missing or "
+                      "was edited; specify --replicas",
+                      data_dir_));
+    }
+    if (!replicas_) replicas_ = configured.value_or(1);
+    if (*replicas_ > wanted_nodes()) {
+      return Status(Code::kInvalidConfig,
+                    fmt::format("{0} replicas need at least {0} nodes, but the cluster would have "
+                                "{1}; raise --nodes or lower --replicas",
+                                *replicas_, wanted_nodes()));
+    }
+    if (*replicas_ == 1 && !configured && !has_etcd) return Status::ok();
+    auto etcd = LocalEtcd::prepare(data_dir_);
+    if (etcd) etcd_ = std::move(*etcd);
+    return etcd.status();
+  }
+
   Status generate_config() {
     const std::vector<std::string> present = nodes_with_data(data_dir_);
-    const auto wanted =
-        static_cast<std::uint32_t>(nodes_.value_or(present.empty() ? 3 : present.size()));
-    ClusterPlan plan{data_dir_, wanted, endpoint_.value_or(free_router_endpoint())};
+    ClusterPlan plan{data_dir_, wanted_nodes(), endpoint_.value_or(free_router_endpoint())};
+    plan.replicas = static_cast<std::uint32_t>(*replicas_);
+    if (etcd_) plan.etcd_url = etcd_->url();
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
     plan.http_listen = http_.value_or(free_http_address(endpoint_ ? 0 : kConsolePort));
     plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
@@ -294,13 +338,39 @@ class UpCommand final : public Command {
     return Status::ok();
   }
 
-  int wait_until_ready(Console& console, LocalCluster& cluster, const ClusterConfig& config) {
+  // Waits for the started cluster, and admits the new nodes. Returns an exit code.
+  int complete_startup(Console& console, LocalCluster& cluster, const ClusterConfig& config) {
+    ClusterReadiness readiness(config);
+    const int code =
+        wait_until_ready(console, cluster, readiness,
+                         fmt::format("starting {} and {} ...", counted(config.nodes.size(), "node"),
+                                     counted(config.routers.size(), "router")));
+    if (code != kExitOk) return code;
+    const auto& status = readiness.cluster();
+    if (status) report_idle_nodes(console, *status);
+    if (definitions_ || !config.definitions.empty()) {
+      report_definitions(console, cluster, status ? status->catalog_leader : config.catalog_leader);
+    }
+    login_refused_ = readiness.login_refused();
+    if (login_refused_) {
+      console.note(
+          "segue: login refused, so only the routers were checked for readiness; set "
+          "SEGUE_USER and SEGUE_PASSWORD");
+    }
+    const Status admitted = admit_nodes(console, config, new_nodes_, ready_timeout_);
+    if (!admitted) console.note("segue: " + admitted.message());
+    if (!admitted || !config.replication.enabled()) return kExitOk;
+    // This comes last, because some replicas may belong on the new nodes.
+    readiness.require_replicas(config.replication.factor);
+    return wait_until_ready(console, cluster, readiness, "copying shards to their replicas ...");
+  }
+
+  int wait_until_ready(Console& console, LocalCluster& cluster, ClusterReadiness& readiness,
+                       const std::string& progress) const {
     const SystemClock clock;
     const TimePoint deadline = clock.now() + ready_timeout_;
-    ClusterReadiness readiness(config);
     while (clock.now() < deadline) {
-      console.progress(fmt::format("starting {} and {} ...", counted(config.nodes.size(), "node"),
-                                   counted(config.routers.size(), "router")));
+      console.progress(progress);
       for (const LocalCluster::Event& event : cluster.poll(clock.now())) {
         if (event.kind != LocalCluster::Event::Kind::kRemoved) {
           return report_startup_failure(console, cluster, event);
@@ -309,18 +379,6 @@ class UpCommand final : public Command {
       }
       if (readiness.check(cluster.members())) {
         console.end_progress();
-        const auto& status = readiness.cluster();
-        if (status) report_idle_nodes(console, *status);
-        if (definitions_ || !config.definitions.empty()) {
-          report_definitions(console, cluster,
-                             status ? status->catalog_leader : config.catalog_leader);
-        }
-        login_refused_ = readiness.login_refused();
-        if (login_refused_) {
-          console.note(
-              "segue: login refused, so only the routers were checked for readiness; set "
-              "SEGUE_USER and SEGUE_PASSWORD");
-        }
         return kExitOk;
       }
       if (console.wait_readable(-1, 50) || console.stop_requested()) return kExitInterrupted;
@@ -390,6 +448,11 @@ class UpCommand final : public Command {
                    const LocalCluster& cluster) const {
     Table table({{"PROCESS"}, {"ENDPOINT"}, {"PID", Table::Align::kRight}, {"LOG"}, {"METRICS"}});
     for (const LocalCluster::Member& member : cluster.members()) {
+      if (etcd_ && member.id == "etcd") {
+        table.add({member.id, etcd_->url(), std::to_string(member.pid), member.log,
+                   etcd_->url() + "/metrics"});
+        continue;
+      }
       const std::string& endpoint = member.is_router ? config.find_router(member.id)->endpoint
                                                      : config.find_node(member.id)->endpoint;
       const std::string metrics =
@@ -463,6 +526,8 @@ class UpCommand final : public Command {
   std::optional<std::string> definitions_;
   std::optional<std::string> config_;
   std::optional<std::uint64_t> nodes_;
+  std::optional<std::uint64_t> replicas_;
+  std::unique_ptr<LocalEtcd> etcd_;  // null unless this command runs etcd
   bool login_refused_ = false;
   std::string data_dir_;
   std::optional<std::string> endpoint_;

@@ -135,6 +135,10 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   else
     out += fmt::format("durability:\n  interval_ms: {}\n", plan.durability);
   out += fmt::format("storage:\n  data_dir: {}\n", yaml_quoted(plan.data_dir));
+  if (!plan.etcd_url.empty()) {
+    out += fmt::format("replication:\n  factor: {}\n  etcd:\n    endpoints: [{}]\n", plan.replicas,
+                       yaml_quoted(plan.etcd_url));
+  }
   out += fmt::format("routers:\n  - id: r1\n    endpoint: {}\n", yaml_quoted(plan.router_endpoint));
   if (!plan.http_listen.empty())
     out += fmt::format("    http_listen: {}\n", yaml_quoted(plan.http_listen));
@@ -170,6 +174,15 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
   file << *entries << std::flush;
   if (!file) return Status(Code::kIoError, "cannot write " + path);
   return added;
+}
+
+std::optional<std::uint32_t> configured_replicas(const std::string& data_dir) {
+  const std::string path = data_dir + "/cluster.yaml";
+  const Result<std::string> text = read_regular_file(path, kMaxConfigBytes);
+  if (!text || !text->starts_with(kGeneratedHeader)) return std::nullopt;
+  const auto config = parse_cluster_config(*text, path, process_environment());
+  if (!config || !config->replication.enabled()) return std::nullopt;
+  return config->replication.factor;
 }
 
 std::vector<std::string> nodes_with_data(const std::string& data_dir) {

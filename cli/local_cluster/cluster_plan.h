@@ -21,6 +21,8 @@ struct ClusterPlan {
   /// If set, the router serves metrics on this loopback port, and node nK on this port plus K. Any
   /// free port replaces 0 and ports that are in use.
   std::optional<std::uint16_t> metrics_port = {};
+  std::string etcd_url = {};  // empty for a cluster without replication
+  std::uint32_t replicas = 1;
 };
 
 /// Generates cluster.yaml for the nodes that have data, plus new nodes up to `plan.nodes`.
@@ -33,6 +35,10 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan);
 /// removed. Returns the new ids, or PRECONDITION_FAILED if it has more nodes or was not generated.
 Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
                                                    std::uint32_t nodes);
+
+/// Returns the replication factor in the generated cluster.yaml in `data_dir`, or nullopt if there
+/// is no such file or it has no replication.
+std::optional<std::uint32_t> configured_replicas(const std::string& data_dir);
 
 /// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use.
 std::string free_router_endpoint();

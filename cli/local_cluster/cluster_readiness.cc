@@ -27,6 +27,18 @@ std::string absent_node(const client::ClusterDescription& cluster,
       node->id);
 }
 
+/// Describes a shard that lacks some of its `factor` in-sync replicas, or returns an empty string.
+std::string missing_replicas(const client::ClusterDescription& cluster, std::uint32_t factor) {
+  for (const client::ShardDescription& shard : cluster.shards) {
+    const auto replication = shard.replication.value_or(client::ShardReplication{});
+    const auto in_sync = static_cast<std::uint32_t>(
+        std::ranges::count(replication.replicas, true, &client::ReplicaDescription::in_sync));
+    if (replication.factor == factor && in_sync >= factor) continue;
+    return fmt::format("shard {} has {} of {} replicas in sync", shard.shard, in_sync, factor);
+  }
+  return {};
+}
+
 }  // namespace
 
 client::Result<client::Connection> connect_to_local_router(const std::string& endpoint,
@@ -87,12 +99,13 @@ bool ClusterReadiness::check_router(Router& router,
   std::erase_if(cluster->routers, [](const auto& other) { return other.down; });
   if (own) {
     obstacle_ = absent_node(*cluster, members);
+    if (obstacle_.empty() && factor_ > 0) obstacle_ = missing_replicas(*cluster, factor_);
   } else {
     obstacle_ =
         fmt::format("{} is served by another router (cluster '{}'), not by the newly started {}",
                     router.endpoint, cluster->cluster, router.id);
   }
-  const bool ready = own && healthy(*cluster);
+  const bool ready = obstacle_.empty() && healthy(*cluster);
   if (&router == &routers_.front()) cluster_ = std::move(*cluster);
   return ready;
 }

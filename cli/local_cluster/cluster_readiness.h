@@ -23,6 +23,9 @@ class ClusterReadiness {
   /// reply.
   bool check(const std::vector<LocalCluster::Member>& members);
 
+  /// Makes check() also require that every shard has `factor` in-sync replicas.
+  void require_replicas(std::uint32_t factor) { factor_ = factor; }
+
   /// Returns the first router's latest status, or nullopt if it has not sent one.
   const std::optional<client::ClusterDescription>& cluster() const { return cluster_; }
   /// Returns true if a router refused the login, so that the nodes could not be checked.
@@ -47,6 +50,7 @@ class ClusterReadiness {
   std::vector<Router> routers_;
   std::optional<client::ClusterDescription> cluster_;
   std::string obstacle_;
+  std::uint32_t factor_ = 0;
   bool login_refused_ = false;
 };
 

@@ -65,6 +65,7 @@ std::string own_directory() {
 
 LocalCluster::LocalCluster(const ClusterConfig& config, Options options)
     : options_(std::move(options)) {
+  if (options_.etcd) add_slot(Role::kEtcd, "etcd", *options_.etcd);
   extend(config);
 }
 
@@ -81,21 +82,28 @@ void LocalCluster::extend(const ClusterConfig& config) {
 
 void LocalCluster::add(const std::string& id, std::optional<NodeConfig> node) {
   if (find(id) != nullptr) return;
-  const bool is_router = !node;
-  Slot slot;
+  ChildProcess::Options command;
+  command.program = options_.binaries + (node ? "/segue-node" : "/segue-router");
+  command.arguments = {"--config", options_.config_path, "--id", id};
+  if (node) {
+    command.arguments.insert(command.arguments.end(), options_.node_arguments.begin(),
+                             options_.node_arguments.end());
+  }
+  Slot& slot = add_slot(node ? Role::kNode : Role::kRouter, id, std::move(command));
   slot.node = std::move(node);
+}
+
+LocalCluster::Slot& LocalCluster::add_slot(Role role, const std::string& id,
+                                           ChildProcess::Options command) {
+  Slot slot;
+  slot.role = role;
   slot.member.id = id;
-  slot.member.is_router = is_router;
+  slot.member.is_router = role == Role::kRouter;
   if (!options_.log_directory.empty())
     slot.member.log = fmt::format("{}/{}.log", options_.log_directory, id);
-  slot.command.program = options_.binaries + (is_router ? "/segue-router" : "/segue-node");
-  slot.command.arguments = {"--config", options_.config_path, "--id", id};
-  if (!is_router) {
-    slot.command.arguments.insert(slot.command.arguments.end(), options_.node_arguments.begin(),
-                                  options_.node_arguments.end());
-  }
+  slot.command = std::move(command);
   slot.command.log = slot.member.log;
-  slots_.push_back(std::move(slot));
+  return slots_.emplace_back(std::move(slot));
 }
 
 Status LocalCluster::launch(Slot& slot, TimePoint now) {
@@ -129,7 +137,7 @@ void LocalCluster::on_death(Slot& slot, const ChildProcess::End& end, TimePoint 
   ++slot.failures;
   slot.process.reset();
   slot.member.pid = -1;
-  const std::string kind = slot.member.is_router ? "router " : "node ";
+  const std::string kind = slot.member.is_router ? "router " : slot.node ? "node " : "";
   std::string text = fmt::format("{}{} ended: {}", kind, slot.member.id, end.text());
   slot.gave_up = !options_.restart || is_permanent_failure(end) || slot.failures >= kMaxFailures;
   if (!slot.gave_up) {
@@ -212,17 +220,16 @@ Status LocalCluster::start_again(const std::string& id) {
   return Status::ok();
 }
 
-void LocalCluster::signal_all(bool routers, int number) {
+void LocalCluster::signal_all(Role role, int number) {
   for (Slot& slot : slots_) {
-    if (slot.process && slot.member.is_router == routers) slot.process->signal(number);
+    if (slot.process && slot.role == role) slot.process->signal(number);
   }
 }
 
-bool LocalCluster::wait_all(bool routers, TimePoint deadline,
-                            const std::function<bool()>& kill_now) {
+bool LocalCluster::wait_all(Role role, TimePoint deadline, const std::function<bool()>& kill_now) {
   const SystemClock clock;
   for (Slot& slot : slots_) {
-    if (slot.member.is_router != routers) continue;
+    if (slot.role != role) continue;
     while (slot.process && !slot.process->wait(50)) {
       if (clock.now() >= deadline || (kill_now && kill_now())) return false;
     }
@@ -236,9 +243,9 @@ bool LocalCluster::stop(milliseconds timeout, const std::function<bool()>& kill_
   const TimePoint deadline = SystemClock().now() + timeout;
   bool clean = true;
   // Stop the routers first, so that they can finish pending requests while the nodes are still up.
-  for (const bool routers : {true, false}) {
-    signal_all(routers, SIGTERM);
-    if (timeout.count() > 0 && clean) clean = wait_all(routers, deadline, kill_now);
+  for (const Role role : {Role::kRouter, Role::kNode, Role::kEtcd}) {
+    signal_all(role, SIGTERM);
+    if (timeout.count() > 0 && clean) clean = wait_all(role, deadline, kill_now);
   }
   for (Slot& slot : slots_) {
     if (slot.process && slot.process->poll()) slot.process.reset();
@@ -258,7 +265,7 @@ std::vector<LocalCluster::Member> LocalCluster::members() const {
 
 bool LocalCluster::none_running() const {
   return std::none_of(slots_.begin(), slots_.end(),
-                      [](const Slot& slot) { return slot.process.has_value(); });
+                      [](const Slot& slot) { return slot.process && slot.role != Role::kEtcd; });
 }
 
 std::string LocalCluster::log_tail(const std::string& id, std::size_t lines) const {

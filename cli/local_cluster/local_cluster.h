@@ -27,6 +27,8 @@ class LocalCluster {
     std::string log_directory;  // each process writes its log to <id>.log in this directory
     bool restart = true;
     std::vector<std::string> node_arguments{};  // passed in addition to --config and --id
+    /// If set, this etcd runs as the member "etcd". It starts first and stops last.
+    std::optional<ChildProcess::Options> etcd{};
   };
 
   /// A process exit or start to report to the user.
@@ -52,7 +54,7 @@ class LocalCluster {
   LocalCluster(const LocalCluster&) = delete;
   LocalCluster& operator=(const LocalCluster&) = delete;
 
-  /// Starts the nodes and then the routers. On failure, stops the processes already started.
+  /// Starts etcd, the nodes and then the routers. On failure, stops the processes already started.
   Status start();
   /// Adopts the routers and nodes that were added to the configuration. poll() starts them.
   void extend(const ClusterConfig& config);
@@ -64,19 +66,23 @@ class LocalCluster {
   Status end(const std::string& id, int signal, std::chrono::milliseconds timeout);
   /// Restarts a stopped process.
   Status start_again(const std::string& id);
-  /// Sends SIGTERM to the routers and then to the nodes. Kills any that remain after `timeout`, or
-  /// as soon as `kill_now` returns true. Returns true if none had to be killed.
+  /// Sends SIGTERM to the routers, then to the nodes and then to etcd. Kills any that remain after
+  /// `timeout`, or as soon as `kill_now` returns true. Returns true if none had to be killed.
   bool stop(std::chrono::milliseconds timeout, const std::function<bool()>& kill_now = {});
 
   std::vector<Member> members() const;
+  /// Returns true if no router or node is running.
   bool none_running() const;
   /// Returns the last `lines` log lines written since the process last started.
   std::string log_tail(const std::string& id, std::size_t lines) const;
 
  private:
+  enum class Role { kRouter, kNode, kEtcd };
+
   struct Slot {
+    Role role = Role::kNode;
     Member member;
-    std::optional<NodeConfig> node;  // empty for a router
+    std::optional<NodeConfig> node;  // set for a node
     ChildProcess::Options command;
     std::optional<ChildProcess> process;
     std::streamoff log_start = 0;  // size of the log file when the process last started
@@ -89,13 +95,14 @@ class LocalCluster {
   };
 
   void add(const std::string& id, std::optional<NodeConfig> node);
+  Slot& add_slot(Role role, const std::string& id, ChildProcess::Options command);
   Slot* find(const std::string& id);
   Status launch(Slot& slot, TimePoint now);
   void forget_removed(std::vector<Event>& events);
   void on_death(Slot& slot, const ChildProcess::End& end, TimePoint now,
                 std::vector<Event>& events);
-  void signal_all(bool routers, int number);
-  bool wait_all(bool routers, TimePoint deadline, const std::function<bool()>& kill_now);
+  void signal_all(Role role, int number);
+  bool wait_all(Role role, TimePoint deadline, const std::function<bool()>& kill_now);
 
   Options options_;
   std::vector<Slot> slots_;  // one per child process
