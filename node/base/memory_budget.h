@@ -57,6 +57,8 @@ class MemoryBudget {
   /// Returns the max bytes for all deduplication windows on the node. Producer state has a separate
   /// allowance of the same size.
   std::uint64_t ids_limit() const { return for_messages() / 4; }
+  /// Returns the max bytes of committed log entries that the node keeps for lagging replicas.
+  std::uint64_t retained_log_limit() const { return for_messages() / 8; }
   bool below_unblock_mark() const { return used() < for_messages() / 100 * 66; }
 
  private:

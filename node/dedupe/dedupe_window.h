@@ -56,6 +56,7 @@ class DedupeWindow {
   /// Marks `id` as awaiting commit. Call end_proposed() when the publish is applied or fails.
   void propose(const DedupeId& id) { ++proposed_[id]; }
   void end_proposed(const DedupeId& id);
+  void forget_proposed() { proposed_.clear(); }
   /// Records that a message with this id was enqueued at `time_ms`.
   void add(const DedupeId& id, std::int64_t time_ms);
   /// Evicts up to `limit` expired ids.

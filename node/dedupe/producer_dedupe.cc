@@ -70,6 +70,17 @@ void ProducerDedupe::propose(std::string_view producer, std::uint64_t session,
   for (const NumberRange& range : seqs) entry.in_flight.add(range);
 }
 
+void ProducerDedupe::forget_proposed() {
+  for (Table& table : tables_) {
+    for (Entry& entry : table.entries) {
+      if (entry.in_flight.empty()) continue;
+      std::erase_if(entry.refusals,
+                    [&](const auto& refusal) { return entry.in_flight.contains(refusal.first); });
+      entry.in_flight = {};
+    }
+  }
+}
+
 void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
                            std::uint64_t settled_below, const std::vector<NumberRange>& seqs,
                            std::int64_t time_ms) {

@@ -56,6 +56,8 @@ class ProducerDedupe {
   /// Records the producer's session and marks `seqs` as awaiting commit.
   void propose(std::string_view producer, std::uint64_t session,
                const std::vector<NumberRange>& seqs);
+  /// Forgets the sequence numbers and refusals of all publishes that are awaiting commit.
+  void forget_proposed();
   /// Marks `seqs` as enqueued. `time_ms` is the timestamp of the committed command.
   void apply(std::string_view producer, std::uint64_t session, std::uint64_t settled_below,
              const std::vector<NumberRange>& seqs, std::int64_t time_ms);

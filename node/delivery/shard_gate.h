@@ -38,6 +38,10 @@ class ShardGate {
   bool admits(PeerId peer, const v1::ConsumerCommand& command);
   bool admits(PeerId peer, const v1::PeerSettle& settle);
   bool admits(PeerId peer, const v1::QueueRequest& request);
+  /// Makes a router join the shard again, without its consumers.
+  void interrupt(PeerId peer, ShardId shard) { close({shard, peer}, 0); }
+  /// Answers a request with "not the leader", so that the router sends it again.
+  void return_request(PeerId peer, std::uint64_t request_id, std::uint32_t shard);
 
   /// Removes and returns the consumers of a shard that stops serving. `hosted` are its queues.
   v1::DeliveryState stop(ShardId shard, const std::vector<HostedQueue*>& hosted);
@@ -54,7 +58,6 @@ class ShardGate {
   std::uint64_t origin_of(const Route& route);
   void close(const Route& route, std::uint64_t origin);
   void return_command(PeerId peer, const v1::ConsumerCommand& command);
-  void return_request(PeerId peer, std::uint64_t request_id, std::uint32_t shard);
   void on_attach(const Route& route, const v1::QueueRequest& request);
   void join(const Route& route, const v1::QueueRequest& request);
 

@@ -74,7 +74,8 @@ struct DiskBackedParts {
         delays({options.dead_letter_batch_bytes}, disk, queues, shards, memory, gate, clock, log),
         length(disk, queues, shards),
         traffic(queues, shards, subscriptions, output),
-        roles({context, shards, tasks, checkpointer, auto_delete, delays, dead_letters, traffic},
+        roles({context, shards, tasks, checkpointer, auto_delete, delays, dead_letters, traffic,
+               refusing},
               options.incarnation) {}
 
   storage::DiskDataCenter& disk;
@@ -98,6 +99,7 @@ struct DiskBackedParts {
   DelayScheduler delays;
   MaxLengthEnforcer length;
   ShardGate traffic;
+  RefusedRoutes refusing;
   ShardRoles roles;
 };
 
@@ -125,10 +127,6 @@ struct MemoryDataCenter::Parts {
   AutoDelete auto_delete;
   UnusedQueues unused;
   std::unique_ptr<DiskBackedParts> with_disk;
-  // The (peer, shard) pairs that had a publish refused. To preserve order, their later publishes
-  // are refused too. A pair is removed when the peer starts resending, which it signals by setting
-  // ShardPublish.resumes.
-  std::set<std::pair<PeerId, std::uint32_t>> refusing;
   DeadLetterTransport* dead_letter_transport = nullptr;
   PolicySource* policies = nullptr;
   bool catalog_loaded = false;
@@ -140,9 +138,7 @@ struct MemoryDataCenter::Parts {
     return *with_disk;
   }
   // Recovery also opens the shards that have log records but no checkpoint.
-  ShardStateMachine& recovering(ShardId id) {
-    return open().shards.find_or_add(id, open().context).state;
-  }
+  Shard& recovering(ShardId id) { return open().shards.find_or_add(id, open().context); }
   // Applies any pending policy change to `queue`, so that the next request sees current settings.
   void catch_up(QueueId queue) {
     if (policies != nullptr && policies->has_stale_queues()) policies->catch_up(queue);
@@ -221,7 +217,9 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
 }
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
-  SEGUE_RETURN_IF_ERROR(parts_->recovering(record.shard).replay(record));
+  Shard& shard = parts_->recovering(record.shard);
+  const bool replicated = shard.replica.is_active() || EntryStamp::read(record.command.view());
+  SEGUE_RETURN_IF_ERROR(replicated ? shard.replica.replay(record) : shard.state.replay(record));
   parts_->open().producers.on_replayed();
   return {};
 }
@@ -231,13 +229,20 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
   Parts& parts = *parts_;
   parts.set_time(now, wall_ms);
   for (const storage::Committed& end : log_ends) {
-    if (end.shard != kCatalogShard) parts.recovering(end.shard).finish_replay(end.up_to);
+    if (end.shard == kCatalogShard) continue;
+    Shard& shard = parts.recovering(end.shard);
+    shard.replica.finish_replay(end.up_to);
+    if (!shard.replica.is_active()) shard.state.finish_replay(end.up_to);
   }
   parts.gate.check_disk(parts.open().disk.stats(), now);
   parts.open().subscriptions.start();
 }
 
 ShardHost& MemoryDataCenter::shards() {
+  return parts_->open().roles;
+}
+
+ReplicaHost& MemoryDataCenter::replicas() {
   return parts_->open().roles;
 }
 
@@ -254,8 +259,11 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   HostedQueue& hosted = *machine.add_lane(id).as_queue();
   const bool first_time = !hosted.defined;
   const QueueSettings before = std::exchange(hosted.settings, settings_of(definition));
-  machine.define(hosted, definition.name(), parts.durability_of(definition),
-                 definition.auto_delete(), parts.queues.totals_of(definition.vhost()));
+  // Replicas must agree on every queue, so they log and sync all of them (docs/decisions/0039).
+  const QueueDurability durability =
+      machine.is_replicated() ? QueueDurability::kSync : parts.durability_of(definition);
+  machine.define(hosted, definition.name(), durability, definition.auto_delete(),
+                 parts.queues.totals_of(definition.vhost()));
   parts.unused.touch(hosted);
   if (hosted.settings.consumer_timeout != before.consumer_timeout && hosted.unacked() > 0) {
     parts.open().subscriptions.retime(hosted);
@@ -314,8 +322,9 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
           : nullptr;
   // Later publishes must not overtake a refused one.
   const std::pair<PeerId, std::uint32_t> route{peer, publish.shard()};
-  if (publish.resumes()) parts.refusing.erase(route);
-  const bool refused_before = parts.refusing.contains(route);
+  RefusedRoutes& refusing = parts.open().refusing;
+  if (publish.resumes()) refusing.erase(route);
+  const bool refused_before = refusing.contains(route);
   for (const v1::QueueTarget& target : publish.targets()) {
     parts.catch_up(QueueId{target.queue_id()});
   }
@@ -325,10 +334,10 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   if (shard != nullptr && admitted && !refused_before && !shard->throttled) {
     shard->publisher.publish(peer, publish, std::move(bodies));
     // If the log had no space for this publish, refuse the peer's later ones to this shard too.
-    if (!parts.gate.admits_transfers()) parts.refusing.insert(route);
+    if (!parts.gate.admits_transfers()) refusing.insert(route);
     return;
   }
-  if (publish.shard() < kMaxShards) parts.refusing.insert(route);
+  if (publish.shard() < kMaxShards) refusing.insert(route);
   v1::ShardConfirm confirm;
   confirm.set_batch_id(publish.batch_id());
   *confirm.mutable_error() =
@@ -337,7 +346,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
           : status_error(Code::kShardBlocked, "",
                          fmt::format("shard {} is not accepting publishes: {}", publish.shard(),
                                      parts.gate.closed() ? parts.gate.reason()
-                                     : shard->throttled  ? "a move is catching up"
+                                     : shard->throttled  ? "another copy is catching up"
                                                          : "an earlier publish was refused"));
   confirm.set_not_leader(shard == nullptr);
   confirm.set_refused(shard != nullptr && parts.gate.out_of_space());
@@ -388,7 +397,7 @@ void MemoryDataCenter::on_peer_lost(PeerId peer) {
   parts_->absence.on_peer_lost(peer);
   parts_->open().traffic.on_peer_lost(peer);
   parts_->open().subscriptions.on_peer_lost(peer);
-  std::erase_if(parts_->refusing, [&](const auto& route) { return route.first == peer; });
+  std::erase_if(parts_->open().refusing, [&](const auto& route) { return route.first == peer; });
 }
 
 bool MemoryDataCenter::awaits_routers() const {

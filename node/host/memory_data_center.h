@@ -21,6 +21,7 @@
 
 namespace segue::node {
 
+class ReplicaHost;
 class ShardHost;
 struct HostStatistics;
 struct QueueStatistics;
@@ -90,6 +91,8 @@ class MemoryDataCenter {
 
   /// Returns the interface that opens, closes and leads shards. Call only after start().
   ShardHost& shards();
+  /// Returns the interface to replicated shards. Call only after start().
+  ReplicaHost& replicas();
 
   // ---- Catalog changes
 

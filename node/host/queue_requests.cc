@@ -147,6 +147,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       collect_garbage(request.collect_garbage(), hosted->queue.id(), hosted->display_name(), reply);
       break;
     case v1::QueueRequest::kAttach:
+    case v1::QueueRequest::kOverridePlacement:
     case v1::QueueRequest::kReportShards:
     case v1::QueueRequest::kBackup:
     case v1::QueueRequest::kVhostBytes:

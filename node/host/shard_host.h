@@ -22,6 +22,8 @@ struct ShardStatus {
   LogIndex last_index = {};  // the last entry that was submitted to this node's WAL
   /// Set if the last applied entry is a seal, which is then synced. Survives restarts.
   std::optional<SealCommand> seal = {};
+  /// True if the shard has a ReplicaLog. `applied` is then the last synced WAL record.
+  bool replicated = false;
 };
 
 /// Opens and closes a node's shards and changes their roles. Knows nothing about placement.
@@ -32,7 +34,7 @@ struct ShardStatus {
 /// Except for status(), open() and close(), all calls require an open shard. Reactor thread only.
 class ShardHost {
  public:
-  /// Receives a committed entry. Must not call the ShardHost.
+  /// Receives a committed entry. Must not change the ShardHost.
   using EntryListener = std::function<void(storage::ReplayedRecord)>;
 
   virtual ~ShardHost() = default;
@@ -65,7 +67,7 @@ class ShardHost {
   /// the WAL is full; retry later.
   virtual Status lead(ShardId shard, std::uint64_t epoch, const v1::ShardHandover* handover) = 0;
 
-  /// Prepares a serving shard for being copied. Its transient queues are logged from now on, and
+  /// Prepares a leader's shard for being copied. Its transient queues are logged from now on, and
   /// included in every checkpoint that starts later. `listener` receives each entry after the
   /// current ShardStatus::applied, up to and including the seal.
   virtual void begin_export(ShardId shard, EntryListener listener) = 0;

@@ -14,8 +14,23 @@ namespace segue::node {
 
 namespace {
 
+/// Passes a ShardLeader's proposals to a ReplicaLog. Its indexes are those of the WAL.
+class ReplicaProposals final : public ReplicatedLog {
+ public:
+  explicit ReplicaProposals(Shard& shard) : shard_(shard) {}
+  Result<LogIndex> propose(Proposal proposal) override {
+    return shard_.replica.propose(std::move(proposal));
+  }
+  Epoch epoch() const override { return Epoch{shard_.replica.last().epoch}; }
+  LogIndex last_index() const override { return shard_.last_index(); }
+
+ private:
+  Shard& shard_;
+};
+
 bool handover_matches(const v1::ShardHandover& handover, const ShardStateMachine& state) {
-  if (!state.seal() || handover.seal_index() != state.applied().value) return false;
+  const bool follows_seal = state.seal() && handover.seal_index() == state.applied().value;
+  if (!follows_seal && !state.is_replicated()) return false;
   return std::all_of(handover.lanes().begin(), handover.lanes().end(), [&](const auto& saved) {
     const Lane* lane = state.find_lane(QueueId{saved.id()});
     return lane == nullptr || lane->queue.can_resume(saved);
@@ -30,6 +45,8 @@ std::optional<ShardStatus> ShardRoles::status(ShardId id) const {
   const ShardStateMachine& state = shard->state;
   ShardStatus result{state.serving(), state.epoch(), state.applied(), shard->last_index()};
   if (result.applied == result.last_index) result.seal = state.seal();
+  result.replicated = shard->replica.is_active();
+  if (result.replicated) result.applied = result.last_index = shard->replica.synced_wal_index();
   return result;
 }
 
@@ -42,8 +59,9 @@ std::uint64_t ShardRoles::unstored_bytes(ShardId id) const {
 
 Status ShardRoles::open(const storage::RecoveredShard& recovered) {
   SEGUE_CHECK(parts_.shards.find(recovered.shard) == nullptr);
-  Status restored =
-      parts_.shards.find_or_add(recovered.shard, parts_.context).state.restore(recovered);
+  Shard& shard = parts_.shards.find_or_add(recovered.shard, parts_.context);
+  Status restored = shard.state.restore(recovered);
+  shard.replica.restore();
   if (!restored) close(recovered.shard);
   return restored;
 }
@@ -62,12 +80,17 @@ void ShardRoles::close(ShardId id) {
 }
 
 Status ShardRoles::append(const storage::ReplayedRecord& entry) {
-  return parts_.shards.at(entry.shard).follower.append(entry);
+  Shard& shard = parts_.shards.at(entry.shard);
+  if (!EntryStamp::read(entry.command.view())) return shard.follower.append(entry);
+  parts_.context.admission.check_memory();
+  if (!admission().admits_transfers()) return Status(Code::kShardBlocked, admission().reason());
+  return shard.replica.append(entry.command, entry.bodies);
 }
 
 void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
   Shard* shard = parts_.shards.find(id);
   if (shard == nullptr) return;
+  if (shard->replica.is_active()) return shard->replica.on_synced(up_to);
   if (shard->state.following()) return shard->follower.on_committed(up_to);
   shard->leader.on_committed(up_to);
   stop_logging_transient_if_idle(*shard);
@@ -90,32 +113,33 @@ Status ShardRoles::lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover
     ShardCommand command(EpochStartCommand{epoch});
     SEGUE_RETURN_IF_ERROR(shard.leader.propose(command, true));
   }
-  if (handover != nullptr && !handover_matches(*handover, state)) {
+  end_export(id);
+  start_serving(shard, handover);
+  return {};
+}
+
+void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover) {
+  const ShardId id = shard.state.id();
+  if (handover != nullptr && !handover_matches(*handover, shard.state)) {
     parts_.context.log.warn("handover_ignored",
                             {{"shard", id},
                              {"reason", "it does not match the shard's log"},
                              {"effect", "the shard starts as after a restart"}});
     handover = nullptr;
   }
-  end_export(id);
-  start_serving(shard, handover);
-  parts_.traffic.serve(
-      id, handover != nullptr ? handover->delivery() : v1::DeliveryState::default_instance());
-  return {};
-}
-
-void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover) {
   shard.transient_id = handover != nullptr ? handover->transient_id() : next_transient_id_++;
   shard.serving_since_ms = parts_.context.clock.wall_ms;
   shard.state.start_serving(handover);
-  if (policies_ != nullptr) policies_->add_shard(shard.state.id());
+  if (policies_ != nullptr) policies_->add_shard(id);
   if (catalog_loaded_) reconcile(shard);
-  if (handover == nullptr) return;
-  for (const v1::LaneHandover& saved : handover->lanes()) {
+  const v1::ShardHandover& unlogged =
+      handover != nullptr ? *handover : v1::ShardHandover::default_instance();
+  for (const v1::LaneHandover& saved : unlogged.lanes()) {
     const Lane* lane = shard.state.find_lane(QueueId{saved.id()});
     if (lane == nullptr || lane->as_queue() == nullptr || !saved.deleting()) continue;
     parts_.auto_delete.request_deletion(*lane->as_queue(), "requested before its shard moved");
   }
+  parts_.traffic.serve(id, unlogged.delivery());
 }
 
 void ShardRoles::on_catalog_loaded() {
@@ -164,7 +188,7 @@ void ShardRoles::report_lost_messages(ShardId id) {
 
 void ShardRoles::begin_export(ShardId id, EntryListener listener) {
   Shard& shard = parts_.shards.at(id);
-  SEGUE_CHECK(shard.state.serving());
+  SEGUE_CHECK(shard.state.serving() || shard.replica.is_active());
   shard.state.log_transient(true);
   shard.leader.set_listener(std::move(listener));
 }
@@ -213,6 +237,57 @@ v1::ShardHandover ShardRoles::stop_serving(Shard& shard) {
   shard.settler.drops().flush();
   shard.state.stop_serving(handover);
   return handover;
+}
+
+// ---- Replicas
+
+ReplicaLog* ShardRoles::log(ShardId id) {
+  Shard* shard = parts_.shards.find(id);
+  return shard != nullptr ? &shard->replica : nullptr;
+}
+
+void ShardRoles::resume(ShardId id, const v1::ShardHandover* handover) {
+  Shard& shard = parts_.shards.at(id);
+  SEGUE_CHECK(shard.replica.applied() == shard.replica.last().index);
+  shard.leader.start(std::make_unique<ReplicaProposals>(shard));
+  start_serving(shard, handover);
+}
+
+std::optional<v1::ShardHandover> ShardRoles::pause(ShardId id) {
+  Shard& shard = parts_.shards.at(id);
+  SEGUE_CHECK(shard.state.serving());
+  // A shard that is being converted keeps the messages of its transient queues.
+  shard.state.log_transient(true);
+  parts_.tasks.finish_all();
+  shard.settler.flush();
+  v1::ShardHandover handover = stop_serving(shard);
+  if (!shard.settler.has_unflushed()) return handover;
+  for (const DeferredReply& reply : shard.settler.abandon()) answer_unknown(id, reply);
+  return std::nullopt;
+}
+
+bool ShardRoles::follow(ShardId id) {
+  Shard& shard = parts_.shards.at(id);
+  const bool complete = !shard.leader.has_pending();
+  for (const DeferredReply& reply : shard.leader.abandon()) answer_unknown(id, reply);
+  shard.state.follow();
+  return complete;
+}
+
+void ShardRoles::answer_unknown(ShardId id, const DeferredReply& deferred) {
+  if (const auto* publish = std::get_if<DeferredConfirm>(&deferred)) {
+    parts_.refusing.emplace(publish->peer, id.value);
+    v1::ShardConfirm confirm;
+    confirm.set_batch_id(publish->batch_id);
+    confirm.set_not_leader(true);
+    confirm.set_outcome_unknown(true);
+    *confirm.mutable_error() = not_leader_error(id.value);
+    parts_.context.output.confirm(publish->peer, std::move(confirm));
+  } else if (const auto* request = std::get_if<DeferredQueueReply>(&deferred)) {
+    parts_.traffic.return_request(request->peer, request->reply.request_id(), id.value);
+  } else {
+    parts_.traffic.interrupt(std::get<DeferredEvent>(deferred).peer, id);
+  }
 }
 
 }  // namespace segue::node

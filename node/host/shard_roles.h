@@ -2,10 +2,13 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
+#include <utility>
 
 #include "node/base/incremental_task_queue.h"
 #include "node/dead_letter/dead_letter_forwarder.h"
 #include "node/delivery/shard_gate.h"
+#include "node/host/replica_host.h"
 #include "node/host/shard_host.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/lifecycle/delay_scheduler.h"
@@ -15,9 +18,13 @@
 
 namespace segue::node {
 
-/// Implements ShardHost by starting and stopping the components that act on a shard's queues
-/// (docs/decisions/0030). Reactor thread only.
-class ShardRoles final : public ShardHost {
+/// The (peer, shard) pairs that had a publish refused. To preserve order, their later publishes are
+/// refused too, until the peer starts resending and sets ShardPublish.resumes.
+using RefusedRoutes = std::set<std::pair<PeerId, std::uint32_t>>;
+
+/// Implements ShardHost and ReplicaHost by starting and stopping the components that act on a
+/// shard's queues (docs/decisions/0030). Reactor thread only.
+class ShardRoles final : public ShardHost, public ReplicaHost {
  public:
   /// The references must outlive this object.
   struct Parts {
@@ -29,6 +36,7 @@ class ShardRoles final : public ShardHost {
     DelayScheduler& delays;
     DeadLetterForwarder& dead_letters;
     ShardGate& traffic;
+    RefusedRoutes& refusing;
   };
 
   /// `incarnation` is a random number that identifies this start of the node.
@@ -46,6 +54,13 @@ class ShardRoles final : public ShardHost {
   void throttle(ShardId id, bool on) override { parts_.shards.at(id).throttled = on; }
   Result<v1::ShardHandover> seal(ShardId id, const SealCommand& seal) override;
 
+  ReplicaLog* log(ShardId id) override;
+  ReplicaLogs& logs() override { return parts_.shards.logs(); }
+  const AdmissionControl& admission() const override { return parts_.context.admission; }
+  void resume(ShardId id, const v1::ShardHandover* handover) override;
+  std::optional<v1::ShardHandover> pause(ShardId id) override;
+  bool follow(ShardId id) override;
+
   /// Sets the source of queue definitions, which must outlive the event loop.
   void follow_policies(PolicySource& policies) { policies_ = &policies; }
   /// Reconciles the serving shards with the catalog, and later shards when they start serving.
@@ -55,6 +70,7 @@ class ShardRoles final : public ShardHost {
  private:
   void start_serving(Shard& shard, const v1::ShardHandover* handover);
   v1::ShardHandover stop_serving(Shard& shard);
+  void answer_unknown(ShardId id, const DeferredReply& deferred);
   /// Reports lost messages, and deletes the queues that the catalog did not define.
   void reconcile(Shard& shard);
   void report_lost_messages(ShardId id);

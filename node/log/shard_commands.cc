@@ -210,6 +210,11 @@ std::string encode_command(const ShardCommand& command) {
     out.mutable_seal()->set_record_version(seal->record_version);
   } else if (const auto* start = std::get_if<EpochStartCommand>(&command)) {
     out.mutable_epoch_start()->set_epoch(start->epoch);
+  } else if (const auto* placement = std::get_if<PlacementCommand>(&command)) {
+    *out.mutable_placement() = placement->record;
+  } else if (const auto* catalog = std::get_if<CatalogCommand>(&command)) {
+    out.mutable_catalog()->set_index(catalog->index);
+    out.mutable_catalog()->set_entry(catalog->entry);
   } else {
     const auto& mark = std::get<DeliveryMarkCommand>(command);
     out.mutable_delivery_mark()->set_queue_id(mark.queue.value);
@@ -257,6 +262,10 @@ Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodi
       return ShardCommand(SealCommand{from.seal().copy(), from.seal().record_version()});
     case v1::ShardCommand::kEpochStart:
       return ShardCommand(EpochStartCommand{from.epoch_start().epoch()});
+    case v1::ShardCommand::kPlacement:
+      return ShardCommand(PlacementCommand{from.placement()});
+    case v1::ShardCommand::kCatalog:
+      return ShardCommand(CatalogCommand{from.catalog().index(), from.catalog().entry()});
     case v1::ShardCommand::KIND_NOT_SET:
       break;
   }

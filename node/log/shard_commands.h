@@ -109,9 +109,23 @@ struct EpochStartCommand {
   std::uint64_t epoch = 0;
 };
 
-using ShardCommand =
-    std::variant<EnqueueCommand, SettleCommand, RequeueCommand, DeleteQueueCommand,
-                 DeliveryMarkCommand, DeadLetterCommand, SealCommand, EpochStartCommand>;
+/// Records a change of a replicated shard's record.
+struct PlacementCommand {
+  v1::ReplicaSet record;
+};
+
+/// The shard whose log carries the catalog in a replicated cluster.
+inline constexpr ShardId kCatalogCarrier{0};
+
+/// Carries an entry of the catalog's log.
+struct CatalogCommand {
+  std::uint64_t index = 0;
+  std::string entry;  // a serialized v1::CatalogEntry
+};
+
+using ShardCommand = std::variant<EnqueueCommand, SettleCommand, RequeueCommand, DeleteQueueCommand,
+                                  DeliveryMarkCommand, DeadLetterCommand, SealCommand,
+                                  EpochStartCommand, PlacementCommand, CatalogCommand>;
 
 /// Serializes `command` for the log. The result excludes message bodies.
 std::string encode_command(const ShardCommand& command);

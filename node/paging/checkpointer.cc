@@ -25,6 +25,7 @@ void Checkpointer::on_tick() {
   if (idle && (stats.wal_bytes_since_checkpoint >= options_.wal_bytes || stats.wal_space_low ||
                flusher_.needs_checkpoint())) {
     flusher_.reset_written_runs();
+    for (const auto& [id, shard] : shards_.all()) shard->replica.rewrite_stalled_tail();
     add_changed_shards();
   }
   if (clock_.now < next_age_check_) return;

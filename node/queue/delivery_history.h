@@ -33,6 +33,9 @@ class DeliveryHistory {
   /// end_proposed_requeue() undoes this temporary increment.
   void propose_requeue(NumberRange range) { counts_.edit().proposed.increment(range); }
   void end_proposed_requeue(NumberRange range) { counts_.edit().proposed.decrement(range); }
+  void forget_proposed() {
+    if (counts_.allocated()) counts_.edit().proposed = {};
+  }
   /// Flags the messages as redelivered, but leaves their delivery counts unchanged.
   void on_released(NumberRange range) { counts_.edit().released.add(range); }
   void erase(NumberRange range);

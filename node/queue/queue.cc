@@ -251,6 +251,11 @@ void Queue::resume(const v1::LaneHandover& saved) {
   expiry_.forget_ttl(saved.unknown_arrival_ms());
 }
 
+void Queue::forget_proposed() {
+  proposed_ = {window_.end(), history_.mark(), proposed_.next_dead_number};
+  history_.forget_proposed();
+}
+
 void Queue::start_empty() {
   cursor_ = proposed_.next_sequence = std::max(proposed_.next_sequence, window_.end());
   window_.clear(cursor_);

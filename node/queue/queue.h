@@ -116,6 +116,8 @@ class Queue {
   bool can_resume(const v1::LaneHandover& saved) const;
   /// Continues where hand_over() stopped. Call directly after finish_replay().
   void resume(const v1::LaneHandover& saved);
+  /// Forgets the commands that were proposed, but may never commit.
+  void forget_proposed();
   /// Discards the recovered messages. Transient queues do this after a restart.
   void start_empty();
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "node/shard/replica_log.h"
 #include "node/shard/shard_follower.h"
 #include "node/shard/shard_leader.h"
 #include "node/shard/shard_publisher.h"
@@ -13,11 +14,12 @@ namespace segue::node {
 
 /// The parts of one shard. Each depends only on those declared before it (docs/decisions/0018).
 struct Shard {
-  /// `context` must outlive the shard.
-  Shard(ShardId id, const ShardContext& context)
+  /// The references must outlive the shard.
+  Shard(ShardId id, const ShardContext& context, ReplicaLogs& logs)
       : state(id, context),
         follower(state, context),
         leader(state, context),
+        replica(state, leader, context, logs),
         publisher(state, leader, context),
         settler(leader, context) {}
 
@@ -27,6 +29,7 @@ struct Shard {
   ShardStateMachine state;
   ShardFollower follower;
   ShardLeader leader;
+  ReplicaLog replica;
   ShardPublisher publisher;
   ShardSettler settler;
 

@@ -15,6 +15,13 @@ namespace segue::node {
 
 class ShardSettler;
 
+/// Returns a dead-letter number above all that were assigned before the wall-clock time `wall_ms`.
+/// Target queues discard a dead letter whose number they have seen, and the stored counters may be
+/// outdated. This allows for a million dead letters per millisecond.
+inline std::uint64_t first_dead_number_at(std::int64_t wall_ms) {
+  return 1 + 1'000'000 * static_cast<std::uint64_t>(wall_ms);
+}
+
 /// The services that all shards of a node share. They must outlive the shards.
 struct ShardContext {
   storage::DiskDataCenter& disk;

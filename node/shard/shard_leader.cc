@@ -1,6 +1,7 @@
 #include "node/shard/shard_leader.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "common/base/check.h"
@@ -88,6 +89,14 @@ void ShardLeader::send(DeferredReply deferred) {
     auto& reply = std::get<DeferredQueueReply>(deferred);
     context_.output.queue_reply(reply.peer, std::move(reply.reply), {});
   }
+}
+
+std::vector<DeferredReply> ShardLeader::abandon() {
+  std::vector<DeferredReply> replies;
+  for (Pending& pending : std::exchange(pending_, {})) {
+    std::move(pending.replies.begin(), pending.replies.end(), std::back_inserter(replies));
+  }
+  return replies;
 }
 
 void ShardLeader::note_consumer(HostedQueue& hosted) {

@@ -59,6 +59,8 @@ class ShardLeader final : public LogFollower {
   /// Sends `reply` once every command proposed so far has committed.
   void reply_after_commit(DeferredReply reply);
   void send(DeferredReply reply);
+  /// Forgets the commands that are waiting to commit, and returns the replies that waited for them.
+  std::vector<DeferredReply> abandon();
 
   /// Raises the delivery mark of `lane` if deliveries are getting close to it. The mark is the
   /// highest sequence that may be delivered. It is logged in place of individual deliveries. After

@@ -257,6 +257,12 @@ void ShardSettler::flush() {
   replies_.clear();
 }
 
+std::vector<DeferredReply> ShardSettler::abandon() {
+  removals_ = requeues_ = {};
+  dead_.clear();
+  return std::exchange(replies_, {});
+}
+
 void ShardSettler::reply_after_removals(DeferredReply reply, bool sync) {
   if (!has_unflushed() && !leader_.has_pending()) return leader_.send(std::move(reply));
   replies_.push_back(std::move(reply));

@@ -69,6 +69,8 @@ class ShardSettler {
   /// later flush().
   void flush();
   bool has_unflushed() const;
+  /// Discards the changes that flush() has not submitted, and returns the replies that waited.
+  std::vector<DeferredReply> abandon();
   /// Schedules another flush() for changes that did not fit in the log.
   void on_tick();
   DropLog& drops() { return drops_; }

@@ -21,6 +21,7 @@ constexpr std::uint32_t kVersionWithDeadLetters = 2;
 constexpr std::uint32_t kVersionWithDelays = 3;
 constexpr std::uint32_t kVersionWithDedupe = 4;
 constexpr std::uint32_t kVersionWithMoves = 5;
+constexpr std::uint32_t kVersionWithReplicas = 6;
 
 Status bad_state(ShardId shard, const std::string& text) {
   return Status(Code::kCorruption, fmt::format("checkpoint of shard {}: {}", shard.value, text));
@@ -32,6 +33,19 @@ Status bad_state_range(ShardId shard, const char* kind, std::uint64_t first, std
 
 Status foreign_queue(ShardId shard, QueueId queue) {
   return bad_state(shard, fmt::format("queue {} belongs to another shard", queue.value));
+}
+
+void save_replica(const ReplicaState& replica, v1::ShardState& state) {
+  state.set_version(kVersionWithReplicas);
+  state.mutable_stamp()->set_epoch(replica.position.epoch);
+  state.mutable_stamp()->set_index(replica.position.index);
+  state.mutable_stamp()->set_catalog_index(replica.catalog_index);
+  *state.mutable_record() = replica.record;
+  for (const CatalogCommand& command : replica.catalog) {
+    v1::CatalogCommand& saved = *state.add_catalog();
+    saved.set_index(command.index);
+    saved.set_entry(command.entry);
+  }
 }
 
 }  // namespace
@@ -47,11 +61,11 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   if (recovered.state.empty()) return {};
   v1::ShardState state;
   if (!state.ParseFromString(recovered.state)) return bad_state(id_, "not a ShardState");
-  if (state.version() < kBaseVersion || state.version() > kVersionWithMoves) {
+  if (state.version() < kBaseVersion || state.version() > kVersionWithReplicas) {
     return bad_state(
         id_,
         fmt::format("version {} was written by a newer Segue; this release reads up to version {}",
-                    state.version(), kVersionWithMoves));
+                    state.version(), kVersionWithReplicas));
   }
   for (const v1::QueueState& queue : state.queues()) {
     if (queue.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
@@ -94,6 +108,12 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   if (state.has_seal()) seal_ = SealCommand{state.seal().copy(), state.seal().record_version()};
   time_ms_ = state.time_ms();
   next_dead_number_ = std::max(next_dead_number_, state.next_dead_letter());
+  replica_.position = {state.stamp().epoch(), state.stamp().index()};
+  replica_.catalog_index = state.stamp().catalog_index();
+  replica_.record = state.record();
+  for (const v1::CatalogCommand& saved : state.catalog()) {
+    replica_.catalog.push_back({saved.index(), saved.entry()});
+  }
   return {};
 }
 
@@ -156,6 +176,7 @@ std::string ShardStateMachine::snapshot() const {
     state.mutable_seal()->set_record_version(seal_->record_version);
   }
   if (seal_ || epoch_ > 0) state.set_version(kVersionWithMoves);
+  if (is_replicated()) save_replica(replica_, state);
   return state.SerializeAsString();
 }
 
@@ -167,6 +188,10 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
   serving_ = true;
   log_transient(false);
   first_dead_number_ = std::max(context_.first_dead_number, next_dead_number_);
+  // A forced leader may lack the numbers that its predecessor used.
+  if (is_replicated()) {
+    first_dead_number_ = std::max(first_dead_number_, first_dead_number_at(context_.clock.wall_ms));
+  }
   for (Lane* lane : lanes_) {
     context_.queues.unhide(*lane);
     lane->handed_over = handover != nullptr;
@@ -201,6 +226,19 @@ void ShardStateMachine::stop_serving(v1::ShardHandover& handover) {
     lane->groups.reset();
     lane->defined = false;
     hide(*lane);
+  }
+}
+
+void ShardStateMachine::follow() {
+  SEGUE_CHECK(!serving_);
+  if (std::exchange(following_, true)) return;
+  producers_.forget_proposed();
+  for (Lane* lane : lanes_) {
+    lane->queue.forget_proposed();
+    HostedQueue* hosted = lane->as_queue();
+    if (hosted == nullptr) continue;
+    hosted->had_consumer_proposed = false;
+    if (hosted->dedupe) hosted->dedupe->forget_proposed();
   }
 }
 
@@ -486,6 +524,11 @@ void ShardStateMachine::apply(const SealCommand& command) {
 
 void ShardStateMachine::apply(const EpochStartCommand& command) {
   epoch_ = command.epoch;
+  seal_.reset();
+}
+
+void ShardStateMachine::apply(const PlacementCommand& command) {
+  replica_.record = command.record;
   seal_.reset();
 }
 

@@ -1,17 +1,29 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "node/dedupe/producer_dedupe.h"
+#include "node/log/entry_stamp.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_context.h"
 #include "segue/v1/shard_handover.pb.h"
 #include "storage/recovery/missing_messages.h"
 
 namespace segue::node {
+
+/// The part of a shard's state that exists only if it is replicated.
+struct ReplicaState {
+  LogPosition position;  // of the last applied entry
+  /// The highest catalog index that any leader had when it proposed an applied entry.
+  std::uint64_t catalog_index = 0;
+  v1::ReplicaSet record;
+  /// The applied catalog entries that may be missing from this node's catalog.db, in order.
+  std::deque<CatalogCommand> catalog;
+};
 
 /// The state of one shard: its queues and its producer deduplication table. A queue consists of
 /// sub-queues ("lanes"), one per priority and one for delayed messages.
@@ -24,6 +36,8 @@ class ShardStateMachine {
 
   ShardId id() const { return id_; }
   ProducerDedupe& producers() { return producers_; }
+  ReplicaState& replica() { return replica_; }
+  bool is_replicated() const { return replica_.position.index > 0; }
 
   // ---- Recovery
 
@@ -40,14 +54,16 @@ class ShardStateMachine {
 
   /// Returns true between start_serving() and stop_serving(). Otherwise all queues are hidden.
   bool serving() const { return serving_; }
-  /// Returns false from start_serving() until the seal is applied. During that time, the applied
-  /// commands are this node's own proposals.
+  /// Returns false from start_serving() until a seal is applied or follow() is called. During that
+  /// time, the applied commands are this node's own proposals.
   bool following() const { return following_; }
   /// Makes the messages ready. `handover` must be valid, or null to start as after a restart. Each
   /// queue then needs a call to define().
   void start_serving(const v1::ShardHandover* handover);
   /// Hides the queues and moves their unlogged state into `handover`. They must have no consumers.
   void stop_serving(v1::ShardHandover& handover);
+  /// Forgets the effects of this node's uncommitted proposals. Requires stop_serving().
+  void follow();
   /// Sets whether transient queues are logged and checkpointed like durable ones.
   void log_transient(bool on);
   /// Destroys all queues, but keeps their files. Requires that the shard is not serving.
@@ -116,6 +132,8 @@ class ShardStateMachine {
   void apply(const DeleteQueueCommand& command);
   void apply(const SealCommand& command);
   void apply(const EpochStartCommand& command);
+  void apply(const PlacementCommand& command);
+  void apply(const CatalogCommand& command) { replica_.catalog.push_back(command); }
   /// Adds the ids of the command's messages to the deduplication windows of their queues.
   void remember_ids(const EnqueueCommand& command);
 
@@ -133,6 +151,7 @@ class ShardStateMachine {
   LogIndex applied_;
   LogIndex checkpointed_;
   ProducerDedupe producers_;
+  ReplicaState replica_;
   QueueList<Lane, &Lane::shard_slot> lanes_;
   QueueList<Lane, &Lane::unstored_slot> unstored_;
 };

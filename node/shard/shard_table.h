@@ -24,14 +24,16 @@ class ShardTable {
   void erase(ShardId id) { shards_.erase(id); }
   Shard& find_or_add(ShardId id, const ShardContext& context) {
     auto& shard = shards_[id];
-    if (!shard) shard = std::make_unique<Shard>(id, context);
+    if (!shard) shard = std::make_unique<Shard>(id, context, logs_);
     return *shard;
   }
   /// Returns the shard that holds the sub-queue `lane`.
   Shard& of(const Lane& lane) const { return *shards_.at(lane.queue.shard()); }
   const std::map<ShardId, std::unique_ptr<Shard>>& all() const { return shards_; }
+  ReplicaLogs& logs() { return logs_; }
 
  private:
+  ReplicaLogs logs_;
   std::map<ShardId, std::unique_ptr<Shard>> shards_;
 };
 
