@@ -16,6 +16,7 @@ constexpr CatalogIndex kDiverged{std::numeric_limits<std::uint64_t>::max()};
 void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
   Follower follower;
   follower.sent = after.index;
+  follower.subscribed_at = after;
   const bool is_ahead = options_.leads && after.index > state_.index();
   follower.applied = state_.contains(after) ? after.index : kDiverged;
   follower.snapshot_due = is_ahead;
@@ -97,6 +98,10 @@ void CatalogFeed::end_iteration() {
 }
 
 void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::CatalogEntry>& snapshot) {
+  // A node that is about to lead may be behind its followers for a moment.
+  if (follower.applied == kDiverged && !options_.leads && state_.contains(follower.subscribed_at)) {
+    follower.applied = follower.subscribed_at.index;
+  }
   if (follower.snapshot_due || follower.sent < tail_begin_) {
     if (snapshot.empty()) snapshot = state_.snapshot(options_.snapshot_changes);
     send_snapshot(peer, snapshot);

@@ -66,6 +66,7 @@ class CatalogFeed {
     /// The last catalog index that the follower has applied. UINT64_MAX means that the follower's
     /// catalog conflicts with this node's. Replies never wait for such a follower.
     CatalogIndex applied;
+    CatalogPosition subscribed_at;
     bool reply_due = true;
     bool snapshot_due = false;
   };

@@ -27,7 +27,7 @@ void CatalogFollower::fail_requests() {
 
 bool CatalogFollower::check_source(const v1::NodeState& state) {
   const std::uint64_t term = replica_.state().leader().catalog_term();
-  if (source_leads_ || lags_ || state.catalog_term() > term) return true;
+  if (any_source_ || source_leads_ || lags_ || state.catalog_term() > term) return true;
   link_->reset(
       Status(Code::kInvalidConfig,
              fmt::format(
@@ -61,8 +61,9 @@ void CatalogFollower::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
   } else if (frame.has_catalog_replies()) {
     on_replies(frame.catalog_replies());
   } else if (frame.state().catalog_term() > 0) {
-    source_leads_ &= frame.state().leads_catalog();
-    check_source(frame.state());
+    const bool led = source_leads_;
+    source_leads_ = frame.state().leads_catalog() && (led || any_source_);
+    if (check_source(frame.state()) && source_leads_ && !led && source_whole_) report_applied();
   }
 }
 
@@ -94,7 +95,8 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
     return;
   }
   for (const v1::CatalogEntry& entry : feed.entries()) {
-    if (replica_.apply(entry)) continue;
+    // The node may have taken the entry from its own log, when it was about to lead.
+    if (replica_.apply(entry) || (any_source_ && entry.index() <= local.index.value)) continue;
     link_->reset(
         Status(
             Code::kStaleEpoch,

@@ -32,6 +32,9 @@ class CatalogFollower final : public NodeLink::Events {
         log_(log),
         caught_up_(std::move(caught_up)) {}
 
+  /// Follows the source even while it does not lead. The next leader of a replicated catalog may
+  /// first need this node to catch up.
+  void accept_any_source() { any_source_ = true; }
   /// Sets the link to the leader. Call before the link's first poll().
   void set_link(NodeLink* link) { link_ = link; }
 
@@ -69,6 +72,7 @@ class CatalogFollower final : public NodeLink::Events {
   Logger& log_;
   CaughtUp caught_up_;
   NodeLink* link_ = nullptr;
+  bool any_source_ = false;
   bool source_leads_ = false;
   bool source_whole_ = false;
   bool lags_ = false;

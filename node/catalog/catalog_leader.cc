@@ -264,6 +264,7 @@ void CatalogLeader::create_cluster() {
     v1::ShardPlacement* assigned = changes.emplace_back().mutable_shard_assigned();
     assigned->set_shard(shard);
     assigned->set_node(nodes[shard]);
+    if (options_.replicated) assigned->set_mode(v1::ShardPlacement::MODE_NEW);
   }
   v1::CatalogEpoch* epoch = changes.emplace_back().mutable_epoch_started();
   epoch->set_id(changes[0].cluster_created().history());
@@ -463,16 +464,17 @@ void CatalogLeader::node_joined(const std::string& node) {
   change(changes);
 }
 
-void CatalogLeader::hand_over(const std::string& successor) {
+void CatalogLeader::hand_over(const std::string& successor,
+                              std::vector<v1::CatalogChange> changes) {
   end_iteration();
   const v1::NodeMember* member = proposed_state_.find_member(successor);
   if (member == nullptr || member->state() != v1::NodeMember::STATE_ACTIVE ||
       !closing_vhosts_.empty())
     return;
-  v1::CatalogChange handover;
+  v1::CatalogChange& handover = changes.emplace_back();
   *handover.mutable_node_set() = *member;
   handover.mutable_node_set()->set_catalog_term(proposed_state_.leader().catalog_term() + 1);
-  record({handover});
+  change(changes);
   if (const Status proposed = propose(); !proposed) return fail_batch(proposed);
   logger_.info("catalog_handover", {{"successor", successor}});
   resign();
@@ -481,6 +483,19 @@ void CatalogLeader::hand_over(const std::string& successor) {
 void CatalogLeader::resign() {
   end_iteration();
   resigned_ = true;
+}
+
+void CatalogLeader::abandon() {
+  v1::CatalogOutcome outcome;
+  *outcome.mutable_error() =
+      status_error(Status(Code::kCatalogUnavailable,
+                          "the catalog leader has changed; the operation may have been applied"));
+  for (const Pending& pending : std::exchange(pending_, {})) {
+    for (const PendingReply& waiter : pending.replies) waiter.reply(outcome);
+  }
+  for (const ClosingVhost& target : std::exchange(closing_vhosts_, {})) {
+    for (const Reply& reply : target.replies) reply(outcome);
+  }
 }
 
 void CatalogLeader::router_up(const std::string& router, std::uint64_t incarnation) {

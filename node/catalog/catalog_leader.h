@@ -34,6 +34,7 @@ class CatalogLeader final : public LogFollower {
     std::uint32_t max_queues = 1'000'000;
     Duration router_grace = std::chrono::seconds(30);
     std::vector<v1::CatalogChange> first_members = {};  // logged when the cluster is created
+    bool replicated = false;  // a new cluster's shards wait for replication
   };
   using Reply = std::function<void(const v1::CatalogOutcome&)>;
   /// Receives each committed entry, in order, before its operations get their replies.
@@ -59,11 +60,14 @@ class CatalogLeader final : public LogFollower {
   /// Queues `changes` without validation.
   void record(std::vector<v1::CatalogChange> changes) { change(changes); }
   /// Logs a last entry that makes the member `successor` the leader, and resigns. Does nothing if
-  /// the entry cannot be logged or a virtual host is being deleted.
-  void hand_over(const std::string& successor);
+  /// the entry cannot be logged or a virtual host is being deleted. The entry includes `changes`.
+  void hand_over(const std::string& successor, std::vector<v1::CatalogChange> changes = {});
   /// Logs the queued changes and stops leading. Only on_committed() may change the leader
   /// afterwards.
   void resign();
+  /// Answers the operations that still wait for a commit with CATALOG_UNAVAILABLE. Requires
+  /// resign().
+  void abandon();
   bool has_resigned() const { return resigned_; }
   /// Returns true if the leader has resigned and all its entries have committed.
   bool is_finished() const { return resigned_ && pending_.empty(); }

@@ -4,19 +4,31 @@
 #include <string>
 #include <utility>
 
+#include "node/catalog/carried_log.h"
+
 namespace segue::node {
 
-CatalogLeadership::CatalogLeadership(const Options& options, Parts parts, LogIndex log_end)
+CatalogLeadership::CatalogLeadership(const Options& options, Parts parts,
+                                     std::unique_ptr<ReplicatedLog> log)
     : options_(options),
       parts_(parts),
-      log_(parts.disk, kCatalogShard, log_end),
-      leader_(options.leader, log_, parts.random, parts.log,
+      log_(std::move(log)),
+      leader_(options.leader, *log_, parts.random, parts.log,
               [this](const v1::CatalogEntry& entry) { SEGUE_CHECK(parts_.replica.apply(entry)); }),
       members_(options.members, leader_, parts.feed, parts.peers) {}
 
 Status CatalogLeadership::start(std::vector<DefinitionsDocument> definitions, TimePoint now) {
   SEGUE_RETURN_IF_ERROR(leader_.start(parts_.replica.state(), now));
   await_nodes(now);
+  // Other processes find the leader by its term.
+  const CatalogState& state = leader_.proposed_state();
+  const v1::NodeMember* self = state.find_member(options_.leader.node_id);
+  if (is_replicated(state) && self != nullptr && state.leader().id() != self->id()) {
+    v1::CatalogChange change;
+    *change.mutable_node_set() = *self;
+    change.mutable_node_set()->set_catalog_term(state.leader().catalog_term() + 1);
+    leader_.record({change});
+  }
   for (const auto& [id, peer] : parts_.peers) {
     if (peer.kind == v1::PEER_KIND_ROUTER) leader_.router_up(peer.id, peer.incarnation);
   }
@@ -29,7 +41,8 @@ void CatalogLeadership::await_nodes(TimePoint now) {
   std::set<std::string> others;
   bool new_catalog = state.leader().catalog_term() <= 1;
   for (const auto& [id, endpoint] : member_nodes(state, options_.members.nodes)) {
-    if (id == options_.leader.node_id) continue;
+    // The leader of a replicated log has every committed entry.
+    if (id == options_.leader.node_id || is_replicated(state)) continue;
     others.insert(id);
     new_catalog &= state.awaits(id);
   }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -8,7 +9,7 @@
 #include "node/catalog/definitions_at_start.h"
 #include "node/catalog/member_keeper.h"
 #include "node/catalog/stale_leader_detector.h"
-#include "node/log/local_log.h"
+#include "node/log/replicated_log.h"
 
 namespace segue::node {
 
@@ -22,7 +23,6 @@ class CatalogLeadership {
     Duration follower_timeout{};
   };
   struct Parts {
-    storage::DiskLog& disk;
     CatalogReplica& replica;
     const CatalogFeed& feed;
     const CatalogPeers& peers;
@@ -30,8 +30,8 @@ class CatalogLeadership {
     Logger& log;
   };
 
-  /// The log continues after `log_end`. The objects in `parts` must outlive this object.
-  CatalogLeadership(const Options& options, Parts parts, LogIndex log_end);
+  /// `log` must continue the replica. The objects in `parts` must outlive this object.
+  CatalogLeadership(const Options& options, Parts parts, std::unique_ptr<ReplicatedLog> log);
 
   /// Starts leading, and begins to apply `definitions`. Fails like CatalogLeader::start().
   Status start(std::vector<DefinitionsDocument> definitions, TimePoint now);
@@ -54,7 +54,7 @@ class CatalogLeadership {
 
   const Options options_;
   Parts parts_;
-  LocalLog log_;
+  const std::unique_ptr<ReplicatedLog> log_;
   CatalogLeader leader_;
   MemberKeeper members_;
   std::optional<StaleLeaderDetector> stale_detector_;

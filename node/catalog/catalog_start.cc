@@ -2,9 +2,15 @@
 
 #include <fmt/core.h>
 
+#include "node/catalog/carried_log.h"
 #include "node/catalog/catalog_leader.h"
 
 namespace segue::node {
+
+bool CatalogStart::is_leader_of(const CatalogState& catalog) const {
+  if (is_replicated(catalog)) return false;
+  return catalog.members().empty() ? leads : catalog.leader().id() == node_id;
+}
 
 Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& start) {
   CatalogState state;

@@ -27,10 +27,8 @@ struct CatalogStart {
   std::uint64_t history = 0;
   std::string node_id = {};
 
-  /// Returns true if this node leads `catalog`.
-  bool is_leader_of(const CatalogState& catalog) const {
-    return catalog.members().empty() ? leads : catalog.leader().id() == node_id;
-  }
+  /// Returns true if this node leads `catalog` as soon as it starts.
+  bool is_leader_of(const CatalogState& catalog) const;
 };
 
 /// Checks that the node can start with `stored`, the contents of catalog.db. Returns CORRUPTION if

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "node/catalog/carried_log.h"
+
 namespace segue::node {
 namespace {
 
@@ -36,7 +38,9 @@ void MemberKeeper::on_tick(TimePoint now) {
   // A leader without followers may have an old copy of the catalog, which a change would fork.
   if (followers.empty() && member_nodes(state, {}).size() > 1) return;
   update_routers(now);
-  if (state.leader().state() == v1::NodeMember::STATE_DRAINING) hand_over(followers);
+  // The leadership of a replicated catalog moves with its shard.
+  if (state.leader().state() == v1::NodeMember::STATE_DRAINING && !is_replicated(state))
+    hand_over(followers);
 }
 
 // An older version would skip the member records, and still lack them after its upgrade.

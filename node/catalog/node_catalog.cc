@@ -4,6 +4,10 @@
 #include <utility>
 
 #include "node/base/status_error.h"
+#include "node/catalog/carried_log.h"
+#include "node/host/replica_host.h"
+#include "node/host/shard_host.h"
+#include "node/log/local_log.h"
 
 namespace segue::node {
 
@@ -15,13 +19,16 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   Result<v1::CatalogEntry> stored = db->load();
   if (!stored.is_ok()) return stored.status();
   state_.reset({stored.value()}, CatalogIndex(stored->index()));
+  saved_index_ = state_.index();
 
   file_.emplace(std::move(db), state_, parts_.disk, parts_.log, [this](CatalogIndex durable) {
     role_outdated_ = true;
+    saved_index_ = durable;
     // A release counts as part of this node's log, so a follower releases only entries that it
     // logged as a leader. Check and repair would otherwise mistake it for the leader.
     const LogIndex stored_to(durable.value);
-    parts_.disk.release_log(kCatalogShard, leads() ? stored_to : std::min(stored_to, log_end_));
+    parts_.disk.release_log(
+        kCatalogShard, leads() && carried_epoch_ == 0 ? stored_to : std::min(stored_to, log_end_));
   });
   feed_.emplace(CatalogFeed::Options(), state_, parts_.output);
   replica_.emplace(state_, *file_, *feed_);
@@ -43,7 +50,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
       [this](QueueId queue) { parts_.memory.remove_queue(queue); });
   queues_->on_reset();
   parts_.memory.follow_policies(*queues_);
-  const bool is_leader = leader_id() == options_.node_id;
+  const bool is_leader = leader_id() == options_.node_id && !is_carried();
   parts_.log.info(
       "catalog_loaded",
       {{"index", state_.index()}, {"queues", state_.queue_count()}, {"leads", is_leader}});
@@ -63,19 +70,63 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   if (!state_.members().empty() && members_.contains(options_.node_id))
     membership_ = Membership::kMember;
   if (is_leader) return start_leader();
-  options_.definitions.clear();
-  follow(leader_id(), parts_.clock.now());
+  if (!is_carried()) options_.definitions.clear();
+  if (leader_id() != options_.node_id) follow(leader_id(), parts_.clock.now());
   return {};
 }
 
+bool NodeCatalog::is_carried() const {
+  return options_.joins || !carrier_leader_.empty() || is_replicated(state_);
+}
+
+bool NodeCatalog::serves_carrier() const {
+  const auto status = parts_.memory.shards().status(kCatalogCarrier);
+  return status && status->serving && status->replicated;
+}
+
+void NodeCatalog::set_carrier_leader(const std::string& node) {
+  if (node == carrier_leader_) return;
+  carrier_leader_ = node;
+  role_outdated_ = true;
+}
+
+void NodeCatalog::read_carrier() {
+  ReplicaLog* log = parts_.memory.replicas().log(kCatalogCarrier);
+  role_outdated_ |= serves_carrier() ? !leads() : carried_epoch_ != 0;
+  if (log == nullptr) return;
+  log->release_catalog(saved_index_);
+  const std::deque<CatalogCommand>& committed = log->state().catalog;
+  if (committed.empty() || committed.back().index <= state_.index().value) return;
+  if (leads()) {
+    if (carried_epoch_ == 0 || carried_epoch_ != log->leading_epoch()) return;
+    return leadership_->leader().on_committed(LogIndex(committed.back().index));
+  }
+  // Other nodes get the entries from the feed.
+  if (carrier_leader_ != options_.node_id) return;
+  for (const CatalogCommand& command : committed) {
+    v1::CatalogEntry entry;
+    if (command.index == state_.index().value + 1 && entry.ParseFromString(command.entry)) {
+      replica_->apply(entry);
+    }
+  }
+}
+
 Status NodeCatalog::start_leader() {
-  SEGUE_RETURN_IF_ERROR(
-      check_reaches_durable_end(state_, std::max(options_.durable_end, log_end_)));
-  SEGUE_RETURN_IF_ERROR(check_knows_queues());
+  const LogIndex end(state_.index().value);
+  std::unique_ptr<ReplicatedLog> log;
+  if (is_carried()) {
+    log = std::make_unique<CarriedLog>(parts_.memory, end);
+    carried_epoch_ = log->epoch().value;
+  } else {
+    SEGUE_RETURN_IF_ERROR(
+        check_reaches_durable_end(state_, std::max(options_.durable_end, log_end_)));
+    SEGUE_RETURN_IF_ERROR(check_knows_queues());
+    log = std::make_unique<LocalLog>(parts_.disk, kCatalogShard, end);
+  }
   leadership_.emplace(
       options_.leadership,
-      CatalogLeadership::Parts{parts_.disk, *replica_, *feed_, peers_, parts_.random, parts_.log},
-      LogIndex(state_.index().value));
+      CatalogLeadership::Parts{*replica_, *feed_, peers_, parts_.random, parts_.log},
+      std::move(log));
   if (Status started =
           leadership_->start(std::exchange(options_.definitions, {}), parts_.clock.now());
       !started) {
@@ -88,6 +139,9 @@ Status NodeCatalog::start_leader() {
 }
 
 Status NodeCatalog::check_knows_queues() const {
+  // A replica's log may be ahead of the feed. Its shard is not served until the catalog has caught
+  // up.
+  if (is_carried()) return {};
   return node::check_knows_queues(state_, parts_.memory.highest_queue());
 }
 
@@ -110,28 +164,52 @@ bool NodeCatalog::is_current() const {
   return follower_.has_value() && follower_->is_current();
 }
 
+bool NodeCatalog::step_down() {
+  CatalogLeader& leader = leadership_->leader();
+  if (carried_epoch_ == 0) {
+    // If another node has a higher term, this one was restored from before its handover.
+    if (!search_.newer_node().empty() || !carrier_leader_.empty()) leader.resign();
+    return leader.is_finished();
+  }
+  const ReplicaLog* log = parts_.memory.replicas().log(kCatalogCarrier);
+  const bool same_epoch = log != nullptr && log->leading_epoch() == carried_epoch_;
+  if (same_epoch && serves_carrier() && !leader.has_resigned()) return false;
+  leader.resign();
+  // The entries of a shard that pauses for a handover are about to commit.
+  if (same_epoch && !log->is_following() && !leader.is_finished()) return false;
+  leader.abandon();
+  return true;
+}
+
 void NodeCatalog::update_role(TimePoint now) {
   const std::string newer_node = search_.newer_node();
   if (leads()) {
-    // If another node has a higher term, this one was restored from before its handover.
-    if (!newer_node.empty()) leadership_->leader().resign();
-    if (!leadership_->leader().is_finished()) return;
+    if (!step_down()) return;
     leadership_.reset();
+    carried_epoch_ = 0;
     feed_->set_leads(false);
     feed_->set_standing(v1::CATALOG_STANDING_WHOLE);
   }
+  if (serves_carrier()) return take_over(now);
   // The part of a feed that has arrived so far may name a leader of the past.
   if (follower_.has_value() && follower_->lags() && link_->is_up()) return;
   const std::string source = endpoint_of(newer_node).empty() ? leader_id() : newer_node;
   if (source != options_.node_id) return follow(source, now);
+  if (is_carried()) return stop_following(now);
   take_over(now);
 }
 
 void NodeCatalog::take_over(TimePoint now) {
-  if (take_over_failed_ || (follower_.has_value() && follower_->lags())) return;
-  // The WAL lacks the entries of earlier leaders, so catalog.db must have them all before the first
-  // new entry is logged.
-  if (file_->is_dirty()) return file_->skip_batch_delay();
+  if (take_over_failed_) return;
+  if (is_carried()) {
+    const auto& committed = parts_.memory.replicas().log(kCatalogCarrier)->state().catalog;
+    if (!committed.empty() && committed.back().index > state_.index().value) return;
+  } else {
+    if (follower_.has_value() && follower_->lags()) return;
+    // The WAL lacks the entries of earlier leaders, so catalog.db must have them all before the
+    // first new entry is logged.
+    if (file_->is_dirty()) return file_->skip_batch_delay();
+  }
   stop_following(now);
   if (const Status started = start_leader(); !started) {
     take_over_failed_ = true;
@@ -142,6 +220,7 @@ void NodeCatalog::take_over(TimePoint now) {
 
 void NodeCatalog::follow(const std::string& node, TimePoint now) {
   const std::string endpoint = endpoint_of(node);
+  if (follower_.has_value() && is_carried()) follower_->accept_any_source();
   if (link_.has_value() && link_->node_id() == node && link_->endpoint() == endpoint) return;
   stop_following(now);
   // Once the catalog is loaded, its position implies which queue ids are in use.
@@ -149,6 +228,7 @@ void NodeCatalog::follow(const std::string& node, TimePoint now) {
   const std::uint64_t history = highest_queue.value > 0 ? parts_.disk.catalog_history() : 0;
   follower_.emplace(*replica_, history, highest_queue, parts_.clock, parts_.log,
                     [this] { on_caught_up(); });
+  if (is_carried()) follower_->accept_any_source();
   NodeLink::Options link = options_.link;
   link.node_id = node;
   link.endpoint = endpoint;
@@ -167,8 +247,8 @@ void NodeCatalog::stop_following(TimePoint now) {
 }
 
 void NodeCatalog::search_for_leader(TimePoint now) {
-  if (link_.has_value() && link_->is_up()) return;
-  EndpointMap nodes = seed_nodes(state_, configured().nodes);
+  if ((link_.has_value() && link_->is_up()) || carried_epoch_ != 0) return;
+  EndpointMap nodes = seeds();
   nodes.erase(options_.node_id);
   if (link_.has_value()) nodes.erase(link_->node_id());
   for (const auto& [id, peer] : peers_) {
@@ -272,7 +352,7 @@ bool NodeCatalog::poll(TimePoint now) {
 
 void NodeCatalog::on_committed(LogIndex up_to) {
   log_end_ = up_to;
-  if (leads()) leadership_->leader().on_committed(up_to);
+  if (leads() && carried_epoch_ == 0) leadership_->leader().on_committed(up_to);
 }
 
 void NodeCatalog::on_tick(TimePoint now) {
@@ -290,6 +370,9 @@ void NodeCatalog::propose(TimePoint now) {
 }
 
 void NodeCatalog::publish(TimePoint now) {
+  if (is_carried()) read_carrier();
+  // A follower may have subscribed while this node was behind it.
+  if (!leads() && serves_carrier()) feed_->end_iteration();
   if (std::exchange(role_index_, state_.index()) != state_.index()) {
     update_members();
     role_outdated_ = true;

@@ -40,6 +40,9 @@ class NodeCatalog {
     /// True if the operator has just replaced the catalog. load() then deletes the stored queues
     /// that the catalog lacks, and neither leads nor follows.
     bool recovered = false;
+    /// True if the cluster exists and is replicated. An empty catalog must then come from other
+    /// nodes.
+    bool joins = false;
     /// Limits the delivery bytes in flight to one router from all nodes together.
     std::uint64_t router_delivery_bytes = 512ull << 20;
   };
@@ -88,7 +91,15 @@ class NodeCatalog {
 
   /// Returns the active and draining nodes.
   const EndpointMap& members() const { return members_; }
-  std::string leader_id() const { return catalog_leader_id(state_, configured().catalog_leader); }
+  /// Returns members() and the configured nodes that the catalog does not know.
+  EndpointMap seeds() const { return seed_nodes(state_, configured().nodes); }
+  std::string leader_id() const {
+    return carrier_leader_.empty() ? catalog_leader_id(state_, configured().catalog_leader)
+                                   : carrier_leader_;
+  }
+  /// Sets the leader of kCatalogCarrier, which leads a replicated catalog while it serves that
+  /// shard.
+  void set_carrier_leader(const std::string& node);
   /// Returns an empty string if `node` is unknown or was removed.
   std::string endpoint_of(const std::string& node) const {
     return node_endpoint(state_, configured().nodes, node);
@@ -123,11 +134,19 @@ class NodeCatalog {
   /// Closes the link to the leader and writes pending changes to catalog.db without delay.
   void begin_shutdown(TimePoint now);
   bool is_written() const { return !file_->is_dirty(); }
+  /// Returns the last index that is in catalog.db.
+  CatalogIndex saved_index() const { return saved_index_; }
 
  private:
   enum class Membership { kUnknown, kWaiting, kMember, kRemoved };
 
   const MemberKeeper::Options& configured() const { return options_.leadership.members; }
+  bool is_carried() const;
+  bool serves_carrier() const;
+  /// Applies the catalog entries that have committed in the log of kCatalogCarrier.
+  void read_carrier();
+  /// Returns true once a leader that must stop has finished or abandoned its entries.
+  bool step_down();
   Status start_leader();
   Status check_knows_queues() const;
   void on_caught_up();
@@ -154,6 +173,9 @@ class NodeCatalog {
   Membership membership_ = Membership::kUnknown;
   LeaderSearch search_{options_.link, parts_.connect, state_};
   LogIndex log_end_;  // the last catalog entry that this node has logged
+  CatalogIndex saved_index_;
+  std::string carrier_leader_;
+  std::uint64_t carried_epoch_ = 0;  // the shard's epoch while this node leads through it, or 0
   std::optional<CatalogLeadership> leadership_;
   std::optional<CatalogFollower> follower_;
   std::unique_ptr<LinkTransport> transport_;
