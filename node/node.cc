@@ -31,9 +31,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
                                          std::uint64_t incarnation, const Clock& clock) {
   MemoryDataCenter::Options options;
   options.incarnation = incarnation;
-  // Target queues discard a dead letter whose number they have seen, and the stored counters may
-  // come from an old backup. Start above all earlier numbers by allowing a million per millisecond.
-  options.first_dead_number = 1 + 1'000'000 * static_cast<std::uint64_t>(clock.wall_ms());
+  options.first_dead_number = first_dead_number_at(clock.wall_ms());
   options.memory_limit = self.memory_limit;
   options.free_disk_limit = config.storage.free_disk_limit;
   options.backup_bytes_per_second = config.gc.bytes_per_second;
@@ -76,6 +74,7 @@ Node::Node(Environment environment, NodePlatform& platform)
               }) {}
 
 Node::~Node() {
+  if (replicator_ != nullptr) replicator_->close();
   if (mover_ != nullptr) mover_->close();
   // Stop the disk threads before destroying the objects that they call back into.
   if (opened_.disk != nullptr) opened_.disk->stop();
@@ -88,7 +87,9 @@ Status Node::start(std::optional<FetchedCatalog> first_catalog) {
                                           std::move(*first_catalog), false, environment_.random));
   }
   SEGUE_RETURN_IF_ERROR(load_catalog());
+  SEGUE_RETURN_IF_ERROR(check_replication_settings());
   assemble();
+  configure_replication(environment_.config);
   distrust_restored_placement();
   mover_->step();
   return {};
@@ -196,7 +197,7 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
     if (end.shard == kCatalogShard) catalog_start_.durable_end = end.up_to;
   }
   const ClusterConfig& config = environment_.config;
-  catalog_start_.leads = leader_of(config).id == self_.id;
+  catalog_start_.leads = leader_of(config).id == self_.id && !environment_.joins;
   catalog_start_.node_id = self_.id;
   catalog_start_.cluster = config.cluster;
   catalog_start_.shard_count = config.shards;
@@ -226,20 +227,43 @@ Status Node::load_catalog() {
 
 void Node::assemble() {
   create_mover();
-  dispatch_ =
-      std::make_unique<PeerDispatch>(PeerDispatch::Parts{memory_, *catalog_, *mover_, links_});
+  replicator_ = std::make_unique<Replicator>(
+      environment_.config.shards,
+      Replicator::Parts{*mover_, memory_.replicas(), *catalog_, links_, environment_.clock});
+  dispatch_ = std::make_unique<PeerDispatch>(
+      PeerDispatch::Parts{memory_, *catalog_, *mover_, *replicator_, links_});
   links_.set_handler(*dispatch_);
   links_.set_catalog(catalog_->position(), clock_.now());
   connect_dead_letters();
-  reactor_ =
-      std::make_unique<Reactor>(Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_,
-                                               *mover_, links_, clock_, environment_.log},
-                                environment_.config.timeouts.shutdown);
+  reactor_ = std::make_unique<Reactor>(
+      Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, *mover_, *replicator_,
+                     links_, clock_, environment_.log},
+      environment_.config.timeouts.shutdown);
 }
 
 void Node::set_limits(const ClusterConfig& config) {
   memory_.set_limits(config.storage.free_disk_limit, config.limits.max_sessions);
   mover_->set_free_disk_limit(config.storage.free_disk_limit);
+  configure_replication(config);
+}
+
+Status Node::check_replication_settings() {
+  const auto& placements = catalog_->state().placements();
+  bool replicated = !placements.empty() && placements[0].mode() != v1::ShardPlacement::MODE_SINGLE;
+  for (std::uint16_t shard = 0; shard < environment_.config.shards; ++shard) {
+    replicated |= memory_.shards().status(ShardId(shard)).value_or(ShardStatus()).replicated;
+  }
+  if (!replicated || environment_.config.replication.enabled()) return {};
+  return Status(Code::kInvalidConfig,
+                fmt::format("{} belongs to a replicated cluster, but the configuration has no "
+                            "replication.etcd.endpoints; add the replication settings again",
+                            self_.data_dir));
+}
+
+void Node::configure_replication(const ClusterConfig& config) {
+  const bool new_store =
+      config.replication.enabled() && config.replication.etcd != replicator_->config().etcd;
+  replicator_->configure(config, new_store ? platform_.open_record_store(config) : nullptr);
 }
 
 void Node::create_mover() {
@@ -301,6 +325,7 @@ NodeCatalog::Options Node::catalog_options() {
   options.node_id = self_.id;
   options.definitions = std::move(environment_.definitions);
   options.recovered = recovering_;
+  options.joins = environment_.joins;
   options.durable_end = catalog_start_.durable_end;
   options.router_delivery_bytes = config.limits.router_delivery_bytes;
   options.leadership.members = {configured_nodes(config), configured_routers(config),
@@ -309,6 +334,7 @@ NodeCatalog::Options Node::catalog_options() {
   leader.first_members = MemberKeeper::first_members(options.leadership.members);
   leader.node_id = self_.id;
   leader.cluster = config.cluster;
+  leader.replicated = config.replication.factor > 1;
   leader.shard_count = config.shards;
   for (const NodeConfig& node : config.nodes) leader.node_ids.push_back(node.id);
   options.link = outgoing_link();

@@ -21,6 +21,7 @@
 #include "node/peer/link_server.h"
 #include "node/peer_dispatch.h"
 #include "node/reactor.h"
+#include "node/replication/replicator.h"
 #include "storage/api/disk_data_center.h"
 #include "storage/io/file_system.h"
 
@@ -38,6 +39,7 @@ class Node {
     const Clock& clock;
     Random& random;
     Logger& log;
+    bool joins = false;  // see join()
   };
 
   /// `platform` and the objects in `environment` must outlive the node.
@@ -46,13 +48,17 @@ class Node {
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
+  /// Declares that the cluster exists and is replicated. A node without a catalog then gets it from
+  /// the others, and never creates one. Call before start().
+  void join() { environment_.joins = true; }
   /// Recovers the data and loads the catalog. Blocks on the disk, but never on another node.
   /// A node with an empty data directory adopts `first_catalog`, if given.
   Status start(std::optional<FetchedCatalog> first_catalog = std::nullopt);
   /// Like start(), but replaces the catalog with `source` and begins a shutdown, which saves the
   /// result. Without `accept_loss`, fails if anything would be discarded.
   Status recover(FetchedCatalog source, bool accept_loss);
-  /// Adopts the limits of `config` that can change while the node runs. Requires start().
+  /// Adopts the limits and replication settings of `config` that can change while the node runs.
+  /// Requires start().
   void set_limits(const ClusterConfig& config);
 
   /// These require a successful start() or recover().
@@ -60,6 +66,10 @@ class Node {
   NodeCatalog& catalog() { return *catalog_; }
   MemoryDataCenter& memory() { return memory_; }
   ShardMover& mover() { return *mover_; }
+  /// Returns null unless the node is configured for replication.
+  const Replicator* replicator() const {
+    return replicator_->is_active() ? replicator_.get() : nullptr;
+  }
   const LinkServer& links() const { return links_; }
 
   /// Returns the options for a link from this node, without the target's id and endpoint.
@@ -76,6 +86,8 @@ class Node {
   LinkServer::Options link_options() const;
   void connect_dead_letters();
   void create_mover();
+  Status check_replication_settings();
+  void configure_replication(const ClusterConfig& config);
   /// If the data directory was restored from a backup, makes its shards wait for a current catalog.
   void distrust_restored_placement();
   v1::PeerHello hello() const;
@@ -96,6 +108,7 @@ class Node {
   std::unique_ptr<NodeCatalog> catalog_;
   std::unique_ptr<CatalogPlacement> placement_;
   std::unique_ptr<ShardMover> mover_;
+  std::unique_ptr<Replicator> replicator_;
   std::unique_ptr<PeerDispatch> dispatch_;
   std::unique_ptr<DeadLetterLinks> dead_letters_;
   std::unique_ptr<Reactor> reactor_;

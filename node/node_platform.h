@@ -5,8 +5,10 @@
 #include <string>
 #include <vector>
 
+#include "common/config/config.h"
 #include "common/net/node_link.h"
 #include "node/peer/link_server.h"
+#include "node/replication/record_store.h"
 #include "storage/api/disk_data_center.h"
 #include "storage/catalog/catalog_db.h"
 
@@ -34,6 +36,8 @@ class NodePlatform {
   virtual Result<v1::CatalogEntry> peek_catalog(const std::string& path) = 0;
   /// See CatalogDb::open().
   virtual Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) = 0;
+  /// Returns a client of the etcd cluster in `config`. Its results wake the event loop.
+  virtual std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) = 0;
 };
 
 }  // namespace segue::node

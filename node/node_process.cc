@@ -13,6 +13,7 @@
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "node/catalog/first_start.h"
+#include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
 
 namespace segue::node {
@@ -111,6 +112,24 @@ Result<std::unique_ptr<storage::CatalogDb>> NodeProcess::open_catalog(const std:
   return storage::CatalogDb::open(path);
 }
 
+std::unique_ptr<RecordStore> NodeProcess::open_record_store(const ClusterConfig& config) {
+  return std::make_unique<EtcdStore>(config.replication.etcd, config.cluster,
+                                     [this] { wakeup_.signal(); });
+}
+
+bool NodeProcess::cluster_is_replicated() {
+  EtcdClient etcd(config_.replication.etcd, config_.cluster);
+  for (Status reported;;) {
+    const Result<StoredRecords> records = etcd.exchange({});
+    if (records) return !records->empty();
+    if (std::exchange(reported, records.status()) != records.status()) {
+      log_.warn("etcd_unreachable", {{"reason", reported}});
+      log_.flush();
+    }
+    pause_first_start(reported, std::chrono::milliseconds(100));
+  }
+}
+
 Status NodeProcess::start(StartFailure& failure) {
   // Listen before recovery, which can take longer than a liveness probe waits.
   failure = StartFailure::kNetwork;
@@ -130,7 +149,18 @@ Status NodeProcess::recover(bool accept_loss, StartFailure& failure) {
 
 Status NodeProcess::open_data() {
   Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
-  if (has_no_data(files_, self_)) {
+  const auto lacks_catalog = [this] {
+    const Result<v1::CatalogEntry> catalog = peek_catalog(self_.data_dir + "/catalog.db");
+    return catalog && catalog->index() == 0;
+  };
+  if (config_.replication.enabled() && lacks_catalog() && !has_removed_marker(files_, self_) &&
+      cluster_is_replicated()) {
+    log_.info("joining_replicated_cluster",
+              {{"detail",
+                "etcd has records of this cluster, so this node gets its data from the others; to "
+                "create a new cluster instead, delete the cluster's keys in etcd"}});
+    node_.join();
+  } else if (has_no_data(files_, self_)) {
     if (has_removed_marker(files_, self_)) {
       log_.warn("node_was_removed", {{"marker", self_.marker_path("removed")},
                                      {"detail",

@@ -59,6 +59,9 @@ class NodeProcess final : private NodePlatform {
   void sleep();
   void on_signal();
   Status reload(const ClusterConfig& config);
+  std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) override;
+  /// Returns true if etcd has records of this cluster. Blocks until etcd answers.
+  bool cluster_is_replicated();
 
   const ClusterConfig& config_;
   const NodeConfig& self_;

@@ -9,16 +9,19 @@ namespace segue::node {
 void PeerDispatch::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   parts_.memory.on_peer_up(peer, identity);
   parts_.catalog.on_peer_up(peer, identity);
+  parts_.replicator.on_peer_up(peer, identity);
 }
 
 void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   parts_.memory.on_peer_lost(peer);
   parts_.mover.incoming().forget(peer);
+  parts_.replicator.on_peer_lost(peer);
   parts_.catalog.on_peer_lost(peer, identity);
 }
 
 Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) {
-  if (!bodies.empty() && !frame.has_publishes() && !frame.has_transfer()) {
+  if (!bodies.empty() && !frame.has_publishes() && !frame.has_transfer() &&
+      !frame.has_replication()) {
     return Status(
         Code::kFrameError,
         fmt::format("{} unexpected body bytes in a frame without publishes", bodies.size()));
@@ -64,6 +67,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
     case v1::PeerFrame::kTransfer:
       parts_.mover.incoming().on_message(peer, frame.transfer(), bodies);
       return {};
+    case v1::PeerFrame::kReplication:
+      return parts_.replicator.on_requests(peer, frame.replication(), bodies);
     case v1::PeerFrame::kHello:
     case v1::PeerFrame::kHeartbeat:
     case v1::PeerFrame::kClose:
@@ -98,10 +103,21 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
 }
 
 void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
-  if (!request.has_report_shards()) return parts_.memory.on_queue_request(peer, request);
+  if (!request.has_report_shards() && !request.has_override_placement()) {
+    return parts_.memory.on_queue_request(peer, request);
+  }
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
-  *reply.mutable_shard_reports() = parts_.mover.report();
+  if (request.has_report_shards()) {
+    *reply.mutable_shard_reports() = parts_.mover.report();
+    for (v1::ReplicaReport& report : parts_.replicator.reports()) {
+      *reply.mutable_shard_reports()->add_replicas() = std::move(report);
+    }
+  } else if (const Status status =
+                 parts_.replicator.override_placement(request.override_placement());
+             !status) {
+    *reply.mutable_error() = status_error(status);
+  }
   parts_.output.queue_reply(peer, std::move(reply), {});
 }
 
@@ -172,7 +188,9 @@ void PeerDispatch::on_catalog_request(PeerId peer, const v1::CatalogRequest& req
   (void)parts_.catalog.leadership()->leader().submit(
       request.operation(), [this, peer, reply, urgent](const v1::CatalogOutcome& outcome) mutable {
         *reply.mutable_outcome() = outcome;
-        if (urgent) return parts_.output.catalog_reply(peer, std::move(reply));
+        reply.set_not_leader(code_from_number(outcome.error().code()) == Code::kCatalogUnavailable);
+        if (urgent || reply.not_leader())
+          return parts_.output.catalog_reply(peer, std::move(reply));
         parts_.catalog.feed().reply_when_applied(peer, std::move(reply));
       });
 }

@@ -29,8 +29,10 @@ void Reactor::finish() {
 bool Reactor::run_iteration() {
   now_ = parts_.clock.now();
   bool more = false;
+  if (stopping_ && !draining_ && parts_.replicator.has_left()) drain();
   if (!draining_) {
-    more = parts_.links.poll(now_, kFramesPerIteration);
+    more = parts_.replicator.poll();
+    more |= parts_.links.poll(now_, kFramesPerIteration);
     more |= parts_.catalog.poll(now_);
     more |= parts_.dead_letters.poll(now_);
     if (now_ >= std::min(next_tick_, parts_.links.next_timer())) parts_.links.on_timers(now_);
@@ -38,17 +40,21 @@ bool Reactor::run_iteration() {
   more |= take_commits();
   if (now_ >= next_tick_) tick();
 
+  if (!draining_) parts_.replicator.step();
   if (!draining_) parts_.mover.step();
   parts_.catalog.propose(now_);
   parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
   if (!draining_) parts_.dead_letters.flush(now_);
   if (parts_.memory.blocked() != reported_blocked_) report_state();
+  // Followers write the new entries while this node does.
+  if (!draining_) parts_.replicator.step();
   parts_.disk.flush();
 
   // If the write-ahead log was idle, flush() may have committed its records synchronously.
   more |= take_commits();
+  if (!draining_) more |= parts_.replicator.step();
   parts_.catalog.publish(now_);
-  if (parts_.catalog.leads() != reported_leading_) report_state();
+  if (parts_.replicator.take_news() || parts_.catalog.leads() != reported_leading_) report_state();
   if (!draining_ && parts_.mover.has_new_records()) parts_.mover.step();
   // Some requests wait until this node has a newer catalog version. Handle those that can now
   // proceed. They may write to disk, so they need another loop iteration.
@@ -74,7 +80,7 @@ void Reactor::tick() {
   next_tick_ = now_ + kTick;
   parts_.memory.on_tick(now_, parts_.clock.wall_ms());
   parts_.catalog.on_tick(now_);
-  if (parts_.catalog.was_removed() && !draining_) stop();
+  if (parts_.catalog.was_removed() && !stopping_) stop();
   report_state();
 }
 
@@ -87,6 +93,7 @@ void Reactor::report_state() {
   reported_leading_ = parts_.catalog.leads();
   state.set_leads_catalog(reported_leading_);
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
+  parts_.replicator.describe(state);
   state.set_wall_ms(parts_.clock.wall_ms());
   message_bytes_ = state.memory_bytes();
   state.set_memory_bytes(std::max(message_bytes_, resident_bytes_));
@@ -98,13 +105,26 @@ Duration Reactor::idle_time() const {
   if (const auto wait = parts_.memory.next_timer_in()) until = std::min(until, now_ + *wait);
   if (!draining_) {
     until = std::min({until, parts_.links.next_timer(), parts_.catalog.next_timer(),
-                      parts_.dead_letters.next_timer(), parts_.mover.next_timer()});
+                      parts_.dead_letters.next_timer(), parts_.mover.next_timer(),
+                      parts_.replicator.next_timer()});
   }
   return until - parts_.clock.now();
 }
 
 void Reactor::stop() {
+  stopping_ = true;
+  parts_.replicator.leave();
+  if (parts_.replicator.has_left()) drain();
+}
+
+void Reactor::skip_checkpoints() {
+  if (!draining_) drain();
+  forced_stop_ = true;
+}
+
+void Reactor::drain() {
   draining_ = true;
+  parts_.replicator.close();
   deadline_ = now_ + shutdown_timeout_;
   parts_.catalog.begin_shutdown(now_);
   parts_.dead_letters.close(now_);

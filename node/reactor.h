@@ -9,6 +9,7 @@
 #include "node/host/memory_data_center.h"
 #include "node/move/shard_mover.h"
 #include "node/peer/link_server.h"
+#include "node/replication/replicator.h"
 #include "storage/api/disk_log.h"
 
 namespace segue::node {
@@ -23,6 +24,7 @@ class Reactor {
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;
     ShardMover& mover;
+    Replicator& replicator;
     LinkServer& links;
     const Clock& clock;
     Logger& log;
@@ -37,11 +39,12 @@ class Reactor {
   /// negative.
   Duration idle_time() const;
 
-  /// Begins a clean shutdown: stops reading from peers and writes checkpoints.
+  /// Begins a clean shutdown: hands over replicated shards, stops reading from peers and writes
+  /// checkpoints.
   void stop();
-  bool is_stopping() const { return draining_; }
+  bool is_stopping() const { return stopping_; }
   /// Ends a shutdown without waiting for its checkpoints.
-  void skip_checkpoints() { forced_stop_ = true; }
+  void skip_checkpoints();
   /// Returns true once a shutdown is complete or has timed out.
   bool is_finished() const;
   /// Closes the incoming links. Call after the last iteration.
@@ -55,6 +58,7 @@ class Reactor {
  private:
   bool take_commits();
   void tick();
+  void drain();
   /// Updates the node state reported to peers.
   void report_state();
 
@@ -67,6 +71,7 @@ class Reactor {
   TimePoint next_tick_{};
   bool reported_blocked_ = false;
   bool reported_leading_ = false;
+  bool stopping_ = false;
   bool draining_ = false;
   bool checkpointed_ = false;
   bool forced_stop_ = false;

@@ -25,6 +25,11 @@ void IncomingMoves::forget(PeerId peer) {
   if (peer == source_) learner_.reset();
 }
 
+void IncomingMoves::abandon(ShardId shard) {
+  if (!learner_ || learner_->shard() != shard) return;
+  refuse(source_, Status(Code::kStaleEpoch, "the shard's record has changed"));
+}
+
 void IncomingMoves::step() {
   // The source needs no notice, because it sees the same record.
   if (learner_ && learner_->is_obsolete()) learner_.reset();
@@ -54,8 +59,7 @@ void IncomingMoves::admit_next() {
 
 Status IncomingMoves::check_offer(const v1::TransferOffer& offer) const {
   const ShardId shard(static_cast<std::uint16_t>(offer.shard()));
-  if (offer.shard() >= context_.store.records().size() ||
-      context_.record(shard).move().target() != context_.options.node_id) {
+  if (offer.shard() >= kMaxShards || !context_.arriving_copy(shard)) {
     return Status(Code::kStaleEpoch, fmt::format("shard {} is not moving here", offer.shard()));
   }
   const auto copy = context_.copies.copy(shard);

@@ -19,6 +19,8 @@ class IncomingMoves {
   void on_message(PeerId peer, const v1::Transfer& transfer, const SharedBytes& bytes);
   /// Discards the peer's offer or attempt.
   void forget(PeerId peer);
+  /// Ends the running attempt if it is for `shard`.
+  void abandon(ShardId shard);
   /// Advances the running attempt and reports its progress, or admits the next offer.
   void step();
   /// Abandons the running attempt.

@@ -30,6 +30,7 @@ void LocalShards::step() {
   if (!context_.store.is_confirmed()) return;
   std::erase_if(unsettled_, [this](ShardId shard) {
     if (dropping_.contains(shard)) return false;
+    if (context_.is_replicated(shard)) return true;
     const v1::ShardPlacement& record = context_.record(shard);
     return record.node() == context_.options.node_id ? serve(record) : release(record);
   });
@@ -41,6 +42,11 @@ void LocalShards::keep_handover(ShardId shard, v1::ShardHandover handover) {
 
 Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
   const ShardId shard = placed_shard(record);
+  if (record.mode() != v1::ShardPlacement::MODE_SINGLE && !record.has_replica_set()) {
+    return Status(Code::kShardUnavailable,
+                  "replication has not started; check that the nodes run and can reach etcd");
+  }
+  if (context_.is_replicated(shard)) return {};
   const auto stored = context_.copies.copy(shard);
   // The copy that the cluster started with leaves no trace until it is first used.
   const storage::ShardCopy copy = stored.value_or(storage::ShardCopy());
@@ -146,7 +152,9 @@ void LocalShards::drop(ShardId shard, std::uint64_t version) {
 Status LocalShards::accept_loss(const std::function<void()>& poll_disk) {
   std::vector<const v1::ShardPlacement*> adopted;
   for (const v1::ShardPlacement& record : context_.store.records()) {
-    if (record.node() != context_.options.node_id || why_not_served(record)) continue;
+    if (record.node() != context_.options.node_id || why_not_served(record) ||
+        context_.is_replicated(placed_shard(record)))
+      continue;
     // A seal of the current move is no loss, and only the store may lift it.
     const auto status = context_.host.status(placed_shard(record));
     if (status && status->seal && status->seal->copy == record.move().copy()) continue;

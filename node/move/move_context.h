@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "common/net/node_link.h"
@@ -40,6 +41,31 @@ struct MoveContext {
   Random& random;
   Logger& log;
 
+  // The next three are set once the node replicates.
+  /// Returns the shard's record in etcd, or null if none is known.
+  std::function<const v1::ReplicaSet*(ShardId)> replica_set = {};
+  /// Returns the id of the replica that may arrive as a snapshot, or 0.
+  std::function<std::uint64_t(ShardId)> awaited_copy = {};
+  /// Ends any transfer of the shard from or to this node.
+  std::function<void(ShardId)> end_transfer = {};
+
+  /// Returns true if the shard is left to the Replicator. The catalog may not show that yet.
+  bool is_replicated(ShardId shard) const {
+    return shard.value >= store.records().size() ||
+           record(shard).mode() != v1::ShardPlacement::MODE_SINGLE ||
+           (replica_set && replica_set(shard) != nullptr) ||
+           host.status(shard).value_or(ShardStatus()).replicated;
+  }
+  /// Returns the copy that a transfer to this node may create. Its id is 0 while a move is queued.
+  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const {
+    if (replica_set && replica_set(shard) != nullptr) {
+      if (awaited_copy(shard) == 0) return std::nullopt;
+      return storage::ShardCopy{awaited_copy(shard), replica_set(shard)->version()};
+    }
+    if (is_replicated(shard) || record(shard).move().target() != options.node_id)
+      return std::nullopt;
+    return storage::ShardCopy{record(shard).move().copy(), record(shard).version()};
+  }
   /// Requires a shard that the store knows. The result is valid until the records change.
   const v1::ShardPlacement& record(ShardId shard) const { return store.records().at(shard.value); }
   bool serves(ShardId shard) const { return host.status(shard).value_or(ShardStatus()).serving; }

@@ -75,7 +75,9 @@ void OutgoingMoves::schedule(bool records_changed) {
   });
   std::vector<const v1::ShardPlacement*> startable;
   for (const v1::ShardPlacement& record : context_.store.records()) {
-    if (!record.has_move() || record.node() != context_.options.node_id) continue;
+    if (!record.has_move() || record.node() != context_.options.node_id ||
+        context_.is_replicated(placed_shard(record)))
+      continue;
     next_schedule_ = context_.clock.now() + kMinMoveBackoff;
     if (!is_running(record) && !withdraw(record) && can_start(record)) startable.push_back(&record);
   }

@@ -29,13 +29,11 @@ Status ShardLearner::on_message(const v1::Transfer& transfer, const SharedBytes&
 }
 
 Status ShardLearner::begin(std::uint64_t copy) {
-  const v1::ShardPlacement& record = context_.record(shard_);
-  if (copy == 0 || record.move().copy() != copy ||
-      record.move().target() != context_.options.node_id) {
+  if (copy == 0 || !is_expected(copy)) {
     return Status(Code::kStaleEpoch, fmt::format("the move of shard {} has changed", shard_.value));
   }
   copy_ = copy;
-  import_ = context_.copies.import_shard(shard_, copy, record.version());
+  import_ = context_.copies.import_shard(shard_, copy, context_.arriving_copy(shard_)->version);
   phase_ = Phase::kCopying;
   return {};
 }

@@ -28,11 +28,15 @@ class ShardLearner {
   /// Appends the waiting entries, and returns the progress to report to the source.
   Result<v1::TransferStatus> step();
   /// Returns true if the attempt has begun and the shard's record no longer names it.
-  bool is_obsolete() const { return copy_ != 0 && context_.record(shard_).move().copy() != copy_; }
+  bool is_obsolete() const { return copy_ != 0 && !is_expected(copy_); }
+  ShardId shard() const { return shard_; }
 
  private:
   enum class Phase { kAccepted, kCopying, kInstalling, kFollowing };
 
+  bool is_expected(std::uint64_t copy) const {
+    return context_.arriving_copy(shard_).value_or(storage::ShardCopy()).id == copy;
+  }
   Status begin(std::uint64_t copy);
   Status on_chunk(const SharedBytes& chunk, bool last);
   void on_installed(const Result<storage::RecoveredShard>& installed);

@@ -31,6 +31,7 @@ class ShardMover {
   /// Abandons the running moves. step() must not be called afterwards.
   void close();
 
+  MoveContext& context() { return context_; }
   IncomingMoves& incoming() { return incoming_; }
   LocalShards& local() { return local_; }
   /// Describes the shards that are placed on this node.

@@ -89,7 +89,8 @@ void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
 
 void ShardSender::on_committed(storage::ReplayedRecord entry) {
   convergence_.on_logged(transfer_cost(entry));
-  if (!final_round_) return;
+  // A replica gets the recent entries from its leader's ReplicaLog.
+  if (!final_round_ || context_.host.status(shard_)->replicated) return;
   tail_cost_ += transfer_cost(entry);
   tail_.push_back(std::move(entry));
   // An entry that is larger than the limit stays, so that a seal need not wait for the WAL reader.

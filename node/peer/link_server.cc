@@ -27,6 +27,11 @@ Status not_allowed(std::string text) {
   return Status(Code::kNotAllowed, std::move(text));
 }
 
+bool same_notice(const v1::ShardNotice& a, const v1::ShardNotice& b) {
+  return a.shard() == b.shard() && a.epoch() == b.epoch() && a.leads() == b.leads() &&
+         a.problem() == b.problem();
+}
+
 const char* kind_name(v1::PeerKind kind) {
   switch (kind) {
     case v1::PEER_KIND_ROUTER:
@@ -35,6 +40,8 @@ const char* kind_name(v1::PeerKind kind) {
       return "dead-letter forwarder";
     case v1::PEER_KIND_TRANSFER:
       return "shard sender";
+    case v1::PEER_KIND_REPLICATION:
+      return "replica";
     case v1::PEER_KIND_PROBE:
       return "peer";
     default:
@@ -338,6 +345,10 @@ TimePoint LinkServer::next_timer() const {
 
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   const bool notify = state.leads_catalog() != state_.leads_catalog() ||
+                      state.catalog_term() != state_.catalog_term() ||
+                      state.replicates() != state_.replicates() ||
+                      state.etcd_problem() != state_.etcd_problem() ||
+                      !std::ranges::equal(state.shards(), state_.shards(), same_notice) ||
                       state.routers_size() != state_.routers_size() ||
                       state.blocked_reason() != state_.blocked_reason() ||
                       state.memory_shortage() != state_.memory_shortage();
@@ -390,12 +401,15 @@ void LinkServer::close_all(TimePoint now) {
   by_route_.clear();
 }
 
-void LinkServer::send_transfer_status(PeerId peer, const v1::TransferStatus& status) {
+void LinkServer::send_now(PeerId peer, v1::NodeFrame& frame) {
   const auto found = peers_.find(peer);
-  if (found == peers_.end()) return;
+  if (found != peers_.end()) transmit(*found->second, frame, {});
+}
+
+void LinkServer::send_transfer_status(PeerId peer, const v1::TransferStatus& status) {
   v1::NodeFrame frame;
   *frame.mutable_transfer_status() = status;
-  transmit(*found->second, frame, {});
+  send_now(peer, frame);
 }
 
 void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,

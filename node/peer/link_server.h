@@ -74,7 +74,7 @@ class LinkServer final : public PeerOutput {
   /// that were waiting for that version. Returns false if the version has not changed.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
-  /// publishes, or the node's role in the catalog, has changed.
+  /// publishes, or one of the node's roles, has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Returns the ids of the connected routers.
   std::vector<std::string> connected_routers() const;
@@ -88,7 +88,8 @@ class LinkServer final : public PeerOutput {
   /// Notifies every peer of the shutdown and drops it, without calling on_peer_lost().
   void close_all(TimePoint now);
 
-  /// Answers the source of a shard move without waiting for flush(). Ignores a disconnected peer.
+  /// These answer another node without waiting for flush(). They ignore a disconnected peer.
+  void send_now(PeerId peer, v1::NodeFrame& frame);
   void send_transfer_status(PeerId peer, const v1::TransferStatus& status);
 
   // ---- PeerOutput

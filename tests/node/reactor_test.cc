@@ -58,7 +58,10 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   entry.add_changes()->mutable_epoch_started()->set_id(5);
   state.reset({entry}, CatalogIndex(1));
   const auto catalog = load_follower(state, *output);
-  PeerDispatch dispatch({*center, *catalog, *mover_, *output});
+  FakeNetwork network;
+  LinkServer links({}, network, logger.logger());
+  Replicator replicator(0, {*mover_, center->replicas(), *catalog, links, clock});
+  PeerDispatch dispatch({*center, *catalog, *mover_, replicator, *output});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
   frame.mutable_publishes();
@@ -79,7 +82,8 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   CatalogState stored;
   stored.reset({}, CatalogIndex(1));
   const auto catalog = load_follower(stored, links);
-  PeerDispatch dispatch({*center, *catalog, *mover_, links});
+  Replicator replicator(0, {*mover_, center->replicas(), *catalog, links, clock});
+  PeerDispatch dispatch({*center, *catalog, *mover_, replicator, links});
   links.set_handler(dispatch);
   declare(1);
 
@@ -99,7 +103,7 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   ASSERT_TRUE(router.send(frame, {joined({"a"})}, clock.now()));
 
   DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
-  Reactor reactor({disk, *center, *catalog, dead_letters, *mover_, links, clock, log},
+  Reactor reactor({disk, *center, *catalog, dead_letters, *mover_, replicator, links, clock, log},
                   std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);

@@ -1,0 +1,88 @@
+#include "node/replication/catalog_mirror.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "common/catalog/replica_sets.h"
+
+namespace segue::node {
+namespace {
+
+v1::ShardPlacement& change_placement(const v1::ShardPlacement& current,
+                                     std::vector<v1::CatalogChange>& changes) {
+  v1::ShardPlacement& changed = *changes.emplace_back().mutable_shard_assigned();
+  changed = current;
+  changed.set_version(current.version() + 1);
+  return changed;
+}
+
+bool is_ready(const ReplicationContext& context, const std::string& node) {
+  const ReplicaLink* link = context.link(node);
+  return node == context.self() || (link != nullptr && link->state().replicates());
+}
+
+// Older versions cannot read a replicated log, and a move needs the catalog to end.
+bool can_convert(const ReplicationContext& context, const CatalogState& catalog) {
+  for (const auto& [id, endpoint] : context.catalog.members()) {
+    if (!is_ready(context, id)) return false;
+  }
+  return context.config.factor > 1 &&
+         std::ranges::none_of(catalog.placements(), [](const v1::ShardPlacement& placement) {
+           return placement.has_move() || !placement.previous_node().empty();
+         });
+}
+
+void start_replication(const ReplicationContext& context, CatalogLeader& leader) {
+  const CatalogState& catalog = leader.proposed_state();
+  const v1::ShardPlacement& carrier = catalog.placement(kCatalogCarrier);
+  const bool is_new = carrier.mode() == v1::ShardPlacement::MODE_NEW;
+  if (is_new ? !is_ready(context, carrier.node()) : !can_convert(context, catalog)) return;
+  std::vector<v1::CatalogChange> changes;
+  for (const v1::ShardPlacement& placement : catalog.placements()) {
+    v1::ShardPlacement& changed = change_placement(placement, changes);
+    changed.set_mode(is_new ? v1::ShardPlacement::MODE_REPLICATED
+                            : v1::ShardPlacement::MODE_CONVERTED);
+    changed.set_home(placement.node());
+  }
+  leader.hand_over(std::string(carrier.node()), std::move(changes));
+  if (!leader.has_resigned()) return;
+  context.node.log.info("replication_started", {{"factor", context.config.factor}});
+}
+
+void copy_records(const ReplicationContext& context, CatalogLeader& leader) {
+  std::vector<v1::CatalogChange> changes;
+  for (const v1::ShardPlacement& placement : leader.proposed_state().placements()) {
+    const v1::ReplicaSet* record = context.records.find(placed_shard(placement));
+    if (record == nullptr || record->version() < placement.replica_set().version()) continue;
+    const auto replicas = static_cast<std::uint32_t>(record->replicas_size());
+    const bool moved =
+        record->leader() == placement.move().target() && replicas <= record->factor();
+    if (!moved && record->version() == placement.replica_set().version()) continue;
+    v1::ShardPlacement& changed = change_placement(placement, changes);
+    changed.set_node(record->leader());
+    changed.set_epoch(record->epoch());
+    *changed.mutable_replica_set() = *record;
+    if (!moved) continue;
+    changed.set_home(record->leader());
+    changed.clear_move();
+  }
+  leader.record(std::move(changes));
+}
+
+}  // namespace
+
+void update_catalog(ReplicationContext& context, bool ready) {
+  CatalogLeadership* leadership = context.catalog.leadership();
+  if (leadership == nullptr || !context.catalog.is_current() ||
+      leadership->holds_back(context.now()) || context.catalog.state().members().empty()) {
+    return;
+  }
+  if (is_replicated(context.placement(kCatalogCarrier))) {
+    copy_records(context, leadership->leader());
+  } else if (ready && !leadership->has_pending_work()) {
+    start_replication(context, leadership->leader());
+  }
+}
+
+}  // namespace segue::node

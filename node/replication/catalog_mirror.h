@@ -1,0 +1,12 @@
+#pragma once
+
+#include "node/replication/replication_context.h"
+
+namespace segue::node {
+
+/// Does the catalog leader's part of replication. Passes the shards to etcd once all nodes are
+/// ready. From then on, copies their records into the catalog and ends the moves that are complete.
+/// `ready` is this node's NodeState.replicates. Does nothing on other nodes. Call on every tick.
+void update_catalog(ReplicationContext& context, bool ready);
+
+}  // namespace segue::node

@@ -1,0 +1,200 @@
+#include "node/replication/follower_stream.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/catalog/replica_sets.h"
+
+namespace segue::node {
+namespace {
+
+// A shard sends about this much before the next shard gets its share of the link.
+constexpr std::uint64_t kAppendBytes = 256 << 10;
+// A larger handover may not fit in a frame. Without it, the shard starts as after a failover.
+constexpr std::size_t kMaxAppendHandoverBytes = 128 << 20;
+
+}  // namespace
+
+FollowerStream::FollowerStream(ReplicationContext& context, const ReplicaLog& log,
+                               const v1::ReplicaSet& record, const v1::ReplicaSet::Replica& replica,
+                               std::uint64_t first_index, bool fresh)
+    : changed_at(context.now()),
+      context_(context),
+      log_(log),
+      record_(record),
+      node_(replica.node()),
+      copy_(replica.copy()),
+      fresh_(fresh),
+      heard_at_(changed_at),
+      progress_at_(changed_at) {
+  // Replies to the stream of an earlier copy must not match any round of this one.
+  round_ = record.version() << 32;
+  restart(std::max(first_index - 1, log.base().index));
+}
+
+void FollowerStream::restart(std::uint64_t previous) {
+  sent_ = log_.position(previous);
+  probe();
+}
+
+void FollowerStream::probe() {
+  state_ = State::kProbing;
+  start_round();
+}
+
+void FollowerStream::start_round() {
+  ++round_;
+  round_start_ = sent_.index;
+  synced_ = 0;
+  next_heartbeat_ = {};
+}
+
+bool FollowerStream::on_reply(const v1::AppendReply& reply) {
+  heard_at_ = context_.now();
+  known_version_ = reply.version();
+  if (reply.round() != round_) return false;
+  if (reply.result() == v1::AppendReply::RESULT_NO_COPY) {
+    state_ = State::kNoCopy;
+    synced_ = 0;
+    return false;
+  }
+  if (std::exchange(session_, reply.session()) != reply.session()) {
+    state_ = State::kProbing;
+    return true;
+  }
+  if (reply.result() == v1::AppendReply::RESULT_RETRY) {
+    // The follower may have refused entries. The next probe finds out where it is.
+    if (state_ == State::kStreaming) probe();
+    return false;
+  }
+  fresh_ = false;
+  answered_ = std::min(TimePoint(Duration(reply.sent_at())), context_.lease_clock.now());
+  if (reply.result() == v1::AppendReply::RESULT_MISMATCHED) {
+    on_mismatch(reply);
+    return false;
+  }
+  if (sent_.index < log_.base().index) {
+    restart(log_.last().index);
+    return false;
+  }
+  if (std::exchange(state_, State::kStreaming) != State::kStreaming && reached_ == 0) {
+    progress_at_ = heard_at_;
+  }
+  synced_ = std::min(reply.synced(), sent_.index);
+  if (synced_ > reached_) progress_at_ = heard_at_;
+  reached_ = std::max(reached_, synced_);
+  return false;
+}
+
+void FollowerStream::on_mismatch(const v1::AppendReply& reply) {
+  // A shorter log may still be a prefix. Otherwise, only its committed entries are sure to agree.
+  const std::uint64_t previous = reply.last_index() < round_start_
+                                     ? reply.last_index()
+                                     : std::max(reply.committed(), log_.base().index);
+  if (previous < log_.base().index || previous >= round_start_) {
+    state_ = State::kTooFarBehind;
+  } else {
+    restart(previous);
+  }
+}
+
+ReplicaLink* FollowerStream::connected() {
+  ReplicaLink* link = context_.link(node_);
+  if (link == nullptr) return nullptr;
+  if (std::exchange(connection_, link->connection()) != connection_) {
+    sent_version_ = 0;
+    probe();
+  }
+  if (state_ == State::kStreaming && sent_.index < log_.base().index) restart(log_.last().index);
+  return link;
+}
+
+v1::Append& FollowerStream::add_append(ReplicaLink& link, std::uint64_t keep_after) {
+  if (std::exchange(sent_version_, record_.version()) != record_.version()) {
+    *link.requests().add_records() = record_;
+  }
+  v1::Append& append = *link.requests().add_appends();
+  append.set_shard(record_.shard());
+  append.set_epoch(record_.epoch());
+  append.set_session(session_);
+  append.set_round(round_);
+  append.set_sent_at(context_.lease_clock.now().time_since_epoch().count());
+  append.set_previous_epoch(sent_.epoch);
+  append.set_previous_index(sent_.index);
+  append.set_committed(log_.applied());
+  append.set_keep_after(keep_after);
+  if (fresh_ && log_.base().index == 0) append.set_create_copy(copy_);
+  return append;
+}
+
+bool FollowerStream::has_unsent() const {
+  if (state_ != State::kStreaming || sent_ == log_.last()) return false;
+  // Only the entries that commits wait for may add to a follower's shortage.
+  const ReplicaLink* link = context_.link(node_);
+  return link != nullptr && (!link->health().blocked() || joining || is_in_sync(record_, node_));
+}
+
+bool FollowerStream::send_entries(std::uint64_t keep_after) {
+  ReplicaLink* link = connected();
+  if (!has_unsent() || !link->has_room()) return false;
+  v1::Append& append = add_append(*link, keep_after);
+  for (std::uint64_t bytes = 0; bytes < kAppendBytes && sent_ < log_.last();) {
+    const ReplicaLog::Entry& entry = log_.entry(sent_.index + 1);
+    sent_ = entry.position;
+    v1::Append::Entry& described = *append.add_entries();
+    described.set_command_bytes(static_cast<std::uint32_t>(entry.command.size()));
+    described.set_body_bytes(static_cast<std::uint32_t>(entry.bodies.size()));
+    link->add_bytes(entry.command);
+    link->add_bytes(entry.bodies);
+    bytes += entry.command.size() + entry.bodies.size();
+  }
+  return true;
+}
+
+void FollowerStream::send_heartbeat(std::uint64_t keep_after) {
+  ReplicaLink* link = connected();
+  if (link == nullptr || (next_heartbeat_ != TimePoint() && context_.now() < next_heartbeat_))
+    return;
+  const bool in_a_hurry = state_ != State::kStreaming && is_responsive();
+  next_heartbeat_ =
+      context_.now() + (in_a_hurry ? context_.timeouts.tick() / 2 : context_.timeouts.heartbeat());
+  add_append(*link, keep_after);
+}
+
+void FollowerStream::send_handover(std::uint64_t token, const v1::ShardHandover* handover) {
+  ReplicaLink* link = connected();
+  if (link == nullptr) return;
+  v1::Append& append = add_append(*link, 0);
+  append.set_handover_token(token);
+  if (handover != nullptr && handover->ByteSizeLong() <= kMaxAppendHandoverBytes) {
+    handover->SerializeToString(append.mutable_handover());
+  }
+}
+
+void FollowerStream::on_tick() {
+  if (synced_ == log_.last().index) progress_at_ = context_.now();
+}
+
+bool FollowerStream::needs_snapshot() const {
+  return fresh_ && state_ == State::kNoCopy && known_version_ == record_.version() &&
+         log_.base().index > 0 && is_responsive();
+}
+
+bool FollowerStream::is_responsive() const {
+  return context_.now() - heard_at_ < context_.timeouts.lease();
+}
+
+bool FollowerStream::is_healthy() const {
+  const auto link = context_.links.find(node_);
+  if (link == context_.links.end() || !is_responsive()) return false;
+  const v1::ReplicaHealth& health = link->second->health();
+  // If the leader's disk is full too, another follower would be no better.
+  return context_.now() - progress_at_ < context_.timeouts.lease() && !health.leaving() &&
+         (!health.disk_full() || context_.health.disk_full()) && state_ <= State::kStreaming;
+}
+
+Duration FollowerStream::unanswered_for() const {
+  return answered_ ? context_.lease_clock.now() - *answered_ : Duration::max();
+}
+
+}  // namespace segue::node

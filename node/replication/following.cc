@@ -1,0 +1,118 @@
+#include "node/replication/following.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/catalog/replica_sets.h"
+
+namespace segue::node {
+
+v1::AppendReply reply_to(const v1::Append& append, v1::AppendReply::Result result) {
+  v1::AppendReply reply;
+  reply.set_shard(append.shard());
+  reply.set_result(result);
+  reply.set_epoch(append.epoch());
+  reply.set_round(append.round());
+  reply.set_sent_at(append.sent_at());
+  return reply;
+}
+
+Following::Following(ReplicationContext& context, ReplicaLog& log)
+    : context_(context), log_(log), answered_epoch_(log.newest_record().epoch()) {
+  // An earlier run of this node may have made promises just before it ended.
+  for (const v1::ReplicaSet::Replica& replica : log.newest_record().replicas()) {
+    if (replica.in_sync()) promises_[replica.node()] = context.now() + context.timeouts.failure;
+  }
+  start_session();
+}
+
+void Following::start_session() {
+  session_ = context_.node.random.next_u64() | 1;
+  reply_.Clear();
+}
+
+bool Following::may_support(const v1::ReplicaSet& record) const {
+  // An earlier leader that is in the set stops serving before it lets the new one commit.
+  return !is_in_sync(record, context_.self()) ||
+         std::ranges::all_of(promises_, [&](const auto& promise) {
+           return promise.second <= context_.now() || is_in_sync(record, promise.first);
+         });
+}
+
+bool Following::may_answer(const v1::ReplicaSet& record) {
+  if (record.epoch() != answered_epoch_ && !may_support(record)) return false;
+  answered_epoch_ = record.epoch();
+  promises_[record.leader()] = context_.now() + context_.timeouts.failure;
+  return true;
+}
+
+std::optional<v1::AppendReply> Following::on_append(const v1::ReplicaSet& record,
+                                                    const v1::Append& append,
+                                                    std::span<const SharedBytes> parts) {
+  // An old disk image does not show that the leader has been replaced, but etcd does.
+  const bool usable =
+      append.session() == session_ && context_.records.has_tried() && may_answer(record);
+  const bool same_round = reply_.epoch() == append.epoch() && reply_.round() == append.round();
+  reply_ = reply_to(append, usable ? accept(append, parts) : v1::AppendReply::RESULT_RETRY);
+  reply_.set_session(session_);
+  reply_.set_version(record.version());
+  reply_.set_last_index(log_.last().index);
+  reply_.set_committed(log_.applied());
+  if (reply_.result() != v1::AppendReply::RESULT_MATCHED) return reply_;
+  reply_.set_synced(std::min(matched_, log_.synced()));
+  // The acknowledgement of new entries follows when they are synced.
+  if (!parts.empty() && same_round) return std::nullopt;
+  acknowledged_ = reply_.synced();
+  return reply_;
+}
+
+v1::AppendReply::Result Following::accept(const v1::Append& append,
+                                          std::span<const SharedBytes> parts) {
+  if (!log_.matches({append.previous_epoch(), append.previous_index()})) {
+    return v1::AppendReply::RESULT_MISMATCHED;
+  }
+  has_matched_ |= !parts.empty();
+  matched_ = append.previous_index();
+  for (std::size_t at = 0; at < parts.size(); at += 2) {
+    const std::optional<EntryStamp> stamp = EntryStamp::read(parts[at].view());
+    const Status appended =
+        stamp && stamp->position.index == ++matched_ && stamp->position.epoch <= append.epoch()
+            ? log_.append(parts[at], parts[at + 1])
+            : Status(Code::kCorruption, "the leader sent an entry out of order");
+    if (appended) continue;
+    if (appended.code() == Code::kCorruption && !std::exchange(reported_refusal_, true)) {
+      context_.node.log.error("entry_refused", {{"shard", append.shard()}, {"reason", appended}});
+    }
+    return v1::AppendReply::RESULT_RETRY;
+  }
+  log_.commit(std::min(append.committed(), matched_));
+  log_.trim(append.keep_after(), false);
+  if (matched_ >= std::max(append.committed(), log_.base().index) &&
+      log_.position(matched_).epoch == append.epoch()) {
+    complete_ = true;
+  }
+  if (append.handover_token() != 0) {
+    handover_token_ = append.handover_token();
+    handover_ = append.handover();
+    handover_position_ = log_.last();
+  }
+  return v1::AppendReply::RESULT_MATCHED;
+}
+
+std::optional<v1::AppendReply> Following::take_acknowledgement() {
+  const std::uint64_t synced = std::min(matched_, log_.synced());
+  if (reply_.result() != v1::AppendReply::RESULT_MATCHED || synced <= acknowledged_) return {};
+  reply_.set_synced(acknowledged_ = synced);
+  return reply_;
+}
+
+std::optional<v1::ShardHandover> Following::take_handover() {
+  const std::string bytes = std::exchange(handover_, {});
+  v1::ShardHandover handover;
+  if (bytes.empty() || handover_position_ != log_.last() || !handover.ParseFromString(bytes)) {
+    return std::nullopt;
+  }
+  return handover;
+}
+
+}  // namespace segue::node

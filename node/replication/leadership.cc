@@ -1,0 +1,284 @@
+#include "node/replication/leadership.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/catalog/replica_sets.h"
+#include "common/text/number_format.h"
+#include "node/replication/replica_choice.h"
+
+namespace segue::node {
+
+Leadership::Leadership(ReplicationContext& context, ReplicaLog& log, const v1::ReplicaSet& record,
+                       std::optional<v1::ShardHandover> handover)
+    : context_(context),
+      log_(log),
+      record_(record),
+      shard_(shard_of(record)),
+      epoch_(record.epoch()),
+      began_(context.now()),
+      handover_(std::move(handover)),
+      paused_at_(began_),
+      commit_progress_at_(began_) {
+  // A shard that is being converted is still served from its single copy.
+  if (is_serving()) handover_ = context_.host.pause(shard_);
+}
+
+Leadership::~Leadership() {
+  stop_serving();
+  log_.lead(0);
+  context_.node.host.throttle(shard_, false);
+}
+
+void Leadership::stop_serving() {
+  if (is_serving()) {
+    handover_ = context_.host.pause(shard_);
+    paused_at_ = context_.now();
+  }
+  if (!context_.host.follow(shard_)) handover_.reset();
+}
+
+void Leadership::follow_record() {
+  if (followers_) followers_->follow_record();
+}
+
+void Leadership::on_reply(const std::string& node, const v1::AppendReply& reply) {
+  FollowerStream* follower = followers_ ? followers_->find(node) : nullptr;
+  if (follower == nullptr || reply.epoch() != epoch_ || !follower->on_reply(reply)) return;
+  // The follower has restarted or granted a poll, so another member may be about to lead with a log
+  // that has lost what it acknowledged. After a handover, the follower itself may already have led.
+  if (handover_token_ != 0) resigned_ = true;
+  for (FollowerStream& each : followers_->all()) each.start_round();
+}
+
+// ---- The log
+
+bool Leadership::begin() {
+  if (first_index_ == 0) {
+    const ShardStatus status = *context_.node.host.status(shard_);
+    if (!status.replicated && status.applied < status.last_index) return false;
+    context_.host.follow(shard_);
+    log_.lead(epoch_, record_.growing(), [this] { return context_.catalog.position().index; });
+    if (!log_.propose(PlacementCommand{record_}, true)) return false;
+    first_index_ = log_.last().index;
+  }
+  // Followers discard entries for this epoch's, so a restart must not make this node forget it.
+  if (log_.synced() < first_index_) return false;
+  followers_.emplace(context_, log_, record_, first_index_);
+  return true;
+}
+
+void Leadership::step() {
+  if (resigned_ || (!followers_ && !begin())) return;
+  if (log_.newest_record().version() < record_.version()) {
+    (void)log_.propose(PlacementCommand{record_}, true);  // repeated if the WAL is full
+  }
+  if (const std::uint64_t index = followers_->synced_everywhere(); index >= first_index_) {
+    log_.commit(index);
+  }
+  const std::uint64_t keep_after = followers_->keep_after();
+  const bool catching_up = std::ranges::any_of(followers_->all(), [&](const auto& follower) {
+    return follower.reached() < log_.applied() && follower.is_healthy();
+  });
+  log_.trim(keep_after, catching_up || rebuilding_ != 0);
+  context_.node.host.throttle(shard_, holds_publishers_ || followers_->is_blocked());
+  for (FollowerStream& follower : followers_->all()) follower.send_heartbeat(keep_after);
+
+  if (!successor_.empty()) return continue_handover();
+  if (is_serving() || !can_serve()) return;
+  context_.host.resume(shard_, handover_ ? &*handover_ : nullptr);
+  handover_.reset();
+  context_.node.log.info("shard_serving", {{"shard", shard_}, {"epoch", epoch_}});
+}
+
+bool Leadership::can_serve() const {
+  return log_.applied() == log_.last().index && followers_->has_lease() &&
+         followers_->synced_everywhere() >= first_index_ &&
+         context_.catalog.position().index.value >= log_.state().catalog_index &&
+         !context_.catalog.position().is_empty();
+}
+
+bool Leadership::send() {
+  if (!followers_ || resigned_) return false;
+  bool sent = false;
+  const std::uint64_t keep_after = followers_->keep_after();
+  for (FollowerStream& follower : followers_->all()) sent |= follower.send_entries(keep_after);
+  return sent;
+}
+
+bool Leadership::has_unsent() const {
+  return followers_ && !resigned_ &&
+         std::ranges::any_of(followers_->all(), &FollowerStream::has_unsent);
+}
+
+// ---- Timers
+
+void Leadership::on_tick() {
+  if (!followers_) {
+    resigned_ |= count_in_sync(record_) > record_.min_in_sync() &&
+                 context_.now() - began_ >= context_.timeouts.failure;
+    return;
+  }
+  const TimePoint now = context_.now();
+  for (FollowerStream& follower : followers_->all()) follower.on_tick();
+  if (std::exchange(committed_at_last_tick_, log_.applied()) != log_.applied() ||
+      log_.applied() == log_.last().index) {
+    commit_progress_at_ = now;
+  }
+  const bool stuck = now - commit_progress_at_ >= context_.timeouts.patience() ||
+                     (count_in_sync(record_) < record_.min_in_sync() && !record_.growing());
+  if (is_serving() && (stuck || !followers_->has_lease())) {
+    stop_serving();
+    context_.node.log.warn("shard_paused", {{"shard", shard_}, {"reason", problem()}});
+  }
+  if (context_.disk_stalled && followers_->healthy_members() >= record_.min_in_sync()) {
+    resigned_ = true;
+  }
+  if (!successor_.empty() && now - paused_at_ >= context_.timeouts.lease()) {
+    // The successor needs this node's acknowledgement, so it cannot serve at the same time.
+    successor_.clear();
+    next_handover_ = now + context_.timeouts.patience();
+    stop_serving();
+  }
+  if (resigned_ || !successor_.empty() || context_.records.is_swapping(shard_)) return;
+  followers_->update_joining();
+  if (!context_.records.can_swap(shard_)) return;
+  change_record();
+  if (context_.records.can_swap(shard_)) start_handover();
+}
+
+void Leadership::change_record() {
+  // Until the members have answered, the previous leader may still be serving with their help.
+  const bool alone = count_in_sync(record_) == 1;
+  if (log_.applied() < first_index_ && !alone &&
+      context_.now() - began_ < context_.timeouts.predecessor()) {
+    return;
+  }
+  if (std::optional<v1::ReplicaSet> next = followers_->plan(rebuilding_)) {
+    context_.records.swap(std::move(*next));
+  }
+}
+
+// ---- Handover
+
+std::string Leadership::choose_successor() const {
+  if (!followers_ || !is_serving()) return {};
+  const v1::ShardPlacement& placement = context_.placement(shard_);
+  const std::vector<std::string> wanted = followers_->wanted_nodes();
+  const bool urgent = context_.health.leaving() || context_.health.disk_full();
+  const bool unwanted = std::ranges::count(wanted, context_.self()) == 0;
+  const FollowerStream* best = nullptr;
+  const auto rank = [&](const FollowerStream& follower) {
+    const bool has_routers =
+        static_cast<std::size_t>(context_.link(follower.node())->state().routers_size()) >=
+        context_.routers();
+    return std::pair(!has_routers,
+                     replica_rank(shard_, follower.node(), preferred_leader(placement)));
+  };
+  for (const FollowerStream& follower : followers_->all()) {
+    if (!followers_->is_required(follower)) continue;
+    // The log must commit before the handover.
+    const ReplicaLink* link = context_.link(follower.node());
+    if (link == nullptr || follower.state() != FollowerStream::State::kStreaming ||
+        !follower.is_responsive()) {
+      return {};
+    }
+    if (follower.joining || !follower.is_healthy() || link->health().disk_full()) continue;
+    const bool is_home = follower.node() == preferred_leader(placement) &&
+                         (placement.has_move() ||
+                          context_.now() - follower.changed_at >= context_.timeouts.patience());
+    const bool suits = urgent || (std::ranges::count(wanted, follower.node()) > 0 &&
+                                  (is_home || unwanted) && !rank(follower).first);
+    if (suits && (best == nullptr || rank(follower) < rank(*best))) best = &follower;
+  }
+  return best != nullptr ? best->node() : std::string();
+}
+
+void Leadership::start_handover() {
+  const bool at_home = preferred_leader(context_.placement(shard_)) == context_.self();
+  const bool urgent = context_.health.leaving() || context_.health.disk_full();
+  // A handover would restart the snapshot that this node is sending.
+  if (context_.now() < next_handover_ || (!urgent && (at_home || rebuilding_ != 0))) return;
+  successor_ = choose_successor();
+  if (successor_.empty()) return;
+  handover_ = context_.host.pause(shard_);
+  paused_at_ = context_.now();
+}
+
+void Leadership::continue_handover() {
+  FollowerStream* successor = followers_->find(successor_);
+  if (successor == nullptr || log_.applied() < log_.last().index ||
+      successor->synced() < log_.last().index || !context_.records.can_swap(shard_)) {
+    return;
+  }
+  stop_serving();
+  v1::ReplicaSet next = record_;
+  next.set_epoch(epoch_ + 1);
+  next.set_leader(successor_);
+  handover_token_ = context_.records.swap(std::move(next));
+  successor->send_handover(handover_token_, handover_ ? &*handover_ : nullptr);
+}
+
+// ---- Snapshots
+
+const FollowerStream* Leadership::find_snapshot_target() const {
+  if (!followers_ || !successor_.empty()) return nullptr;
+  const auto found = std::ranges::find_if(followers_->all(), &FollowerStream::needs_snapshot);
+  return found != followers_->all().end() ? &*found : nullptr;
+}
+
+const FollowerStream* Leadership::find_copy(std::uint64_t copy) const {
+  if (!followers_) return nullptr;
+  const auto found = std::ranges::find(followers_->all(), copy, &FollowerStream::copy);
+  return found != followers_->all().end() ? &*found : nullptr;
+}
+
+void Leadership::set_rebuilding(std::uint64_t copy, bool holds_publishers) {
+  rebuilding_ = copy;
+  holds_publishers_ = holds_publishers;
+}
+
+// ---- Reports
+
+std::string Leadership::problem() const {
+  if (is_serving() || !successor_.empty()) return {};
+  const std::uint32_t in_sync = count_in_sync(record_);
+  std::string reason;
+  if (in_sync < record_.min_in_sync() && !record_.growing()) {
+    reason = fmt::format("too few replicas: {} in sync, but min_in_sync is {}", in_sync,
+                         record_.min_in_sync());
+  } else if (context_.disk_stalled) {
+    reason = fmt::format("the disk of its leader {} is not responding", context_.self());
+  } else if (followers_) {
+    for (const FollowerStream& follower : followers_->all()) {
+      if (!followers_->is_required(follower) || follower.is_healthy()) continue;
+      reason += fmt::format("{}replica {} is not {}", reason.empty() ? "too few replicas: " : ", ",
+                            follower.node(), follower.is_responsive() ? "syncing" : "responding");
+    }
+  }
+  if (reason.empty() && context_.catalog.position().index.value < log_.state().catalog_index) {
+    return fmt::format("its leader {} is waiting for a newer catalog", context_.self());
+  }
+  const std::string store = context_.records.problem();
+  return reason.empty() || store.empty() ? reason : fmt::format("{}; {}", reason, store);
+}
+
+void Leadership::describe(v1::ReplicaReport& report) const {
+  report.set_role(v1::ReplicaReport::ROLE_LEADER);
+  report.set_serving(is_serving());
+  if (!followers_) return;
+  for (const FollowerStream& follower : followers_->all()) {
+    v1::ReplicaReport::Follower& described = *report.add_followers();
+    described.set_node(follower.node());
+    described.set_responsive(follower.is_responsive());
+    described.set_rebuilding(follower.state() > FollowerStream::State::kStreaming);
+    // A follower that has not answered in this epoch lacks at least the epoch's entries.
+    const std::uint64_t reached = follower.reached() > 0 ? follower.reached() : first_index_ - 1;
+    described.set_lag_entries(log_.last().index - reached);
+    described.set_lag_bytes(log_.bytes_after(reached));
+  }
+}
+
+}  // namespace segue::node

@@ -1,0 +1,88 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "node/replication/follower_set.h"
+
+namespace segue::node {
+
+/// Leads one shard for one epoch: commits its log, serves it while the lease holds, changes its
+/// record and hands it over. Reactor thread only.
+class Leadership {
+ public:
+  /// `record` is the node's current record, and names it as the leader. `handover` comes from the
+  /// previous leader, whose entire log this node has. The references must outlive this object, and
+  /// the shard must stay open.
+  Leadership(ReplicationContext& context, ReplicaLog& log, const v1::ReplicaSet& record,
+             std::optional<v1::ShardHandover> handover);
+  /// Stops serving, and makes the shard a follower.
+  ~Leadership();
+  Leadership(const Leadership&) = delete;
+  Leadership& operator=(const Leadership&) = delete;
+
+  std::uint64_t epoch() const { return epoch_; }
+  /// Call when the record has changed within the epoch.
+  void follow_record();
+  /// Returns true if `record`, of a later epoch, is the result of this leader's handover.
+  bool has_handed_over_with(const v1::ReplicaSet& record) const {
+    return record.token() == handover_token_;
+  }
+  void on_reply(const std::string& node, const v1::AppendReply& reply);
+
+  /// Commits, serves and hands over as far as the answers so far allow.
+  void step();
+  /// Sends each follower its next entries. Returns true if it sent any.
+  bool send();
+  bool has_unsent() const;
+  /// Checks the lease, sends heartbeats and changes the record.
+  void on_tick();
+  /// Returns true if this node must stop leading, although the record still names it.
+  bool must_resign() const { return resigned_; }
+
+  /// Returns a follower that waits for a snapshot, or null.
+  const FollowerStream* find_snapshot_target() const;
+  /// Returns the stream of the replica with `copy`, or null.
+  const FollowerStream* find_copy(std::uint64_t copy) const;
+  /// Records that `copy` is receiving a snapshot, or none if it is 0, and whether publishers must
+  /// wait for the transfer.
+  void set_rebuilding(std::uint64_t copy, bool holds_publishers);
+  /// Returns true if a node that shuts down should wait for this shard to be handed over.
+  bool can_hand_over() const { return !successor_.empty() || !choose_successor().empty(); }
+
+  bool is_serving() const { return context_.node.serves(shard_); }
+  /// Returns why the shard is not served. Returns an empty string during a short pause too.
+  std::string problem() const;
+  void describe(v1::ReplicaReport& report) const;
+
+ private:
+  bool begin();
+  bool can_serve() const;
+  void stop_serving();
+  void change_record();
+  std::string choose_successor() const;
+  void start_handover();
+  void continue_handover();
+
+  ReplicationContext& context_;
+  ReplicaLog& log_;
+  const v1::ReplicaSet& record_;
+  const ShardId shard_;
+  const std::uint64_t epoch_;
+  const TimePoint began_;
+  std::optional<v1::ShardHandover> handover_;  // for whichever node serves next
+  std::uint64_t first_index_ = 0;              // 0 until the epoch's first entry is logged
+  std::optional<FollowerSet> followers_;       // set once that entry is synced
+  std::uint64_t rebuilding_ = 0;
+  bool holds_publishers_ = false;
+  TimePoint paused_at_;
+  TimePoint commit_progress_at_;
+  std::uint64_t committed_at_last_tick_ = 0;
+  std::string successor_;  // set during a handover
+  std::uint64_t handover_token_ = 0;
+  TimePoint next_handover_{};
+  bool resigned_ = false;
+};
+
+}  // namespace segue::node

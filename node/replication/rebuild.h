@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "node/move/shard_sender.h"
+#include "node/replication/leadership.h"
+
+namespace segue::node {
+
+/// Sends a snapshot of a shard to a new replica, and then the WAL, until the replica has reached
+/// the entries that the leader has in memory. Uses the transfer of shard moves. Reactor thread
+/// only.
+class Rebuild {
+ public:
+  /// `context` must outlive this object, and the shard must stay open.
+  Rebuild(ReplicationContext& context, ShardId shard, const FollowerStream& target,
+          std::uint64_t bytes_per_second);
+
+  ShardId shard() const { return shard_; }
+  const std::string& node() const { return node_; }
+  /// Advances the transfer. Returns true once it is complete or no longer needed. An error is
+  /// final.
+  Result<bool> step(Leadership& leadership);
+  TimePoint next_timer() const { return link_.next_timer(); }
+
+ private:
+  ReplicationContext& context_;
+  const ShardId shard_;
+  const std::string node_;
+  const std::uint64_t copy_;
+  const std::uint64_t bytes_per_second_;
+  TransferLink link_;
+  Convergence convergence_;
+  bool offered_ = false;
+  TimePoint began_{};
+  std::optional<ShardSender> sender_;
+};
+
+}  // namespace segue::node

@@ -1,0 +1,355 @@
+#include "node/replication/replica.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/catalog/replica_sets.h"
+#include "node/replication/replica_choice.h"
+
+namespace segue::node {
+
+ReplicaLog* Replica::usable_log() const {
+  const v1::ReplicaSet::Replica* listed =
+      record() != nullptr ? find_replica(*record(), context_.self()) : nullptr;
+  const auto copy = context_.node.copies.copy(shard_);
+  if (listed == nullptr || !copy || copy->dropped || copy->id != listed->copy() || changing_copy_) {
+    return nullptr;
+  }
+  ReplicaLog* log = context_.host.log(shard_);
+  return log != nullptr && log->damage().empty() ? log : nullptr;
+}
+
+// ---- Roles
+
+void Replica::step() {
+  follow_record();
+  if (!leadership_) return;
+  leadership_->step();
+  if (leadership_->must_resign()) end_leadership();
+}
+
+void Replica::follow_record() {
+  const v1::ReplicaSet* current = record();
+  if (current == nullptr || closed_) return;
+  const bool changed = std::exchange(seen_version_, current->version()) != current->version();
+  const bool new_epoch = std::exchange(seen_epoch_, current->epoch()) != current->epoch();
+  ReplicaLog* log = usable_log();
+  if (leadership_ && (new_epoch || log == nullptr)) end_leadership();
+  if (changed || log == nullptr) election_.reset();
+  if (changed && leadership_) leadership_->follow_record();
+  if (new_epoch) {
+    heard_at_ = context_.now();
+    leader_restarted_ = current->leader() == context_.self();
+  }
+  if (log == nullptr) return following_.reset();
+  if (!following_) following_.emplace(context_, *log);
+
+  const bool handed_over = current->token() == following_->handover_token();
+  if (leadership_ || current->leader() != context_.self() || current->epoch() == led_epoch_ ||
+      (current->token() != claim_token_ && !handed_over) || !following_->may_support(*current)) {
+    return;
+  }
+  if (!handed_over && log->is_active()) {
+    ++context_.counted.failovers;
+    context_.node.log.warn("shard_claimed", {{"shard", shard_}, {"epoch", current->epoch()}});
+  }
+  led_epoch_ = current->epoch();
+  election_.reset();
+  following_->set_complete();
+  following_->start_session();
+  leadership_.emplace(context_, *log, *current,
+                      handed_over ? following_->take_handover() : std::nullopt);
+  claim_token_ = 0;
+  context_.host.logs().changed.insert(shard_);
+}
+
+void Replica::end_leadership() {
+  const v1::ReplicaSet& current = *record();
+  if (leadership_->has_handed_over_with(current)) {
+    ++context_.counted.handovers;
+    context_.node.log.info("shard_handed_over", {{"shard", shard_}, {"node", current.leader()}});
+    if (ReplicaLink* link = context_.link(current.leader()))
+      *link->requests().add_records() = current;
+  } else if (!closed_) {
+    context_.node.log.warn("leadership_ended",
+                           {{"shard", shard_}, {"epoch", leadership_->epoch()}});
+  }
+  leadership_.reset();
+  heard_at_ = context_.now();
+}
+
+void Replica::close() {
+  closed_ = true;
+  if (leadership_) end_leadership();
+}
+
+void Replica::on_tick() {
+  if (record() == nullptr) return create_record();
+  if (forcing_) (void)force_leader();
+  follow_record();
+  const ReplicaLog* log = context_.host.log(shard_);
+  if (log != nullptr && !log->damage().empty() && !std::exchange(counted_damage_, true)) {
+    ++context_.counted.damaged_copies;
+  }
+  if (leadership_) return leadership_->on_tick();
+  // A node whose data predates the conversion may still be serving its single copy.
+  if (context_.node.serves(shard_)) {
+    context_.host.pause(shard_);
+  } else if (log != nullptr && !log->is_active()) {
+    const ShardStatus status = *context_.node.host.status(shard_);
+    if (status.applied == status.last_index) context_.host.follow(shard_);
+  }
+  drop_unlisted_copy();
+  run_election();
+}
+
+// ---- The copy
+
+void Replica::drop_unlisted_copy() {
+  const auto copy = context_.node.copies.copy(shard_);
+  const v1::ReplicaSet::Replica* listed = find_replica(*record(), context_.self());
+  if (changing_copy_ || forcing_ || !copy || copy->dropped ||
+      copy->version >= record()->version() || (listed != nullptr && listed->copy() == copy->id)) {
+    return;
+  }
+  changing_copy_ = true;
+  counted_damage_ = false;
+  context_.node.end_transfer(shard_);
+  context_.node.host.close(shard_);
+  context_.node.copies.drop(shard_, record()->version(), [this](const Status& status) {
+    changing_copy_ = false;
+    if (status) return context_.node.log.info("shard_dropped", {{"shard", shard_}});
+    context_.node.log.warn("shard_not_dropped", {{"shard", shard_}, {"reason", status}});
+  });
+}
+
+void Replica::create_copy(std::uint64_t id, std::uint64_t version) {
+  if (std::exchange(changing_copy_, true)) return;
+  context_.node.copies.set_copy(shard_, id, version, [this](const Status& status) {
+    changing_copy_ = false;
+    if (status && !context_.node.host.status(shard_)) {
+      SEGUE_CHECK(context_.node.host.open({shard_, {}, {}, {}}).is_ok());
+    }
+  });
+}
+
+std::uint64_t Replica::awaited_copy() const {
+  const v1::ReplicaSet::Replica* listed =
+      record() != nullptr ? find_replica(*record(), context_.self()) : nullptr;
+  if (listed == nullptr || listed->in_sync() || changing_copy_ || forcing_) return 0;
+  return following_ && following_->has_matched() ? 0 : listed->copy();
+}
+
+void Replica::create_record() {
+  const v1::ShardPlacement& placement = context_.placement(shard_);
+  if (placement.node() != context_.self() || placement.has_replica_set()) return;
+  const bool is_new = placement.mode() == v1::ShardPlacement::MODE_REPLICATED;
+  const auto copy = context_.node.copies.copy(shard_);
+  // An unused shard has no files. It needs some before the conversion, to differ from a lost one.
+  if (!copy && (is_new || context_.node.serves(shard_))) return create_copy(placement.copy(), 0);
+  if (!is_replicated(placement) || !copy || copy->dropped || copy->id != placement.copy() ||
+      !context_.records.can_swap(shard_)) {
+    return;
+  }
+  if (!context_.node.host.status(shard_)) return create_copy(copy->id, copy->version);
+  // The log of shard 0 continues the catalog that this node has saved.
+  if (shard_ == kCatalogCarrier && !context_.catalog.is_written()) return;
+  v1::ReplicaSet first;
+  first.set_shard(shard_.value);
+  first.set_version(placement.version() + 1);
+  first.set_history(context_.catalog.position().history);
+  first.set_epoch(placement.epoch());
+  first.set_growing(!is_new);
+  claim_alone(std::move(first));
+}
+
+void Replica::claim_alone(v1::ReplicaSet first) {
+  first.set_epoch(first.epoch() + 1);
+  first.set_leader(context_.self());
+  first.set_factor(context_.config.factor);
+  first.set_min_in_sync(context_.config.min_in_sync);
+  first.clear_replicas();
+  v1::ReplicaSet::Replica& only = *first.add_replicas();
+  only.set_node(context_.self());
+  only.set_copy(context_.node.copies.copy(shard_)->id);
+  only.set_in_sync(true);
+  claim_token_ = context_.records.swap(std::move(first));
+}
+
+Status Replica::force_leader() {
+  const auto refuse = [this](std::string_view reason) {
+    forcing_ = false;
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("node {} cannot be forced to lead shard {}: {}", context_.self(),
+                              shard_.value, reason));
+  };
+  if (record() == nullptr) return refuse("the shard has no record in etcd");
+  if (const std::string store = context_.records.problem(); !store.empty()) return refuse(store);
+  const ReplicaLog* log = context_.host.log(shard_);
+  if (log != nullptr && !log->damage().empty()) {
+    return refuse("its copy is damaged; restart the node, and try again");
+  }
+  forcing_ = true;
+  if (changing_copy_ || !context_.records.can_swap(shard_)) return {};
+  if (log == nullptr) {
+    context_.node.end_transfer(shard_);
+    create_copy(context_.node.random.next_u64() | 1, record()->version() + 1);
+    return {};
+  }
+  forcing_ = false;
+  context_.node.log.warn("leader_forced", {{"shard", shard_}, {"last_index", log->last().index}});
+  v1::ReplicaSet forced = *record();
+  forced.set_growing(true);
+  claim_alone(std::move(forced));
+  return {};
+}
+
+// ---- Following
+
+std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const v1::Append& append,
+                                                  std::span<const SharedBytes> parts) {
+  follow_record();
+  const v1::ReplicaSet* current = record();
+  if (current == nullptr || current->epoch() != append.epoch() || current->leader() != node ||
+      leadership_) {
+    return reply_to(append, v1::AppendReply::RESULT_RETRY);
+  }
+  heard_at_ = context_.now();
+  leader_restarted_ = false;
+  election_.reset();
+  if (following_) return following_->on_append(*current, append, parts);
+
+  const auto copy = context_.node.copies.copy(shard_);
+  if (append.create_copy() != 0 && append.create_copy() == awaited_copy() &&
+      (!copy || copy->dropped)) {
+    context_.node.end_transfer(shard_);
+    create_copy(append.create_copy(), current->version());
+  }
+  v1::AppendReply reply = reply_to(append, v1::AppendReply::RESULT_NO_COPY);
+  reply.set_version(current->version());
+  return reply;
+}
+
+std::optional<v1::AppendReply> Replica::take_acknowledgement() {
+  return following_ && !leadership_ ? following_->take_acknowledgement() : std::nullopt;
+}
+
+// ---- Elections
+
+bool Replica::suspects_leader(Duration extra) const {
+  if (context_.health.leaving()) return false;
+  // A node with a bad disk takes part only if the others cannot do without it.
+  const bool sick = context_.disk_stalled || context_.health.disk_full();
+  const Duration wait = sick                ? context_.timeouts.patience()
+                        : leader_restarted_ ? Duration::zero()
+                                            : context_.timeouts.failure;
+  return context_.now() - heard_at_ >= wait + extra;
+}
+
+v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
+  follow_record();
+  v1::Vote vote;
+  vote.set_shard(shard_.value);
+  vote.set_version(poll.version());
+  if (record() == nullptr || record()->version() != poll.version() || leadership_) return vote;
+  leader_restarted_ |= node == record()->leader();
+  if (!following_) {
+    if (!changing_copy_) vote.set_result(v1::Vote::RESULT_NO_COPY);
+  } else if (suspects_leader()) {
+    following_->start_session();
+    vote.set_result(v1::Vote::RESULT_GRANTED);
+    vote.set_last_epoch(usable_log()->last().epoch);
+    vote.set_last_index(usable_log()->last().index);
+  }
+  return vote;
+}
+
+void Replica::run_election() {
+  const v1::ReplicaSet& current = *record();
+  if (!following_ || !is_in_sync(current, context_.self()) || !suspects_leader() ||
+      current.token() == claim_token_) {
+    return election_.reset();
+  }
+  // Members take turns by rank, so that the shards of a failed node are spread over the others.
+  const auto rank = [&](const std::string& node) {
+    return replica_rank(shard_, node, preferred_leader(context_.placement(shard_)));
+  };
+  const auto ahead = std::ranges::count_if(current.replicas(), [&](const auto& replica) {
+    return replica.in_sync() && replica.node() != current.leader() &&
+           rank(replica.node()) < rank(context_.self());
+  });
+  if (!suspects_leader(context_.timeouts.tick() * 2 * ahead)) return;
+  if (!election_) election_.emplace(context_, current);
+  election_->poll();
+  on_vote({}, {});
+}
+
+void Replica::on_vote(const std::string& node, const v1::Vote& vote) {
+  follow_record();
+  if (!election_) return;
+  election_->on_vote(node, vote);
+  if (!context_.records.can_swap(shard_)) return;
+  if (auto claim = election_->decide(usable_log()->last(), following_->is_complete())) {
+    claim_token_ = context_.records.swap(std::move(*claim));
+  }
+}
+
+// ---- Reports
+
+bool Replica::delays_shutdown() const {
+  const v1::ReplicaSet* current = record();
+  if (current == nullptr || !is_in_sync(*current, context_.self())) return false;
+  if (leadership_) return leadership_->can_hand_over();
+  const auto staying = std::ranges::count_if(current->replicas(), [&](const auto& replica) {
+    const ReplicaLink* link = context_.link(replica.node());
+    return replica.in_sync() && link != nullptr && !link->health().leaving();
+  });
+  // A successor needs this node for its first entry, even if the set cannot shrink.
+  const ReplicaLog* log = usable_log();
+  const bool awaited = log != nullptr && log->state().record.epoch() < current->epoch();
+  return context_.link(current->leader()) != nullptr &&
+         (awaited || staying >= current->min_in_sync());
+}
+
+std::string Replica::problem() const {
+  if (leadership_) return leadership_->problem();
+  if (election_) return election_->problem();
+  if (record() == nullptr || !is_in_sync(*record(), context_.self()) || following_) return {};
+  const ReplicaLog* log = context_.host.log(shard_);
+  return fmt::format("the copy on node {} is {}", context_.self(),
+                     log != nullptr && !log->damage().empty() ? "damaged" : "lost");
+}
+
+std::optional<v1::ShardNotice> Replica::notice() const {
+  if (record() == nullptr) return std::nullopt;
+  v1::ShardNotice announced;
+  announced.set_shard(shard_.value);
+  announced.set_epoch(record()->epoch());
+  announced.set_leads(leadership_.has_value());
+  if (leadership_ || suspects_leader()) announced.set_problem(problem());
+  if (!leadership_ && announced.problem().empty()) return std::nullopt;
+  return announced;
+}
+
+std::optional<v1::ReplicaReport> Replica::report() const {
+  if (record() == nullptr || find_replica(*record(), context_.self()) == nullptr)
+    return std::nullopt;
+  v1::ReplicaReport described;
+  described.set_shard(shard_.value);
+  described.set_node(context_.self());
+  *described.mutable_replica_set() = *record();
+  described.set_problem(problem());
+  if (const ReplicaLog* log = usable_log()) {
+    described.set_role(v1::ReplicaReport::ROLE_FOLLOWER);
+    described.set_last_epoch(log->last().epoch);
+    described.set_last_index(log->last().index);
+    described.set_committed(log->applied());
+    described.set_last_message_ms(log->last_message_ms());
+  }
+  if (leadership_) leadership_->describe(described);
+  return described;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,82 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+
+#include "node/replication/election.h"
+#include "node/replication/following.h"
+#include "node/replication/leadership.h"
+
+namespace segue::node {
+
+/// This node's part in one replicated shard. Creates and drops the copy as the record demands, and
+/// switches between following, standing for election and leading. Reactor thread only.
+class Replica {
+ public:
+  /// `context` must outlive the replica. Stop the disk before destroying it.
+  Replica(ReplicationContext& context, ShardId shard)
+      : context_(context), shard_(shard), heard_at_(context.now()) {}
+
+  /// Acts on a change of the record or of the log.
+  void step();
+  void on_tick();
+  /// Stops leading for good.
+  void close();
+
+  /// These handle untrusted messages from `node`. See Following::on_append().
+  std::optional<v1::AppendReply> on_append(const std::string& node, const v1::Append& append,
+                                           std::span<const SharedBytes> parts);
+  v1::Vote on_poll(const std::string& node, const v1::Poll& poll);
+  void on_vote(const std::string& node, const v1::Vote& vote);
+  std::optional<v1::AppendReply> take_acknowledgement();
+
+  /// Returns null unless this node leads the shard.
+  Leadership* leadership() { return leadership_ ? &*leadership_ : nullptr; }
+  /// Returns the id of the copy that may arrive as a snapshot, or 0.
+  std::uint64_t awaited_copy() const;
+  /// Makes this node the only replica, with whatever data it has.
+  Status force_leader();
+  /// Returns true if a node that shuts down should wait for this shard's record to change.
+  bool delays_shutdown() const;
+
+  /// Returns nullopt if there is nothing to announce to routers.
+  std::optional<v1::ShardNotice> notice() const;
+  /// Returns nullopt if the record does not list this node.
+  std::optional<v1::ReplicaReport> report() const;
+
+ private:
+  const v1::ReplicaSet* record() const { return context_.records.find(shard_); }
+  /// Returns null unless this node has an intact copy with the id that the record names.
+  ReplicaLog* usable_log() const;
+  void follow_record();
+  void end_leadership();
+  void drop_unlisted_copy();
+  /// Gives the copy an identity, and opens it. Creates it empty if there is none.
+  void create_copy(std::uint64_t id, std::uint64_t version);
+  void create_record();
+  void claim_alone(v1::ReplicaSet first);
+  /// Returns true if the leader has been silent for long enough to support another one.
+  bool suspects_leader(Duration extra = {}) const;
+  void run_election();
+  std::string problem() const;
+
+  ReplicationContext& context_;
+  const ShardId shard_;
+  std::uint64_t seen_version_ = 0;
+  std::uint64_t seen_epoch_ = 0;
+  std::uint64_t led_epoch_ = 0;
+  TimePoint heard_at_;
+  bool leader_restarted_ = false;  // the record's leader is known not to lead
+  std::uint64_t claim_token_ = 0;  // of the last record in which this node named itself
+  bool changing_copy_ = false;
+  bool forcing_ = false;
+  bool counted_damage_ = false;
+  bool closed_ = false;
+  std::optional<Following> following_;  // set while the node has a usable copy
+  std::optional<Election> election_;
+  std::optional<Leadership> leadership_;
+};
+
+}  // namespace segue::node

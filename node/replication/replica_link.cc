@@ -1,0 +1,56 @@
+#include "node/replication/replica_link.h"
+
+#include <utility>
+
+namespace segue::node {
+
+ReplicaLink::ReplicaLink(NodeLink::Options options, const LinkConnector& connect, Listener listener,
+                         const Clock& clock, Random& random, Logger& log)
+    : listener_(std::move(listener)),
+      clock_(clock),
+      transport_(connect(options.endpoint)),
+      link_(std::move(options), *transport_, *this, random, log) {}
+
+void ReplicaLink::on_up(const v1::PeerHelloOk& hello) {
+  ++connection_;
+  state_ = hello.state();
+  health_.Clear();
+  saved_catalog_index_ = {};
+  requests_.Clear();
+  bytes_.clear();
+  sent_bytes_ = received_bytes_ = 0;
+}
+
+void ReplicaLink::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
+  if (frame.has_state()) state_ = frame.state();
+  if (!frame.has_replication()) return;
+  if (!replies_.ParseFromString(frame.replication())) {
+    return link_.reset(Status(Code::kFrameError, "cannot parse replication replies"), clock_.now());
+  }
+  received_bytes_ = replies_.received_bytes();
+  health_ = replies_.health();
+  saved_catalog_index_ = CatalogIndex(replies_.saved_catalog_index());
+  listener_(link_.node_id(), replies_);
+}
+
+v1::ReplicationRequests& ReplicaLink::requests() {
+  has_requests_ = true;
+  return requests_;
+}
+
+void ReplicaLink::add_bytes(const SharedBytes& bytes) {
+  if (bytes.empty()) return;
+  sent_bytes_ += bytes.size();
+  bytes_.push_back(bytes);
+}
+
+void ReplicaLink::flush() {
+  if (!std::exchange(has_requests_, false)) return;
+  v1::PeerFrame frame;
+  requests_.SerializeToString(frame.mutable_replication());
+  link_.send(frame, bytes_, clock_.now());
+  requests_.Clear();
+  bytes_.clear();
+}
+
+}  // namespace segue::node

@@ -1,0 +1,75 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "common/config/config.h"
+#include "node/catalog/node_catalog.h"
+#include "node/host/replica_host.h"
+#include "node/move/shard_mover.h"
+#include "node/replication/placement_records.h"
+#include "node/replication/replica_link.h"
+
+namespace segue::node {
+
+/// The protocol's timeouts, as fractions of replication.failure_timeout. The comments give the
+/// defaults. See docs/design/replication.md for how they depend on each other.
+struct ReplicationTimeouts {
+  Duration failure{};  // 1.5 s of silence before a leader is replaced
+
+  Duration tick() const { return failure / 30; }           // 50 ms
+  Duration heartbeat() const { return failure * 2 / 15; }  // 200 ms
+  Duration lease() const { return failure * 2 / 3; }       // 1 s, also for removing a follower
+  Duration patience() const { return failure * 2; }        // 3 s that a blocked leader serves on
+  Duration predecessor() const {
+    return failure * 7 / 3;
+  }  // 3.5 s until any old leader has stopped
+};
+
+struct ReplicationStatistics {
+  std::uint64_t failovers = 0;  // epochs that this node has claimed
+  std::uint64_t handovers = 0;  // shards that it has handed over
+  std::uint64_t rebuilds = 0;   // snapshots that it has sent
+  std::uint64_t damaged_copies = 0;
+  std::uint64_t retained_bytes = 0;  // committed entries in memory
+  bool etcd_reachable = false;
+  std::uint64_t frozen_shards = 0;
+};
+
+/// The settings, state and collaborators that the parts of Replicator share.
+struct ReplicationContext {
+  /// Has the node's id, its copies of shards, and a clock that leaves out pauses of the process.
+  MoveContext& node;
+  ReplicaHost& host;
+  NodeCatalog& catalog;
+  PlacementRecords& records;
+  /// Includes pauses, which must end a lease.
+  const Clock& lease_clock;
+  /// Returns the number of connected routers.
+  std::function<std::size_t()> routers;
+
+  ReplicationConfig config = {};
+  ReplicationTimeouts timeouts = {};
+  std::map<std::string, std::string> zones = {};  // by node id, from the configuration
+  std::map<std::string, std::unique_ptr<ReplicaLink>> links = {};
+  v1::ReplicaHealth health = {};
+  bool disk_stalled = false;
+  ReplicationStatistics counted = {};
+
+  const std::string& self() const { return node.options.node_id; }
+  TimePoint now() const { return node.clock.now(); }
+  /// Returns null unless the link to `id` is up.
+  ReplicaLink* link(const std::string& id) const {
+    const auto found = links.find(id);
+    return found != links.end() && found->second->is_up() ? found->second.get() : nullptr;
+  }
+  /// Returns the catalog's record, which is empty until the node has a catalog.
+  const v1::ShardPlacement& placement(ShardId shard) const {
+    return shard.value < catalog.state().shard_count() ? catalog.state().placement(shard)
+                                                       : v1::ShardPlacement::default_instance();
+  }
+};
+
+}  // namespace segue::node

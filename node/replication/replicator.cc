@@ -1,0 +1,412 @@
+#include "node/replication/replicator.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/catalog/replica_sets.h"
+#include "node/replication/catalog_mirror.h"
+
+namespace segue::node {
+namespace {
+
+// A follower reports the bytes that it has received at least this often.
+constexpr std::uint64_t kUnreportedBytes = 512 << 10;
+
+ShardId shard_number(std::uint32_t number) {
+  return ShardId(static_cast<std::uint16_t>(number));
+}
+
+}  // namespace
+
+Replicator::Replicator(std::uint32_t shard_count, Parts parts)
+    : shard_count_(shard_count),
+      parts_(parts),
+      records_(shard_count, parts.mover.context().clock, parts.mover.context().random,
+               parts.mover.context().log),
+      context_{parts.mover.context(),
+               parts.host,
+               parts.catalog,
+               records_,
+               parts.lease_clock,
+               [this] { return parts_.links.count_links(v1::PEER_KIND_ROUTER); }} {}
+
+void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store) {
+  context_.config = config.replication;
+  for (const NodeConfig& node : config.nodes) context_.zones[node.id] = node.zone;
+  rebuild_bytes_per_second_ = config.moves.bytes_per_second;
+  if (store == nullptr) return;
+  records_.set_store(std::move(store));
+  if (is_active()) return;
+  context_.timeouts.failure = config.replication.failure_timeout;
+  leader_peers_.resize(shard_count_);
+  read_other_sources();
+  for (std::uint32_t number = 0; number < shard_count_; ++number) {
+    const ShardId shard = shard_number(number);
+    replicas_.emplace_back(context_, shard);
+    // An empty copy has an identity, but recovery does not open it.
+    const auto copy = context_.node.copies.copy(shard);
+    if (copy && !copy->dropped && !context_.node.host.status(shard)) {
+      SEGUE_CHECK(context_.node.host.open({shard, {}, {}, {}}).is_ok());
+    }
+    if (const ReplicaLog* log = context_.host.log(shard)) records_.learn(log->newest_record());
+  }
+  context_.node.replica_set = [this](ShardId shard) { return records_.find(shard); };
+  context_.node.awaited_copy = [this](ShardId shard) {
+    return replicas_[shard.value].awaited_copy();
+  };
+  context_.node.end_transfer = [this](ShardId shard) {
+    parts_.mover.incoming().abandon(shard);
+    if (rebuild_ && rebuild_->shard() == shard) end_rebuild();
+  };
+}
+
+Replica* Replicator::find(std::uint32_t shard) {
+  return shard < replicas_.size() ? &replicas_[shard] : nullptr;
+}
+
+// ---- Event loop
+
+bool Replicator::poll() {
+  if (!is_active()) return false;
+  const TimePoint now = context_.now();
+  bool more = false;
+  for (const auto& [id, link] : context_.links) more |= link->poll(now);
+  if (now >= next_tick_) tick();
+  step();
+  return more;
+}
+
+void Replicator::tick() {
+  next_tick_ = context_.now() + context_.timeouts.tick();
+  update_links();
+  read_other_sources();
+  context_.disk_stalled = false;
+  for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
+    const ReplicaLog* log = context_.host.log(shard_number(shard));
+    context_.disk_stalled |=
+        log != nullptr && log->sync_stalled_for(context_.now()) >= context_.timeouts.lease();
+  }
+  for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
+    replicas_[shard].on_tick();
+    if (replicas_[shard].leadership() != nullptr) changed_.insert(shard_number(shard));
+    if (leaving_since_ && replicas_[shard].delays_shutdown()) busy_at_ = context_.now();
+  }
+  if (std::exchange(was_ready_, is_ready()) != was_ready_) news_ = true;
+  update_catalog(context_, was_ready_);
+}
+
+void Replicator::update_links() {
+  EndpointMap nodes = context_.catalog.seeds();
+  nodes.erase(context_.self());
+  std::erase_if(context_.links, [&](const auto& link) {
+    const auto wanted = nodes.find(link.first);
+    return wanted == nodes.end() || wanted->second != link.second->endpoint();
+  });
+  for (const auto& [id, endpoint] : nodes) {
+    if (context_.links.contains(id)) continue;
+    NodeLink::Options options = context_.node.options.link;
+    options.node_id = id;
+    options.endpoint = endpoint;
+    options.hello.set_kind(v1::PEER_KIND_REPLICATION);
+    options.reconnect_max = std::min(options.reconnect_max, context_.timeouts.heartbeat());
+    options.reconnect_min = std::min(options.reconnect_min, options.reconnect_max);
+    context_.links[id] = std::make_unique<ReplicaLink>(
+        std::move(options), context_.node.connect, std::bind_front(&Replicator::on_replies, this),
+        context_.node.clock, context_.node.random, context_.node.log);
+  }
+}
+
+void Replicator::read_other_sources() {
+  records_.set_history(context_.catalog.position().history);
+  for (const v1::ShardPlacement& placement : context_.catalog.state().placements()) {
+    records_.learn(placement.replica_set());
+  }
+  for (const auto& [id, link] : context_.links) {
+    for (const v1::ShardNotice& notice : link->state().shards()) {
+      const v1::ReplicaSet* record = records_.find(shard_number(notice.shard()));
+      if (record == nullptr || notice.epoch() > record->epoch()) records_.refresh();
+    }
+  }
+}
+
+bool Replicator::is_ready() const {
+  if (records_.frozen_shards() > 0 || !(was_ready_ || records_.is_reachable())) return false;
+  const auto& placements = context_.catalog.state().placements();
+  return std::ranges::all_of(placements, [this](const v1::ShardPlacement& placement) {
+    return placement.mode() != v1::ShardPlacement::MODE_SINGLE ||
+           placement.node() != context_.self() ||
+           context_.node.copies.copy(placed_shard(placement)).has_value();
+  });
+}
+
+void Replicator::update_health() {
+  const AdmissionControl& admission = context_.host.admission();
+  v1::ReplicaHealth& health = context_.health;
+  health_changed_ |= health.blocked() == admission.admits_transfers() ||
+                     health.disk_full() != admission.out_of_space();
+  health.set_blocked(!admission.admits_transfers());
+  health.set_disk_full(admission.out_of_space());
+}
+
+bool Replicator::step() {
+  if (!is_active()) return false;
+  update_health();
+  records_.step();
+  changed_.merge(records_.take_changed());
+  // Serving and committing can add entries.
+  std::set<ShardId>& logs = context_.host.logs().changed;
+  const bool stepped = !changed_.empty() || !logs.empty();
+  while (!changed_.empty() || !logs.empty()) {
+    changed_.merge(std::exchange(logs, {}));
+    for (const ShardId shard : std::exchange(changed_, {})) step_replica(shard);
+  }
+  const v1::ReplicaSet* carrier = records_.find(kCatalogCarrier);
+  if (carrier != nullptr) context_.catalog.set_carrier_leader(carrier->leader());
+  step_rebuild();
+  send_entries();
+  for (const auto& [id, link] : context_.links) link->flush();
+  send_replies();
+  records_.step();
+  return stepped;
+}
+
+void Replicator::step_replica(ShardId shard) {
+  Replica& replica = replicas_[shard.value];
+  const bool led = replica.leadership() != nullptr;
+  replica.step();
+  const Leadership* leadership = replica.leadership();
+  news_ |= leadership != nullptr && (!led || !leadership->is_serving());
+  if (leadership != nullptr && leadership->has_unsent() &&
+      std::ranges::count(unsent_, shard) == 0) {
+    unsent_.push_back(shard);
+  }
+  const auto caller = callers_.find(leader_peers_[shard.value]);
+  if (caller == callers_.end()) return;
+  if (std::optional<v1::AppendReply> reply = replica.take_acknowledgement()) {
+    *caller->second.replies.add_appends() = std::move(*reply);
+    caller->second.has_replies = true;
+  }
+}
+
+void Replicator::send_entries() {
+  for (std::size_t waiting = 0; waiting < unsent_.size();) {
+    const ShardId shard = unsent_.front();
+    unsent_.pop_front();
+    Leadership* leadership = replicas_[shard.value].leadership();
+    if (leadership == nullptr) continue;
+    const bool sent = leadership->send();
+    if (!leadership->has_unsent()) continue;
+    unsent_.push_back(shard);
+    waiting = sent ? 0 : waiting + 1;
+  }
+}
+
+void Replicator::send_replies() {
+  for (auto& [peer, caller] : callers_) {
+    const std::uint64_t received = caller.replies.received_bytes();
+    if (!caller.has_replies && !health_changed_ &&
+        received < caller.reported_bytes + kUnreportedBytes) {
+      continue;
+    }
+    *caller.replies.mutable_health() = context_.health;
+    caller.replies.set_saved_catalog_index(context_.catalog.saved_index().value);
+    v1::NodeFrame frame;
+    caller.replies.SerializeToString(frame.mutable_replication());
+    parts_.links.send_now(peer, frame);
+    caller.replies.Clear();
+    caller.replies.set_received_bytes(caller.reported_bytes = received);
+    caller.has_replies = false;
+  }
+  health_changed_ = false;
+}
+
+TimePoint Replicator::next_timer() const {
+  if (!is_active()) return TimePoint::max();
+  TimePoint next = rebuild_ ? std::min(next_tick_, rebuild_->next_timer()) : next_tick_;
+  for (const auto& [id, link] : context_.links) next = std::min(next, link->next_timer());
+  return next;
+}
+
+// ---- Snapshots
+
+void Replicator::step_rebuild() {
+  if (rebuild_) {
+    Leadership* leadership = replicas_[rebuild_->shard().value].leadership();
+    const Result<bool> done = leadership != nullptr ? rebuild_->step(*leadership) : true;
+    if (done && !*done) return;
+    if (done) {
+      ++context_.counted.rebuilds;
+    } else {
+      context_.node.log.warn(
+          "rebuild_interrupted",
+          {{"shard", rebuild_->shard()}, {"node", rebuild_->node()}, {"reason", done.status()}});
+    }
+    next_rebuild_ = context_.now() + (done ? Duration::zero() : context_.timeouts.heartbeat());
+    end_rebuild();
+  }
+  if (context_.now() < next_rebuild_ || leaving_since_) return;
+  next_rebuild_ = context_.now() + context_.timeouts.tick();
+  // Shards that are not served come first. Otherwise the choice is random, so that one failing
+  // transfer cannot block the others.
+  const std::uint64_t start = context_.node.random.below(shard_count_);
+  for (std::uint32_t count = 0; count < 2 * shard_count_; ++count) {
+    const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shard_count_));
+    const Leadership* leadership = replicas_[shard.value].leadership();
+    if (leadership == nullptr || (count < shard_count_ && leadership->is_serving())) continue;
+    if (const FollowerStream* target = leadership->find_snapshot_target()) {
+      rebuild_.emplace(context_, shard, *target,
+                       leadership->is_serving() ? rebuild_bytes_per_second_ : 0);
+      return;
+    }
+  }
+}
+
+void Replicator::end_rebuild() {
+  if (Leadership* leadership = replicas_[rebuild_->shard().value].leadership()) {
+    leadership->set_rebuilding(0, false);
+  }
+  rebuild_.reset();
+}
+
+// ---- Shutdown
+
+void Replicator::leave() {
+  leaving_since_ = busy_at_ = context_.now();
+  context_.health.set_leaving(true);
+  health_changed_ = true;
+}
+
+bool Replicator::has_left() const {
+  // Routers need a moment to take their consumers to the new leaders.
+  return !is_active() || !records_.is_reachable() || records_.frozen_shards() > 0 ||
+         context_.now() - busy_at_ >= context_.timeouts.heartbeat() ||
+         context_.now() - *leaving_since_ >= context_.timeouts.patience();
+}
+
+void Replicator::close() {
+  if (rebuild_) end_rebuild();
+  for (Replica& replica : replicas_) replica.close();
+  context_.links.clear();
+}
+
+// ---- Peers
+
+void Replicator::on_peer_up(PeerId peer, const PeerIdentity& identity) {
+  if (identity.kind == v1::PEER_KIND_REPLICATION) callers_[peer].node = identity.id;
+}
+
+Status Replicator::on_requests(PeerId peer, const std::string& serialized,
+                               const SharedBytes& bytes) {
+  const auto found = callers_.find(peer);
+  v1::ReplicationRequests requests;
+  if (!is_active() || found == callers_.end() || !requests.ParseFromString(serialized)) {
+    return Status(Code::kFrameError, is_active() ? "invalid replication requests"
+                                                 : "this node is not configured for replication");
+  }
+  Caller& caller = found->second;
+  caller.replies.set_received_bytes(caller.replies.received_bytes() + bytes.size());
+  const auto add_record = [&](ShardId shard) {
+    if (const v1::ReplicaSet* record = records_.find(shard))
+      *caller.replies.add_records() = *record;
+  };
+  for (const v1::ReplicaSet& record : requests.records()) records_.learn(record);
+
+  std::size_t offset = 0;
+  std::vector<SharedBytes> parts;
+  for (const v1::Append& append : requests.appends()) {
+    parts.clear();
+    for (const v1::Append::Entry& entry : append.entries()) {
+      for (const std::size_t size : {entry.command_bytes(), entry.body_bytes()}) {
+        if (size > bytes.size() - offset) {
+          return Status(Code::kFrameError, "log entries declare more bytes than their frame has");
+        }
+        parts.push_back(bytes.slice(offset, size));
+        offset += size;
+      }
+    }
+    Replica* replica = find(append.shard());
+    if (replica == nullptr) continue;
+    const ShardId shard = shard_number(append.shard());
+    changed_.insert(shard);
+    std::optional<v1::AppendReply> reply = replica->on_append(caller.node, append, parts);
+    if (reply && reply->version() == 0) {
+      add_record(shard);
+    } else {
+      leader_peers_[shard.value] = peer;
+    }
+    if (reply) *caller.replies.add_appends() = std::move(*reply);
+  }
+  for (const v1::Poll& poll : requests.polls()) {
+    Replica* replica = find(poll.shard());
+    if (replica == nullptr) continue;
+    *caller.replies.add_votes() = replica->on_poll(caller.node, poll);
+    add_record(shard_number(poll.shard()));
+  }
+  caller.has_replies = caller.replies.appends_size() + caller.replies.votes_size() > 0;
+  return {};
+}
+
+void Replicator::on_replies(const std::string& node, const v1::ReplicationReplies& replies) {
+  for (const v1::ReplicaSet& record : replies.records()) records_.learn(record);
+  for (const ShardId shard : records_.take_changed()) step_replica(shard);
+  for (const v1::AppendReply& reply : replies.appends()) {
+    Replica* replica = find(reply.shard());
+    if (replica == nullptr || replica->leadership() == nullptr) continue;
+    replica->leadership()->on_reply(node, reply);
+    changed_.insert(shard_number(reply.shard()));
+  }
+  for (const v1::Vote& vote : replies.votes()) {
+    if (Replica* replica = find(vote.shard())) replica->on_vote(node, vote);
+  }
+  // The frame only reports the node's health, which may end a wait for it.
+  if (!replies.appends().empty() || !replies.votes().empty()) return;
+  for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
+    if (replicas_[shard].leadership() != nullptr) changed_.insert(shard_number(shard));
+  }
+}
+
+Status Replicator::override_placement(const v1::OverridePlacement& request) {
+  if (!is_active()) return Status(Code::kPreconditionFailed, "the cluster is not replicated");
+  if (!records_.is_reachable()) return Status(Code::kPreconditionFailed, records_.problem());
+  for (const v1::ReplicaSet& record : request.restore()) records_.restore(record);
+  if (!request.has_force_leader()) return {};
+  Replica* replica = find(request.force_leader());
+  if (replica != nullptr) return replica->force_leader();
+  return Status(Code::kNotFound, fmt::format("there is no shard {}", request.force_leader()));
+}
+
+// ---- Reports
+
+void Replicator::describe(v1::NodeState& state) const {
+  const auto zone = context_.zones.find(context_.self());
+  if (zone != context_.zones.end()) state.set_zone(zone->second);
+  state.set_replicates(was_ready_);
+  state.set_etcd_problem(records_.problem());
+  for (const Replica& replica : replicas_) {
+    if (std::optional<v1::ShardNotice> notice = replica.notice()) {
+      *state.add_shards() = std::move(*notice);
+    }
+  }
+}
+
+std::vector<v1::ReplicaReport> Replicator::reports() const {
+  std::vector<v1::ReplicaReport> described;
+  for (const Replica& replica : replicas_) {
+    if (std::optional<v1::ReplicaReport> report = replica.report()) {
+      described.push_back(std::move(*report));
+    }
+  }
+  return described;
+}
+
+Replicator::Statistics Replicator::statistics() const {
+  Statistics current = context_.counted;
+  current.retained_bytes = context_.host.logs().retained_bytes;
+  current.etcd_reachable = records_.is_reachable();
+  current.frozen_shards = records_.frozen_shards();
+  return current;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,118 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "node/peer/link_server.h"
+#include "node/replication/rebuild.h"
+#include "node/replication/replica.h"
+
+namespace segue::node {
+
+/// Runs the replicas of one node: passes messages, records and timers to them, and sends their
+/// output in batches. See docs/design/replication.md. It is idle until configure() gives it a
+/// store. Reactor thread only.
+class Replicator {
+ public:
+  using Statistics = ReplicationStatistics;
+  struct Parts {
+    ShardMover& mover;
+    ReplicaHost& host;
+    NodeCatalog& catalog;
+    LinkServer& links;
+    const Clock& lease_clock;  // must include pauses of the process
+  };
+
+  /// The objects in `parts` must outlive the replicator. Call close() before stopping the disk, and
+  /// stop the disk before destroying the replicator.
+  Replicator(std::uint32_t shard_count, Parts parts);
+
+  /// Adopts the replication settings and zones of `config`. `store` replaces the current one unless
+  /// it is null.
+  void configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store);
+  bool is_active() const { return !replicas_.empty(); }
+  const ReplicationConfig& config() const { return context_.config; }
+
+  // ---- Event loop
+
+  /// Reads replies and runs the timers. Call first in each loop iteration, so that a node without a
+  /// lease handles no requests. Returns true if more replies may be waiting.
+  bool poll();
+  /// Does the work that is due and sends the output. Call after taking commits from the disk, and
+  /// before flushing it. Returns true if it may have given the disk something to write.
+  bool step();
+  TimePoint next_timer() const;
+  /// Returns and clears whether describe() may give routers something new.
+  bool take_news() { return std::exchange(news_, false); }
+
+  /// Starts to hand over the shards and to leave the in-sync sets.
+  void leave();
+  /// Returns true once leave() has done what it can.
+  bool has_left() const;
+  /// Stops serving. No call but reports may follow.
+  void close();
+
+  // ---- Peers
+
+  void on_peer_up(PeerId peer, const PeerIdentity& identity);
+  void on_peer_lost(PeerId peer) { callers_.erase(peer); }
+  /// Handles an untrusted frame of requests. An error closes the link.
+  Status on_requests(PeerId peer, const std::string& requests, const SharedBytes& bytes);
+  Status override_placement(const v1::OverridePlacement& request);
+
+  // ---- Reports
+
+  void describe(v1::NodeState& state) const;
+  std::vector<v1::ReplicaReport> reports() const;
+  std::string etcd_problem() const { return records_.problem(); }
+  Statistics statistics() const;
+
+ private:
+  /// A node that sends requests to this one.
+  struct Caller {
+    std::string node;
+    v1::ReplicationReplies replies = {};
+    bool has_replies = false;
+    std::uint64_t reported_bytes = 0;
+  };
+
+  Replica* find(std::uint32_t shard);
+  void on_replies(const std::string& node, const v1::ReplicationReplies& replies);
+  void tick();
+  void update_links();
+  void update_health();
+  void read_other_sources();
+  bool is_ready() const;
+  void step_replica(ShardId shard);
+  void send_entries();
+  void send_replies();
+  void step_rebuild();
+  void end_rebuild();
+
+  const std::uint32_t shard_count_;
+  const Parts parts_;
+  PlacementRecords records_;
+  ReplicationContext context_;
+  std::deque<Replica> replicas_;  // by shard
+  std::map<PeerId, Caller> callers_;
+  std::vector<PeerId> leader_peers_;  // by shard: the link of the last accepted request
+  std::set<ShardId> changed_;
+  std::deque<ShardId> unsent_;  // led shards that wait for room on a link, in turn
+  std::optional<Rebuild> rebuild_;
+  std::uint64_t rebuild_bytes_per_second_ = 0;
+  TimePoint next_rebuild_{};
+  TimePoint next_tick_{};
+  std::optional<TimePoint> leaving_since_;
+  TimePoint busy_at_{};  // when a shard last delayed the shutdown
+  bool was_ready_ = false;
+  bool health_changed_ = false;
+  bool news_ = false;
+};
+
+}  // namespace segue::node
