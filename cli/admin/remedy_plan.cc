@@ -91,6 +91,13 @@ std::string forced_leader_text(const client::ShardDescription& shard, const std:
   std::string out = fmt::format("Shard {} is not served{}{}\n\n{}\n", shard.shard,
                                 shard.problem.empty() ? "." : ": ", printable(shard.problem),
                                 copy_table(copies, now_ms).text());
+  if (shard.problem.empty() && std::ranges::any_of(copies, [](const auto& copy) {
+        return copy.in_sync && copy.position.has_value();
+      })) {
+    out +=
+        "No replica reports a problem, so a failover may be under way, or only the router may be "
+        "cut off from the leader.\n";
+  }
   const std::string name = printable(node);
   if (!chosen.position) {
     out += fmt::format(
