@@ -5,12 +5,15 @@ import http.client
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import time
 import uuid
 from dataclasses import dataclass
 from pathlib import Path
+
+from etcd import Etcd
 
 SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))
@@ -68,14 +71,16 @@ class Cluster:
     """Routers r1, r2, ... and nodes n1, n2, ..., whose HTTP listeners use free loopback ports.
 
     `settings` is merged into the configuration, and `router` into each router's entry. Edit
-    `config` and call write_config() to change the file later.
+    `config` and call write_config() to change the file later. With `replicas`, the cluster is
+    replicated with that factor, and `etcd` is its etcd server.
     """
 
-    def __init__(self, directory, nodes=2, routers=1, settings=None, router=None):
+    def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
         self.processes = {}
         self.clients = []
+        self.etcd = None
         self.login = None  # the (user, password) with which api() and segue() log in
         prefix = f"ipc://@segue-{uuid.uuid4().hex}"
 
@@ -96,6 +101,14 @@ class Cluster:
         for key, value in (settings or {}).items():
             self.config[key] = self.config.get(key, {}) | value if isinstance(value, dict) else value
         directory.mkdir(parents=True)
+        if replicas:
+            self.configure_replication(replicas)
+        self.write_config()
+
+    def configure_replication(self, factor, secure=False):
+        """Starts etcd unless it was started before, and writes the settings. Reloads no process."""
+        self.etcd = self.etcd or Etcd(self.directory / "etcd", secure)
+        self.config.setdefault("replication", {}).update(factor=factor, etcd=dict(self.etcd.settings))
         self.write_config()
 
     def write_config(self):
@@ -108,6 +121,9 @@ class Cluster:
     def start(self, name):
         """Starts a router or node with an empty log, and does not wait for it."""
         program = BIN / ("segue-router" if name.startswith("r") else "segue-node")
+        if (self.directory / f"{name}.log").exists():
+            with open(self.directory / f"{name}.earlier.log", "a") as earlier:
+                earlier.write(self.log(name))
         with open(self.directory / f"{name}.log", "w") as log:
             self.processes[name] = subprocess.Popen(
                 [program, "--config", self.config_file, "--id", name], stderr=log)
@@ -116,6 +132,8 @@ class Cluster:
         for entry in self.config["nodes"] + self.config["routers"]:
             self.start(entry["id"])
         self.wait_until_connected()
+        if self.etcd:
+            self.wait_until_in_sync()
 
     def wait_until_connected(self):
         for entry in self.config["routers"]:
@@ -127,6 +145,52 @@ class Cluster:
         process = self.processes.pop(name)
         process.send_signal(how)
         return process.wait(TIMEOUT)
+
+    def kill(self, name):
+        assert self.stop(name, signal.SIGKILL) == -signal.SIGKILL, self.log(name)
+
+    def pause(self, name):
+        self.processes[name].send_signal(signal.SIGSTOP)
+
+    def resume(self, name):
+        self.processes[name].send_signal(signal.SIGCONT)
+
+    def restart(self, name):
+        """Stops a process cleanly, and starts it again without waiting for it."""
+        assert self.stop(name) == 0, self.log(name)
+        self.start(name)
+
+    def data_dir(self, name):
+        return self.directory / "data" / name
+
+    def wipe(self, name):
+        """Kills a node and deletes its data directory."""
+        self.kill(name)
+        shutil.rmtree(self.data_dir(name))
+
+    def shards(self):
+        """Returns the output of `segue shard list --json`."""
+        return json.loads(self.segue("shard", "list", "--json"))
+
+    def wait_for_shards(self, condition):
+        """Waits until `condition` holds for each element of shards(), and returns them."""
+        deadline = time.monotonic() + TIMEOUT
+
+        def probe():
+            shards = self.shards()
+            if all(map(condition, shards)):
+                return shards
+            exited = [self.log(name) for name, process in self.processes.items() if process.poll() is not None]
+            assert not exited, exited[0]
+            assert time.monotonic() < deadline, "\n".join(map(json.dumps, shards))
+
+        return eventually(probe, 2 * TIMEOUT)
+
+    def wait_until_in_sync(self):
+        """Waits until each shard is served, and has all its replicas in sync on running nodes."""
+        factor = self.config["replication"]["factor"]
+        return self.wait_for_shards(lambda shard: shard["available"] and len(shard.get("in_sync", ())) == factor
+                                    and set(shard["in_sync"]) <= set(self.processes))
 
     def log(self, name):
         return (self.directory / f"{name}.log").read_text(errors="replace")
@@ -181,4 +245,6 @@ class Cluster:
         for process in [*self.clients, *self.processes.values()]:
             process.kill()
             process.wait()
+        if self.etcd:
+            self.etcd.close()
         assert not crashed, self.log(crashed[0])

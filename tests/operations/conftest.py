@@ -24,3 +24,9 @@ def make_cluster(tmp_path):
 @pytest.fixture
 def cluster(make_cluster):
     return make_cluster()
+
+
+@pytest.fixture
+def replicated(make_cluster):
+    """Three nodes that each have a replica of every shard, and their etcd server."""
+    return make_cluster(nodes=3, replicas=3, settings={"shards": 4})
