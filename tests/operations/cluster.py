@@ -118,15 +118,17 @@ class Cluster:
         entries = self.config["routers"] + self.config["nodes"]
         return next(entry["endpoint"] for entry in entries if entry["id"] == name)
 
+    def command(self, name):
+        program = BIN / ("segue-router" if name.startswith("r") else "segue-node")
+        return [program, "--config", self.config_file, "--id", name]
+
     def start(self, name):
         """Starts a router or node with an empty log, and does not wait for it."""
-        program = BIN / ("segue-router" if name.startswith("r") else "segue-node")
         if (self.directory / f"{name}.log").exists():
             with open(self.directory / f"{name}.earlier.log", "a") as earlier:
                 earlier.write(self.log(name))
         with open(self.directory / f"{name}.log", "w") as log:
-            self.processes[name] = subprocess.Popen(
-                [program, "--config", self.config_file, "--id", name], stderr=log)
+            self.processes[name] = subprocess.Popen(self.command(name), stderr=log)
 
     def start_all(self):
         for entry in self.config["nodes"] + self.config["routers"]:

@@ -1,0 +1,310 @@
+"""Replication and failover, with real processes and a real etcd.
+
+A busy machine can cause a failover at any time, so only tests that raise the failure timeout assume that there is none.
+"""
+
+import itertools
+import json
+import signal
+import subprocess
+import threading
+
+import pytest
+
+from cluster import TIMEOUT, eventually
+
+NODES = ["n1", "n2", "n3"]
+
+
+@pytest.fixture
+def make(make_cluster):
+    """Returns a function that makes a cluster with a shard per node. Other arguments are `replication` settings."""
+
+    def make(nodes=3, replicas=3, start=True, settings=None, **replication):
+        settings = {"shards": nodes, "timeouts": {"reconnect_max": "200ms"}} | (settings or {})
+        if replicas:
+            settings["replication"] = {"failure_timeout": "750ms"} | replication
+        return make_cluster(nodes=nodes, replicas=replicas, start=start, settings=settings)
+
+    return make
+
+
+def attempt(cluster, *arguments):
+    """Runs the `segue` command, and returns its exit code, output and errors."""
+    process = cluster.spawn(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    output, errors = process.communicate(timeout=TIMEOUT)
+    return process.returncode, output, errors
+
+
+def logged(cluster, event):
+    return any(f"event={event} " in cluster.log(node) for node in NODES)
+
+
+class Queues:
+    """One queue on each shard, and the messages that were confirmed for each of them."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.messages = []
+        self.names = {}
+        for number in itertools.count():
+            queue = json.loads(cluster.segue("queue", "declare", f"q{number}", "--json"))
+            self.names.setdefault(queue["shard"], queue["name"])
+            if len(self.names) == cluster.config["shards"]:
+                break
+
+    def publish(self):
+        added = [f"message-{len(self.messages) + i:06}" for i in range(100)]
+        for name in self.names.values():
+            self.cluster.segue("publish", "--queue", name, "--lines", stdin="\n".join(added) + "\n")
+        self.messages += added
+
+    def check(self):
+        """Asserts that each queue has exactly the confirmed messages, in order."""
+        for name in self.names.values():
+            def browse():
+                code, output, _ = attempt(self.cluster, "browse", name, "--ndjson", "--max", 100000)
+                return code == 0 and [output]
+
+            [output] = eventually(browse)
+            assert [json.loads(line)["body"] for line in output.splitlines()] == self.messages
+
+
+class Traffic:
+    """A producer and a consumer for each queue, which run until finish()."""
+
+    def __init__(self, queues):
+        cluster = queues.cluster
+        self.sent = 0
+        self._outputs = [cluster.directory / f"{name}.out" for name in queues.names.values()]
+        self._producers, self._consumers = [], []
+        for name, path in zip(queues.names.values(), self._outputs):
+            self._producers.append(cluster.spawn("publish", "--queue", name, "--lines", stdin=subprocess.PIPE))
+            with open(path, "w") as output:
+                self._consumers.append(cluster.spawn("consume", name, stdout=output))
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._feed, daemon=True)
+        self._thread.start()
+        self.wait_for_progress()
+
+    def _feed(self):
+        while not self._stop.wait(0.005):
+            for producer in self._producers:
+                print(self.sent, file=producer.stdin, flush=True)
+            self.sent += 1
+
+    def _received(self):
+        return [list(map(int, path.read_text().split("\n")[:-1])) for path in self._outputs]
+
+    def _wait_for(self, number):
+        eventually(lambda: all(number in numbers for numbers in self._received()))
+
+    def wait_for_progress(self):
+        self._wait_for(self.sent + 1)
+
+    def finish(self):
+        """Asserts that no client has failed, and returns the numbers that each consumer received."""
+        self.wait_for_progress()
+        self._stop.set()
+        self._thread.join()
+        for producer in self._producers:
+            producer.stdin.close()
+            assert producer.wait(TIMEOUT) == 0
+        self._wait_for(self.sent - 1)
+        assert all(consumer.poll() is None for consumer in self._consumers)
+        return self._received()
+
+
+def wait_until_replaced(cluster, node):
+    return cluster.wait_for_shards(lambda shard: shard["available"] and node not in shard["in_sync"])
+
+
+def wait_until_at_home(cluster):
+    return cluster.wait_for_shards(lambda shard: shard["available"] and shard["node"] == shard["home"])
+
+
+def test_messages_and_declares_survive_the_loss_of_every_disk_in_turn(make):
+    cluster = make()
+    queues = Queues(cluster)
+    remaining = set(NODES)
+    while remaining:
+        leader = cluster.shards()[0]["node"]  # of the catalog
+        node = leader if leader in remaining else min(remaining)
+        remaining.remove(node)
+        cluster.segue("queue", "declare", f"before-{node}")
+        queues.publish()
+        cluster.wipe(node)
+        cluster.segue("queue", "declare", f"without-{node}")
+        queues.publish()
+        queues.check()
+        wait_until_replaced(cluster, node)
+        cluster.start(node)
+        cluster.wait_until_in_sync()
+    # Only rebuilt copies are left. A restarted router has only the catalog that the nodes give it.
+    cluster.restart("r1")
+    queues.check()
+    names = cluster.segue("queue", "list", "--names").split()
+    assert {f"{when}-{node}" for when in ("before", "without") for node in NODES} <= set(names)
+
+
+def test_a_returning_node_catches_up_and_leads_again(make):
+    cluster = make()
+    queues = Queues(cluster)
+    home = cluster.shards()[1]["home"]
+    for fail, recover in ((cluster.kill, cluster.start), (cluster.pause, cluster.resume)):
+        fail(home)
+        queues.publish()
+        recover(home)
+        assert wait_until_at_home(cluster)[1]["node"] == home
+        queues.check()
+        cluster.wait_until_in_sync()
+
+
+def test_a_cluster_converts_to_three_replicas_under_load(make):
+    cluster = make(replicas=None)
+    traffic = Traffic(Queues(cluster))
+    cluster.segue("queue", "declare", "backlog")
+    cluster.segue("publish", "--queue", "backlog", "--body", "from before")
+    owner = json.loads(cluster.segue("queue", "show", "backlog", "--json"))["node"]
+    cluster.configure_replication(3)
+    for process in cluster.processes.values():
+        process.send_signal(signal.SIGHUP)
+    cluster.wait_until_in_sync()
+    traffic.wait_for_progress()
+    cluster.wipe(owner)
+    for numbers in traffic.finish():
+        assert list(dict.fromkeys(numbers)) == list(range(traffic.sent))
+    assert cluster.segue("get", "backlog").strip() == "from before"
+
+
+def test_a_rolling_restart_redelivers_nothing(make):
+    cluster = make(failure_timeout="5s")
+    queues = Queues(cluster)
+    traffic = Traffic(queues)
+    for node in NODES:
+        cluster.restart(node)
+        cluster.wait_for_log(node, "event=node_ready ")
+        traffic.wait_for_progress()
+        cluster.wait_until_in_sync()
+    for numbers in traffic.finish():
+        assert numbers == list(range(traffic.sent))
+
+
+def test_traffic_and_declares_continue_while_etcd_is_down(make):
+    cluster = make(failure_timeout="3s")
+    cluster.etcd.kill()
+    eventually(lambda: logged(cluster, "etcd_unreachable"))
+    queues = Queues(cluster)
+    queues.publish()
+    queues.check()
+    # The failover waits for etcd.
+    cluster.kill(cluster.shards()[0]["node"])
+    cluster.etcd.start()
+    queues.publish()
+    queues.check()
+
+
+def test_too_few_replicas_refuse_work_and_give_the_reason(make):
+    cluster = make(settings={"timeouts": {"shard_unavailable_timeout": "1s", "reconnect_max": "200ms"}})
+    queue = json.loads(cluster.segue("queue", "declare", "q", "--json"))
+    first, second = set(NODES) - {cluster.shards()[queue["shard"]]["node"]}
+    cluster.kill(first)
+    wait_until_replaced(cluster, first)
+    cluster.kill(second)
+    publish = ("publish", "--queue", "q", "--body", "x")
+
+    def refused_with_reason():
+        code, _, errors = attempt(cluster, *publish)
+        assert code != 0
+        return "min_in_sync" in errors
+
+    eventually(refused_with_reason)
+    cluster.start(second)
+    eventually(lambda: attempt(cluster, *publish)[0] == 0)
+
+
+def test_an_emptied_etcd_freezes_placement_until_it_is_recovered(make):
+    cluster = make(failure_timeout="3s")
+    queues = Queues(cluster)
+    cluster.etcd.wipe()
+    cluster.etcd.start()
+    for node in NODES:
+        cluster.wait_for_log(node, "event=placement_frozen .*segue cluster recover")
+    queues.publish()
+    assert cluster.etcd.etcdctl("get", "--prefix", "--keys-only", "/segue/test/shards/") == ""
+    cluster.segue("cluster", "recover")
+    cluster.kill(cluster.shards()[0]["node"])
+    queues.publish()
+    queues.check()
+
+
+def test_the_replicas_of_a_lost_node_are_rebuilt_on_another(make):
+    cluster = make(nodes=4, replace_after="2s")
+    queues = Queues(cluster)
+    queues.publish()
+    original = cluster.wait_until_in_sync()[1]["in_sync"]
+    cluster.wipe(original[0])
+    [spare] = set(cluster.wait_until_in_sync()[1]["in_sync"]) - set(original)
+    cluster.segue("shard", "move", 1, spare)
+    cluster.wait_for_shards(lambda shard: shard["shard"] != 1 or shard["node"] == spare)
+    queues.check()
+
+
+def test_replicas_are_in_different_zones(make):
+    cluster = make(nodes=5, start=False, settings={"shards": 8})
+    zones = {"n1": "a", "n2": "a", "n3": "a", "n4": "b", "n5": "c"}
+    for node in cluster.config["nodes"]:
+        node["zone"] = zones[node["id"]]
+    cluster.write_config()
+    cluster.start_all()
+    cluster.wait_for_shards(lambda shard: sorted(zones[node] for node in shard["in_sync"]) == ["a", "b", "c"])
+
+
+@pytest.mark.parametrize("files, how", [("shards/1/**/*.data", signal.SIGTERM), ("wal/*.wal", signal.SIGKILL)],
+                         ids=["segment", "wal"])
+def test_a_flipped_bit_is_healed_from_another_replica(make, files, how):
+    cluster = make()
+    queues = Queues(cluster)
+    queues.names = {1: queues.names[1]}
+    queues.publish()
+    queues.publish()  # so that the damage is not in the last write, where it would look like a crash
+    home = cluster.wait_until_in_sync()[1]["home"]
+    cluster.stop(home, how)
+    target = queues.messages[50].encode()
+    [path, *_] = (path for path in sorted(cluster.data_dir(home).glob(files)) if target in path.read_bytes())
+    content = bytearray(path.read_bytes())
+    content[content.index(target)] ^= 1
+    path.write_bytes(content)
+    wait_until_replaced(cluster, home)
+    cluster.start(home)
+    wait_until_at_home(cluster)
+
+    # A damaged segment may be noticed only when a consumer needs the message.
+    output = cluster.directory / "consumed"
+    with open(output, "w") as file:
+        cluster.spawn("consume", queues.names[1], stdout=file)
+    eventually(lambda: set(output.read_text().split()) == set(queues.messages))
+    cluster.wait_for_log(home, "event=copy_damaged ")
+    cluster.wait_until_in_sync()
+
+
+def test_etcd_with_tls_and_credentials(make):
+    cluster = make(replicas=None, start=False)
+    cluster.config["replication"] = {"failure_timeout": "750ms"}
+    cluster.configure_replication(3, secure=True)
+    cluster.config["replication"]["etcd"]["password"] = "not-the-password"
+    cluster.write_config()
+    cluster.start("n1")
+    cluster.wait_for_log("n1", "event=etcd_unreachable .*(authentication|password)")
+    assert "not-the-password" not in cluster.log("n1")
+    cluster.kill("n1")
+
+    cluster.configure_replication(3)
+    cluster.start_all()
+    queues = Queues(cluster)
+    # A restart invalidates the nodes' tokens.
+    cluster.etcd.kill()
+    cluster.etcd.start()
+    cluster.kill(cluster.shards()[0]["node"])
+    queues.publish()
+    queues.check()
