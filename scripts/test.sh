@@ -23,6 +23,7 @@ Additional phases of .ci/run:
 Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   crash       run the crash tests with many more rounds
   simulation  simulate 10,000 seeds, and check that planted bugs are found
+  faults      inject 200 random faults into replicated clusters of real processes
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
@@ -162,6 +163,11 @@ phase_simulation() {
     step 'planted bugs' scripts/planted_bugs.sh
 }
 
+phase_faults() {
+  step 'build programs' build release segue segue-router segue-node &&
+    step faults tests/faults/run.py --rounds 200 --clusters "$jobs"
+}
+
 # The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
 smoke_tests() {
   step "build $1-smoke" build "$1" segue_smoke_tests &&
@@ -207,7 +213,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation asan fuzz tsan separate tidy package kubernetes)
+      phases+=(crash simulation faults asan fuzz tsan separate tidy package kubernetes)
       fuzz_seconds=60
       ;;
     *)
