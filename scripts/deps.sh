@@ -13,7 +13,7 @@ group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck pyt
 # For the HTTP API, the metrics and the console.
 group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
 # For replication.
-group_test+=(etcd-server etcd-client iproute2 nftables)
+group_test+=(etcd-server etcd-client iproute2 nftables spin)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 

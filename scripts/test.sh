@@ -12,6 +12,7 @@ Usage: ./dev test [OPTION...] [PHASE...]
 
 Default phases:
   style       check formatting, include layering and shell scripts
+  model       check the Spin models of replication within small bounds
   release     run every test in the release build
 
 Additional phases of .ci/run:
@@ -24,6 +25,7 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   crash       run the crash tests with many more rounds
   simulation  simulate 10,000 seeds, and check that planted bugs are found
   faults      inject 200 random faults into replicated clusters of real processes
+  model-soak  check the Spin models of replication within larger bounds
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
@@ -137,6 +139,8 @@ check_benchmark_help() {
 }
 
 phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
+phase_model() { step model scripts/check_model.sh; }
+phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
 phase_containers() { step containers deploy/containers-test.sh; }
 phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
@@ -213,7 +217,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation faults asan fuzz tsan separate tidy package kubernetes)
+      phases+=(crash simulation faults model-soak asan fuzz tsan separate tidy package kubernetes)
       fuzz_seconds=60
       ;;
     *)
@@ -223,7 +227,7 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[ ${#phases[@]} -gt 0 ] || phases=(style release)
+[ ${#phases[@]} -gt 0 ] || phases=(style model release)
 
 step packages scripts/deps.sh --quiet build test
 result=passed
