@@ -33,7 +33,7 @@ std::string missing_replicas(const client::ClusterDescription& cluster, std::uin
     const auto replication = shard.replication.value_or(client::ShardReplication{});
     const auto in_sync = static_cast<std::uint32_t>(
         std::ranges::count(replication.replicas, true, &client::ReplicaDescription::in_sync));
-    if (replication.factor == factor && in_sync >= factor) continue;
+    if (in_sync >= factor) continue;
     return fmt::format("shard {} has {} of {} replicas in sync", shard.shard, in_sync, factor);
   }
   return {};
