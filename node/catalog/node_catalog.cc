@@ -84,9 +84,10 @@ bool NodeCatalog::serves_carrier() const {
   return status && status->serving && status->replicated;
 }
 
-void NodeCatalog::set_carrier_leader(const std::string& node) {
-  if (node == carrier_leader_) return;
+void NodeCatalog::set_carrier_leader(const std::string& node, const std::string& source) {
+  if (node == carrier_leader_ && source == carrier_source_) return;
   carrier_leader_ = node;
+  carrier_source_ = source;
   role_outdated_ = true;
 }
 
@@ -193,7 +194,8 @@ void NodeCatalog::update_role(TimePoint now) {
   if (serves_carrier()) return take_over(now);
   // The part of a feed that has arrived so far may name a leader of the past.
   if (follower_.has_value() && follower_->lags() && link_->is_up()) return;
-  const std::string source = endpoint_of(newer_node).empty() ? leader_id() : newer_node;
+  const std::string usual = carrier_source_.empty() ? leader_id() : carrier_source_;
+  const std::string source = endpoint_of(newer_node).empty() ? usual : newer_node;
   if (source != options_.node_id) return follow(source, now);
   if (is_carried()) return stop_following(now);
   take_over(now);

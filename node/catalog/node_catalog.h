@@ -99,7 +99,8 @@ class NodeCatalog {
   }
   /// Sets the leader of kCatalogCarrier, which leads a replicated catalog while it serves that
   /// shard.
-  void set_carrier_leader(const std::string& node);
+  /// This node follows `source`, which is that leader or passes its entries on.
+  void set_carrier_leader(const std::string& node, const std::string& source);
   /// Returns an empty string if `node` is unknown or was removed.
   std::string endpoint_of(const std::string& node) const {
     return node_endpoint(state_, configured().nodes, node);
@@ -175,6 +176,7 @@ class NodeCatalog {
   LogIndex log_end_;  // the last catalog entry that this node has logged
   CatalogIndex saved_index_;
   std::string carrier_leader_;
+  std::string carrier_source_;
   std::uint64_t carried_epoch_ = 0;  // the shard's epoch while this node leads through it, or 0
   std::optional<CatalogLeadership> leadership_;
   std::optional<CatalogFollower> follower_;

@@ -150,6 +150,9 @@ struct MemoryDataCenter::Parts {
     open().dead_letters.start(*dead_letter_transport);
   }
   QueueDurability durability_of(const v1::QueueDefinition& definition) const;
+  bool refuses_publishes() const {
+    return gate.out_of_space() && !with_disk->shards.logs().may_hand_over;
+  }
   void release_due_retries() {
     if (retry_task_queued || queues.in_backoff().empty()) return;
     retry_task_queued = true;
@@ -349,7 +352,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
                                      : shard->throttled  ? "another copy is catching up"
                                                          : "an earlier publish was refused"));
   confirm.set_not_leader(shard == nullptr);
-  confirm.set_refused(shard != nullptr && parts.gate.out_of_space());
+  confirm.set_refused(shard != nullptr && parts.refuses_publishes());
   parts.output.confirm(peer, std::move(confirm));
 }
 
@@ -503,7 +506,7 @@ v1::NodeState MemoryDataCenter::state() const {
   const storage::DiskStats disk = parts.with_disk->disk.stats();
   v1::NodeState state;
   state.set_blocked_reason(parts.gate.reason());
-  state.set_refuses_publishes(parts.gate.out_of_space());
+  state.set_refuses_publishes(parts.refuses_publishes());
   state.set_memory_bytes(parts.memory.used());
   state.set_memory_shortage(memory_shortage());
   state.set_memory_limit(parts.memory.limit());

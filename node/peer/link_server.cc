@@ -347,6 +347,7 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   const bool notify = state.leads_catalog() != state_.leads_catalog() ||
                       state.catalog_term() != state_.catalog_term() ||
                       state.replicates() != state_.replicates() ||
+                      state.refuses_publishes() != state_.refuses_publishes() ||
                       state.etcd_problem() != state_.etcd_problem() ||
                       !std::ranges::equal(state.shards(), state_.shards(), same_notice) ||
                       state.routers_size() != state_.routers_size() ||

@@ -66,9 +66,9 @@ std::string Election::problem() const {
     return fmt::format("its leader {} cannot be replaced: {}", record_.leader(), store);
   if (silent.empty() || context_.now() - began_ < context_.timeouts.lease()) return {};
   return fmt::format(
-      "too few replicas to choose a leader: waiting for {}. Start a missing node, or see `segue "
-      "shard force-leader --help`",
-      silent);
+      "too few replicas to choose a leader: min_in_sync is {}, and there is no answer from {}. "
+      "Start a missing node, or see `segue shard force-leader --help`",
+      record_.min_in_sync(), silent);
 }
 
 }  // namespace segue::node

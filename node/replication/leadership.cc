@@ -257,6 +257,7 @@ std::string Leadership::problem() const {
       reason += fmt::format("{}replica {} is not {}", reason.empty() ? "too few replicas: " : ", ",
                             follower.node(), follower.is_responsive() ? "syncing" : "responding");
     }
+    if (!reason.empty()) reason += fmt::format(", and min_in_sync is {}", record_.min_in_sync());
   }
   if (reason.empty() && context_.catalog.position().index.value < log_.state().catalog_index) {
     return fmt::format("its leader {} is waiting for a newer catalog", context_.self());

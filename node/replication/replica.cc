@@ -46,11 +46,8 @@ void Replica::follow_record() {
   if (log == nullptr) return following_.reset();
   if (!following_) following_.emplace(context_, *log);
 
+  if (!has_won() || !following_->may_support(*current)) return;
   const bool handed_over = current->token() == following_->handover_token();
-  if (leadership_ || current->leader() != context_.self() || current->epoch() == led_epoch_ ||
-      (current->token() != claim_token_ && !handed_over) || !following_->may_support(*current)) {
-    return;
-  }
   if (!handed_over && log->is_active()) {
     ++context_.counted.failovers;
     context_.node.log.warn("shard_claimed", {{"shard", shard_}, {"epoch", current->epoch()}});
@@ -61,8 +58,13 @@ void Replica::follow_record() {
   following_->start_session();
   leadership_.emplace(context_, *log, *current,
                       handed_over ? following_->take_handover() : std::nullopt);
-  claim_token_ = 0;
   context_.host.logs().changed.insert(shard_);
+}
+
+bool Replica::has_won() const {
+  const v1::ReplicaSet& current = *record();
+  return following_ && current.leader() == context_.self() && current.epoch() != led_epoch_ &&
+         (current.token() == claim_token_ || current.token() == following_->handover_token());
 }
 
 void Replica::end_leadership() {
@@ -253,7 +255,8 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
   v1::Vote vote;
   vote.set_shard(shard_.value);
   vote.set_version(poll.version());
-  if (record() == nullptr || record()->version() != poll.version() || leadership_) return vote;
+  if (record() == nullptr || record()->version() != poll.version() || leadership_ || has_won())
+    return vote;
   leader_restarted_ |= node == record()->leader();
   if (!following_) {
     if (!changing_copy_) vote.set_result(v1::Vote::RESULT_NO_COPY);
@@ -268,8 +271,7 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
 
 void Replica::run_election() {
   const v1::ReplicaSet& current = *record();
-  if (!following_ || !is_in_sync(current, context_.self()) || !suspects_leader() ||
-      current.token() == claim_token_) {
+  if (!following_ || !is_in_sync(current, context_.self()) || !suspects_leader() || has_won()) {
     return election_.reset();
   }
   // Members take turns by rank, so that the shards of a failed node are spread over the others.

@@ -51,6 +51,8 @@ class Replica {
   /// Returns null unless this node has an intact copy with the id that the record names.
   ReplicaLog* usable_log() const;
   void follow_record();
+  /// Returns true if the record names this node as the leader of an epoch that it has yet to start.
+  bool has_won() const;
   void end_leadership();
   void drop_unlisted_copy();
   /// Gives the copy an identity, and opens it. Creates it empty if there is none.

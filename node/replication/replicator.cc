@@ -148,6 +148,9 @@ void Replicator::update_health() {
                      health.disk_full() != admission.out_of_space();
   health.set_blocked(!admission.admits_transfers());
   health.set_disk_full(admission.out_of_space());
+  if (!health.disk_full()) had_space_at_ = context_.now();
+  context_.host.logs().may_hand_over =
+      context_.now() - had_space_at_ < context_.timeouts.patience();
 }
 
 bool Replicator::step() {
@@ -162,14 +165,28 @@ bool Replicator::step() {
     changed_.merge(std::exchange(logs, {}));
     for (const ShardId shard : std::exchange(changed_, {})) step_replica(shard);
   }
-  const v1::ReplicaSet* carrier = records_.find(kCatalogCarrier);
-  if (carrier != nullptr) context_.catalog.set_carrier_leader(carrier->leader());
+  choose_catalog_source();
   step_rebuild();
   send_entries();
   for (const auto& [id, link] : context_.links) link->flush();
   send_replies();
   records_.step();
   return stepped;
+}
+
+void Replicator::choose_catalog_source() {
+  const v1::ReplicaSet* carrier = records_.find(kCatalogCarrier);
+  if (carrier == nullptr) return;
+  // Requests wait for this node's catalog, so it must not depend on a single link.
+  const auto direct = context_.links.find(carrier->leader());
+  auto source = direct;
+  if (direct != context_.links.end() &&
+      direct->second->down_for() >= context_.timeouts.heartbeat()) {
+    source =
+        std::ranges::find_if(context_.links, [](const auto& link) { return link.second->is_up(); });
+  }
+  context_.catalog.set_carrier_leader(
+      carrier->leader(), source != context_.links.end() ? source->first : carrier->leader());
 }
 
 void Replicator::step_replica(ShardId shard) {

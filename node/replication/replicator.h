@@ -89,6 +89,7 @@ class Replicator {
   void update_health();
   void read_other_sources();
   bool is_ready() const;
+  void choose_catalog_source();
   void step_replica(ShardId shard);
   void send_entries();
   void send_replies();
@@ -108,6 +109,7 @@ class Replicator {
   std::uint64_t rebuild_bytes_per_second_ = 0;
   TimePoint next_rebuild_{};
   TimePoint next_tick_{};
+  TimePoint had_space_at_{};
   std::optional<TimePoint> leaving_since_;
   TimePoint busy_at_{};  // when a shard last delayed the shutdown
   bool was_ready_ = false;

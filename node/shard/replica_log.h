@@ -19,6 +19,8 @@ struct ReplicaLogs {
   std::set<ShardId> changed;
   /// The size of the applied entries that are kept for other replicas.
   std::uint64_t retained_bytes = 0;
+  /// True if a full disk should only delay publishes, because the shards can still be handed over.
+  bool may_hand_over = false;
 };
 
 /// This node's log of a replicated shard. Writes entries to the WAL, keeps the recent ones in
