@@ -1,0 +1,128 @@
+"""The commands that inspect, reshape and repair a replicated cluster."""
+
+import json
+import shutil
+import subprocess
+
+from cluster import eventually
+
+LINES = "".join(f"message {number}\n" for number in range(100))
+
+
+def outcome(cluster, *arguments):
+    """Runs the `segue` command, and returns its exit code and all that it printed."""
+    process = cluster.spawn(*arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    output = process.communicate(timeout=90)[0]
+    return process.returncode, output
+
+
+def refusal(cluster, *arguments):
+    code, output = outcome(cluster, *arguments)
+    assert code == 1, output
+    return output
+
+
+def status(cluster):
+    return json.loads(outcome(cluster, "status", "--json")[1])
+
+
+def wait_until_healthy(cluster):
+    eventually(lambda: outcome(cluster, "status")[0] == 0)
+
+
+def fill_queue(cluster):
+    """Publishes LINES to a new queue outside the catalog's shard, and returns the queue's name and shard."""
+    for name in map("q{}".format, range(100)):
+        if shard := json.loads(cluster.segue("queue", "declare", name, "--json"))["shard"]:
+            cluster.segue("publish", "--queue", name, "--lines", "--confirm", stdin=LINES)
+            return name, shard
+    raise AssertionError("all queues are on shard 0")
+
+
+def test_status_shows_a_missing_replica_and_a_survivor_can_be_forced_to_lead(replicated):
+    queue, shard = fill_queue(replicated)
+    wait_until_healthy(replicated)
+    assert "n1,n2,n3" in replicated.segue("shard", "list")
+    assert "is served by node" in refusal(replicated, "shard", "force-leader", shard, "n1", "--yes")
+    assert "needs 3 replicas" in refusal(replicated, "node", "drain", "n3")
+
+    replicated.kill("n3")
+    replicated.wait_for_shards(lambda one: one["available"] and one["in_sync"] == ["n1", "n2"])
+    eventually(lambda: "4 shards under-replicated" in refusal(replicated, "status"))
+    eventually(lambda: "DEGRADED" in replicated.segue("shard", "list"))
+
+    replicated.kill("n2")
+    replicated.wait_for_shards(lambda one: not one["available"] and one["problem"])
+    assert "n2 is down" in refusal(replicated, "shard", "force-leader", shard, "n2", "--yes")
+    warning = refusal(replicated, "shard", "force-leader", shard, "n1")
+    assert "no answer" in warning and "n1 was in sync" in warning and "nothing was changed" in warning
+    assert "served by node n1" in replicated.segue("shard", "force-leader", shard, "n1", "--yes")
+    assert replicated.segue("consume", queue, "--count", 100) == LINES
+
+
+def test_a_node_without_a_copy_starts_the_shard_empty(make_cluster):
+    cluster = make_cluster(nodes=3, replicas=2, settings={"shards": 4})
+    queue, shard = fill_queue(cluster)
+    holders = cluster.shards()[shard]["in_sync"]
+    [survivor] = {"n1", "n2", "n3"} - set(holders)
+    for node in holders:
+        cluster.kill(node)
+    eventually(lambda: not cluster.shards()[shard]["available"])
+    assert "starts EMPTY" in cluster.segue("shard", "force-leader", shard, survivor, "--yes")
+    cluster.segue("publish", "--queue", queue, "--body", "new", "--confirm")
+    assert cluster.segue("consume", queue, "--until-empty") == "new\n"
+
+
+def test_recover_needs_every_node_that_is_not_declared_lost(replicated):
+    replicated.kill("n3")
+    replicated.wait_for_shards(lambda one: one["available"] and one["in_sync"] == ["n1", "n2"])
+    replicated.etcd.wipe()
+    replicated.etcd.start()
+    eventually(lambda: all("cluster recover" in node["etcd_problem"] for node in status(replicated)["nodes"][:2]))
+    assert "n1 cannot use etcd" in refusal(replicated, "status")
+    assert "--lost n3" in refusal(replicated, "cluster", "recover")
+    assert "not a member" in refusal(replicated, "cluster", "recover", "--lost", "n9")
+    assert "4 shards" in replicated.segue("cluster", "recover", "--lost", "n3")
+    assert not any(node["etcd_problem"] for node in status(replicated)["nodes"])
+
+
+def test_a_dead_node_can_be_drained_and_removed(make_cluster):
+    cluster = make_cluster(nodes=4, replicas=3, settings={"shards": 4})
+    queue, shard = fill_queue(cluster)
+    cluster.segue("shard", "move", shard, "n1", "--wait")
+    assert cluster.shards()[shard]["home"] == "n1"
+    cluster.kill("n1")
+    assert "replica" in refusal(cluster, "node", "remove", "n1")
+    cluster.segue("node", "drain", "n1", "--wait")
+    cluster.segue("node", "remove", "n1")
+    cluster.segue("rebalance", "--apply", "--wait")
+    wait_until_healthy(cluster)
+    assert {one["home"] for one in cluster.shards()} == {"n2", "n3", "n4"}
+    assert cluster.segue("consume", queue, "--count", 100) == LINES
+
+
+def test_a_backup_of_all_nodes_can_be_restored(replicated):
+    queue, _ = fill_queue(replicated)
+    wait_until_healthy(replicated)
+    backup = replicated.directory / "backup"
+
+    def back_up():  # A backup fails if the replicas change meanwhile.
+        shutil.rmtree(backup, ignore_errors=True)
+        return outcome(replicated, "backup", "--online", backup)[0] == 0
+
+    eventually(back_up)
+    replicated.segue("publish", "--queue", queue, "--body", "after the backup", "--confirm")
+    names = list(replicated.processes)
+    for name in names:
+        replicated.kill(name)
+    shutil.rmtree(replicated.directory / "data")
+    replicated.etcd.wipe()
+    replicated.etcd.start()
+    replicated.segue("restore", backup, replicated.directory / "data")
+    for name in names:
+        replicated.start(name)
+    replicated.wait_until_connected()
+    replicated.segue("cluster", "recover")
+    replicated.wait_until_in_sync()
+    assert replicated.segue("consume", queue, "--until-empty") == LINES
+    replicated.segue("queue", "declare", "after-the-restore")
