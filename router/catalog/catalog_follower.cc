@@ -107,7 +107,8 @@ void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& f
               {"advice",
                "the leader's data directory was lost or is an old copy: stop it and run it once "
                "with --recover-catalog (docs/how-to/recover-the-catalog.md); if that is done, or "
-               "the entire cluster was recreated or restored, restart the routers"}});
+               "the entire cluster was recreated or restored, or shard 0 was given a leader by "
+               "force, restart the routers"}});
   follow_all();
 }
 

@@ -130,6 +130,10 @@ void CatalogRequests::abandon_former_leader(const Node& leader) {
 
 std::string CatalogRequests::why_expired(const Pending& pending) const {
   if (pending.sent_to != nullptr) return "the catalog leader did not reply in time";
+  if (nodes_.leader_is_stale() && can_fail_over()) {
+    return "the catalog leader lacks changes that this router has seen; if shard 0 was given a "
+           "leader by force, or the cluster was restored, restart the routers";
+  }
   if (nodes_.leader_is_stale()) {
     return "the catalog leader lost its data or has an old copy: nothing can be declared, bound or "
            "deleted until you run it once with --recover-catalog "
