@@ -209,7 +209,7 @@ bool was_removed(const NodeConfig& node) {
 
 std::vector<std::string> nodes_without_shards(const client::ClusterDescription& cluster) {
   std::set<std::string> busy;
-  for (const client::ShardDescription& shard : cluster.shards) busy.insert(shard.node);
+  for (const client::ShardDescription& shard : cluster.shards) busy.insert(shard.home());
   std::vector<std::string> idle;
   for (const client::NodeDescription& node : cluster.nodes) {
     if (!busy.contains(node.id)) idle.push_back(node.id);

@@ -92,7 +92,13 @@ bool ClusterReadiness::check_router(Router& router,
     }
     router.connection = std::move(connection).value();
   }
-  auto cluster = router.connection->admin().cluster_status();
+  client::Admin& admin = router.connection->admin();
+  // The catalog's copy of the in-sync sets may be outdated, but only administrators can ask the
+  // nodes.
+  auto cluster = factor_ > 0 ? admin.shard_status() : admin.cluster_status();
+  if (!cluster && cluster.error().code == client::ErrorCode::kAccessRefused) {
+    cluster = admin.cluster_status();
+  }
   if (!cluster) return false;
   const bool own = is_own(*cluster, members, router.id);
   // The catalog remembers a departed router for a while. Our own routers are each checked directly.
