@@ -72,6 +72,8 @@ foreach(file ${operations_tests})
   add_test(NAME operations/${name} COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider ${file})
   set_tests_properties(operations/${name} PROPERTIES ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 endforeach()
+# This test mostly waits for timeouts, so it starts first and overlaps with the others.
+set_tests_properties(operations/test_replication PROPERTIES COST 90)
 
 # CI runs only the "smoke" selection under the sanitizers. `./dev soak` runs the rest.
 if(SEGUE_SANITIZE MATCHES "thread")

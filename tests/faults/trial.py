@@ -85,6 +85,7 @@ def run(directory, seed, rounds, nodes, kinds):
             records.append(record)
     except AssertionError as error:
         traceback.print_exc()
+        bed.spawn("shard", "list", "--json", stdout=None).wait()
         violations.append(checker.Violation("no recovery", f"round {len(records) + 1}: {error}"))
         bed.heal()
     log("draining")

@@ -166,6 +166,7 @@ def test_a_cluster_converts_to_three_replicas_under_load(make):
     cluster.segue("queue", "declare", "backlog")
     cluster.segue("publish", "--queue", "backlog", "--body", "from before")
     owner = json.loads(cluster.segue("queue", "show", "backlog", "--json"))["node"]
+    cluster.config["replication"] = {"failure_timeout": "750ms"}
     cluster.configure_replication(3)
     for process in cluster.processes.values():
         process.send_signal(signal.SIGHUP)
@@ -216,7 +217,7 @@ def test_too_few_replicas_refuse_work_and_give_the_reason(make):
     def refused_with_reason():
         code, _, errors = attempt(cluster, *publish)
         assert code != 0
-        return "min_in_sync" in errors
+        return "too few replicas" in errors
 
     eventually(refused_with_reason)
     cluster.start(second)
