@@ -12,9 +12,11 @@
 #include "common/process/descriptor_limit.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
+#include "common/text/number_format.h"
 #include "node/catalog/first_start.h"
 #include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
+#include "node/replication_health.h"
 
 namespace segue::node {
 namespace {
@@ -28,6 +30,8 @@ constexpr std::uint64_t kDescriptorsPerLink = 8;
 
 // A busy loop never sleeps, so signals and free memory are checked at this interval.
 constexpr Duration kHousekeepingInterval = std::chrono::milliseconds(100);
+// Longer, because the check visits every replica.
+constexpr Duration kReadinessInterval = std::chrono::milliseconds(400);
 
 ZmqSocket::Options socket_options(const ClusterConfig& config) {
   ZmqSocket::Options options;
@@ -227,7 +231,7 @@ Status NodeProcess::bind() {
 Status NodeProcess::listen() {
   SEGUE_RETURN_IF_ERROR(bind());
   poller_.add_fd(signals_.fd());
-  exporter_.on_tick("");
+  exporter_.on_tick(readiness_problem());
   log_.info("node_ready", {{"node", self_.id},
                            {"listen", listener_.bound_endpoint()},
                            {"data_dir", self_.data_dir},
@@ -240,6 +244,7 @@ void NodeProcess::run(ConfigReloader& reloader) {
   MemoryGauge gauge(self_.memory_limit, clock_);
   MemoryTrim trim;
   TimePoint next_housekeeping{};
+  TimePoint next_readiness{};
   while (!reactor.is_finished()) {
     const TimePoint now = clock_.now();
     if (const auto bytes = gauge.poll(now)) node_.memory().on_memory_measured(*bytes);
@@ -250,7 +255,10 @@ void NodeProcess::run(ConfigReloader& reloader) {
       listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
       if (!reactor.is_stopping()) reloader.poll(std::bind_front(&NodeProcess::reload, this));
       on_signal();
-      exporter_.on_tick(reactor.is_stopping() ? "shutting down" : "");
+    }
+    if (now >= next_readiness) {
+      next_readiness = now + kReadinessInterval;
+      exporter_.on_tick(readiness_problem());
     }
     mailbox_.poll();
     if (!reactor.run_iteration()) sleep();
@@ -261,6 +269,19 @@ void NodeProcess::run(ConfigReloader& reloader) {
   if (const Status marked = write_removed_marker(files_, self_); !marked) {
     log_.warn("removed_marker_not_written", {{"reason", marked}});
   }
+}
+
+std::string NodeProcess::readiness_problem() {
+  if (node_.reactor().is_stopping()) return "shutting down";
+  const Replicator* replicator = node_.replicator();
+  if (replicator == nullptr) return "";
+  const ReplicationHealth health(*replicator);
+  // The records in the node's own log may be outdated. A later outage of etcd does not matter.
+  has_reached_etcd_ = has_reached_etcd_ || health.etcd_reachable();
+  if (!has_reached_etcd_) return "waiting for etcd: " + replicator->etcd_problem();
+  // This makes a rolling update wait until the next node can stop without stopping a shard.
+  const std::uint64_t behind = health.out_of_sync();
+  return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";
 }
 
 void NodeProcess::sleep() {
@@ -282,6 +303,7 @@ void NodeProcess::on_signal() {
   if (reactor.is_stopping()) return reactor.skip_checkpoints();
   log_.info("node_stopping", {{"signal", signal}});
   reactor.stop();
+  exporter_.on_tick(readiness_problem());
 }
 
 }  // namespace segue::node

@@ -58,6 +58,8 @@ class NodeProcess final : private NodePlatform {
   Status listen();
   void sleep();
   void on_signal();
+  /// Returns why the node is not ready, or an empty string.
+  std::string readiness_problem();
   Status reload(const ClusterConfig& config);
   std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) override;
   /// Returns true if etcd has records of this cluster. Blocks until etcd answers.
@@ -77,6 +79,7 @@ class NodeProcess final : private NodePlatform {
   Listener listener_;
   ZmqServerTransport transport_;
   bool bound_ = false;
+  bool has_reached_etcd_ = false;
   metrics::Histogram wal_syncs_;
   Node node_;
   http::Mailbox mailbox_;

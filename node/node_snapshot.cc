@@ -36,6 +36,7 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
   for (std::size_t kind = 0; kind < links_.size(); ++kind) {
     links_[kind] = node.links().count_links(static_cast<v1::PeerKind>(kind));
   }
+  if (const Replicator* replicator = node.replicator()) replication_.emplace(*replicator);
 }
 
 bool NodeSnapshot::collect() {
@@ -83,6 +84,7 @@ void NodeSnapshot::write(metrics::Report& report) const {
   write_resources(report);
   write_storage(report);
   write_cluster(report);
+  if (replication_) replication_->write(report);
   write_queues(report);
 }
 
@@ -160,16 +162,19 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
       .add(links_[v1::PEER_KIND_ROUTER], {{"kind", "router"}})
       .add(links_[v1::PEER_KIND_NODE], {{"kind", "catalog"}})
       .add(links_[v1::PEER_KIND_DEAD_LETTERS], {{"kind", "dead_letters"}})
-      .add(links_[v1::PEER_KIND_TRANSFER], {{"kind", "move"}});
+      .add(links_[v1::PEER_KIND_TRANSFER], {{"kind", "move"}})
+      .add(links_[v1::PEER_KIND_REPLICATION], {{"kind", "replication"}});
   report.counter("segue_node_links_accepted_total", "Links accepted from other members.")
       .add(accepted_links_);
   report.gauge("segue_node_catalog_leader", "1 on the node that leads the catalog.")
       .add(leads_catalog_);
   report.gauge("segue_node_catalog_current", "1 while the node has caught up with a live leader.")
       .add(catalog_is_current_);
-  report.gauge("segue_node_shards", "Shards that are placed on the node.")
-      .add(shards_.serving, {{"state", "serving"}})
-      .add(shards_.placed - shards_.serving, {{"state", "unavailable"}});
+  const bool replicated = replication_ && replication_->has_replicas();
+  report.gauge("segue_node_shards", "Shards that the node serves, or knows to be unavailable.")
+      .add(replicated ? replication_->serving() : shards_.serving, {{"state", "serving"}})
+      .add(replicated ? replication_->unavailable() : shards_.placed - shards_.serving,
+           {{"state", "unavailable"}});
   report.gauge("segue_node_moves", "Shard moves that are queued or running.")
       .add(shards_.outgoing, {{"direction", "out"}})
       .add(shards_.incoming, {{"direction", "in"}});

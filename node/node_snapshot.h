@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -10,6 +11,7 @@
 #include "metrics/snapshot.h"
 #include "node/host/host_statistics.h"
 #include "node/node.h"
+#include "node/replication_health.h"
 
 namespace segue::node {
 
@@ -54,6 +56,7 @@ class NodeSnapshot final : public metrics::Snapshot {
   const bool catalog_is_current_;
   const std::uint64_t accepted_links_;
   std::array<std::size_t, v1::PeerKind_ARRAYSIZE> links_{};
+  std::optional<ReplicationHealth> replication_;
 
   QueueId visited_through_{0};
   std::uint64_t queues_ = 0;

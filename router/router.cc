@@ -427,7 +427,8 @@ std::string_view Router::why_not_ready() const {
 std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
   Components& parts = *components_;
   return std::make_unique<RouterSnapshot>(parts.publish, parts.delivery, parts.sessions,
-                                          parts.memory, parts.catalog, parts.nodes);
+                                          parts.memory, parts.catalog, parts.nodes,
+                                          parts.report.report());
 }
 
 std::size_t Router::session_count() const {

@@ -1,12 +1,15 @@
 #include "router/router_snapshot.h"
 
+#include <algorithm>
+
 #include "metrics/report.h"
 
 namespace segue::router {
 
 RouterSnapshot::RouterSnapshot(const PublishPath& publish, const DeliveryPath& delivery,
                                const SessionTable& sessions, const MemoryGovernor& memory,
-                               const CatalogView& catalog, NodeTable& nodes)
+                               const CatalogView& catalog, NodeTable& nodes,
+                               const v1::ClusterStatusOk& status)
     : confirm_times_(publish.confirm_times()),
       publishes_(publish.counts()),
       unconfirmed_(publish.unconfirmed()),
@@ -15,7 +18,9 @@ RouterSnapshot::RouterSnapshot(const PublishPath& publish, const DeliveryPath& d
       shed_sessions_(memory.shed_sessions()),
       memory_limit_(memory.limit()),
       memory_alarm_(memory.exhausted()),
-      catalog_complete_(catalog.complete()) {
+      catalog_complete_(catalog.complete()),
+      available_shards_(std::ranges::count_if(status.shards(), &v1::ShardDescription::available)),
+      shards_(status.shards_size()) {
   for (const auto& [id, node] : nodes.all()) nodes_.push_back({id, node->up, node->clock_skew_ms});
 }
 
@@ -42,6 +47,9 @@ void RouterSnapshot::write(metrics::Report& report) const {
       .add(memory_alarm_, {{"alarm", "memory"}});
   report.gauge("segue_router_catalog_complete", "1 once the router has the leader's catalog.")
       .add(catalog_complete_);
+  report.gauge("segue_router_shards", "The cluster's shards, as the router sees them.")
+      .add(available_shards_, {{"state", "available"}})
+      .add(shards_ - available_shards_, {{"state", "unavailable"}});
   report.gauge("segue_router_node_up", "1 while the link to the node is up, otherwise 0.");
   for (const LinkedNode& node : nodes_) report.add(node.up, {{"node", node.id}});
   report.gauge("segue_router_node_clock_skew_seconds", "How far the node's clock is ahead.");

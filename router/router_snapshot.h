@@ -11,6 +11,7 @@
 #include "router/nodes/node_table.h"
 #include "router/publish/publish_path.h"
 #include "router/session/session_table.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::router {
 
@@ -21,7 +22,7 @@ class RouterSnapshot final : public metrics::Snapshot {
   /// `publish` must stay valid until write() has returned.
   RouterSnapshot(const PublishPath& publish, const DeliveryPath& delivery,
                  const SessionTable& sessions, const MemoryGovernor& memory,
-                 const CatalogView& catalog, NodeTable& nodes);
+                 const CatalogView& catalog, NodeTable& nodes, const v1::ClusterStatusOk& status);
 
   bool collect() override { return false; }
   void write(metrics::Report& report) const override;
@@ -42,6 +43,8 @@ class RouterSnapshot final : public metrics::Snapshot {
   const std::uint64_t memory_limit_;
   const bool memory_alarm_;
   const bool catalog_complete_;
+  const std::int64_t available_shards_;
+  const std::int64_t shards_;
   std::vector<LinkedNode> nodes_;
 };
 
