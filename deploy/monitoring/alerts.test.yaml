@@ -60,17 +60,135 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'segue_node_shards{member="n1", state="unavailable"}', values: 0x4 2x5}
-      - {series: 'segue_node_shards{member="n1", state="serving"}', values: 8x10}
+      - {series: 'segue_node_shards{job="segue", member="n1", state="unavailable"}', values: 0x4 2x5}
+      - {series: 'segue_node_shards{job="segue", member="n1", state="serving"}', values: 8x10}
     alert_rule_test:
-      - {alertname: SegueShardsUnavailable, eval_time: 6m}
+      - {alertname: SegueShardsUnavailable, eval_time: 5m}
       - alertname: SegueShardsUnavailable
-        eval_time: 8m
+        eval_time: 7m
         exp_alerts:
-          - exp_labels: {severity: critical, member: n1, state: unavailable}
+          - exp_labels: {severity: critical, job: segue}
             exp_annotations:
-              summary: n1 does not serve some of its shards.
+              summary: Some shards have no leader, have too few in-sync replicas, or are not served.
               runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunavailable
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_shards{job="segue", member="r1", state="unavailable"}', values: 0 3 0x2 2x5}
+      - {series: 'segue_router_shards{job="segue", member="r1", state="available"}', values: 8x10}
+    alert_rule_test:
+      - {alertname: SegueShardsUnavailable, eval_time: 2m}
+      - alertname: SegueShardsUnavailable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: segue}
+            exp_annotations:
+              summary: Some shards have no leader, have too few in-sync replicas, or are not served.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunavailable
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_shard_in_sync_replicas{job="segue", member="n1", shard="0"}', values: 3x4 2x9}
+      - {series: 'segue_shard_replication_factor{job="segue", member="n1", shard="0"}', values: 3x14}
+    alert_rule_test:
+      - {alertname: SegueShardsUnderReplicated, eval_time: 9m}
+      - alertname: SegueShardsUnderReplicated
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: segue}
+            exp_annotations:
+              summary: Some shards have fewer in-sync replicas than the replication factor.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunderreplicated
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_shard_follower_lag_entries{member="n1", shard="0", node="n2"}', values: 50x20}
+      - {series: 'segue_shard_follower_in_sync{member="n1", shard="0", node="n2"}', values: 0x20}
+      - {series: 'segue_router_node_up{member="r1", node="n2"}', values: 1x20}
+      - {series: 'segue_shard_follower_lag_entries{member="n1", shard="0", node="n3"}', values: 50x20}
+      - {series: 'segue_shard_follower_in_sync{member="n1", shard="0", node="n3"}', values: 1x20}
+      - {series: 'segue_router_node_up{member="r1", node="n3"}', values: 1x20}
+      - {series: 'segue_shard_follower_lag_entries{member="n1", shard="0", node="n4"}', values: 50x20}
+      - {series: 'segue_shard_follower_in_sync{member="n1", shard="0", node="n4"}', values: 0x20}
+      - {series: 'segue_router_node_up{member="r1", node="n4"}', values: 0x20}
+    alert_rule_test:
+      - {alertname: SegueReplicationLag, eval_time: 14m}
+      - alertname: SegueReplicationLag
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: n2}
+            exp_annotations:
+              summary: Node n2 is running, but its replicas have not caught up.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguereplicationlag
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_etcd_reachable{member="n1"}', values: 1x4 0x5}
+      - {series: 'segue_node_etcd_reachable{member="n2"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: SegueEtcdUnreachable, eval_time: 5m}
+      - alertname: SegueEtcdUnreachable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, member: n1}
+            exp_annotations:
+              summary: n1 cannot reach etcd, so failover is not possible.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueetcdunreachable
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_frozen_shards{job="segue", member="n1"}', values: 0x4 8x5}
+    alert_rule_test:
+      - {alertname: SeguePlacementFrozen, eval_time: 5m}
+      - alertname: SeguePlacementFrozen
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: segue}
+            exp_annotations:
+              summary: etcd has lost records, so failover is not possible.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueplacementfrozen
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_failovers_total{job="segue", member="n1"}', values: 0x9 11x19 22x30}
+      - {series: 'segue_node_failovers_total{job="segue", member="n2"}', values: 0x9 10x39 21x10}
+    alert_rule_test:
+      - {alertname: SegueFrequentFailovers, eval_time: 45m}
+      - alertname: SegueFrequentFailovers
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: segue}
+            exp_annotations:
+              summary: Shards have failed over repeatedly in the last hour.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguefrequentfailovers
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_damaged_copies_total{member="n1"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {alertname: SegueCopyDamaged, eval_time: 4m}
+      - alertname: SegueCopyDamaged
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 dropped a damaged copy of a shard.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
+
+  # Damage that is found during recovery is counted before the first scrape.
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_damaged_copies_total{member="n1"}', values: 1x70}
+      - {series: 'process_start_time_seconds{member="n1"}', values: 0x70}
+    alert_rule_test:
+      - {alertname: SegueCopyDamaged, eval_time: 65m}
+      - alertname: SegueCopyDamaged
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 dropped a damaged copy of a shard.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
 
   - interval: 1m
     input_series:

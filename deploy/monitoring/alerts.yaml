@@ -36,12 +36,63 @@ groups:
           runbook_url: docs/how-to/respond-to-alerts.md#seguecatalogunavailable
 
       - alert: SegueShardsUnavailable
-        expr: segue_node_shards{state="unavailable"} > 0
-        for: 2m
+        expr: >-
+          max by (job) (segue_router_shards{state="unavailable"} or segue_node_shards{state="unavailable"}) > 0
+        for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.member }} does not serve some of its shards."
+          summary: "Some shards have no leader, have too few in-sync replicas, or are not served."
           runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunavailable
+
+      - alert: SegueShardsUnderReplicated
+        expr: count by (job) (segue_shard_in_sync_replicas < segue_shard_replication_factor) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Some shards have fewer in-sync replicas than the replication factor."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunderreplicated
+
+      - alert: SegueReplicationLag
+        expr: >-
+          count by (job, node) (segue_shard_follower_lag_entries > 0 and segue_shard_follower_in_sync == 0) > 0
+          and on (job, node) max by (job, node) (segue_router_node_up) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} is running, but its replicas have not caught up."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguereplicationlag
+
+      - alert: SegueEtcdUnreachable
+        expr: segue_node_etcd_reachable == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} cannot reach etcd, so failover is not possible."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueetcdunreachable
+
+      - alert: SeguePlacementFrozen
+        expr: max by (job) (segue_node_frozen_shards) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "etcd has lost records, so failover is not possible."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueplacementfrozen
+
+      - alert: SegueFrequentFailovers
+        expr: count_over_time((sum by (job) (increase(segue_node_failovers_total[2m])) > 0)[1h:2m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: "Shards have failed over repeatedly in the last hour."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguefrequentfailovers
+
+      - alert: SegueCopyDamaged
+        expr: >-
+          increase(segue_node_damaged_copies_total[1h]) > 0
+          or segue_node_damaged_copies_total > 0 and time() - process_start_time_seconds < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} dropped a damaged copy of a shard."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
 
       - alert: SegueDiskFull
         expr: segue_node_alarm{alarm="disk_full"} == 1

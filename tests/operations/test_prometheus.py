@@ -52,7 +52,7 @@ class Prometheus:
 
 @pytest.fixture(scope="module", name="cluster")
 def busy_cluster(tmp_path_factory):
-    cluster = Cluster(tmp_path_factory.mktemp("prometheus") / "cluster")
+    cluster = Cluster(tmp_path_factory.mktemp("prometheus") / "cluster", replicas=2)
     try:
         cluster.start_all()
         cluster.segue("queue", "declare", AWKWARD_NAME)
