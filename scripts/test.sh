@@ -31,6 +31,7 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   separate    compile each file separately, including the benchmarks, to find missing includes
   tidy        run clang-tidy
   package     install the Debian package in a container that runs systemd
+  compose-ha  test the highly available compose topology
   kubernetes  install the Helm chart in a one-machine Kubernetes cluster
 
 Options:
@@ -143,6 +144,7 @@ phase_model() { step model scripts/check_model.sh; }
 phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
 phase_containers() { step containers deploy/containers-test.sh; }
+phase_compose-ha() { step compose-ha deploy/compose-ha-test.sh; }
 phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
 
 phase_package() {
@@ -217,7 +219,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation faults model-soak asan fuzz tsan separate tidy package kubernetes)
+      phases+=(crash simulation faults model-soak asan fuzz tsan separate tidy package compose-ha kubernetes)
       fuzz_seconds=60
       ;;
     *)

@@ -1,0 +1,59 @@
+# The cluster that deploy/compose.ha.yaml starts: two routers, three nodes. All keys: ../cluster.example.yaml.
+cluster: ${SEGUE_CLUSTER:-segue}
+
+routers:
+  - id: r1
+    endpoint: tcp://r1:5680
+    listen: tcp://0.0.0.0:5680
+    http_listen: 0.0.0.0:15672
+    metrics_listen: 0.0.0.0:15692
+  - id: r2
+    endpoint: tcp://r2:5680
+    listen: tcp://0.0.0.0:5680
+    http_listen: 0.0.0.0:15672
+    metrics_listen: 0.0.0.0:15692
+
+nodes:
+  - id: n1
+    endpoint: tcp://n1:7101
+    listen: tcp://0.0.0.0:7101
+    metrics_listen: 0.0.0.0:15692
+  - id: n2
+    endpoint: tcp://n2:7101
+    listen: tcp://0.0.0.0:7101
+    metrics_listen: 0.0.0.0:15692
+  - id: n3
+    endpoint: tcp://n3:7101
+    listen: tcp://0.0.0.0:7101
+    metrics_listen: 0.0.0.0:15692
+
+replication:
+  factor: 3
+  etcd:
+    endpoints: ["https://e1:2379", "https://e2:2379", "https://e3:2379"]
+    ca_file: /etc/segue/etcd/ca.crt
+    certificate_file: /etc/segue/etcd/tls.crt
+    key_file: /etc/segue/etcd/tls.key
+
+http:
+  allowed_hosts: [r1, r2]
+
+security:
+  cluster_key_file: /etc/segue/secrets/cluster.key
+  router_key_file: /etc/segue/secrets/router.key
+  require_login: true
+
+storage:
+  data_dir: /var/lib/segue
+  backup_directory: /backup
+  free_disk_limit: ${SEGUE_FREE_DISK_LIMIT:-256MiB}
+
+# `auto` is 80 % of the mem_limit in compose.ha.yaml.
+memory_limit: ${SEGUE_MEMORY_LIMIT:-auto}
+
+# To create exchanges and queues at startup, put a definitions file in this directory and add the line
+# `definitions: definitions.yaml`.
+
+logging:
+  level: ${SEGUE_LOG_LEVEL:-info}
+  format: json
