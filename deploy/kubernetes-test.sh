@@ -44,6 +44,7 @@ fi
 
 prepare_podman
 build_image
+build_etcd_image
 derive_image localhost/segue-test-pause 'CMD ["sleep", "infinity"]'
 derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get install -y --no-install-recommends \
   containerd containernetworking-plugins curl iproute2 iptables openssl'
@@ -55,7 +56,7 @@ quietly podman run --detach --name "$machine" --hostname machine --privileged --
   --pids-limit -1 --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
   localhost/segue-test-kubernetes /deploy/kubernetes-test-machine.sh
 eventually kubectl wait --for condition=Ready node/machine
-for name in "$image" localhost/segue-test-pause; do
+for name in "$image" "$etcd_image" localhost/segue-test-pause; do
   podman save --quiet "$name" | quietly podman exec -i "$machine" ctr --namespace k8s.io images import -
 done
 kubectl version
@@ -118,6 +119,22 @@ for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,
   quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
 done
 
+cat >"$work/ha.yaml" <<END
+etcd: {image: {repository: ${etcd_image%:*}, tag: latest}}
+nodes: {replicas: 3, zones: [a, b, c]}
+routers: {replicas: 2}
+END
+ha=(--values "$chart/values-ha.yaml" --values /test/ha.yaml)
+expect_refusal 'needs etcd' render --set replication.factor=3
+expect_refusal 'exceeds nodes.replicas' render "${ha[@]}" --set nodes.replicas=2
+expect_refusal nodes.zones render "${ha[@]}" --set nodes.replicas=4
+expect_refusal etcd.tlsSecret render "${ha[@]}" --set etcd.tlsSecret=
+expect_refusal 'existing etcd' render "${ha[@]}" --set 'etcd.endpoints={https://etcd:2379}'
+for options in etcd.storage.className=fast 'etcd.replicas=0,etcd.endpoints={https://etcd:2379},etcd.credentialsSecret=login'; do
+  render "${ha[@]}" --set "$options" >"$work/rendered.yaml"
+  quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
+done
+
 say "installing the chart"
 quietly helm install segue $chart --values /test/values.yaml --wait --timeout 10m
 eventually segue status
@@ -139,7 +156,7 @@ https=(--cacert /test/tls.crt --resolve "segue.messaging:15671:$(kubectl get ser
 expect_refusal 401 curl "${https[@]}" https://segue.messaging:15671/api/overview
 expect_output segue curl "${https[@]}" --user "admin:$password" https://segue.messaging:15671/api/overview
 
-say "starting a client that publishes through the Service until the end of the test"
+say "starting a client that publishes through the Service"
 for queue in "${queues[@]}"; do
   quietly segue queue declare "$queue"
   quietly segue binding create amq.fanout "$queue"
@@ -147,10 +164,14 @@ done
 quietly in_machine kubectl run client --image "$image" --image-pull-policy Never --env SEGUE_ROUTER=segue.messaging:5680 \
   --env SEGUE_USER=admin --env "SEGUE_PASSWORD=$password" --env SEGUE_ROUTER_KEY_FILE=/tmp/key.pub -- sleep infinity
 eventually client sh -c "echo '$(cat "$work/secrets/router.key.pub")' >/tmp/key.pub"
-# shellcheck disable=SC2016  # the pod's shell expands the variables
-client sh -c 'i=0; until [ -e /tmp/stop ]; do seq $((i + 1)) $((i += 10)); sleep 0.2; done | tee /tmp/sent |
-  segue publish --exchange amq.fanout --lines --confirm --timeout 5m' >"$work/publish.log" 2>&1 &
-publisher=$!
+start_publisher() {
+  client rm -f /tmp/stop
+  # shellcheck disable=SC2016  # the pod's shell expands the variables
+  client sh -c 'i=0; until [ -e /tmp/stop ]; do seq $((i + 1)) $((i += 10)); sleep 0.2; done | tee /tmp/sent |
+    segue publish --exchange amq.fanout --lines --confirm --timeout 5m' >"$work/publish.log" 2>&1 &
+  publisher=$!
+}
+start_publisher
 
 say "scaling up to four nodes and three routers"
 pod_ids() { kubectl get pods "$@" -o 'jsonpath={..metadata.uid}'; }
@@ -186,17 +207,23 @@ eventually segue status
 segue status
 
 say "backing up, and consuming everything"
-client touch /tmp/stop
-wait $publisher || { cat "$work/publish.log" >&2; fail "publishing"; }
+stop_publisher() {
+  client touch /tmp/stop
+  wait $publisher || { cat "$work/publish.log" >&2; fail "publishing"; }
+}
+stop_publisher
 quietly segue backup --online /backup/test
 quietly kubectl exec segue-node-0 -- segue check /backup/test
-client cat /tmp/sent >"$work/sent"
-count=$(wc -l <"$work/sent")
-for queue in "${queues[@]}"; do
-  client timeout 120 segue consume "$queue" --count "$count" --ack | cmp - "$work/sent" ||
-    fail "$queue: the consumed messages differ from the confirmed ones"
-done
-echo "each of ${#queues[@]} queues delivered the $count confirmed messages in order"
+consume_everything() {
+  client cat /tmp/sent >"$work/sent"
+  count=$(wc -l <"$work/sent")
+  for queue in "${queues[@]}"; do
+    client timeout 120 segue consume "$queue" --count "$count" --ack | cmp - "$work/sent" ||
+      fail "$queue: the consumed messages differ from the confirmed ones"
+  done
+  echo "each of ${#queues[@]} queues delivered the $count confirmed messages in order"
+}
+consume_everything
 
 say "recovering a node that has lost its volume"
 quietly kubectl delete pvc/data-segue-node-1 pod/segue-node-1
@@ -207,4 +234,35 @@ eventually kubectl exec recovery -- true
 quietly kubectl exec recovery -- segue-node --config /etc/segue/config/cluster.yaml --id segue-node-1 --accept-data-loss
 quietly kubectl delete pod recovery segue-node-1 --now
 eventually segue status
+
+say "converting to the highly available variant while the client publishes"
+mkdir "$work/etcd"
+quietly podman run --rm --network none --user 0 -v "$work/etcd:/etc/segue/etcd" "$etcd_image" \
+  sh /etc/segue/make-etcd-certificate.sh segue-etcd-{0,1,2}.segue-etcd
+quietly kubectl create secret generic segue-etcd --from-file /test/etcd
+for number in {5..10}; do add_volume "data-$number" ReadWriteOnce; done
+for queue in "${queues[@]}"; do
+  quietly segue queue declare "$queue"
+  quietly segue binding create amq.fanout "$queue"
+done
+start_publisher
+upgrade --set nodes.replicas=3,routers.replicas=2
+quietly segue_in segue-node-2 cluster apply /etc/segue/config/cluster.yaml --wait
+# The test has only one machine to spread the pods over.
+upgrade "${ha[@]}" --set-json 'topologySpread=[]'
+# in_sync: succeeds if every shard has three in-sync replicas.
+in_sync() { [ "$(segue shard list --json | grep -o '"in_sync":true' | wc -l)" -eq $((3 * 32)) ]; }
+eventually in_sync
+expect_refusal certificate client curl --silent --show-error --insecure https://segue-etcd-0.segue-etcd.messaging:2379/version
+expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/segue/etcd/tls.key
+
+say "restarting the nodes and etcd, and deleting a node's volume"
+quietly kubectl rollout restart statefulset/segue-node statefulset/segue-etcd
+quietly kubectl rollout status statefulset/segue-node statefulset/segue-etcd --timeout 10m
+eventually in_sync
+quietly kubectl delete pvc/data-segue-node-1 pod/segue-node-1
+eventually kubectl wait --for condition=Ready pod/segue-node-1
+eventually in_sync
+stop_publisher
+consume_everything
 say "kubernetes: all checks passed"

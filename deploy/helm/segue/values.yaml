@@ -37,6 +37,9 @@ nodes:
     className: ""
   # Optional ReadWriteMany PersistentVolumeClaim, mounted at /backup for `segue backup --online`.
   backupClaim: ""
+  # The zone of each node, in the order of the pods' numbers. Replicas are placed in different zones.
+  # This only matters with more nodes than replication.factor.
+  zones: []
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
@@ -51,6 +54,36 @@ routers:
   nodeSelector: {}
   tolerations: []
   affinity: {}
+
+# Replication is on if etcd.replicas or etcd.endpoints is set, and cannot be turned off again.
+# values-ha.yaml turns it on. Further keys, such as min_in_sync, go under config.replication.
+replication:
+  factor: 1
+
+etcd:
+  # The number of etcd members that the chart runs: 0, 3 or 5. Cannot change once they have started.
+  replicas: 0
+  # The URLs of an existing etcd cluster, instead of `replicas`.
+  endpoints: []
+  # A Secret with ca.crt, tls.crt and tls.key. Required with `replicas`.
+  tlsSecret: ""
+  # Set to false if an existing cluster needs no client certificate. The Secret then needs only ca.crt.
+  clientCertificate: true
+  # Optional Secret with the `username` and `password` for an existing cluster.
+  credentialsSecret: ""
+  # The remaining values apply to the chart's own members. Build the image from deploy/etcd.Dockerfile.
+  image: {repository: "", tag: ""}
+  resources:
+    requests: {cpu: 100m}
+    limits: {memory: 512Mi}
+  storage: {size: 2Gi, className: ""}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Topology spread constraints. The chart applies them separately to nodes, routers and etcd members.
+topologySpread:
+  - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
 
 # The Service that clients connect to.
 service:
@@ -70,7 +103,8 @@ networkPolicy:
   # An empty list admits nobody.
   clients:
     - podSelector: {}
-  # Peers that may reach port 15692, which has no login and whose metrics include queue names.
+  # Peers that may reach port 15692, which has no login and whose metrics include queue names. They may
+  # also reach etcd's metrics on port 2381.
   monitoring:
     - podSelector: {}
 

@@ -1,4 +1,5 @@
-{{/* Templates that describe a pod take a dict of "root" (the chart's context) and "role" (node or router). */}}
+{{/* Templates that describe a pod take a dict of "root" (the chart's context) and "role" (node, router or
+etcd). */}}
 
 {{- define "segue.selector" -}}
 app.kubernetes.io/name: segue
@@ -57,6 +58,31 @@ security:
   {{- with .Values.secret.clientKeys }}
   client_keys_file: /etc/segue/secrets/{{ . }}
   {{- end }}
+{{- $etcd := .Values.etcd }}
+{{- if or $etcd.replicas $etcd.endpoints }}
+replication:
+  factor: {{ .Values.replication.factor }}
+  etcd:
+    endpoints:
+      {{- range $etcd.endpoints }}
+      - {{ quote . }}
+      {{- end }}
+      {{- range until (int $etcd.replicas) }}
+      - https://{{ $name }}-etcd-{{ . }}.{{ $name }}-etcd:2379
+      {{- end }}
+    {{- if $etcd.tlsSecret }}
+    ca_file: /etc/segue/etcd/ca.crt
+    {{- if $etcd.clientCertificate }}
+    certificate_file: /etc/segue/etcd/tls.crt
+    key_file: /etc/segue/etcd/tls.key
+    {{- end }}
+    {{- end }}
+    {{- if $etcd.credentialsSecret }}
+    # Routers do not use etcd, so they get no credentials.
+    user: ${SEGUE_ETCD_USER:-}
+    password: ${SEGUE_ETCD_PASSWORD:-}
+    {{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "segue.podMetadata" -}}
@@ -71,8 +97,9 @@ annotations:
   {{- end }}
 {{- end }}
 
-{{/* The fields that node and router pods share. */}}
+{{/* The fields that all pods share. */}}
 {{- define "segue.podSpec" -}}
+{{- $values := get .root.Values (print .role "s") | default .root.Values.etcd -}}
 automountServiceAccountToken: false
 # Service links would define variables that start with SEGUE_.
 enableServiceLinks: false
@@ -84,18 +111,36 @@ imagePullSecrets:
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-{{- range $field, $value := pick (get .root.Values (print .role "s")) "nodeSelector" "tolerations" "affinity" }}
+{{- range $field, $value := pick $values "nodeSelector" "tolerations" "affinity" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}
 {{- end }}
+{{- $selector := dict "labelSelector" (dict "matchLabels" (include "segue.selector" . | fromYaml)) }}
 topologySpreadConstraints:
-  - topologyKey: kubernetes.io/hostname
-    maxSkew: 1
-    whenUnsatisfiable: ScheduleAnyway
-    labelSelector:
-      matchLabels:
-        {{- include "segue.selector" . | nindent 8 }}
+  {{- range .root.Values.topologySpread }}
+  - {{ merge (dict) . $selector | toJson }}
+  {{- end }}
+{{- end }}
+
+{{- define "segue.containerSecurity" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The volume of a StatefulSet's pod. Takes the `storage` values. */}}
+{{- define "segue.dataClaim" -}}
+volumeClaimTemplates:
+  - metadata: {name: data}
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with .className }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources:
+        requests: {storage: {{ .size }}}
 {{- end }}
 
 {{/* The fields that node and router containers share. */}}
@@ -106,10 +151,7 @@ name: {{ .role }}
 image: "{{ $repository }}:{{ $image.tag | default .root.Chart.AppVersion }}"
 imagePullPolicy: {{ $image.pullPolicy }}
 resources: {{ toJson (get .root.Values (print .role "s")).resources }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{ include "segue.containerSecurity" . }}
 # Allow an hour to start. Killing a node while it replays its WAL would only start the replay again.
 startupProbe:
   httpGet: {path: /healthz, port: metrics}
@@ -127,7 +169,7 @@ readinessProbe:
   timeoutSeconds: 5
 {{- end }}
 
-{{/* The volumes that all pods have. A pod sees only the cluster keys and the entries of the Secret in "files". */}}
+{{/* The volumes of nodes and routers. A pod sees only the cluster keys and the entries of the Secret in "files". */}}
 {{- define "segue.volumes" -}}
 - name: config
   configMap: {name: {{ .root.Release.Name | quote }}}

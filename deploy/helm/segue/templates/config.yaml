@@ -4,6 +4,16 @@
 {{- if gt (int .Values.nodes.replicas) (int .Values.shards) }}
 {{- fail "nodes.replicas exceeds shards; each node needs at least one shard" }}
 {{- end }}
+{{- if gt (int .Values.replication.factor) (int .Values.nodes.replicas) }}
+{{- fail "replication.factor exceeds nodes.replicas; each replica of a shard needs its own node" }}
+{{- end }}
+{{- if and (gt (int .Values.replication.factor) 1) (not (or .Values.etcd.replicas .Values.etcd.endpoints)) }}
+{{- fail "replication needs etcd; set etcd.replicas or etcd.endpoints" }}
+{{- end }}
+{{- $zones := .Values.nodes.zones }}
+{{- if and $zones (lt (len $zones) (int .Values.nodes.replicas)) }}
+{{- fail "nodes.zones must name a zone for every node" }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -18,4 +28,7 @@ data:
       endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7101
       listen: tcp://0.0.0.0:7101
       metrics_listen: 0.0.0.0:15692
+      {{- if $zones }}
+      zone: {{ index $zones . | quote }}
+      {{- end }}
     {{- end }}

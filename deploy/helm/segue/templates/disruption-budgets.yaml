@@ -1,4 +1,4 @@
-{{- range list "node" "router" }}
+{{- range list "node" "router" (ternary "" "etcd" (empty .Values.etcd.replicas)) | compact }}
 {{- $pods := dict "root" $ "role" . }}
 ---
 apiVersion: policy/v1

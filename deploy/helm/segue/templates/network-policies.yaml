@@ -27,4 +27,29 @@ spec:
       from: {{ toJson . }}
     {{- end }}
 {{- end }}
+{{- if .Values.etcd.replicas }}
+{{- $etcd := dict "root" . "role" "etcd" }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "segue.metadata" $etcd | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "segue.selector" $etcd | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    {{- range $role, $port := dict "node" 2379 "etcd" 2380 }}
+    - ports: [{port: {{ $port }}}]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "segue.selector" (dict "root" $ "role" $role) | nindent 14 }}
+    {{- end }}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports: [{port: 2381}]
+      from: {{ toJson . }}
+    {{- end }}
+{{- end }}
 {{- end }}

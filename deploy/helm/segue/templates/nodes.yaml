@@ -20,7 +20,8 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-node
   replicas: {{ .Values.nodes.replicas }}
-  # The first node of a new cluster waits for a second one. Updates still replace one pod at a time.
+  # The first node of a new cluster waits for a second one. Updates still replace one pod at a time, and
+  # wait until it is ready. A replicated node is ready when it is in sync again.
   podManagementPolicy: Parallel
   # Gives routers time to find a replaced node's new address before the next node stops.
   minReadySeconds: 10
@@ -39,6 +40,12 @@ spec:
             - name: SEGUE_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: SEGUE_ADMIN_PASSWORD_FILE, value: /etc/segue/secrets/admin-password}
+            {{- with .Values.etcd.credentialsSecret }}
+            - name: SEGUE_ETCD_USER
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: username}}
+            - name: SEGUE_ETCD_PASSWORD
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
+            {{- end }}
             # For the `segue` command in this pod.
             - {name: SEGUE_ROUTER, value: "tcp://{{ .Release.Name }}:5680"}
             - {name: SEGUE_ROUTER_KEY_FILE, value: /etc/segue/secrets/{{ $publicKey }}}
@@ -52,18 +59,17 @@ spec:
             {{- if .Values.nodes.backupClaim }}
             - {name: backup, mountPath: /backup}
             {{- end }}
+            {{- if .Values.etcd.tlsSecret }}
+            - {name: etcd, mountPath: /etc/segue/etcd, readOnly: true}
+            {{- end }}
       volumes:
         {{- include "segue.volumes" (dict "root" . "files" (list "admin-password" $publicKey)) | nindent 8 }}
         {{- with .Values.nodes.backupClaim }}
         - name: backup
           persistentVolumeClaim: {claimName: {{ quote . }}}
         {{- end }}
-  volumeClaimTemplates:
-    - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.nodes.storage.className }}
-        storageClassName: {{ quote . }}
+        {{- with .Values.etcd.tlsSecret }}
+        - name: etcd
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
-        resources:
-          requests: {storage: {{ .Values.nodes.storage.size }}}
+  {{- include "segue.dataClaim" .Values.nodes.storage | nindent 2 }}

@@ -1,0 +1,75 @@
+{{- $values := .Values.etcd }}
+{{- if $values.replicas }}
+{{- if or $values.endpoints $values.credentialsSecret (not $values.clientCertificate) }}
+{{- fail "etcd.endpoints, credentialsSecret and clientCertificate are for an existing etcd; set etcd.replicas to 0" }}
+{{- end }}
+{{- $repository := required "set etcd.image.repository to an image built from deploy/etcd.Dockerfile" $values.image.repository }}
+{{- $secret := required "set etcd.tlsSecret; etcd admits only holders of its certificate" $values.tlsSecret }}
+{{- $etcd := dict "root" . "role" "etcd" }}
+{{- $service := print .Release.Name "-etcd" }}
+{{- $members := list }}
+{{- range until (int $values.replicas) }}
+{{- $members = append $members (printf "%s-%d=https://%s-%d.%s:2380" $service . $service . $service) }}
+{{- end -}}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "segue.metadata" $etcd | nindent 2 }}
+spec:
+  clusterIP: None
+  # Members must find each other before they can become ready.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "segue.selector" $etcd | nindent 4 }}
+  ports:
+    - {name: client, port: 2379}
+    - {name: peer, port: 2380}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "segue.metadata" $etcd | nindent 2 }}
+spec:
+  serviceName: {{ $service }}
+  replicas: {{ $values.replicas }}
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      {{- include "segue.selector" $etcd | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "segue.selector" $etcd | nindent 8 }}
+    spec:
+      {{- include "segue.podSpec" $etcd | nindent 6 }}
+      containers:
+        - name: etcd
+          image: "{{ $repository }}:{{ $values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          resources: {{ toJson $values.resources }}
+          {{- include "segue.containerSecurity" . | nindent 10 }}
+          # The image sets the listeners and requires TLS with client certificates.
+          env:
+            - name: ETCD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(ETCD_NAME).{{ $service }}:2379"}
+            - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://$(ETCD_NAME).{{ $service }}:2380"}
+            - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $members | quote }}}
+          ports:
+            - {name: client, containerPort: 2379}
+            - {name: peer, containerPort: 2380}
+            - {name: metrics, containerPort: 2381}
+          # /health needs a quorum. As a liveness probe, it would restart the surviving members.
+          readinessProbe:
+            httpGet: {path: /health, port: metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          volumeMounts:
+            - {name: tls, mountPath: /etc/segue/etcd, readOnly: true}
+            - {name: data, mountPath: /var/lib/etcd}
+      volumes:
+        - name: tls
+          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+  {{- include "segue.dataClaim" $values.storage | nindent 2 }}
+{{- end }}

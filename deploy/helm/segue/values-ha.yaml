@@ -1,0 +1,20 @@
+# The highly available variant: three replicas of each shard, three etcd members and two routers.
+# See docs/how-to/run-on-kubernetes.md.
+
+replication:
+  factor: 3
+
+etcd:
+  replicas: 3
+  tlsSecret: segue-etcd
+
+topologySpread:
+  # The first three nodes never share a machine, and neither do the etcd members or the routers.
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    minDomains: 3
+    nodeTaintsPolicy: Honor
+    whenUnsatisfiable: DoNotSchedule
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
