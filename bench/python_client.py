@@ -9,8 +9,6 @@ import argparse
 import contextlib
 import importlib
 import os
-import signal
-import socket
 import statistics
 import subprocess
 import sys
@@ -20,63 +18,11 @@ from pathlib import Path
 
 import pika
 
+from servers import START_TIMEOUT, free_ports, rabbitmq, rabbitmq_version, server
+
 ROOT = Path(__file__).resolve().parent.parent
 TARGET_RATIO = 3
-START_TIMEOUT = 180
 QUEUE = "bench"
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
-@contextlib.contextmanager
-def server(command, port, directory, environment=None):
-    """Runs a command, from the time at which it listens on `port` until the end of the block."""
-    log = directory / f"{Path(command[0]).name}.log"
-    with open(log, "w") as output:
-        process = subprocess.Popen(
-            command, env=environment, cwd=directory, stdout=output, stderr=output, start_new_session=True
-        )
-    try:
-        deadline = time.monotonic() + START_TIMEOUT
-        while True:
-            with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port)):
-                break
-            if process.poll() is not None or time.monotonic() > deadline:
-                sys.exit(f"error: {command[0]} did not start:\n{log.read_text()}")
-            time.sleep(0.2)
-        yield
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGTERM)
-        process.wait()
-
-
-@contextlib.contextmanager
-def rabbitmq(program, directory):
-    """Runs RabbitMQ with its default settings and no plugins. Yields its port."""
-    port, distribution_port, epmd_port = free_ports(3)
-    (directory / "rabbitmq.conf").write_text(f"listeners.tcp.1 = 127.0.0.1:{port}\n")
-    (directory / "enabled_plugins").write_text("[].\n")
-    environment = {
-        "PATH": f"{program.parent}:{os.environ['PATH']}",
-        "HOME": str(directory),
-        "LANG": "C.UTF-8",
-        "ERL_EPMD_ADDRESS": "127.0.0.1",
-        "ERL_EPMD_PORT": str(epmd_port),
-        "RABBITMQ_NODENAME": "bench@localhost",
-        "RABBITMQ_DIST_PORT": str(distribution_port),
-        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}",
-        "RABBITMQ_CONFIG_FILE": str(directory / "rabbitmq.conf"),
-        "RABBITMQ_ENABLED_PLUGINS_FILE": str(directory / "enabled_plugins"),
-        "RABBITMQ_MNESIA_BASE": str(directory / "rabbitmq"),
-        "RABBITMQ_LOG_BASE": str(directory),
-    }
-    # RabbitMQ would otherwise start Erlang's port mapper as a daemon that outlives the benchmark.
-    with server(["epmd"], epmd_port, directory, environment), server([program], port, directory, environment):
-        yield port
 
 
 def publish_with_segue(segue, port, body, count, window):
@@ -145,11 +91,6 @@ def publish_with_pika(port, body, count, window):
         elapsed = PikaPublisher(parameters, body, count, window).elapsed
         assert channel.queue_delete(QUEUE).method.message_count == count
     return elapsed
-
-
-def rabbitmq_version(port):
-    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port)) as connection:
-        return connection._impl.server_properties["version"]
 
 
 def install_client(directory):

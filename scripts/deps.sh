@@ -25,8 +25,9 @@ for word in "$@"; do
     build) packages+=("${group_build[@]}") ;;
     test) packages+=("${group_test[@]}") ;;
     etcd) packages+=(etcd-server) ;;
+    bench) packages+=(python3-pika) ;;
     package) packages+=(dpkg-dev) ;;
-    *) die "unknown package group '$word'" "one of: build test etcd package" ;;
+    *) die "unknown package group '$word'" "one of: build test etcd bench package" ;;
   esac
 done
 

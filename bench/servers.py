@@ -1,0 +1,80 @@
+"""Starts the servers of the Python benchmarks on free loopback ports."""
+
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pika
+
+START_TIMEOUT = 180
+
+
+def free_ports(count):
+    with contextlib.ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+@contextlib.contextmanager
+def server(command, port, directory, environment=None):
+    """Runs a command, from the time at which it listens on `port` until the end of the block."""
+    log = directory / f"{Path(command[0]).name}-{port}.log"
+    with open(log, "w") as output:
+        process = subprocess.Popen(
+            command, env=environment, cwd=directory, stdout=output, stderr=output, start_new_session=True
+        )
+    try:
+        deadline = time.monotonic() + START_TIMEOUT
+        while True:
+            with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port)):
+                break
+            if process.poll() is not None or time.monotonic() > deadline:
+                sys.exit(f"error: {command[0]} did not start:\n{log.read_text()}")
+            time.sleep(0.2)
+        yield
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGTERM)
+        process.wait()
+
+
+@contextlib.contextmanager
+def rabbitmq(program, directory, nodes=1):
+    """Runs a RabbitMQ cluster with its default settings and no plugins. Yields the port of its first node."""
+    epmd_port, *ports = free_ports(1 + 2 * nodes)
+    names = [f"bench{number}@localhost" for number in range(nodes)]
+    (directory / "enabled_plugins").write_text("[].\n")
+    shared = {
+        "PATH": f"{program.parent}:{os.environ['PATH']}",
+        "HOME": str(directory),
+        "LANG": "C.UTF-8",
+        "ERL_EPMD_ADDRESS": "127.0.0.1",
+        "ERL_EPMD_PORT": str(epmd_port),
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}",
+        "RABBITMQ_ENABLED_PLUGINS_FILE": str(directory / "enabled_plugins"),
+        "RABBITMQ_MNESIA_BASE": str(directory / "rabbitmq"),
+        "RABBITMQ_LOG_BASE": str(directory),
+    }
+    with contextlib.ExitStack() as stack:
+        # RabbitMQ would otherwise start Erlang's port mapper as a daemon that outlives the benchmark.
+        stack.enter_context(server(["epmd"], epmd_port, directory, shared))
+        for number, name in enumerate(names):
+            config = directory / f"rabbitmq{number}.conf"
+            settings = [f"listeners.tcp.1 = 127.0.0.1:{ports[number]}"]
+            if number > 0:
+                settings.append("cluster_formation.peer_discovery_backend = classic_config")
+                settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {names[i]}" for i in range(number + 1)]
+            config.write_text("\n".join(settings) + "\n")
+            own = {"RABBITMQ_NODENAME": name, "RABBITMQ_DIST_PORT": str(ports[nodes + number]),
+                   "RABBITMQ_CONFIG_FILE": str(config)}
+            stack.enter_context(server([program], ports[number], directory, shared | own))
+        yield ports[0]
+
+
+def rabbitmq_version(port):
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port)) as connection:
+        return connection._impl.server_properties["version"]
