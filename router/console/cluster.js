@@ -1,4 +1,4 @@
-// The cluster map: nodes with their shards, shard moves, routers and garbage collection.
+// The cluster map: nodes with their shards, shard moves, replicas, routers and garbage collection.
 
 import {path, post, remove} from './api.js';
 import {act, input, openForm, select} from './dialog.js';
@@ -15,10 +15,11 @@ export const nodeState = (node) => [
   node.draining && badge('draining', 'warn'),
   node.blocked_reason && badge('blocked', 'bad', node.blocked_reason),
   node.quarantined > 0 && badge('damaged data', 'bad'),
+  node.etcd_problem && badge('etcd problem', 'bad', node.etcd_problem),
 ];
 
 function moveShard(nodes, shard) {
-  const targets = nodes.filter((node) => node.running && node.name !== shard?.node);
+  const targets = nodes.filter((node) => node.running && node.name !== (shard?.home ?? shard?.node));
   openForm({
     title: 'Move a shard',
     text: 'The shard stays in service while it is copied, and pauses briefly at the end.',
@@ -68,6 +69,7 @@ function shardCell(shard, node, nodes) {
     : !shard.available ? ['bad', 'unavailable']
     : move ? ['leaving', `moving to ${move.target}`]
     : shard.blocked_reason ? ['bad', shard.blocked_reason]
+    : shard.under_replicated ? ['degraded', 'under-replicated']
     : [shard.queues > 0 && 'used', plural(shard.queues, 'queue')];
   const size = shard.available && shard.bytes != null ? `, ${bytes(shard.bytes)}` : '';
   return h('li.shard', {
@@ -82,12 +84,17 @@ function shardCell(shard, node, nodes) {
 
 function nodeCard(node, nodes, shards) {
   const own = shards.filter((shard) => [shard.node, shard.move?.target].includes(node.name));
+  const replicas = shards.flatMap((shard) => shard.replicas ?? [])
+    .filter((replica) => replica.node === node.name);
+  const inSync = replicas.filter((replica) => replica.in_sync).length;
   const memory = bytes(node.mem_used) + (node.mem_limit ? ` of ${bytes(node.mem_limit)}` : '');
   return card(node.name, nodeState(node), h('div.body',
     own.length ? h('ul.shards', {'aria-label': `Shards of ${node.name}`},
-      own.map((shard) => shardCell(shard, node, nodes))) : muted('This node has no shards.'),
+      own.map((shard) => shardCell(shard, node, nodes))) : muted('This node serves no shards.'),
     facts(
       ['Endpoint', node.endpoint],
+      node.zone && ['Zone', node.zone],
+      replicas.length > 0 && ['Replicas in sync', `${count(inSync)} of ${count(replicas.length)}`],
       ['Queues', count(node.queues)],
       ['Ready messages', count(node.messages_ready)],
       ['Publish rate', rate(rateOf(node, 'publish'))],
@@ -108,6 +115,36 @@ const moveColumns = () => [
     rowButton('Stop', `moving shard ${shard.shard}`, () => cancelMove(shard))),
 ];
 
+function replicaBadge({node, in_sync: inSync, rebuilding}) {
+  if (inSync) return badge(node, 'good');
+  return badge(`${node} ${rebuilding ? 'rebuilding' : 'out of sync'}`, 'warn');
+}
+
+/** The lag of the slowest follower, or undefined if the leader has not reported it. */
+function lag({replicas}) {
+  const known = replicas.map((replica) => replica.lag_entries).filter(Number.isInteger);
+  return known.length ? Math.max(...known) : undefined;
+}
+
+const REPLICA_COLUMNS = [
+  text('Shard', (shard) => h('strong', shard.shard)),
+  text('State', (shard) => (!shard.available ? [badge('unavailable', 'bad'), shard.problem]
+    : shard.under_replicated ? badge('under-replicated', 'warn') : badge('in sync', 'good'))),
+  text('Leader', (shard) => (shard.available ? shard.node : '–')),
+  text('Home', (shard) => shard.home),
+  text('Replicas', ({replicas}) => [...replicas]
+    .sort((a, b) => a.node.localeCompare(b.node)).map(replicaBadge)),
+  number('Lag in log entries', (shard) => count(lag(shard))),
+  number('Epoch', (shard) => count(shard.epoch)),
+];
+
+function replicaTable(shards) {
+  const urgency = (shard) => 2 * !shard.available + shard.under_replicated;
+  const rows = shards.filter((shard) => shard.replicas).sort((a, b) => urgency(b) - urgency(a));
+  return rows.length > 0 &&
+    card('Replicas', null, table(REPLICA_COLUMNS, rows, (shard) => shard.shard));
+}
+
 function map(nodes, shards) {
   const moving = shards.filter((shard) => shard.move);
   const key = (style, label) => h('li', h('i.shard', {class: style}), label);
@@ -116,7 +153,8 @@ function map(nodes, shards) {
       banner('warn', `The last move of shard ${shard.shard} failed.`,
         sentence(shard.move_failure))),
     h('ul.legend', key('used', 'Shard with queues'), key('', 'Empty'), key('leaving', 'Leaving'),
-      key('arriving', 'Arriving'), key('bad', 'Unavailable or blocked')),
+      key('arriving', 'Arriving'), shards[0]?.replicas && key('degraded', 'Under-replicated'),
+      key('bad', 'Unavailable or blocked')),
     h('div.nodes', nodes.map((node) => nodeCard(node, nodes, shards))),
     moving.length > 0 &&
       card('Shard moves', null, table(moveColumns(), moving, (shard) => shard.shard)),
@@ -172,6 +210,7 @@ export function clusterPage(scope) {
         button('Rebalance', () => act(rebalance)),
       ]),
     loaded(nodes, () => loaded(shards, () => map(nodes.data, shards.data))),
+    shards.data && replicaTable(shards.data),
     card('Routers', null,
       loaded(routers, (rows) => table(ROUTER_COLUMNS, rows, (router) => router.name))),
     gc && card('Garbage collection', gcButtons('gc', gc.data?.some((node) => node.paused)),

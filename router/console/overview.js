@@ -16,10 +16,14 @@ const ALARMS = {
   catalog: 'Catalog problem',
   quarantine: 'Damaged data',
   clock_skew: 'Clock skew',
+  shard_unavailable: 'Shards unavailable',
+  under_replicated: 'Under-replicated',
+  etcd: 'etcd problem',
 };
+const WARNINGS = ['clock_skew', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
-  banner(resource === 'clock_skew' ? 'warn' : 'bad',
+  banner(WARNINGS.includes(resource) ? 'warn' : 'bad',
     `${ALARMS[resource] ?? resource}${node ? `: ${node}` : ''}.`, sentence(reason));
 
 const NODE_COLUMNS = [

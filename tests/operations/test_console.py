@@ -394,6 +394,25 @@ def test_a_shard_move_shows_its_progress(cluster, console):
     eventually(lambda: [node["shards"] for node in cluster.get("nodes")] == [4, 4])
 
 
+def test_replicas_show_a_failover(driver, make_cluster):
+    cluster = make_cluster(start=False, nodes=3, replicas=3, settings={"shards": 3})
+    cluster.config["nodes"][0]["zone"] = "rack-7"
+    cluster.write_config()
+    cluster.start_all()
+    console = Console(driver, f"http://{cluster.address()}/")
+    console.open("cluster")
+    console.after_refresh("section[aria-label=n1] .facts", "Zonerack-7Replicas in sync3 of 3")
+    cluster.kill("n3")
+    console.after_refresh("[role=alert]", "Under-replicated")
+    console.after_refresh("section[aria-label=Replicas] tr", "n3 out of sync")
+    console.after_refresh(".shards .shard.degraded")
+    cluster.kill("n2")
+    console.after_refresh("[role=alert]", "Shards unavailable")
+    console.after_refresh("section[aria-label=Replicas] .badge", "unavailable")
+    driver.get("about:blank")
+    assert console.problems() == []
+
+
 def test_outages_are_never_shown_as_empty_queues(cluster, console):
     declare(cluster, *"abcdefgh")
     name = next(queue["name"] for queue in cluster.get("queues") if queue["node"] == "n2")
