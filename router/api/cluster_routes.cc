@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/catalog/replica_summary.h"
 #include "common/text/number_format.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
@@ -20,6 +21,31 @@ struct Alarm {
 
 bool has_alarm(const v1::NodeDescription& node, std::string_view resource) {
   return node.blocked_reason().starts_with(resource);
+}
+
+std::uint64_t count_under_replicated(const v1::ClusterStatusOk& status) {
+  return static_cast<std::uint64_t>(std::ranges::count_if(status.shards(), is_under_replicated));
+}
+
+void add_replication_alarms(const v1::ClusterStatusOk& status, std::vector<Alarm>& alarms) {
+  const auto& shards = status.shards();
+  const auto is_stopped = [](const auto& shard) { return !shard.problem().empty(); };
+  if (const auto first = std::ranges::find_if(shards, is_stopped); first != shards.end()) {
+    const auto count = static_cast<std::uint64_t>(std::ranges::count_if(shards, is_stopped));
+    alarms.push_back({"", "shard_unavailable",
+                      fmt::format("{} cannot be served; shard {}: {}", counted(count, "shard"),
+                                  first->shard(), first->problem()),
+                      true});
+  }
+  if (const std::uint64_t count = count_under_replicated(status); count > 0) {
+    alarms.push_back({"", "under_replicated",
+                      "a replica is missing or out of sync in " + counted(count, "shard"), false});
+  }
+  for (const v1::NodeDescription& node : status.nodes()) {
+    if (!node.etcd_problem().empty()) {
+      alarms.push_back({node.id(), "etcd", node.etcd_problem(), false});
+    }
+  }
 }
 
 std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& status) {
@@ -56,6 +82,7 @@ std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& status) {
       alarms.push_back({router.id(), "router_down", "the router is connected to no node", false});
     }
   }
+  add_replication_alarms(status, alarms);
   return alarms;
 }
 
@@ -100,6 +127,7 @@ Reply get_overview(Call& call) {
   json.field("exchanges", status.exchanges()).field("consumers", totals.consumers());
   json.field("connections", connections).field("channels", connections).end_object();
   write_message_stats(json, totals.traffic());
+  json.field("under_replicated_shards", count_under_replicated(status));
   write_alarms(json, alarms_of(status));
   return single(call, {}, [&](const AddRow& add) { return add("", json.end_object().take()); });
 }
@@ -116,7 +144,9 @@ Reply check_alarms(Call& call) {
   if (alarms.empty()) return http::Response{200, R"({"status":"ok"})"};
   JsonWriter json;
   json.begin_object().field("status", "failed").field("error", "service_unavailable");
-  write_alarms(json.field("reason", alarms[0].node + ": " + alarms[0].reason), alarms);
+  const Alarm& first = alarms[0];
+  json.field("reason", first.node.empty() ? first.reason : first.node + ": " + first.reason);
+  write_alarms(json, alarms);
   return http::Response{503, json.end_object().take()};
 }
 
@@ -125,13 +155,14 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.begin_object().field("name", node.id()).field("type", "disc");
   json.field("running", node.connected()).field("endpoint", node.endpoint());
   json.field("shards", node.shards()).field("draining", node.draining());
-  json.field("catalog_leader", node.id() == status.catalog_leader());
+  json.field("catalog_leader", node.id() == status.catalog_leader()).field("zone", node.zone());
   if (!node.connected()) return json.end_object().take();
   json.field("uptime", node.uptime_ms()).field("queues", node.queues());
   json.field("mem_used", node.memory_bytes()).field("mem_limit", node.memory_limit());
   json.field("mem_alarm", has_alarm(node, "memory")).field("disk_free", node.disk_free_bytes());
   json.field("disk_free_alarm", has_alarm(node, "disk")).field("wal_bytes", node.wal_bytes());
   json.field("blocked_reason", node.blocked_reason()).field("quarantined", node.quarantined());
+  json.field("etcd_problem", node.etcd_problem());
   json.key("partitions").raw("[]");
   write_message_counts(json, node.ready(), node.unacked());
   write_message_stats(json, node.traffic());

@@ -28,7 +28,7 @@ paths:
   /health/checks/alarms:
     get:
       summary: Check for alarms
-      description: Returns 503 while a node with shards or the catalog leader is down, or a node blocks publishes.
+      description: Returns 503 while a shard or the catalog is unavailable, or a node blocks publishes.
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Error"}
@@ -1003,7 +1003,9 @@ components:
       properties:
         node: {type: string}
         reason: {type: string}
-        resource: {enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down]}
+        resource:
+          enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, shard_unavailable,
+                 under_replicated, etcd]
     Overview:
       type: object
       properties:
@@ -1016,6 +1018,7 @@ components:
         queue_totals: {$ref: "#/components/schemas/QueueTotals"}
         object_totals: {$ref: "#/components/schemas/ObjectTotals"}
         message_stats: {$ref: "#/components/schemas/MessageStats"}
+        under_replicated_shards: {type: integer}
         alarms: {type: array, items: {$ref: "#/components/schemas/Alarm"}}
     WhoAmI:
       type: object
@@ -1036,7 +1039,9 @@ components:
         running: {type: boolean}
         draining: {type: boolean}
         catalog_leader: {type: boolean}
-        shards: {type: integer}
+        zone: {type: string}
+        etcd_problem: {type: string, description: "Why the node cannot use etcd. Empty if it can, or needs none."}
+        shards: {type: integer, description: "The shards that the node leads."}
         queues: {type: integer}
         uptime: {type: integer, description: "In milliseconds."}
         mem_used: {type: integer}
@@ -1370,12 +1375,28 @@ components:
         copied_bytes: {type: integer}
         total_bytes: {type: integer}
         elapsed_ms: {type: integer}
+    Replica:
+      description: Only administrators get the last three fields, and only for the followers of a running leader.
+      type: object
+      properties:
+        node: {type: string}
+        in_sync: {type: boolean}
+        rebuilding: {type: boolean}
+        lag_entries: {type: integer, description: "Log entries that the replica has not synced."}
+        lag_bytes: {type: integer, description: "The size of those that the leader has in memory."}
     Shard:
+      description: Only a replicated shard has home, in_sync, replicas, under_replicated and problem.
       type: object
       properties:
         shard: {type: integer}
         queues: {type: integer}
-        node: {type: string}
+        node: {type: string, description: "The leader."}
+        epoch: {type: integer, description: "Increases with every change of leader."}
+        home: {type: string, description: "The preferred leader."}
+        in_sync: {type: array, items: {type: string}}
+        replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
+        under_replicated: {type: boolean}
+        problem: {type: string, description: "Why the shard is not served."}
         blocked_reason: {type: string}
         move_failure: {type: string}
         available: {type: boolean}

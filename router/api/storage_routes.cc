@@ -1,5 +1,6 @@
 #include <map>
 
+#include "common/catalog/replica_summary.h"
 #include "common/definitions/definitions_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
@@ -15,6 +16,34 @@ std::string enum_text(const std::string& name) {
 
 // ---- shards and moves
 
+void write_replicas(JsonWriter& json, const v1::ShardDescription& shard) {
+  const v1::ReplicaSet& set = newest_replica_set(shard);
+  json.field("home", shard.placement().home()).field("problem", shard.problem());
+  json.field("under_replicated", is_under_replicated(shard)).key("in_sync").begin_array();
+  for (const v1::ReplicaSet::Replica& replica : set.replicas()) {
+    if (replica.in_sync()) json.value(replica.node());
+  }
+  json.end_array().key("replicas").begin_array();
+  for (const v1::ReplicaSet::Replica& replica : set.replicas()) {
+    json.begin_object().field("node", replica.node()).field("in_sync", replica.in_sync());
+    // The lag is unknown without a report from the leader.
+    if (const auto& follower = follower_report(shard, replica.node()); !follower.node().empty()) {
+      json.field("rebuilding", follower.rebuilding()).field("lag_entries", follower.lag_entries());
+      json.field("lag_bytes", follower.lag_bytes());
+    }
+    json.end_object();
+  }
+  json.end_array();
+}
+
+v1::ShardReport::Phase move_phase_of(const v1::ShardDescription& shard) {
+  const std::string& target = shard.placement().move().target();
+  const v1::ReplicaSet::Replica* replica = find_replica(newest_replica_set(shard), target);
+  if (replica == nullptr) return std::max(shard.report().phase(), v1::ShardReport::PHASE_QUEUED);
+  return follower_report(shard, target).rebuilding() ? v1::ShardReport::PHASE_COPYING
+                                                     : v1::ShardReport::PHASE_CATCHING_UP;
+}
+
 std::string shard_json(const v1::ShardDescription& shard) {
   const v1::ShardReport& report = shard.report();
   JsonWriter json;
@@ -22,11 +51,12 @@ std::string shard_json(const v1::ShardDescription& shard) {
   json.field("available", shard.available()).field("queues", shard.queues());
   json.field("blocked_reason", shard.blocked_reason());
   json.field("move_failure", shard.placement().move_failure());
+  json.field("epoch", shard.placement().epoch());
+  if (shard.placement().mode() != v1::ShardPlacement::MODE_SINGLE) write_replicas(json, shard);
   if (shard.has_report()) json.field("bytes", report.bytes());
   if (!shard.placement().has_move()) return json.key("move").null().end_object().take();
-  const auto phase = std::max(report.phase(), v1::ShardReport::PHASE_QUEUED);
   json.key("move").begin_object().field("target", shard.placement().move().target());
-  json.field("phase", enum_text(v1::ShardReport::Phase_Name(phase)));
+  json.field("phase", enum_text(v1::ShardReport::Phase_Name(move_phase_of(shard))));
   json.field("copied_bytes", report.copied_bytes()).field("total_bytes", report.total_bytes());
   json.field("elapsed_ms", report.elapsed_ms()).field("problem", report.problem());
   return json.end_object().end_object().take();

@@ -3,6 +3,7 @@
 import re
 
 import jsonschema
+import pytest
 import yaml
 
 from cluster import SOURCE, eventually
@@ -31,7 +32,9 @@ def test_every_reference_resolves():
         assert name in DESCRIPTION["components"][kind]
 
 
-def test_responses_match_their_schemas(cluster):
+@pytest.mark.parametrize("replicas", [None, 2])
+def test_responses_match_their_schemas(make_cluster, replicas):
+    cluster = make_cluster(replicas=replicas)
     assert yaml.safe_load(cluster.api("GET", "openapi.yaml").body) == DESCRIPTION
     cluster.api("POST", "definitions", {
         "vhosts": [{"name": "x"}],

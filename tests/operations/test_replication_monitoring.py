@@ -1,0 +1,74 @@
+"""How the metrics, the readiness probe and the HTTP API show replication."""
+
+from cluster import eventually
+from monitoring import Scrape, publish, request, wait_for
+
+NODES = ["n1", "n2", "n3"]
+
+
+def wait_for_readiness(cluster, node, text):
+    eventually(lambda: request(cluster, node, "/readyz")[1].startswith(text))
+
+
+def wait_for_alarms(cluster, *resources):
+    eventually(lambda: {alarm["resource"] for alarm in cluster.get("overview")["alarms"]} == set(resources))
+
+
+def test_a_failover_is_visible(replicated):
+    cluster = replicated
+    cluster.segue("queue", "declare", "orders")
+    publish(cluster, "orders", 5)
+    wait_for(cluster, "segue_node_replicas", 12, state="in_sync")
+    wait_for(cluster, "segue_node_shards", 4, state="serving")
+    wait_for(cluster, "segue_shard_follower_in_sync", 8)
+    scrape = wait_for(cluster, "segue_node_messages", 5)  # followers do not count their copies
+    assert scrape("segue_queue_ready_messages") == scrape("segue_node_published_messages_total") == 5
+
+    queue = cluster.get("queues/%2F/orders")
+    victim, number = queue["node"], queue["shard"]
+    survivors = [node for node in NODES if node != victim]
+    before = Scrape(cluster, *survivors)("segue_node_failovers_total")
+    cluster.kill(victim)
+    publish(cluster, "orders", 1)
+    wait_for(cluster, "segue_shard_in_sync_replicas", 8)
+    wait_for(cluster, "segue_router_shards", 4, state="available")
+    scrape = wait_for(cluster, "segue_queue_ready_messages", 6)
+    assert scrape("segue_node_failovers_total") > before
+    assert scrape("segue_shard_replication_factor") == 12
+    assert scrape("segue_shard_follower_lag_entries", shard=str(number), node=victim) > 0
+
+    wait_for_alarms(cluster, "node_down", "under_replicated")
+    cluster.api("GET", "health/checks/alarms", status=200)
+    shard = cluster.get("shards")[number]
+    assert shard["node"] in survivors and sorted(shard["in_sync"]) == survivors
+    assert [replica.get("lag_entries", 0) > 0 for replica in shard["replicas"] if not replica["in_sync"]] == [True]
+
+    cluster.kill(survivors[0])
+    wait_for(cluster, "segue_router_shards", 4, state="unavailable")
+    wait_for(cluster, "segue_node_shards", 4, state="unavailable")
+    eventually(lambda: all(shard["problem"] for shard in cluster.get("shards")))
+    cluster.api("GET", "health/checks/alarms", status=503)
+
+
+def test_a_node_is_ready_only_while_it_is_in_sync(replicated):
+    cluster = replicated
+    for node in NODES:
+        wait_for_readiness(cluster, node, "ok")
+    cluster.kill("n3")
+    cluster.wait_for_shards(lambda shard: shard["available"] and "n3" not in shard["in_sync"])
+    cluster.etcd.kill()
+    wait_for(cluster, "segue_node_etcd_reachable", 0)
+    eventually(lambda: cluster.get("nodes/n1")["etcd_problem"])
+    assert request(cluster, "n1", "/readyz")[0] == 200
+
+    cluster.kill("n1")  # n3 cannot rejoin while the shards have no leader
+    cluster.kill("n2")
+    cluster.start("n3")
+    wait_for_readiness(cluster, "n3", "waiting for etcd")
+    cluster.etcd.start()
+    wait_for_readiness(cluster, "n3", "catching up: 4 replicas")
+    cluster.start("n1")
+    cluster.start("n2")
+    for node in NODES:
+        wait_for_readiness(cluster, node, "ok")
+    wait_for_alarms(cluster)
