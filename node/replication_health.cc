@@ -35,14 +35,14 @@ std::uint64_t ReplicationHealth::out_of_sync() const {
 
 void ReplicationHealth::write(metrics::Report& report) const {
   const std::uint64_t behind = out_of_sync();
-  report.gauge("segue_node_replicas", "Replicas that the node has or should have.")
+  report.gauge("segue_node_replicas", "Replicas that are placed on the node.")
       .add(reports_.size() - behind, {{"state", "in_sync"}})
       .add(behind, {{"state", "out_of_sync"}});
   report.counter("segue_node_failovers_total", "Shards that the node claimed for lack of a leader.")
       .add(statistics_.failovers);
-  report.counter("segue_node_handovers_total", "Planned changes of leader.")
+  report.counter("segue_node_handovers_total", "Shards that the node handed over.")
       .add(statistics_.handovers);
-  report.counter("segue_node_rebuilds_total", "Replicas rebuilt from a snapshot.")
+  report.counter("segue_node_rebuilds_total", "Snapshots sent to rebuild a replica.")
       .add(statistics_.rebuilds);
   report.counter("segue_node_damaged_copies_total", "Copies dropped because of damage.")
       .add(statistics_.damaged_copies);

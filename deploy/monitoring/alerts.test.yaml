@@ -430,6 +430,9 @@ tests:
       - {series: 'segue_node_move_remaining_bytes{member="n1"}', values: 0x35}
       - {series: 'segue_node_moves{member="n2", direction="out"}', values: 1x35}
       - {series: 'segue_node_move_remaining_bytes{member="n2"}', values: 9e9-1e8x35}
+      - {series: 'segue_node_moves{member="n3", direction="out"}', values: 1x35}
+      - {series: 'segue_node_move_remaining_bytes{member="n3"}', values: 0x35}
+      - {series: 'segue_node_etcd_reachable{member="n3"}', values: 1x35}
     alert_rule_test:
       - {alertname: SegueMoveStalled, eval_time: 29m}
       - alertname: SegueMoveStalled

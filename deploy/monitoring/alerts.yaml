@@ -220,6 +220,7 @@ groups:
         expr: >-
           segue_node_moves{direction="out"} > 0
           and ignoring (direction) changes(segue_node_move_remaining_bytes[30m]) == 0
+          unless ignoring (direction) segue_node_etcd_reachable
         for: 30m
         labels: {severity: warning}
         annotations:
