@@ -222,7 +222,8 @@ def measure_memory(options, table):
                 cluster.pause("n2")
                 time.sleep(options.stall_seconds)
                 load.check_running()
-                peak = max(peak_resident_bytes(cluster.processes[node]) for node in NODES if node not in ["n2", *absent])
+                running = set(NODES) - {"n2", *absent}
+                peak = max(peak_resident_bytes(cluster.processes[node]) for node in running)
                 table.record(f"stalled follower, {name}: peak memory / memory_limit", peak / MEMORY_LIMIT, at_most=1)
 
 

@@ -130,7 +130,8 @@ expect_refusal 'exceeds nodes.replicas' render "${ha[@]}" --set nodes.replicas=2
 expect_refusal nodes.zones render "${ha[@]}" --set nodes.replicas=4
 expect_refusal etcd.tlsSecret render "${ha[@]}" --set etcd.tlsSecret=
 expect_refusal 'existing etcd' render "${ha[@]}" --set 'etcd.endpoints={https://etcd:2379}'
-for options in etcd.storage.className=fast 'etcd.replicas=0,etcd.endpoints={https://etcd:2379},etcd.credentialsSecret=login'; do
+for options in etcd.storage.className=fast \
+  'etcd.replicas=0,etcd.endpoints={https://etcd:2379},etcd.credentialsSecret=login'; do
   render "${ha[@]}" --set "$options" >"$work/rendered.yaml"
   quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
 done
@@ -253,7 +254,8 @@ upgrade "${ha[@]}" --set-json 'topologySpread=[]'
 # in_sync: succeeds if every shard has three in-sync replicas.
 in_sync() { [ "$(segue shard list --json | grep -o '"in_sync":true' | wc -l)" -eq $((3 * 32)) ]; }
 eventually in_sync
-expect_refusal certificate client curl --silent --show-error --insecure https://segue-etcd-0.segue-etcd.messaging:2379/version
+expect_refusal certificate client curl --silent --show-error --insecure \
+  https://segue-etcd-0.segue-etcd.messaging:2379/version
 expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/segue/etcd/tls.key
 
 say "restarting the nodes and etcd, and deleting a node's volume"

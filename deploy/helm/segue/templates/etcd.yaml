@@ -3,7 +3,7 @@
 {{- if or $values.endpoints $values.credentialsSecret (not $values.clientCertificate) }}
 {{- fail "etcd.endpoints, credentialsSecret and clientCertificate are for an existing etcd; set etcd.replicas to 0" }}
 {{- end }}
-{{- $repository := required "set etcd.image.repository to an image built from deploy/etcd.Dockerfile" $values.image.repository }}
+{{- $repository := required "set etcd.image.repository; see deploy/etcd.Dockerfile" $values.image.repository }}
 {{- $secret := required "set etcd.tlsSecret; etcd admits only holders of its certificate" $values.tlsSecret }}
 {{- $etcd := dict "root" . "role" "etcd" }}
 {{- $service := print .Release.Name "-etcd" }}
