@@ -29,7 +29,9 @@ for service in "${services[@]}"; do eventually is_healthy "$service"; done
 client segue status
 
 say "checking that only the nodes reach etcd"
-version=(curl --silent --show-error --insecure --connect-timeout 5 "https://$(address_in etcd e1):2379/version")
+# With TLS 1.3, curl may see only a closed connection instead of the reason.
+version=(curl --silent --show-error --insecure --tls-max 1.2 --connect-timeout 5
+  "https://$(address_in etcd e1):2379/version")
 certificate=(--cert /etc/segue/etcd/tls.crt --key /etc/segue/etcd/tls.key)
 expect_output etcdserver podman exec "$(container n1)" "${version[@]}" "${certificate[@]}"
 expect_refusal certificate podman exec "$(container n1)" "${version[@]}"

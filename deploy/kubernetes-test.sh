@@ -254,7 +254,7 @@ upgrade "${ha[@]}" --set-json 'topologySpread=[]'
 # in_sync: succeeds if every shard has three in-sync replicas.
 in_sync() { [ "$(segue shard list --json | grep -o '"in_sync":true' | wc -l)" -eq $((3 * 32)) ]; }
 eventually in_sync
-expect_refusal certificate client curl --silent --show-error --insecure \
+expect_refusal certificate client curl --silent --show-error --insecure --tls-max 1.2 \
   https://segue-etcd-0.segue-etcd.messaging:2379/version
 expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/segue/etcd/tls.key
 
