@@ -32,10 +32,12 @@ void add_replication_alarms(const v1::ClusterStatusOk& status, std::vector<Alarm
   const auto is_stopped = [](const auto& shard) { return !shard.problem().empty(); };
   if (const auto first = std::ranges::find_if(shards, is_stopped); first != shards.end()) {
     const auto count = static_cast<std::uint64_t>(std::ranges::count_if(shards, is_stopped));
-    alarms.push_back({"", "shard_unavailable",
-                      fmt::format("{} cannot be served; shard {}: {}", counted(count, "shard"),
-                                  first->shard(), first->problem()),
-                      true});
+    // This alarm goes first, because the console shows only a few.
+    alarms.insert(alarms.begin(),
+                  {"", "shard_unavailable",
+                   fmt::format("{} cannot be served; shard {}: {}", counted(count, "shard"),
+                               first->shard(), first->problem()),
+                   true});
   }
   if (const std::uint64_t count = count_under_replicated(status); count > 0) {
     alarms.push_back({"", "under_replicated",
