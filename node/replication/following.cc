@@ -53,7 +53,8 @@ std::optional<v1::AppendReply> Following::on_append(const v1::ReplicaSet& record
   const bool usable =
       append.session() == session_ && context_.records.has_tried() && may_answer(record);
   const bool same_round = reply_.epoch() == append.epoch() && reply_.round() == append.round();
-  reply_ = reply_to(append, usable ? accept(append, parts) : v1::AppendReply::RESULT_RETRY);
+  reply_ = reply_to(
+      append, usable ? accept(record.leader(), append, parts) : v1::AppendReply::RESULT_RETRY);
   reply_.set_session(session_);
   reply_.set_version(record.version());
   reply_.set_last_index(log_.last().index);
@@ -66,7 +67,7 @@ std::optional<v1::AppendReply> Following::on_append(const v1::ReplicaSet& record
   return reply_;
 }
 
-v1::AppendReply::Result Following::accept(const v1::Append& append,
+v1::AppendReply::Result Following::accept(const std::string& leader, const v1::Append& append,
                                           std::span<const SharedBytes> parts) {
   if (!log_.matches({append.previous_epoch(), append.previous_index()})) {
     return v1::AppendReply::RESULT_MISMATCHED;
@@ -86,6 +87,10 @@ v1::AppendReply::Result Following::accept(const v1::Append& append,
     return v1::AppendReply::RESULT_RETRY;
   }
   log_.commit(std::min(append.committed(), matched_));
+  // Once an epoch has committed, all earlier leaders have stopped serving.
+  if (log_.position(log_.applied()).epoch == append.epoch()) {
+    std::erase_if(promises_, [&](const auto& promise) { return promise.first != leader; });
+  }
   log_.trim(append.keep_after(), false);
   if (matched_ >= std::max(append.committed(), log_.base().index) &&
       log_.position(matched_).epoch == append.epoch()) {

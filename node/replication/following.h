@@ -42,7 +42,8 @@ class Following {
 
  private:
   bool may_answer(const v1::ReplicaSet& record);
-  v1::AppendReply::Result accept(const v1::Append& append, std::span<const SharedBytes> parts);
+  v1::AppendReply::Result accept(const std::string& leader, const v1::Append& append,
+                                 std::span<const SharedBytes> parts);
 
   ReplicationContext& context_;
   ReplicaLog& log_;
