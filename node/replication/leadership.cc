@@ -168,7 +168,12 @@ std::string Leadership::choose_successor() const {
   const v1::ShardPlacement& placement = context_.placement(shard_);
   const std::vector<std::string> wanted = followers_->wanted_nodes();
   const bool urgent = context_.health.leaving() || context_.health.disk_full();
-  const bool unwanted = std::ranges::count(wanted, context_.self()) == 0;
+  // An interim leader would cause a second pause, and restart the home's snapshot.
+  const bool awaits_home = std::ranges::any_of(followers_->all(), [&](const auto& follower) {
+    return follower.node() == preferred_leader(placement) && follower.is_responsive() &&
+           std::ranges::count(wanted, follower.node()) > 0;
+  });
+  const bool unwanted = !awaits_home && std::ranges::count(wanted, context_.self()) == 0;
   const FollowerStream* best = nullptr;
   const auto rank = [&](const FollowerStream& follower) {
     const bool has_routers =
