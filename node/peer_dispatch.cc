@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include "node/base/status_error.h"
+#include "node/catalog/carried_log.h"
 
 namespace segue::node {
 
@@ -136,8 +137,10 @@ Status PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
     }
     // A node that is no member may have the data of another cluster, which proves nothing.
     StaleLeaderDetector& detector = leadership->stale_detector();
-    if (catalog.members().contains(node->id) ||
-        (!after.is_empty() && after.history == catalog.position().history)) {
+    // The leader of a replicated catalog is never stale.
+    if (!is_catalog_replicated(catalog.state()) &&
+        (catalog.members().contains(node->id) ||
+         (!after.is_empty() && after.history == catalog.position().history))) {
       detector.on_follow(node->id, after, catalog.state(), QueueId(follow.highest_queue_id()));
     }
     if (!follow.fetch_only() && detector.stale_reason().empty())

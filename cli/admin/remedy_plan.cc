@@ -117,8 +117,8 @@ std::string forced_leader_text(const client::ShardDescription& shard, const std:
   if (shard.shard == 0) {
     out +=
         "Shard 0 also stores the catalog, so recent changes to queues, bindings and users may be "
-        "lost. Restart the routers afterwards. A node that has those changes must not return with "
-        "its old data directory, or the catalog becomes unavailable.\n";
+        "lost. Restart the routers afterwards. A node that has those changes can only return "
+        "with an empty data directory.\n";
   }
   const auto longest = std::ranges::min_element(copies, has_longer_log);
   if (longest != copies.end() && has_longer_log(*longest, chosen)) {

@@ -8,8 +8,8 @@
 
 namespace segue::node {
 
-bool is_replicated(const CatalogState& catalog) {
-  return catalog.shard_count() > 0 && segue::is_replicated(catalog.placement(kCatalogCarrier));
+bool is_catalog_replicated(const CatalogState& catalog) {
+  return catalog.shard_count() > 0 && is_replicated(catalog.placement(kCatalogCarrier));
 }
 
 CarriedLog::CarriedLog(MemoryDataCenter& memory, LogIndex end)

@@ -7,7 +7,7 @@
 namespace segue::node {
 
 /// Returns true if the catalog's log continues in the log of kCatalogCarrier.
-bool is_replicated(const CatalogState& catalog);
+bool is_catalog_replicated(const CatalogState& catalog);
 
 /// Appends the catalog's entries to the replicated log of kCatalogCarrier (docs/decisions/0039).
 /// Reactor thread only.

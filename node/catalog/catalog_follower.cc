@@ -79,6 +79,7 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
     return;
   }
   if (replica_.state().epochs().diverge_from(feed, local.index)) {
+    diverged_ = any_source_ && source_leads_;
     refuse("the catalogs of the leader and this node have diverged");
     return;
   }
@@ -131,6 +132,19 @@ void CatalogFollower::report_applied() {
 }
 
 void CatalogFollower::refuse(const std::string& detail) {
+  if (any_source_) {
+    // The source may simply be behind. Only a forced leader of shard 0 can lack committed entries.
+    const Status reason(Code::kPreconditionFailed, detail);
+    if (diverged_) {
+      log_.error(
+          "catalog_diverged",
+          {{"reason", "shard 0 was forced to a leader that lacks changes which this node has"},
+           {"advice",
+            "this node takes no part in replication; stop it, move its data directory away and "
+            "start it again"}});
+    }
+    return link_->reset(reason, clock_.now());
+  }
   // The leader makes each entry durable before sending it. If it now lacks an entry that a follower
   // has, it has lost data. Adopting its catalog could delete every queue in the cluster.
   const Status reason(

@@ -23,7 +23,7 @@ Status CatalogLeadership::start(std::vector<DefinitionsDocument> definitions, Ti
   // Other processes find the leader by its term.
   const CatalogState& state = leader_.proposed_state();
   const v1::NodeMember* self = state.find_member(options_.leader.node_id);
-  if (is_replicated(state) && self != nullptr && state.leader().id() != self->id()) {
+  if (is_catalog_replicated(state) && self != nullptr && state.leader().id() != self->id()) {
     v1::CatalogChange change;
     *change.mutable_node_set() = *self;
     change.mutable_node_set()->set_catalog_term(state.leader().catalog_term() + 1);
@@ -42,7 +42,7 @@ void CatalogLeadership::await_nodes(TimePoint now) {
   bool new_catalog = state.leader().catalog_term() <= 1;
   for (const auto& [id, endpoint] : member_nodes(state, options_.members.nodes)) {
     // The leader of a replicated log has every committed entry.
-    if (id == options_.leader.node_id || is_replicated(state)) continue;
+    if (id == options_.leader.node_id || is_catalog_replicated(state)) continue;
     others.insert(id);
     new_catalog &= state.awaits(id);
   }

@@ -39,7 +39,7 @@ void MemberKeeper::on_tick(TimePoint now) {
   if (followers.empty() && member_nodes(state, {}).size() > 1) return;
   update_routers(now);
   // The leadership of a replicated catalog moves with its shard.
-  if (state.leader().state() == v1::NodeMember::STATE_DRAINING && !is_replicated(state))
+  if (state.leader().state() == v1::NodeMember::STATE_DRAINING && !is_catalog_replicated(state))
     hand_over(followers);
 }
 

@@ -76,7 +76,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
 }
 
 bool NodeCatalog::is_carried() const {
-  return options_.joins || !carrier_leader_.empty() || is_replicated(state_);
+  return options_.joins || !carrier_leader_.empty() || is_catalog_replicated(state_);
 }
 
 bool NodeCatalog::serves_carrier() const {
@@ -349,7 +349,10 @@ void NodeCatalog::submit(const v1::CatalogOperation& operation, CatalogLeader::R
 
 bool NodeCatalog::poll(TimePoint now) {
   role_outdated_ |= search_.poll(now);
-  return link_.has_value() && link_->poll(now);
+  if (!link_.has_value()) return false;
+  const bool more = link_->poll(now);
+  diverged_ |= follower_->has_diverged();
+  return more;
 }
 
 void NodeCatalog::on_committed(LogIndex up_to) {

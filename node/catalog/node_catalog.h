@@ -70,6 +70,8 @@ class NodeCatalog {
   bool leads() const { return leadership_.has_value(); }
   /// Returns true if this node is, or has caught up with, a live leader that is not stale.
   bool is_current() const;
+  /// Returns true once the node has seen that its copy of a replicated catalog is on a lost branch.
+  bool has_diverged() const { return diverged_; }
   CatalogFeed& feed() { return *feed_; }
   /// Returns null unless this node is the catalog leader and accepts operations.
   CatalogLeadership* leadership() {
@@ -185,6 +187,7 @@ class NodeCatalog {
   bool role_outdated_ = false;  // true if update_role() has something to check
   CatalogIndex role_index_;     // the catalog index at the last update_role()
   bool take_over_failed_ = false;
+  bool diverged_ = false;
   std::vector<std::pair<CatalogLeader::Reply, v1::CatalogOutcome>> replies_;  // for publish()
   /// True once MemoryDataCenter has been told that the catalog is up to date. Prevents telling it
   /// twice.

@@ -170,6 +170,7 @@ std::optional<v1::ReplicaSet> FollowerSet::plan(std::uint64_t rebuilding) {
 void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
   using State = FollowerStream::State;
   std::vector<v1::ReplicaSet::Replica*> failed;
+  std::size_t doubtful = 0;  // members that may be about to fail too
   for (v1::ReplicaSet::Replica& replica : *next.mutable_replicas()) {
     const FollowerStream* follower = find(replica.node());
     if (follower == nullptr || (rebuilding != 0 && replica.copy() == rebuilding)) continue;
@@ -182,10 +183,12 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
       replica.set_in_sync(follower->synced() >= std::max(log_.applied(), first_index_));
     } else if (replica.in_sync() && !follower->is_healthy()) {
       failed.push_back(&replica);
+    } else if (replica.in_sync() && follower->silent_for() >= context_.timeouts.lease() / 2) {
+      ++doubtful;
     }
   }
   // If too many fail at once, it may be this node that is cut off. They must stay eligible then.
-  if (count_in_sync(next) - failed.size() < needed_in_sync(next)) return;
+  if (count_in_sync(next) - failed.size() - doubtful < needed_in_sync(next)) return;
   for (v1::ReplicaSet::Replica* replica : failed) replica->set_in_sync(false);
 }
 

@@ -180,10 +180,6 @@ bool FollowerStream::needs_snapshot() const {
          log_.base().index > 0 && is_responsive();
 }
 
-bool FollowerStream::is_responsive() const {
-  return context_.now() - heard_at_ < context_.timeouts.lease();
-}
-
 bool FollowerStream::is_healthy() const {
   const auto link = context_.links.find(node_);
   if (link == context_.links.end() || !is_responsive()) return false;

@@ -51,7 +51,8 @@ class FollowerStream {
   /// Returns true if the follower knows its new copy id, and the log in memory is not enough for
   /// it.
   bool needs_snapshot() const;
-  bool is_responsive() const;
+  bool is_responsive() const { return silent_for() < context_.timeouts.lease(); }
+  Duration silent_for() const { return context_.now() - heard_at_; }
   /// Returns true if the follower answers, syncs what it is sent, and can be expected to go on.
   bool is_healthy() const;
   /// Returns how long ago the leader sent the last heartbeat that the follower has accepted.

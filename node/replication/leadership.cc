@@ -131,7 +131,10 @@ void Leadership::on_tick() {
                      (count_in_sync(record_) < record_.min_in_sync() && !record_.growing());
   if (is_serving() && (stuck || !followers_->has_lease())) {
     stop_serving();
-    context_.node.log.warn("shard_paused", {{"shard", shard_}, {"reason", problem()}});
+    const std::string reason = problem();
+    context_.node.log.warn(
+        "shard_paused", {{"shard", shard_},
+                         {"reason", reason.empty() ? "its replicas are slow to answer" : reason}});
   }
   if (context_.disk_stalled && followers_->healthy_members() >= record_.min_in_sync()) {
     resigned_ = true;

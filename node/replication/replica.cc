@@ -34,13 +34,17 @@ void Replica::follow_record() {
   const v1::ReplicaSet* current = record();
   if (current == nullptr || closed_) return;
   const bool changed = std::exchange(seen_version_, current->version()) != current->version();
+  const bool first_record = seen_epoch_ == 0;
   const bool new_epoch = std::exchange(seen_epoch_, current->epoch()) != current->epoch();
   ReplicaLog* log = usable_log();
   if (leadership_ && (new_epoch || log == nullptr)) end_leadership();
   if (changed || log == nullptr) election_.reset();
   if (changed && leadership_) leadership_->follow_record();
   if (new_epoch) {
+    // A claim or handover can land after its leader has failed.
     heard_at_ = context_.now();
+    if (!first_record && context_.link(current->leader()) == nullptr)
+      heard_at_ -= context_.timeouts.lease();
     leader_restarted_ = current->leader() == context_.self();
   }
   if (log == nullptr) return following_.reset();
@@ -318,19 +322,29 @@ bool Replica::delays_shutdown() const {
 std::string Replica::problem() const {
   if (leadership_) return leadership_->problem();
   if (election_) return election_->problem();
-  if (record() == nullptr || !is_in_sync(*record(), context_.self()) || following_) return {};
-  const ReplicaLog* log = context_.host.log(shard_);
-  return fmt::format("the copy on node {} is {}", context_.self(),
-                     log != nullptr && !log->damage().empty() ? "damaged" : "lost");
+  const v1::ReplicaSet::Replica* listed = find_replica(*record(), context_.self());
+  if (listed == nullptr || (following_ && listed->in_sync()) ||
+      !suspects_leader(context_.timeouts.patience())) {
+    return {};
+  }
+  std::string members;
+  for (const v1::ReplicaSet::Replica& replica : record()->replicas()) {
+    if (replica.in_sync()) members += (members.empty() ? "" : ", ") + replica.node();
+  }
+  return fmt::format(
+      "too few replicas to choose a leader: the in-sync set is {}, and the copy on {} is {}. Start "
+      "a "
+      "missing node, or see `segue shard force-leader --help`",
+      members, context_.self(), following_ ? "out of date" : "lost or damaged");
 }
 
 std::optional<v1::ShardNotice> Replica::notice() const {
   if (record() == nullptr) return std::nullopt;
   v1::ShardNotice announced;
   announced.set_shard(shard_.value);
-  announced.set_epoch(record()->epoch());
+  announced.set_epoch(leadership_ ? leadership_->epoch() : record()->epoch());
   announced.set_leads(leadership_.has_value());
-  if (leadership_ || suspects_leader()) announced.set_problem(problem());
+  announced.set_problem(problem());
   if (!leadership_ && announced.problem().empty()) return std::nullopt;
   return announced;
 }

@@ -132,6 +132,7 @@ void Replicator::read_other_sources() {
 }
 
 bool Replicator::is_ready() const {
+  if (context_.catalog.has_diverged()) return false;
   if (records_.frozen_shards() > 0 || !(was_ready_ || records_.is_reachable())) return false;
   const auto& placements = context_.catalog.state().placements();
   return std::ranges::all_of(placements, [this](const v1::ShardPlacement& placement) {
@@ -148,6 +149,7 @@ void Replicator::update_health() {
                      health.disk_full() != admission.out_of_space();
   health.set_blocked(!admission.admits_transfers());
   health.set_disk_full(admission.out_of_space());
+  health.set_leaving(leaving_since_ || context_.catalog.has_diverged());
   if (!health.disk_full()) had_space_at_ = context_.now();
   context_.host.logs().may_hand_over =
       context_.now() - had_space_at_ < context_.timeouts.patience();
@@ -291,7 +293,6 @@ void Replicator::end_rebuild() {
 
 void Replicator::leave() {
   leaving_since_ = busy_at_ = context_.now();
-  context_.health.set_leaving(true);
   health_changed_ = true;
 }
 
