@@ -96,12 +96,15 @@ v1::AppendReply::Result Following::accept(const std::string& leader, const v1::A
       log_.position(matched_).epoch == append.epoch()) {
     complete_ = true;
   }
-  if (append.handover_token() != 0) {
-    handover_token_ = append.handover_token();
-    handover_ = append.handover();
-    handover_position_ = log_.last();
-  }
   return v1::AppendReply::RESULT_MATCHED;
+}
+
+void Following::on_handover(const v1::Append& append) {
+  const LogPosition end{append.previous_epoch(), append.previous_index()};
+  if (append.session() != session_ || !log_.matches(end)) return;
+  handover_token_ = append.handover_token();
+  handover_ = append.handover();
+  handover_position_ = end;
 }
 
 std::optional<v1::AppendReply> Following::take_acknowledgement() {

@@ -21,6 +21,8 @@ class Following {
   /// bodies of each entry. Returns the reply, unless it should wait for take_acknowledgement().
   std::optional<v1::AppendReply> on_append(const v1::ReplicaSet& record, const v1::Append& append,
                                            std::span<const SharedBytes> parts);
+  /// Handles an untrusted request that has a handover token. Its epoch may already have ended.
+  void on_handover(const v1::Append& append);
   /// Returns a reply if more of the leader's log has been synced since the last one.
   std::optional<v1::AppendReply> take_acknowledgement();
   /// Invalidates all acknowledgements so far, and all requests that are on their way.

@@ -46,6 +46,9 @@ void Replica::follow_record() {
     if (!first_record && context_.link(current->leader()) == nullptr)
       heard_at_ -= context_.timeouts.lease();
     leader_restarted_ = current->leader() == context_.self();
+    // The record of a handover can overtake the request that goes with it.
+    if (leader_restarted_ && !first_record)
+      heard_at_ = context_.now() + context_.timeouts.heartbeat();
   }
   if (log == nullptr) return following_.reset();
   if (!following_) following_.emplace(context_, *log);
@@ -216,6 +219,7 @@ Status Replica::force_leader() {
 
 std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const v1::Append& append,
                                                   std::span<const SharedBytes> parts) {
+  if (following_ && append.handover_token() != 0) following_->on_handover(append);
   follow_record();
   const v1::ReplicaSet* current = record();
   if (current == nullptr || current->epoch() != append.epoch() || current->leader() != node ||
