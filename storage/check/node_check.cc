@@ -80,6 +80,11 @@ void NodeCheck::check_names() {
   if (!names.is_ok()) return report_.problem(directory_, names.status());
   for (const std::string& name : *names) {
     if (known.contains(name)) continue;
+    if (name == kDamagedDirectoryName) {
+      report_.note(path_of(name),
+                   "holds the node's earlier, damaged data; delete it once all shards are in sync");
+      continue;
+    }
     if (name.starts_with("repair-")) {
       report_.note(path_of(name),
                    "holds the original files from a repair; delete it once the node works");

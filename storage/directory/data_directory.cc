@@ -122,11 +122,12 @@ Status check_expected(const Identity& expected) {
       "the cluster name and node id must be 1 to 1024 bytes long and contain no line break");
 }
 
-/// Returns an error unless the directory is empty, apart from `lost+found` and the files that an
-/// interrupted first startup can leave.
+/// Returns an error unless the directory is empty, apart from `lost+found`, `damaged` and the files
+/// that an interrupted first startup can leave.
 Status check_empty(const std::string& path, const std::vector<std::string>& names) {
   for (const std::string& name : names) {
-    if (name == kLockFile.substr(1) || name == kTemporaryName.substr(1) || name == "lost+found") {
+    if (name == kLockFile.substr(1) || name == kTemporaryName.substr(1) || name == "lost+found" ||
+        name == kDamagedDirectoryName) {
       continue;
     }
     return refuse(

@@ -15,6 +15,9 @@ namespace segue::storage {
 /// deletes the file.
 inline constexpr const char* kRestoredMarkerName = "restored";
 
+/// The subdirectory in which a replicated node keeps the files that it could not start with.
+inline constexpr const char* kDamagedDirectoryName = "damaged";
+
 /// The owner of a data directory, as stored in its `identity` file.
 struct Identity {
   std::string cluster;
