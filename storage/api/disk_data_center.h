@@ -18,6 +18,7 @@
 #include "storage/api/log_record.h"
 #include "storage/api/message_store.h"
 #include "storage/api/scrub_options.h"
+#include "storage/api/segment_damage.h"
 #include "storage/api/shard_copies.h"
 
 namespace segue {
@@ -107,6 +108,9 @@ struct DiskOptions {
   std::function<void(const Status&)> fatal;
   /// If set, called on any thread with the duration of each sync of the WAL. Must not block.
   std::function<void(Duration)> wal_synced = {};
+  /// If set, called from poll() for the damage that recovery, reads, compaction and the scrubber
+  /// have found. The same damage may be reported more than once.
+  std::function<void(const SegmentDamage&)> damage_found = {};
   /// Logs recovery actions and damage. May be null. Must outlive the DiskDataCenter.
   Logger* logger = nullptr;
   /// Defaults to the system clock. Must outlive the DiskDataCenter.

@@ -72,6 +72,10 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
       copies_(CopyContext{context_, files_, *executor_, segments_, copy_table_, wal_,
                           [this](QueueId queue) { drop_queue(queue); }}),
       log_ends_(tolerant_files_, directory_->path()) {
+  context_.report_damage = [this](SegmentDamage damage) {
+    const std::lock_guard lock(damage_mutex_);
+    if (options_.damage_found) damage_.push_back(std::move(damage));
+  };
   backup_ = std::make_unique<OnlineBackup>(OnlineBackup::Parts{
       files_, tolerant_files_, *executor_, context_.log,
       options_.clock == nullptr ? clock_ : *options_.clock, directory_->path(),
@@ -171,6 +175,7 @@ void FileDiskDataCenter::flush() {
 std::vector<Committed> FileDiskDataCenter::poll() {
   executor_->poll();
   if (wal_ == nullptr) return {};  // the WAL writer is created only after log replay
+  for (const SegmentDamage& damage : take_damage()) options_.damage_found(damage);
   auto committed = wal_->poll();
   copy_table_.translate(committed);
   if (ExportTask* const task = copies_.running_export()) task->limit_held_wal();
@@ -185,6 +190,11 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   update_log_ends(time);
   refresh_free_bytes(time);
   return committed;
+}
+
+std::vector<SegmentDamage> FileDiskDataCenter::take_damage() {
+  const std::lock_guard lock(damage_mutex_);
+  return std::exchange(damage_, {});
 }
 
 TimePoint FileDiskDataCenter::now() const {

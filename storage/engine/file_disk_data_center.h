@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -122,6 +123,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes(TimePoint time);
+  std::vector<SegmentDamage> take_damage();
 
   FileSystem& files_;
   const DiskOptions options_;
@@ -133,6 +135,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   // A file system wrapper that returns zeros for bad sectors instead of failing the read. The WAL
   // does not use it, because the WAL must be fully readable.
   BadBlocksFileSystem tolerant_files_;
+  std::mutex damage_mutex_;  // guards damage_, which the background thread adds to
+  std::vector<SegmentDamage> damage_;
   SegmentContext context_;
   std::unique_ptr<BackgroundExecutor> executor_;
   SegmentStore segments_;

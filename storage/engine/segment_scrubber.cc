@@ -28,19 +28,21 @@ class SegmentScrubber::Scan {
   void step() {
     bytes_ = 0;
     const std::uint64_t known = worker_.quarantine.found();
-    const Status status = verify();
-    if (!status.is_ok()) {
+    status_ = verify();
+    if (!status_.is_ok()) {
       done_ = true;
       // A segment that was deleted in the meantime is not an error.
-      if (status.code() != Code::kNotFound) {
-        context_.log.warn("segment_not_verified",
-                          {{"path", segment_.queue->data_path(segment_.name)}, {"reason", status}});
+      if (status_.code() != Code::kNotFound) {
+        context_.log.warn(
+            "segment_not_verified",
+            {{"path", segment_.queue->data_path(segment_.name)}, {"reason", status_}});
       }
     }
     found_ = worker_.quarantine.found() - known;
   }
 
   bool done() const { return done_; }
+  const Status& status() const { return status_; }
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t found() const { return found_; }
   bool on_index_rebuilt() const { return index_rebuilt_; }
@@ -142,6 +144,7 @@ class SegmentScrubber::Scan {
   SegmentContext& context_;
   SegmentWorker& worker_;
   const ScrubSegment segment_;
+  Status status_;
   std::unique_ptr<File> data_;
   std::unique_ptr<SegmentScanner> scanner_;
   std::uint32_t ordinal_ = 0;  // position in the segment of the next message to verify
@@ -202,6 +205,7 @@ void SegmentScrubber::begin_slice() {
                          if (scan_->on_index_rebuilt()) {
                            store_.on_index_rebuilt(segment.queue, segment.name);
                          }
+                         store_.report_failure(segment.queue, segment.name, scan_->status());
                          if (scan_->done()) scan_.reset();
                        }});
 }

@@ -176,6 +176,14 @@ Status SegmentRecovery::recover_segment(const Queue& queue, const CheckpointSegm
   if (!data_bytes.is_ok()) return data_bytes.status();
   SEGUE_RETURN_IF_ERROR(recover_index(queue, listed, *segment));
   if (*data_bytes < listed.data_bytes) report_short_data(*queue, listed, *data_bytes);
+  const bool hidden =
+      segment->messages() != listed.messages || segment->validity.valid() > listed.valid;
+  if (hidden || *data_bytes < listed.data_bytes) {
+    context_.report_damage(
+        {queue->shard, queue->id, listed.first, listed.last,
+         queue->data_path(listed.name()) + ": the file or its index does not match the checkpoint",
+         hidden});
+  }
   segment->written_end = records_end(listed);
   if (segment->messages() > 0) table.add_recovered(std::move(segment));
   return {};

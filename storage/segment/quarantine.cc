@@ -34,6 +34,11 @@ Status Quarantine::load() {
 }
 
 std::vector<Sequence> Quarantine::set_aside(const std::vector<QuarantineRecord>& damaged) {
+  if (damaged.empty()) return {};
+  const QuarantineRecord& oldest = damaged.front();
+  context_.report_damage(
+      {oldest.shard, oldest.queue, oldest.sequence, damaged.back().sequence,
+       fmt::format("{}: the message at offset {} is corrupt", oldest.file, oldest.offset)});
   std::vector<const QuarantineRecord*> fresh;
   std::vector<Sequence> unsaved;
   for (const QuarantineRecord& record : damaged) {

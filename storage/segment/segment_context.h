@@ -6,6 +6,7 @@
 
 #include "common/base/status.h"
 #include "common/process/logging.h"
+#include "storage/api/segment_damage.h"
 #include "storage/io/file_system.h"
 
 namespace segue::storage {
@@ -24,6 +25,8 @@ struct SegmentContext {
   /// thread-safe file system.
   bool reads_ahead = false;
   std::size_t kept_read_bytes = 8u << 20;  // maximum size of the pool of read buffers
+  /// Reports damage to the owner of the engine. Thread-safe.
+  std::function<void(SegmentDamage)> report_damage = [](const SegmentDamage&) {};
 };
 
 }  // namespace segue::storage

@@ -237,6 +237,13 @@ void SegmentStore::on_index_rebuilt(const std::shared_ptr<QueueFiles>& files, Se
   }
 }
 
+void SegmentStore::report_failure(const std::shared_ptr<QueueFiles>& files, SegmentName segment,
+                                  const Status& status) {
+  const Queue* const queue = status.is_ok() ? nullptr : find(files);
+  if (queue == nullptr || !queue->table.has(segment)) return;
+  context_.report_damage({files->shard, files->id, segment.first, segment.first, status.message()});
+}
+
 // ---- index scans
 
 void SegmentStore::run_scan(const std::shared_ptr<IndexScan>& scan,
@@ -244,6 +251,7 @@ void SegmentStore::run_scan(const std::shared_ptr<IndexScan>& scan,
   executor_.post({[this, scan] { return scan->step(worker_.files, worker_.reader); },
                   [this, scan, done = std::move(done)] {
                     if (scan->index_rebuilt) on_index_rebuilt(scan->files, scan->plan.segment);
+                    report_failure(scan->files, scan->plan.segment, scan->status);
                     done(find(scan->files));
                   }});
 }

@@ -86,6 +86,9 @@ class SegmentStore {
   /// rebuilding the segment's index file, because a rebuilt index may list settled messages as
   /// unsettled.
   void on_index_rebuilt(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
+  /// Reports `status` as damage, unless it is OK or the segment was deleted in the meantime.
+  void report_failure(const std::shared_ptr<QueueFiles>& files, SegmentName segment,
+                      const Status& status);
 
   /// Adds a queue found by recovery.
   void add_recovered(std::shared_ptr<QueueFiles> files, SegmentTable table);
