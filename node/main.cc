@@ -18,11 +18,13 @@
 #include "common/protocol/protobuf_setup.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/first_administrator.h"
+#include "node/damaged_data.h"
 #include "node/node_process.h"
 #include "node/startup_signal_guard.h"
 #include "node/tools/backup_run.h"
 #include "node/tools/data_check_run.h"
 #include "node/tools/data_repair_run.h"
+#include "storage/directory/damaged_directory.h"
 #include "storage/io/posix_file_system.h"
 
 namespace {
@@ -176,20 +178,26 @@ constexpr std::string_view kDamageAdvice =
     " lists all damage. Restore the node's data directory from a backup, or fix it with segue "
     "check --repair (add --dry-run to preview); see docs/how-to/check-and-repair.md";
 
+constexpr std::string_view kReplicaDamageAdvice =
+    "start the other nodes and etcd, and then this node again. If `segue shard list` shows another "
+    "in-sync replica with intact data for every shard, you can also empty this node's data "
+    "directory. Otherwise see docs/how-to/check-and-repair.md";
+
 constexpr std::string_view kNoDirectoryAdvice =
     "the data directory cannot be created: set storage.data_dir, or the node's own data_dir, to a "
     "path that this user can write to";
 
 /// Logs why the node did not start and returns the exit code.
 int report_start_failure(const Status& reason, StartFailure failure, const std::string& data_dir,
-                         const std::string& id, Logger& log) {
+                         const std::string& id, bool replicated, Logger& log) {
   std::error_code ignored;
   const bool no_directory =
       failure == StartFailure::kStorage && !std::filesystem::is_directory(data_dir, ignored);
   log.error("node_not_started", {{"node", id}, {"reason", reason}});
   if (reason.code() == segue::Code::kCorruption) {
-    log.error("startup_hint",
-              {{"node", id}, {"advice", "segue check " + data_dir + std::string(kDamageAdvice)}});
+    const std::string advice = replicated ? std::string(kReplicaDamageAdvice)
+                                          : "segue check " + data_dir + std::string(kDamageAdvice);
+    log.error("startup_hint", {{"node", id}, {"advice", advice}});
   }
   if (no_directory) log.error("startup_hint", {{"node", id}, {"advice", kNoDirectoryAdvice}});
   log.flush();
@@ -236,21 +244,37 @@ int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
   Logger log = segue::make_server_logger(config, arguments, clock);
   segue::ZmqContext context;
   segue::storage::PosixFileSystem files;
-  segue::node::NodeProcess node(
-      {config, arguments.id, std::move(definitions), files, clock, random, log}, context, signals);
-
-  StartFailure failure{};
-  std::optional<segue::node::StartupSignalGuard> signal_guard(std::in_place, signals, log);
+  const segue::NodeConfig& self = *config.find_node(arguments.id);
   const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
-  const Status started =
-      recovers ? node.recover(arguments.accept_data_loss, failure) : node.start(failure);
+  std::optional<segue::node::NodeProcess> node;
+  StartFailure failure{};
+  const auto start = [&] {
+    node.emplace(segue::node::Node::Environment{config, arguments.id, definitions, files, clock,
+                                                random, log},
+                 context, signals);
+    return recovers ? node->recover(arguments.accept_data_loss, failure) : node->start(failure);
+  };
+  const auto discard_data = [&](const std::string& reason) {
+    node.reset();  // unlocks the data directory
+    return !recovers && segue::node::discard_damaged_data(config, self, reason, files, clock, log);
+  };
+
+  std::optional<segue::node::StartupSignalGuard> signal_guard(std::in_place, signals, log);
+  if (segue::storage::was_repaired(files, self.data_dir)) {
+    discard_data("a repair has changed the data directory");
+  }
+  Status started = start();
+  if (started.code() == segue::Code::kCorruption && discard_data(started.message())) {
+    started = start();
+  }
   signal_guard.reset();
   if (!started.is_ok()) {
-    return report_start_failure(started, failure, config.find_node(arguments.id)->data_dir,
-                                arguments.id, log);
+    return report_start_failure(started, failure, self.data_dir, arguments.id,
+                                config.replication.enabled(), log);
   }
+  definitions.clear();
   segue::ConfigReloader reloader(segue::ServerRole::kNode, arguments, config, log);
-  node.run(reloader);
+  node->run(reloader);
   log.info("node_stopped", {{"node", arguments.id}});
   log.flush();
   if (recovers) std::printf("node %s can now be started normally\n", arguments.id.c_str());

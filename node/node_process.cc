@@ -17,6 +17,7 @@
 #include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
 #include "node/replication_health.h"
+#include "storage/directory/damaged_directory.h"
 
 namespace segue::node {
 namespace {
@@ -152,6 +153,9 @@ Status NodeProcess::recover(bool accept_loss, StartFailure& failure) {
 }
 
 Status NodeProcess::open_data() {
+  if (storage::is_partly_set_aside(files_, self_.data_dir)) {
+    SEGUE_RETURN_IF_ERROR(storage::set_data_aside(files_, self_.data_dir));
+  }
   Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
   const auto lacks_catalog = [this] {
     const Result<v1::CatalogEntry> catalog = peek_catalog(self_.data_dir + "/catalog.db");
