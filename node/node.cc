@@ -11,6 +11,7 @@
 
 #include "common/process/machine.h"
 #include "node/catalog/catalog_recovery.h"
+#include "storage/directory/damaged_directory.h"
 #include "storage/directory/data_directory.h"
 
 namespace segue::node {
@@ -91,6 +92,7 @@ Status Node::start(std::optional<FetchedCatalog> first_catalog) {
   assemble();
   configure_replication(environment_.config);
   distrust_restored_placement();
+  distrust_repaired_copies();
   mover_->step();
   return {};
 }
@@ -146,6 +148,9 @@ Status Node::open_disk() {
   options.direct_io = config.storage.direct_io;
   options.queue_name = [this](QueueId queue) {
     return catalog_ == nullptr ? std::string() : catalog_->queue_name(queue_of_lane(queue));
+  };
+  options.damage_found = [this](const storage::SegmentDamage& damage) {
+    memory_.replicas().damage().on_damage(damage);
   };
   options.logger = &environment_.log;
   options.log_verified = [this](const storage::VerifiedLog& log) { return check_catalog(log); };
@@ -294,6 +299,17 @@ void Node::distrust_restored_placement() {
     opened_.disk->run_in_background([this, marker] { (void)environment_.files.remove(marker); },
                                     [this] { environment_.log.info("placement_confirmed"); });
   });
+}
+
+void Node::distrust_repaired_copies() {
+  if (!replicator_->is_active() || !storage::was_repaired(environment_.files, self_.data_dir)) {
+    return;
+  }
+  for (std::uint16_t shard = 0; shard < environment_.config.shards; ++shard) {
+    if (ReplicaLog* log = memory_.replicas().log(ShardId(shard))) {
+      log->note_defect({"a repair has changed the data directory"});
+    }
+  }
 }
 
 void Node::connect_dead_letters() {

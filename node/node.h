@@ -90,6 +90,8 @@ class Node {
   void configure_replication(const ClusterConfig& config);
   /// If the data directory was restored from a backup, makes its shards wait for a current catalog.
   void distrust_restored_placement();
+  /// If the data directory was repaired, has its copies rebuilt wherever another one is in sync.
+  void distrust_repaired_copies();
   v1::PeerHello hello() const;
 
   Environment environment_;

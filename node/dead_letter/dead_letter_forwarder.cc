@@ -44,7 +44,7 @@ std::string producer_of(const Queue& queue, std::uint64_t transient_id) {
 
 }  // namespace
 
-DeadLetterForwarder::DeadLetterForwarder(const Options& options, storage::MessageStore& disk,
+DeadLetterForwarder::DeadLetterForwarder(const Options& options, DamageDetector& disk,
                                          QueueTable& queues, ShardTable& shards,
                                          MemoryBudget& memory, const LoopTime& clock, Logger& log)
     : options_(options),

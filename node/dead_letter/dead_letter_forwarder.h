@@ -13,6 +13,7 @@
 #include "node/dead_letter/dead_letter_stream.h"
 #include "node/dead_letter/dead_letter_transport.h"
 #include "node/queue/queue_table.h"
+#include "node/shard/damage_detector.h"
 #include "node/shard/shard_table.h"
 #include "segue/v1/types.pb.h"
 #include "storage/api/message_store.h"
@@ -35,7 +36,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   };
 
   /// The references must outlive this object.
-  DeadLetterForwarder(const Options& options, storage::MessageStore& disk, QueueTable& queues,
+  DeadLetterForwarder(const Options& options, DamageDetector& disk, QueueTable& queues,
                       ShardTable& shards, MemoryBudget& memory, const LoopTime& clock, Logger& log);
   ~DeadLetterForwarder() override;
 
@@ -130,7 +131,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;
-  storage::MessageStore& disk_;
+  DamageDetector& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;

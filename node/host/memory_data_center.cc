@@ -54,7 +54,8 @@ struct DiskBackedParts {
       : disk(disk_center),
         context{
             disk, queues, output, log, memory, gate, clock, unflushed, options.first_dead_number},
-        read_ahead(disk, queues, shards, memory, log),
+        damage(disk, queues, shards),
+        read_ahead(damage, queues, shards, memory, log),
         flusher(disk, queues, memory, gate, clock, log),
         spiller(queues, memory, flusher, read_ahead, clock),
         checkpointer({options.checkpoint_after_bytes(), options.checkpoint_interval}, disk, queues,
@@ -63,25 +64,27 @@ struct DiskBackedParts {
                       shards, output, auto_delete, unused, tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(queues, shards, subscriptions, read_ahead, unused, output, clock),
-        browse(disk, queues, output, clock),
+        browse(damage, queues, output, clock),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
                  disk, queues, shards, gets, browse, unused, tasks, output, clock),
         delivery(queues, shards, subscriptions, output, read_ahead, gets, clock),
-        dead_letters({options.dead_letter_batch_bytes}, disk, queues, shards, memory, clock, log),
+        dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
         expiry(disk, queues, shards, clock),
-        delays({options.dead_letter_batch_bytes}, disk, queues, shards, memory, gate, clock, log),
+        delays({options.dead_letter_batch_bytes}, disk, damage, queues, shards, memory, gate, clock,
+               log),
         length(disk, queues, shards),
         traffic(queues, shards, subscriptions, output),
-        roles({context, shards, tasks, checkpointer, auto_delete, delays, dead_letters, traffic,
-               refusing},
+        roles({context, shards, damage, tasks, checkpointer, auto_delete, delays, dead_letters,
+               traffic, refusing},
               options.incarnation) {}
 
   storage::DiskDataCenter& disk;
   std::vector<ShardSettler*> unflushed;
   ShardContext context;
   ShardTable shards;
+  DamageDetector damage;
   ReadAhead read_ahead;
   QueueFlusher flusher;
   Spiller spiller;
@@ -236,6 +239,9 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
     Shard& shard = parts.recovering(end.shard);
     shard.replica.finish_replay(end.up_to);
     if (!shard.replica.is_active()) shard.state.finish_replay(end.up_to);
+  }
+  for (const auto& [id, shard] : parts.open().shards.all()) {
+    if (shard->replica.is_active()) shard->replica.check_missing_files();
   }
   parts.gate.check_disk(parts.open().disk.stats(), now);
   parts.open().subscriptions.start();

@@ -6,6 +6,7 @@
 #include "common/base/loop_time.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/queue_table.h"
+#include "node/shard/damage_detector.h"
 #include "segue/v1/peer.pb.h"
 #include "storage/api/message_store.h"
 
@@ -17,8 +18,7 @@ namespace segue::node {
 class QueueBrowse {
  public:
   /// The references must outlive this object and its pending disk reads.
-  QueueBrowse(storage::MessageStore& disk, QueueTable& queues, PeerOutput& output,
-              const LoopTime& clock)
+  QueueBrowse(DamageDetector& disk, QueueTable& queues, PeerOutput& output, const LoopTime& clock)
       : disk_(disk), queues_(queues), output_(output), clock_(clock) {}
 
   void on_browse(PeerId peer, std::uint64_t request_id, const HostedQueue& hosted,
@@ -48,7 +48,7 @@ class QueueBrowse {
             bool more);
   void fail(const Page& page, const Status& status);
 
-  storage::MessageStore& disk_;
+  DamageDetector& disk_;
   QueueTable& queues_;
   PeerOutput& output_;
   const LoopTime& clock_;

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "node/shard/admission_control.h"
+#include "node/shard/damage_detector.h"
 #include "node/shard/replica_log.h"
 #include "segue/v1/shard_handover.pb.h"
 
@@ -17,6 +18,7 @@ class ReplicaHost {
   /// Returns null if the shard is not open. The log is valid until the shard is closed.
   virtual ReplicaLog* log(ShardId shard) = 0;
   virtual ReplicaLogs& logs() = 0;
+  virtual DamageDetector& damage() = 0;
   virtual const AdmissionControl& admission() const = 0;
 
   /// Makes a following shard serve. Requires that its log leads and has applied every entry.

@@ -30,6 +30,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   struct Parts {
     const ShardContext& context;
     ShardTable& shards;
+    DamageDetector& damage;
     IncrementalTaskQueue& tasks;
     Checkpointer& checkpointer;
     AutoDelete& auto_delete;
@@ -56,6 +57,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
 
   ReplicaLog* log(ShardId id) override;
   ReplicaLogs& logs() override { return parts_.shards.logs(); }
+  DamageDetector& damage() override { return parts_.damage; }
   const AdmissionControl& admission() const override { return parts_.context.admission; }
   void resume(ShardId id, const v1::ShardHandover* handover) override;
   std::optional<v1::ShardHandover> pause(ShardId id) override;

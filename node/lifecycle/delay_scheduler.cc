@@ -209,10 +209,10 @@ void DelayScheduler::load(QueueId id, LaneState& state, const std::vector<Sequen
     while (++at < sorted.size() && sorted[at].value == range.last + 1) ++range.last;
     for (std::uint64_t n = range.first; n <= range.last; ++n) state.loading.insert(Sequence{n});
     ++loads_;
-    disk_.load(id, Sequence{range.first}, Sequence{range.last}, kDueLoadBytes,
-               [this, id, range](const Result<storage::LoadedMessages>& result) {
-                 loaded(id, range, result);
-               });
+    damage_.load(id, Sequence{range.first}, Sequence{range.last}, kDueLoadBytes,
+                 [this, id, range](const Result<storage::LoadedMessages>& result) {
+                   loaded(id, range, result);
+                 });
   }
 }
 

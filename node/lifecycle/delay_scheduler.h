@@ -13,6 +13,7 @@
 #include "node/base/memory_budget.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
+#include "node/shard/damage_detector.h"
 #include "node/shard/shard_table.h"
 #include "storage/api/message_store.h"
 
@@ -30,11 +31,12 @@ class DelayScheduler {
     std::uint64_t batch_bytes = 512 << 10;  // max body bytes per log record
   };
   /// The references must outlive this object and its pending disk reads.
-  DelayScheduler(Options options, storage::MessageStore& disk, QueueTable& queues,
-                 ShardTable& shards, MemoryBudget& memory, const AdmissionControl& gate,
-                 const LoopTime& clock, Logger& log)
+  DelayScheduler(Options options, storage::MessageStore& disk, DamageDetector& damage,
+                 QueueTable& queues, ShardTable& shards, MemoryBudget& memory,
+                 const AdmissionControl& gate, const LoopTime& clock, Logger& log)
       : options_(options),
         disk_(disk),
+        damage_(damage),
         queues_(queues),
         shards_(shards),
         memory_(memory),
@@ -92,6 +94,7 @@ class DelayScheduler {
 
   const Options options_;
   storage::MessageStore& disk_;
+  DamageDetector& damage_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;

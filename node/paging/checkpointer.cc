@@ -62,8 +62,12 @@ void Checkpointer::step() {
     Shard* shard = shards_.find(todo_.front());
     todo_.pop_front();
     if (shard == nullptr) continue;
+    // Until a damaged copy is replaced, a restart must find the damage again.
+    const ReplicaLog& replica = shard->replica;
+    const bool keeps_evidence =
+        replica.defect() ? replica.defect()->hidden : !replica.damage().empty();
     if (forced_.erase(shard->state.id()) > 0 ||
-        shard->state.applied() > shard->state.checkpointed())
+        (shard->state.applied() > shard->state.checkpointed() && !keeps_evidence))
       begin(shard->state);
   }
   if (current_ && !current_->writing) {

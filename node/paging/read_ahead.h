@@ -8,6 +8,7 @@
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
 #include "node/queue/queue_table.h"
+#include "node/shard/damage_detector.h"
 #include "node/shard/shard_table.h"
 #include "storage/api/message_store.h"
 
@@ -19,8 +20,8 @@ namespace segue::node {
 class ReadAhead {
  public:
   /// The references must outlive this object and its pending disk reads.
-  ReadAhead(storage::MessageStore& disk, QueueTable& queues, ShardTable& shards,
-            MemoryBudget& memory, Logger& log)
+  ReadAhead(DamageDetector& disk, QueueTable& queues, ShardTable& shards, MemoryBudget& memory,
+            Logger& log)
       : disk_(disk), queues_(queues), shards_(shards), memory_(memory), log_(log) {}
 
   /// Starts a disk read if the queue has prefetched less than its limit. Call after delivering from
@@ -46,7 +47,7 @@ class ReadAhead {
   void discard_unreadable(Lane& lane, const std::vector<NumberRange>& lost,
                           const std::vector<Sequence>& not_quarantined);
 
-  storage::MessageStore& disk_;
+  DamageDetector& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;

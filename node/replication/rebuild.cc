@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
+
 namespace segue::node {
 namespace {
 
@@ -21,10 +23,17 @@ Rebuild::Rebuild(ReplicationContext& context, ShardId shard, const FollowerStrea
       link_(context.node, node_),
       convergence_(2 * context.node.options.window_bytes) {}
 
+bool Rebuild::is_best_source() {
+  if (count_in_sync(*context_.records.find(shard_)) == 1) return true;
+  if (verified_ == nullptr) verified_ = context_.host.damage().verify(shard_);
+  return *verified_ && !context_.host.log(shard_)->defect();
+}
+
 Result<bool> Rebuild::step(Leadership& leadership) {
   const FollowerStream* target = leadership.find_copy(copy_);
   if (target == nullptr || target->state() == FollowerStream::State::kStreaming) return true;
   SEGUE_RETURN_IF_ERROR(link_.poll());
+  if (!offered_ && !is_best_source()) return false;
   if (link_.is_up() && !std::exchange(offered_, true)) {
     v1::Transfer transfer;
     transfer.mutable_offer()->set_shard(shard_.value);
@@ -41,7 +50,9 @@ Result<bool> Rebuild::step(Leadership& leadership) {
     sender_.emplace(context_.node, shard_, bytes_per_second_, link_, convergence_);
     began_ = now;
   }
-  SEGUE_RETURN_IF_ERROR(sender_->step());
+  const Status sent = sender_->step();
+  if (sent.code() == Code::kCorruption) context_.host.log(shard_)->note_defect({sent.message()});
+  SEGUE_RETURN_IF_ERROR(sent);
   if (link_.target().has_applied()) convergence_.limit_publishers(true);
   const TimePoint progress_at = std::max({began_, link_.answered_at(), sender_->next_chunk_at()});
   leadership.set_rebuilding(

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -26,6 +27,9 @@ class Rebuild {
   TimePoint next_timer() const { return link_.next_timer(); }
 
  private:
+  /// Returns true once this copy is known to be intact, or no other member could be the source.
+  bool is_best_source();
+
   ReplicationContext& context_;
   const ShardId shard_;
   const std::string node_;
@@ -33,6 +37,7 @@ class Rebuild {
   const std::uint64_t bytes_per_second_;
   TransferLink link_;
   Convergence convergence_;
+  std::shared_ptr<const bool> verified_;
   bool offered_ = false;
   TimePoint began_{};
   std::optional<ShardSender> sender_;

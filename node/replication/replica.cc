@@ -25,6 +25,7 @@ ReplicaLog* Replica::usable_log() const {
 
 void Replica::step() {
   follow_record();
+  if (leadership_) give_up_defective_copy();
   if (!leadership_) return;
   leadership_->step();
   if (leadership_->must_resign()) end_leadership();
@@ -110,11 +111,36 @@ void Replica::on_tick() {
     const ShardStatus status = *context_.node.host.status(shard_);
     if (status.applied == status.last_index) context_.host.follow(shard_);
   }
+  keep_unreplaced_copy();
   drop_unlisted_copy();
   run_election();
 }
 
 // ---- The copy
+
+void Replica::give_up_defective_copy() {
+  ReplicaLog& log = *context_.host.log(shard_);
+  if (!log.defect()) return;
+  const v1::ReplicaSet& current = *record();
+  const std::uint32_t in_sync = count_in_sync(current);
+  if (leadership_ && in_sync == 1) return log.clear_defect();
+  // Without etcd there is no successor. The affected queue waits, because its reads fail.
+  if (leadership_ && leadership_->is_serving() && !context_.records.is_reachable()) return;
+  const bool awaits_relief = is_in_sync(current, context_.self()) &&
+                             in_sync <= current.min_in_sync() &&
+                             std::cmp_less(in_sync, current.replicas_size());
+  if (!leadership_ && awaits_relief && !log.defect()->hidden) return;
+  log.set_damaged(log.defect()->reason);
+  follow_record();
+}
+
+void Replica::keep_unreplaced_copy() {
+  ReplicaLog* log = context_.host.log(shard_);
+  if (log != nullptr && log->defect() && is_in_sync(*record(), context_.self()) &&
+      context_.now() - heard_at_ >= context_.timeouts.predecessor()) {
+    log->clear_damage();
+  }
+}
 
 void Replica::drop_unlisted_copy() {
   const auto copy = context_.node.copies.copy(shard_);
@@ -196,10 +222,7 @@ Status Replica::force_leader() {
   };
   if (record() == nullptr) return refuse("the shard has no record in etcd");
   if (const std::string store = context_.records.problem(); !store.empty()) return refuse(store);
-  const ReplicaLog* log = context_.host.log(shard_);
-  if (log != nullptr && !log->damage().empty()) {
-    return refuse("its copy is damaged; restart the node, and try again");
-  }
+  ReplicaLog* log = context_.host.log(shard_);
   forcing_ = true;
   if (changing_copy_ || !context_.records.can_swap(shard_)) return {};
   if (log == nullptr) {
@@ -208,6 +231,7 @@ Status Replica::force_leader() {
     return {};
   }
   forcing_ = false;
+  log->clear_damage();
   context_.node.log.warn("leader_forced", {{"shard", shard_}, {"last_index", log->last().index}});
   v1::ReplicaSet forced = *record();
   forced.set_growing(true);
@@ -229,7 +253,12 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
   heard_at_ = context_.now();
   leader_restarted_ = false;
   election_.reset();
-  if (following_) return following_->on_append(*current, append, parts);
+  if (following_) {
+    std::optional<v1::AppendReply> answer = following_->on_append(*current, append, parts);
+    // A leader takes a new copy that has never matched for one that is yet to arrive.
+    if (answer && answer->result() == v1::AppendReply::RESULT_MATCHED) give_up_defective_copy();
+    return answer;
+  }
 
   const auto copy = context_.node.copies.copy(shard_);
   if (append.create_copy() != 0 && append.create_copy() == awaited_copy() &&

@@ -54,6 +54,11 @@ class Replica {
   /// Returns true if the record names this node as the leader of an epoch that it has yet to start.
   bool has_won() const;
   void end_leadership();
+  /// Gives up a copy that has a defect, unless the shard cannot do without it for now. Requires
+  /// that this node leads, or has just heard from the leader.
+  void give_up_defective_copy();
+  /// Takes back a copy that was given up for a defect, if no other member has taken over.
+  void keep_unreplaced_copy();
   void drop_unlisted_copy();
   /// Gives the copy an identity, and opens it. Creates it empty if there is none.
   void create_copy(std::uint64_t id, std::uint64_t version);

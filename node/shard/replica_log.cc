@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "node/log/replay_loss_tracking.h"
 
 namespace segue::node {
 namespace {
@@ -31,17 +32,37 @@ void ReplicaLog::restore() {
 Status ReplicaLog::replay(const storage::ReplayedRecord& record) {
   if (record.index <= state_.applied()) return {};
   finish_replay(record.index);
-  if (!damage_.empty()) return {};
   // The other replicas have the entries that a repair has replaced or left out.
   if (const Status added = add(record.command, record.bodies, record.index); !added) {
     set_damaged(added.message());
+    replay_after_gap(record);
   }
   trim(0, false);
   return {};
 }
 
+void ReplicaLog::replay_after_gap(const storage::ReplayedRecord& record) {
+  const std::optional<EntryStamp> stamp = EntryStamp::read(record.command.view());
+  if (!stamp || stamp->position.index <= last().index + 1) return;
+  commit(last().index);
+  trim(applied_, false);
+  base_ = {stamp->position.epoch, stamp->position.index - 1};
+  synced_ = committed_ = applied_ = base_.index;
+  (void)add(record.command, record.bodies, record.index);
+}
+
 void ReplicaLog::finish_replay(LogIndex end) {
   wal_end_ = wal_synced_ = std::max(wal_end_, end);
+}
+
+void ReplicaLog::check_missing_files() {
+  storage::MissingMessages missing = state_.missing();
+  // The settles that emptied a file may not be known to be committed yet.
+  for (const Slot& unapplied : slots_) {
+    if (unapplied.decoded) track_replayed_command(*unapplied.decoded, missing);
+  }
+  const std::vector<storage::MissingMessages::Loss> losses = missing.losses();
+  if (!losses.empty()) note_defect({losses.front().path + ": is missing", true});
 }
 
 // ---- Positions
@@ -240,6 +261,14 @@ void ReplicaLog::rewrite_stalled_tail() {
   }
   rewrite_ = {before, wal_end_};
   on_synced(wal_synced_);
+}
+
+// ---- Damage
+
+void ReplicaLog::note_defect(Defect found) {
+  if (!damage_.empty() || (defect_ && !found.hidden)) return;
+  defect_ = std::move(found);
+  shared_.changed.insert(state_.id());
 }
 
 void ReplicaLog::set_damaged(std::string reason) {

@@ -37,6 +37,13 @@ class ReplicaLog {
     SharedBytes bodies;
   };
 
+  /// Damage to messages, which leaves the log usable. The copy is worse than an intact one, but
+  /// better than none.
+  struct Defect {
+    std::string reason;
+    bool hidden = false;  // true if a checkpoint would erase the evidence
+  };
+
   /// The references must outlive the log.
   ReplicaLog(ShardStateMachine& state, ShardLeader& leader, const ShardContext& context,
              ReplicaLogs& shared)
@@ -61,6 +68,8 @@ class ReplicaLog {
   Status replay(const storage::ReplayedRecord& record);
   /// Ends recovery. `end` is the shard's last WAL index.
   void finish_replay(LogIndex end);
+  /// Notes a defect if messages were lost with a segment file. Call after the last replay().
+  void check_missing_files();
 
   // ---- Positions
 
@@ -122,6 +131,13 @@ class ReplicaLog {
   void set_damaged(std::string reason);
   /// Returns the reason, or an empty string.
   const std::string& damage() const { return damage_; }
+  /// Makes the copy usable again, because no other replica can replace it.
+  void clear_damage() { damage_.clear(); }
+  /// Asks for set_damaged() as soon as another replica can take over. Does nothing to a copy that
+  /// is already damaged.
+  void note_defect(Defect found);
+  const std::optional<Defect>& defect() const { return defect_; }
+  void clear_defect() { defect_.reset(); }
 
  private:
   struct Slot {
@@ -139,6 +155,9 @@ class ReplicaLog {
   /// Validates a stamped record. Writes it to the WAL unless it was read from `wal_index`.
   Status add(const SharedBytes& command, const SharedBytes& bodies,
              std::optional<LogIndex> wal_index);
+  /// Continues a damaged log at `record` if entries are missing before it. The later entries matter
+  /// if this copy is forced to lead.
+  void replay_after_gap(const storage::ReplayedRecord& record);
   Result<LogIndex> write(const Entry& entry, bool uses_reserve);
   void push(Slot added);
   void apply_committed();
@@ -165,6 +184,7 @@ class ReplicaLog {
   std::function<CatalogIndex()> catalog_index_;
   v1::ReplicaSet newest_record_;
   std::string damage_;
+  std::optional<Defect> defect_;
 };
 
 }  // namespace segue::node

@@ -47,7 +47,8 @@ class ShardStateMachine {
   Status replay(const storage::ReplayedRecord& record);
   /// Ends recovery. `end` is the last index in the log.
   void finish_replay(LogIndex end);
-  /// Returns and forgets the checkpointed segments whose files were not found.
+  /// These return the checkpointed segments whose files were not found.
+  const storage::MissingMessages& missing() const { return missing_; }
   storage::MissingMessages take_missing() { return std::exchange(missing_, {}); }
 
   // ---- Roles
