@@ -261,32 +261,142 @@ def test_replicas_are_in_different_zones(make):
     cluster.wait_for_shards(lambda shard: sorted(zones[node] for node in shard["in_sync"]) == ["a", "b", "c"])
 
 
-@pytest.mark.parametrize("files, how", [("shards/1/**/*.data", signal.SIGTERM), ("wal/*.wal", signal.SIGKILL)],
-                         ids=["segment", "wal"])
-def test_a_flipped_bit_is_healed_from_another_replica(make, files, how):
-    cluster = make()
-    queues = Queues(cluster)
-    queues.names = {1: queues.names[1]}
-    queues.publish()
-    queues.publish()  # so that the damage is not in the last write, where it would look like a crash
-    home = cluster.wait_until_in_sync()[1]["home"]
-    cluster.stop(home, how)
-    target = queues.messages[50].encode()
-    [path, *_] = (path for path in sorted(cluster.data_dir(home).glob(files)) if target in path.read_bytes())
-    content = bytearray(path.read_bytes())
-    content[content.index(target)] ^= 1
-    path.write_bytes(content)
-    wait_until_replaced(cluster, home)
-    cluster.start(home)
-    wait_until_at_home(cluster)
+SEGMENTS = "shards/1/**/*.data"
 
-    # A damaged segment may be noticed only when a consumer needs the message.
-    output = cluster.directory / "consumed"
-    with open(output, "w") as file:
-        cluster.spawn("consume", queues.names[1], stdout=file)
-    eventually(lambda: set(output.read_text().split()) == set(queues.messages))
-    cluster.wait_for_log(home, "event=copy_damaged ")
+
+class DamagedQueue(Queues):
+    """A queue with 200 messages on shard 1, and ways to damage its copies on stopped nodes."""
+
+    def __init__(self, cluster):
+        super().__init__(cluster)
+        self.names = {1: self.names[1]}
+        self.publish()
+        self.publish()  # so that damage to the first batch does not look like an interrupted write
+        self.home = cluster.wait_until_in_sync()[1]["home"]
+        self.followers = [node for node in NODES if node != self.home]
+
+    def _find(self, node, files, text):
+        return next(path for path in sorted(self.cluster.data_dir(node).glob(files)) if text in path.read_bytes())
+
+    def flip(self, node, files=SEGMENTS, text=b"message-000050"):
+        path = self._find(node, files, text)
+        content = bytearray(path.read_bytes())
+        content[content.index(text)] ^= 1
+        path.write_bytes(content)
+
+    def delete(self, node):
+        self._find(node, SEGMENTS, b"message-000050").unlink()
+
+    def stop_all(self):
+        self.publish()  # tells the followers that the earlier messages are committed
+        self.cluster.etcd.pause()  # keeps the in-sync set as it is
+        for node in NODES:
+            assert self.cluster.stop(node) == 0
+        self.cluster.etcd.resume()
+
+    def start_all(self):
+        for node in NODES:
+            self.cluster.start(node)
+        for node in NODES:
+            self.cluster.wait_for_log(node, "event=node_ready ")
+        self.cluster.wait_until_in_sync()
+
+    def consume(self, expected):
+        """Asserts that the first deliveries are `expected`, and that all replicas return."""
+        output = self.cluster.directory / "consumed"
+        with open(output, "w") as file:
+            self.cluster.spawn("consume", self.names[1], stdout=file)
+        eventually(lambda: expected[-1] in output.read_text().split())
+        assert list(dict.fromkeys(output.read_text().split())) == expected
+        self.cluster.wait_until_in_sync()
+
+
+@pytest.mark.parametrize("how, damage, event", [
+    (signal.SIGTERM, DamagedQueue.flip, "copy_damaged"),
+    (signal.SIGTERM, DamagedQueue.delete, "copy_damaged"),
+    (signal.SIGTERM, lambda queue, node: queue.flip(node, "shards/1/checkpoint", queue.names[1].encode()),
+     "data_set_aside"),
+    (signal.SIGKILL, lambda queue, node: queue.flip(node, "wal/*.wal"), "data_set_aside"),
+], ids=["segment", "deleted-segment", "checkpoint", "wal"])
+def test_damage_is_healed_from_another_replica(make, how, damage, event):
+    cluster = make()
+    queue = DamagedQueue(cluster)
+    cluster.stop(queue.home, how)
+    assert attempt(cluster, "check", cluster.data_dir(queue.home))[0] == 0
+    damage(queue, queue.home)
+    cluster.start(queue.home)
+    cluster.wait_for_log(queue.home, "event=node_ready ")
+    eventually(lambda: "event=shard_serving shard=1 " in cluster.log(queue.home))
+    queue.consume(queue.messages)
+    assert f"event={event} " in cluster.log(queue.home) and not logged(cluster, "messages_lost")
+    assert cluster.stop(queue.home) == 0
+    assert attempt(cluster, "check", cluster.data_dir(queue.home))[0] == 0
+
+
+def test_the_scrubber_has_a_followers_copy_rebuilt(make):
+    cluster = make()
+    queue = DamagedQueue(cluster)
+    cluster.segue("publish", "--queue", queue.names[1], "--lines", stdin=("x" * 100_000 + "\n") * 15)  # fills a segment
+    queue.publish()
+    follower = queue.followers[0]
+    assert cluster.stop(follower) == 0
+    queue.flip(follower)
+    cluster.start(follower)
+    cluster.wait_for_log(follower, r"(?s)event=copy_damaged shard=1 .*event=shard_dropped shard=1")
     cluster.wait_until_in_sync()
+    assert cluster.stop(follower) == 0
+    assert attempt(cluster, "check", cluster.data_dir(follower))[0] == 0
+
+
+def test_the_only_intact_copy_heals_the_others(make):
+    cluster = make()
+    queue = DamagedQueue(cluster)
+    queue.stop_all()
+    queue.flip(queue.home)
+    queue.flip(queue.followers[1], text=b"message-000150")  # the next leader, which must not be the source
+    queue.start_all()
+    wait_until_at_home(cluster)
+    queue.consume(queue.messages)
+    assert not logged(cluster, "messages_lost")
+
+
+@pytest.mark.parametrize("damage", [DamagedQueue.flip, DamagedQueue.delete])
+def test_messages_that_no_copy_has_are_given_up(make, damage):
+    cluster = make()
+    queue = DamagedQueue(cluster)
+    queue.stop_all()
+    for node in NODES:
+        damage(queue, node)
+    queue.start_all()
+    lost = queue.messages[:] if damage is DamagedQueue.delete else ["message-000050"]
+    queue.publish()
+    queue.consume([text for text in queue.messages if text not in lost])
+    assert logged(cluster, "messages_lost")
+
+
+def test_a_repaired_directory_is_replaced(make):
+    cluster = make()
+    queue = DamagedQueue(cluster)
+    cluster.kill(queue.home)
+    queue.flip(queue.home, "wal/*.wal")
+    assert attempt(cluster, "check", cluster.data_dir(queue.home), "--repair")[0] == 4
+    cluster.start(queue.home)
+    cluster.wait_for_log(queue.home, r"(?s)event=data_set_aside .*event=shard_serving shard=1 ")
+    queue.consume(queue.messages)
+
+
+def test_damaged_data_is_kept_while_a_shard_depends_on_it(make):
+    cluster = make(failure_timeout="300ms")
+    queue = DamagedQueue(cluster)
+    for node in NODES:
+        cluster.pause(node)
+    for node in NODES:
+        cluster.kill(node)
+    queue.flip(queue.home, "wal/*.wal")
+    cluster.start(queue.home)
+    assert cluster.processes.pop(queue.home).wait(TIMEOUT) == 71
+    assert "still in the in-sync set" in cluster.log(queue.home)
+    assert not (cluster.data_dir(queue.home) / "damaged").exists()
 
 
 def test_etcd_with_tls_and_credentials(make):
