@@ -95,8 +95,9 @@ std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state)
     if (lane.queue.pending_removal_ranges() >= kMaxUncommittedDue) return 0;
     return clock_.wall_ms;
   }
-  const bool room =
-      state.loaded.size() + state.loading.size() < kMaxPrefetchedDue && loads_ < kMaxDueLoads;
+  const bool room = gate_.admits_transfers() &&
+                    state.loaded.size() + state.loading.size() < kMaxPrefetchedDue &&
+                    loads_ < kMaxDueLoads;
   if (const Due* upcoming = lane.schedule->after(state.prefetched_through);
       upcoming != nullptr && room) {
     next = std::min(next, std::max(upcoming->due_ms - kAheadMs, clock_.wall_ms + 1));
@@ -110,7 +111,9 @@ void DelayScheduler::fire(Lane& lane, LaneState& state) {
   if (lane.queue.pending_removal_ranges() >= kMaxUncommittedDue) return;
   const Due* const first = lane.schedule->first();
   if (first == nullptr || first->due_ms > clock_.wall_ms) return;
-  if (!gate_.admits_transfers()) {
+  // Prefetched messages cannot be spilled, so they may be what keeps the gate closed.
+  const bool frees_memory = !state.loaded.empty() && !memory_.below_unblock_mark();
+  if (!gate_.admits_transfers() && !frees_memory) {
     state.paused_ms = clock_.wall_ms + kRetryMs;
     return;
   }
@@ -184,6 +187,7 @@ std::optional<MessageRun> DelayScheduler::find(const Lane& lane, const LaneState
 // ---- Reading ahead
 
 void DelayScheduler::read_ahead(Lane& lane, LaneState& state) {
+  if (!gate_.admits_transfers()) return;
   std::vector<Sequence> wanted;
   std::size_t examined = 0;
   const std::int64_t until = clock_.wall_ms + kAheadMs;
