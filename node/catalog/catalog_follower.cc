@@ -119,6 +119,8 @@ void CatalogFollower::on_snapshot(v1::CatalogFeed& feed) {
                        replica_.state().index().value));
     return;
   }
+  // Nodes without a leader may follow each other, and would pass a snapshot around forever.
+  if (any_source_ && index == replica_.state().index()) return report_applied();
   log_.info("catalog_replaced", {{"index", index}, {"previous_index", replica_.state().index()}});
   replica_.reset(snapshot, index);
   report_applied();
