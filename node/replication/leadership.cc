@@ -152,13 +152,21 @@ void Leadership::on_tick() {
   if (context_.records.can_swap(shard_)) start_handover();
 }
 
-void Leadership::change_record() {
-  // Until the members have answered, the previous leader may still be serving with their help.
-  const bool alone = count_in_sync(record_) == 1;
-  if (log_.applied() < first_index_ && !alone &&
-      context_.now() - began_ < context_.timeouts.predecessor()) {
-    return;
+bool Leadership::predecessors_have_stopped() {
+  if (log_.applied() >= first_index_ || count_in_sync(record_) == 1 ||
+      context_.now() - began_ >= context_.timeouts.predecessor()) {
+    return true;
   }
+  // An epoch that has committed an entry has outlasted all earlier ones.
+  const v1::ReplicaSet& committed = log_.state().record;
+  const FollowerStream* predecessor = followers_->find(committed.leader());
+  return committed.epoch() + 1 == epoch_ && predecessor != nullptr &&
+         predecessor->reached() >= first_index_;
+}
+
+void Leadership::change_record() {
+  // An earlier leader may be serving with the help of a member that has not answered.
+  if (!predecessors_have_stopped()) return;
   if (std::optional<v1::ReplicaSet> next = followers_->plan(rebuilding_)) {
     context_.records.swap(std::move(*next));
   }

@@ -60,6 +60,7 @@ class Leadership {
   bool begin();
   bool can_serve() const;
   void stop_serving();
+  bool predecessors_have_stopped();
   void change_record();
   std::string choose_successor() const;
   void start_handover();
