@@ -2,6 +2,10 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
+#include "common/catalog/replica_sets.h"
+
 namespace segue::simulation {
 
 namespace {
@@ -31,24 +35,46 @@ ClusterConfig small_config(World& world) {
 
 }  // namespace
 
-Cluster::Cluster(World& world, Network& network, std::size_t nodes)
-    : world_(world), network_(network), config_(small_config(world)) {
-  while (nodes_.size() < nodes) configure_node();
+Layout Layout::random_replicated(std::uint64_t seed) {
+  SeededRandom random(~seed);
+  const auto one_in = [&](std::uint64_t count) { return random.below(count) == 0; };
+  Layout layout{.nodes = 3 + random.below(3), .factor = one_in(6) ? 2u : 3u};
+  if (one_in(layout.factor == 2 ? 2 : 8)) layout.min_in_sync = 1;
+  layout.converts = one_in(4);
+  layout.zones = one_in(4);
+  if (one_in(2)) layout.failure_timeout = 750ms;
+  if (one_in(3)) layout.replace_after = 3s;
+  return layout;
+}
+
+Cluster::Cluster(World& world, Network& network, const Layout& layout)
+    : world_(world), network_(network), layout_(layout), config_(small_config(world)) {
+  if (layout.factor > 0 && !layout.converts) configure_replication();
+  while (nodes_.size() < layout.nodes) configure_node();
   for (SimulatedNode& founder : nodes_) founder.start();
   for (const RouterConfig& entry : config_.routers)
     routers_.emplace_back(world, network, config_, entry.id);
+}
+
+void Cluster::configure_replication() {
+  ReplicationConfig& settings = config_.replication;
+  settings.factor = layout_.factor;
+  settings.min_in_sync = layout_.min_in_sync;
+  settings.failure_timeout = layout_.failure_timeout;
+  settings.replace_after = layout_.replace_after;
+  settings.etcd.endpoints = {"http://etcd:1"};
 }
 
 SimulatedNode& Cluster::configure_node() {
   const std::size_t index = nodes_.size();
   const std::string id = fmt::format("n{}", index + 1);
   // The smaller limit makes queues spill, and shrinks the window of a transfer to one frame.
-  const std::uint64_t memory_limit = world_.one_in(3) ? 256 << 10 : 64 << 20;
+  std::uint64_t memory_limit = world_.one_in(layout_.factor > 0 ? 6 : 3) ? 256 << 10 : 64 << 20;
+  if (layout_.memory_limit > 0) memory_limit = layout_.memory_limit;
   config_.nodes.push_back({id, Host::endpoint_of(id), "", "/" + id, memory_limit});
-  return nodes_.emplace_back(world_, network_, config_, id, [this, index] {
-    ++steps_;
-    check_owners(nodes_[index]);
-  });
+  if (layout_.zones) config_.nodes.back().zone = std::to_string(index % 3);
+  return nodes_.emplace_back(world_, network_, etcd_, config_, id,
+                             [this, index] { on_step(nodes_[index]); });
 }
 
 SimulatedNode& Cluster::start_node() {
@@ -57,31 +83,106 @@ SimulatedNode& Cluster::start_node() {
   return added;
 }
 
-void Cluster::check_owners(const SimulatedNode& changed) {
+void Cluster::on_step(SimulatedNode& stepped) {
+  ++steps_;
   for (std::uint16_t shard = 0; shard < kShards; ++shard) {
-    if (!changed.serves(ShardId(shard))) continue;
-    for (const SimulatedNode& other : nodes_) {
-      if (&other == &changed || !other.serves(ShardId(shard))) continue;
-      world_.fail(
-          fmt::format("two owners: {} and {} serve shard {}", changed.id(), other.id(), shard));
-    }
+    check_owner(stepped, ShardId(shard));
+    check_log(stepped, ShardId(shard));
   }
+  if (stepped.has_lost_data() && has_recovered(stepped)) stepped.forget_lost_data();
+  if (layout_.factor > 0 && !world_.happened("replicated") && is_redundant())
+    world_.record("replicated");
+}
+
+void Cluster::check_owner(const SimulatedNode& stepped, ShardId shard) {
+  ShardHistory& history = history_[shard.value];
+  if (!stepped.serves(shard)) return static_cast<void>(history.serving.erase(stepped.id()));
+  const bool continues = !history.serving.insert(stepped.id()).second;
+  const SimulatedNode* other = std::exchange(history.last_owner, &stepped);
+  if (other == nullptr || other == &stepped) return;
+  // A replaced leader learns that its lease has expired only in its next iteration.
+  const bool leased = etcd_.record(shard).version() > 0;
+  if (continues || (!leased && other->serves(shard))) {
+    world_.fail(fmt::format("two owners: {} and {} serve shard {}", stepped.id(), other->id(),
+                            shard.value));
+  }
+}
+
+void Cluster::check_log(const SimulatedNode& stepped, ShardId shard) {
+  const v1::ReplicaSet& record = etcd_.record(shard);
+  const node::ReplicaLog* log = stepped.log(shard);
+  if (record.version() == 0 || log == nullptr) return;
+  ShardHistory& history = history_[shard.value];
+  const bool member = is_in_sync(record, stepped.id()) && !stepped.has_lost_data() &&
+                      find_replica(record, stepped.id())->copy() == stepped.copy_id(shard);
+  const bool leads = log->leading_epoch() == record.epoch();
+  if ((member || leads) && log->synced() < history.committed) {
+    world_.fail(fmt::format("{} lacks a committed entry: {} has synced {} of {} in shard {}",
+                            leads ? "leader" : "in-sync replica", stepped.id(), log->synced(),
+                            history.committed, shard.value));
+  }
+  const node::LogPosition applied = log->position(log->applied());
+  history.committed = std::max(history.committed, applied.index);
+  if (history.epochs.try_emplace(applied.index, applied.epoch).first->second != applied.epoch) {
+    world_.fail(fmt::format("logs diverge: {} applied another entry {} in shard {}", stepped.id(),
+                            applied.index, shard.value));
+  }
+}
+
+bool Cluster::has_recovered(const SimulatedNode& replica) {
+  for (std::uint16_t number = 0; number < kShards; ++number) {
+    const ShardId shard(number);
+    const v1::ReplicaSet& record = etcd_.record(shard);
+    if (!is_in_sync(record, replica.id())) continue;
+    const node::ReplicaLog* log = replica.log(shard);
+    if (log == nullptr || find_replica(record, replica.id())->copy() != replica.copy_id(shard) ||
+        log->applied() < history_[number].committed || owner(shard) == nullptr)
+      return false;
+  }
+  return true;
+}
+
+bool Cluster::is_redundant() {
+  for (std::uint16_t shard = 0; shard < kShards; ++shard) {
+    if (count_in_sync(etcd_.record(ShardId(shard))) < 2) return false;
+  }
+  return true;
+}
+
+bool Cluster::may_lose_a_disk() {
+  // Damage can stay hidden, so there is no telling when it has been healed.
+  return layout_.min_in_sync > 1 && is_redundant() && !world_.happened("file_damaged") &&
+         std::ranges::none_of(nodes_, &SimulatedNode::has_lost_data);
 }
 
 SimulatedNode* Cluster::owner(ShardId shard) {
-  for (SimulatedNode& candidate : nodes_) {
-    if (candidate.serves(shard)) return &candidate;
-  }
-  return nullptr;
+  const SimulatedNode* last = history_[shard.value].last_owner;
+  return last != nullptr && last->serves(shard) ? &node(last->id()) : nullptr;
 }
 
 bool Cluster::is_settled() {
-  for (std::uint16_t shard = 0; shard < kShards; ++shard) {
-    const SimulatedNode* serving = owner(ShardId(shard));
-    if (serving == nullptr) return false;
+  for (std::uint16_t number = 0; number < kShards; ++number) {
+    const ShardId shard(number);
+    const SimulatedNode* serving = owner(shard);
+    const v1::ReplicaSet& record = etcd_.record(shard);
+    const bool replicated = config_.replication.enabled();
+    if (serving == nullptr || (replicated && count_in_sync(record) != layout_.factor)) return false;
     for (const SimulatedNode& other : nodes_) {
-      if (&other != serving && other.stores(ShardId(shard))) return false;
+      const bool member = replicated ? is_in_sync(record, other.id()) : &other == serving;
+      if (other.stores(shard) != member || (member && other.has_lost_data())) return false;
     }
+  }
+  return true;
+}
+
+bool Cluster::logs_are_equal() {
+  for (std::uint16_t shard = 0; shard < kShards; ++shard) {
+    std::set<std::pair<std::uint64_t, std::uint64_t>> ends;
+    for (const v1::ReplicaSet::Replica& replica : etcd_.record(ShardId(shard)).replicas()) {
+      const v1::ReplicaReport report = node(replica.node()).report(ShardId(shard));
+      ends.emplace(report.last_epoch(), report.last_index());
+    }
+    if (ends.size() != 1) return false;
   }
   return true;
 }

@@ -13,6 +13,7 @@ void Consumer::on_open() {
 }
 
 Duration Consumer::act() {
+  if (holding_ && !finishing_) return 200ms;
   if (finishing_ || !queue_.backlog) {
     if (queue_.polled && !awaits_reply()) get();
     if (!queue_.polled && !subscribed_) subscribe();

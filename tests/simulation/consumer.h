@@ -16,6 +16,8 @@ class Consumer final : public Client {
   Consumer(World& world, Network& network, Ledger& ledger, const QueuePlan& queue)
       : Client(world, network, ledger, "consumer-" + queue.name), queue_(queue) {}
 
+  /// Leaves all messages in the queue until finish().
+  void hold() { holding_ = true; }
   /// From now on, acknowledges everything promptly.
   void finish() { finishing_ = true; }
   bool is_idle() const { return held_.empty() && acks_.empty(); }
@@ -31,6 +33,7 @@ class Consumer final : public Client {
   void on_settled(const v1::SettleOk& result);
 
   const QueuePlan& queue_;
+  bool holding_ = false;
   bool finishing_ = false;
   bool subscribed_ = false;
   std::uint64_t subscription_ = 0;

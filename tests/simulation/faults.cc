@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <string_view>
 
 namespace segue::simulation {
@@ -31,18 +32,63 @@ std::vector<Faults::Kind> Faults::all_kinds() {
   };
 }
 
+std::vector<Faults::Kind> Faults::replication_kinds() {
+  using Node = SimulatedNode;
+  Etcd& etcd = cluster_.etcd();
+  return {
+      {"outage",
+       [this](Node& node, Duration time) {
+         node.crash(world_.one_in(2));
+         node.keep_down(time);
+       }},
+      {"wiped_disk",
+       [this](Node& node, Duration) {
+         if (cluster_.may_lose_a_disk()) node.replace_disk();
+       }},
+      {"old_disk_image", [this](Node& node, Duration) { restore_old_image(node); }},
+      {"damaged_file",
+       [this](Node& node, Duration) {
+         if (!cluster_.may_lose_a_disk()) return;
+         node.damage_file(world_.random().next_u64(), world_.one_in(3));
+       }},
+      {"etcd_outage", [&etcd](Node&, Duration time) { etcd.stop(time); }},
+      {"etcd_partition", [&etcd](Node& node, Duration time) { etcd.partition(node, time); }},
+      {"etcd_lost_replies", [&etcd](Node&, Duration time) { etcd.lose_replies(time); }},
+      {"etcd_late_swaps", [&etcd](Node&, Duration time) { etcd.delay_swaps(time); }},
+      {"etcd_rollback",
+       [this, &etcd](Node&, Duration) {
+         if (world_.happened("records_lost")) return;  // the operator needs time to recover
+         // A lost disk may have held the only other evidence of the newest record.
+         if (!cluster_.may_lose_a_disk()) return;
+         etcd.roll_back(world_.one_in(3) ? 0 : world_.below(etcd.revision()));
+       }},
+  };
+}
+
+/// Takes an image of the disk now, and goes back to it later.
+void Faults::restore_old_image(SimulatedNode& node) {
+  if (!cluster_.may_lose_a_disk()) return;
+  world_.after(world_.up_to(4s), [this, &node, image = node.disk_image()] {
+    if (!kinds_.empty() && cluster_.may_lose_a_disk()) node.replace_disk(image);
+  });
+}
+
 void Faults::start() {
+  std::vector<Kind> candidates = all_kinds();
+  if (replicated_) std::ranges::copy(replication_kinds(), std::back_inserter(candidates));
   while (kinds_.empty()) {
-    for (const Kind& kind : all_kinds()) {
+    for (const Kind& kind : candidates) {
       if (world_.one_in(3)) kinds_.push_back(kind);
     }
   }
   max_interval_ = 2s + world_.up_to(15s);
   schedule();
-  // A move takes only milliseconds, so faults at random times would rarely interrupt one.
+  // A move or takeover takes only milliseconds, so faults at random times would rarely hit one.
   world_.on_event([this](std::string_view event) {
-    const bool critical = event == "shard_sealed" || event == "catalog_handover";
-    const bool notable = event.starts_with("shard_") || event == "catalog_taken_over";
+    const bool critical =
+        event == "shard_sealed" || event == "catalog_handover" || event == "shard_claimed";
+    const bool notable =
+        event.starts_with("shard_") || event == "catalog_taken_over" || event == "swap_sent";
     if (!(critical || notable) || !world_.one_in(critical ? 2 : 15)) return;
     world_.after(world_.up_to(30ms), [this] { inject(); });
   });
@@ -64,7 +110,8 @@ void Faults::inject() {
   if (kinds_.empty()) return;
   const Kind& kind = world_.pick(kinds_);
   SimulatedNode& node = world_.pick(cluster_.nodes());
-  const Duration duration = world_.up_to(kMaxDuration);
+  const Duration duration = world_.up_to(max_duration_);
+  end_ = std::max(end_, world_.now() + std::max<Duration>(duration, 3s));
   world_.record("fault");
   world_.record(kind.name);
   world_.trace("fault", fmt::format("{} node={} ms={}", kind.name, node.id(), duration / 1ms));

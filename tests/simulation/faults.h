@@ -8,16 +8,16 @@
 namespace segue::simulation {
 
 /// Injects random faults. Each run uses a random subset of their kinds, because some faults hide
-/// the effects of others. Every fault ends by itself within kMaxDuration.
+/// the effects of others. Every fault ends by itself.
 class Faults {
  public:
-  static constexpr Duration kMaxDuration = 3s;
-
   Faults(World& world, Network& network, Cluster& cluster)
       : world_(world), network_(network), cluster_(cluster) {}
 
   void start();
   void stop();
+  /// Returns true once the effects of all faults have ended.
+  bool have_ended() const { return world_.now() >= end_; }
 
  private:
   struct Kind {
@@ -26,6 +26,8 @@ class Faults {
   };
 
   std::vector<Kind> all_kinds();
+  std::vector<Kind> replication_kinds();
+  void restore_old_image(SimulatedNode& node);
   void schedule();
   void inject();
   Host& any_server();
@@ -35,7 +37,10 @@ class Faults {
   Network& network_;
   Cluster& cluster_;
   std::vector<Kind> kinds_;
+  const bool replicated_ = cluster_.layout().factor > 0;
+  const Duration max_duration_ = replicated_ ? 8s : 3s;
   Duration max_interval_{};
+  TimePoint end_{};
 };
 
 }  // namespace segue::simulation

@@ -8,6 +8,8 @@ namespace segue::simulation {
 namespace {
 
 constexpr std::int64_t kWallClockOriginMs = 1'800'000'000'000;
+/// About half the rate of a loop that never sleeps.
+constexpr std::uint64_t kMaxIterationsPerSecond = 4000;
 
 class HistorySink final : public LogSink {
  public:
@@ -42,6 +44,10 @@ void Host::run() {
   if (wake_at_ != world_.now()) return;  // an earlier wake-up replaced this one
   wake_at_ = TimePoint::max();
   if (world_.now() < paused_until_) return wake();
+  if (++iterations_ % kMaxIterationsPerSecond == 0 &&
+      world_.now() - std::exchange(counted_at_, world_.now()) < 1s) {
+    world_.fail("busy loop: on " + id_);
+  }
   const Duration idle = iterate();
   // An iteration takes time, during which input accumulates.
   pause(20us + world_.up_to(400us));

@@ -46,6 +46,8 @@ class Host : public Clock {
   Duration wall_error_{};
   TimePoint wake_at_ = TimePoint::max();
   TimePoint paused_until_{};
+  std::uint64_t iterations_ = 0;
+  TimePoint counted_at_{};
 };
 
 }  // namespace segue::simulation

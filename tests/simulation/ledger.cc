@@ -12,7 +12,7 @@ namespace segue::simulation {
 Ledger::MessageId Ledger::add(const QueuePlan& queue, std::string stream) {
   // Delays and expiry follow the wall clock, not the order of publishing.
   const bool timed = queue.kind == QueuePlan::kDelayed || queue.kind == QueuePlan::kExpiring;
-  messages_.push_back({&queue, std::move(stream), !timed});
+  messages_.push_back({&queue, std::move(stream), !timed, world_.happened("replicated")});
   return messages_.size() - 1;
 }
 
@@ -25,6 +25,7 @@ std::string Ledger::body_of(MessageId id) {
 
 void Ledger::on_rejected(MessageId id, const std::string& reason) {
   messages_[id].ordered = false;
+  messages_[id].rejection = reason;
   on_disruption(fmt::format("message {} was rejected: {}", id, reason));
 }
 
@@ -78,7 +79,7 @@ void Ledger::check_complete() {
 }
 
 bool Ledger::is_volatile(const Message& message) const {
-  return !message.queue->durable && world_.happened("node_restart");
+  return !message.queue->durable && !message.replicated && world_.happened("unreplicated_restart");
 }
 
 void Ledger::fail(std::string_view problem, MessageId id) {

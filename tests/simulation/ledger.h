@@ -26,6 +26,7 @@ struct QueuePlan {
   bool backlog = false;  // consumed only after the faults have ended
   bool polled = false;   // consumed with gets instead of a subscription
   bool late = false;     // declared while faults may have cut a router off from the catalog
+  bool auto_delete = false;
 
   std::string consumed_name() const { return kind == kExpiring ? name + ".dead" : name; }
 };
@@ -55,6 +56,10 @@ class Ledger {
   /// Reports an error or redelivery. Only a fault may cause one; a move must not.
   void on_disruption(const std::string& text);
 
+  bool is_confirmed(MessageId id) const { return messages_[id].confirmed; }
+  /// Returns why the message was rejected, or an empty string.
+  const std::string& rejection(MessageId id) const { return messages_[id].rejection; }
+
   /// Checks for loss and reordering. Call when all queues are empty.
   void check_complete();
 
@@ -63,6 +68,8 @@ class Ledger {
     const QueuePlan* queue = nullptr;
     std::string stream = {};
     bool ordered = true;
+    bool replicated = false;  // published after every shard had a second replica
+    std::string rejection = {};
     bool confirmed = false;
     bool delivered = false;
     bool requeued = false;

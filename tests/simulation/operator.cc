@@ -2,7 +2,10 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <utility>
+
+#include "common/catalog/replica_summary.h"
 
 namespace segue::simulation {
 
@@ -13,6 +16,7 @@ void Operator::declare(const QueuePlan& queue) {
   v1::QueueDeclare& request = *requests_.emplace_back().mutable_queue_declare();
   request.set_name(queue.name);
   request.set_durable(queue.durable);
+  request.set_auto_delete(queue.auto_delete);
   auto& arguments = *request.mutable_arguments();
   if (queue.kind == QueuePlan::kPriority) arguments["x-max-priority"].set_int_value(2);
   if (queue.kind == QueuePlan::kGroups) arguments["x-message-groups"].set_bool_value(true);
@@ -46,60 +50,124 @@ void Operator::cancel_moves() {
   if (restless_ && is_open()) try_change(cancel);
 }
 
+void Operator::watch_queues(QueueTest expected) {
+  expected_ = std::move(expected);
+  good_listings_ = 0;
+}
+
 Duration Operator::act() {
   if (awaits_reply()) return 20ms;
   if (!requests_.empty()) {
-    call(requests_.front(), [this](const v1::Reply& reply) {
-      stable_ = false;
-      if (reply.has_error()) return world_.trace(id(), "refused: " + reply.error().text());
-      requests_.pop_front();
-    });
+    send_next_request();
     return 20ms;
   }
-  v1::Request request;
-  request.mutable_cluster_status();
-  call(request, [this](const v1::Reply& reply) {
-    if (!reply.has_error()) on_status(reply.cluster_status_ok());
-  });
-  if (watches_queues_) {
+  poll_status();
+  if (expected_) {
+    v1::Request request;
     request.mutable_list_queues();
     call(request, [this](const v1::Reply& reply) { on_queues(reply); });
   }
   return restless_ ? world_.up_to(800ms) : 100ms;
 }
 
+void Operator::send_next_request() {
+  call(requests_.front(), [this](const v1::Reply& reply) {
+    stable_ = false;
+    if (reply.has_error()) {
+      world_.trace(id(), "refused: " + reply.error().text());
+      return poll_status();  // the remedy may be up to the operator
+    }
+    reply_ = reply;
+    requests_.pop_front();
+  });
+}
+
+void Operator::on_frame(const v1::RouterFrame& frame, std::string_view bodies) {
+  if (frame.reply().has_browse_ok()) bodies_ = bodies;
+}
+
+void Operator::poll_status() {
+  v1::Request request;
+  request.mutable_cluster_status();
+  call(request, [this](const v1::Reply& reply) {
+    if (!reply.has_error()) on_status(reply.cluster_status_ok());
+  });
+}
+
+/// Makes a node restore the newest record of each shard that any node knows.
+void Operator::recover_records() {
+  v1::Request request;
+  request.mutable_shard_status();
+  call(request, [this](const v1::Reply& reply) {
+    const v1::ClusterStatusOk& status = reply.cluster_status_ok();
+    if (reply.has_error() || !std::ranges::all_of(status.nodes(), &v1::NodeDescription::connected))
+      return;
+    v1::Request remedy;
+    v1::OverridePlacement& placement = *remedy.mutable_override_placement();
+    placement.set_node(world_.pick(status.nodes()).id());
+    for (const v1::ShardDescription& shard : status.shards()) {
+      const v1::ReplicaSet& newest = newest_replica_set(shard);
+      if (newest.version() > 0) *placement.add_restore() = newest;
+    }
+    world_.trace(id(), "restores the records through " + placement.node());
+    call(std::move(remedy), [](const v1::Reply&) {});
+  });
+}
+
 void Operator::on_status(const v1::ClusterStatusOk& status) {
   bool moving = false;
+  bool at_home = true;
   for (const v1::ShardDescription& shard : status.shards()) {
-    moving |= shard.placement().has_move() || !shard.placement().previous_node().empty();
+    const v1::ShardPlacement& placement = shard.placement();
+    moving |= placement.has_move() || !placement.previous_node().empty();
+    if (placement.mode() != v1::ShardPlacement::MODE_SINGLE)
+      at_home &= shard.available() && shard.node() == placement.home();
   }
-  stable_ = !restless_ && !moving && status.catalog_available();
+  stable_ = !restless_ && is_idle() && !moving && at_home && status.catalog_available();
+  bool frozen = false;
+  std::uint32_t active = 0;
   for (const v1::NodeDescription& member : status.nodes()) {
     // A node can exit because of its removal although it has been added again.
     if (cluster_.node(member.id()).has_left()) cluster_.node(member.id()).start();
-    const bool busy = member.shards() > 0 || member.id() == status.catalog_leader();
+    bool owns = member.shards() > 0;
+    bool busy = member.id() == status.catalog_leader();
+    for (const v1::ShardDescription& shard : status.shards()) {
+      owns |= shard.placement().home() == member.id();
+      busy |= owns || find_replica(shard.placement().replica_set(), member.id()) != nullptr;
+    }
+    if (!member.draining()) ++active;
+    frozen |= member.etcd_problem().find("segue cluster recover") != std::string::npos;
     if (!member.connected() || (member.draining() && busy)) stable_ = false;
-    if (member.draining() && member.shards() > 0 && !moving && !restless_) {
+    if (member.draining() && owns && !moving && !restless_) {
       v1::ClusterChange again;  // a move of the drain was cancelled or given up
       again.add_drain(member.id());
       try_change(again);
     }
   }
+  if (frozen) stable_ = false;
+  if (frozen && recovers_) recover_records();
+  // Until the cluster has converted, a drain may leave fewer nodes than the factor.
+  if (!restless_ && active < cluster_.layout().factor) {
+    v1::ClusterChange growth;
+    SimulatedNode& joiner = world_.pick(cluster_.nodes());
+    add(joiner, growth);
+    growth.add_cancel_drain(joiner.id());
+    try_change(growth);
+  }
   if (restless_) try_change(random_change(status));
 }
 
 void Operator::on_queues(const v1::Reply& reply) {
-  bool empty = !reply.has_error();
+  if (!expected_) return;
+  bool good = !reply.has_error();
   for (const v1::QueueDescription& queue : reply.list_queues_ok().queues()) {
-    if (queue.available() &&
-        queue.ready() + queue.unacked() + queue.delayed() + queue.dead_lettering() == 0)
-      continue;
-    empty = false;
+    if (queue.available() && expected_(queue)) continue;
+    good = false;
     world_.trace(
         id(), fmt::format("{} has {} ready, {} unacked, {} delayed, {} dead", queue.name(),
                           queue.ready(), queue.unacked(), queue.delayed(), queue.dead_lettering()));
   }
-  empty_listings_ = empty ? empty_listings_ + 1 : 0;
+  good_listings_ = good ? good_listings_ + 1 : 0;
 }
 
 v1::ClusterChange Operator::random_change(const v1::ClusterStatusOk& status) {
@@ -115,11 +183,7 @@ v1::ClusterChange Operator::random_change(const v1::ClusterStatusOk& status) {
     next.add_drain(world_.one_in(2) ? status.catalog_leader() : member.id());
   } else if (world_.one_in(6)) {
     const bool fresh = cluster_.nodes().size() < kMaxNodes && world_.one_in(2);
-    SimulatedNode& joiner = fresh ? cluster_.start_node() : world_.pick(cluster_.nodes());
-    if (joiner.has_left()) joiner.start();
-    v1::NodeMember& added = *next.add_add();
-    added.set_id(joiner.id());
-    added.set_endpoint(joiner.endpoint());
+    add(fresh ? cluster_.start_node() : world_.pick(cluster_.nodes()), next);
     next.set_rebalance(world_.one_in(2));
   } else {
     v1::PlannedMove& move = *next.add_move();
@@ -127,6 +191,13 @@ v1::ClusterChange Operator::random_change(const v1::ClusterStatusOk& status) {
     move.set_target(member.id());
   }
   return next;
+}
+
+void Operator::add(SimulatedNode& joiner, v1::ClusterChange& change) {
+  if (joiner.has_left()) joiner.start();
+  v1::NodeMember& added = *change.add_add();
+  added.set_id(joiner.id());
+  added.set_endpoint(joiner.endpoint());
 }
 
 void Operator::try_change(const v1::ClusterChange& change) {

@@ -13,6 +13,15 @@ void Producer::finish() {
   for (const QueuePlan& queue : queues_) owed_.push_back(&queue);
 }
 
+Ledger::MessageId Producer::publish(const QueuePlan& queue, const std::string& exchange) {
+  const std::uint64_t first = next_seq_;
+  create(queue);
+  Pending& message = unconfirmed_.rbegin()->second;
+  message.header.set_exchange(exchange);
+  if (is_open()) send_from(first);
+  return message.id;
+}
+
 Duration Producer::act() {
   const std::uint64_t first = next_seq_;
   for (const QueuePlan* queue : std::exchange(owed_, {})) create(*queue);

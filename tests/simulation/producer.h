@@ -19,6 +19,9 @@ class Producer final : public Client {
            const std::deque<QueuePlan>& queues)
       : Client(world, network, ledger, std::move(name)), queues_(queues) {}
 
+  /// Publishes one message now, in addition to the random ones. `exchange` must route it to
+  /// `queue`.
+  Ledger::MessageId publish(const QueuePlan& queue, const std::string& exchange = "");
   /// From now on, publishes only until every queue has confirmed one more message.
   void finish();
   bool is_finished() const { return finishing_ && owed_.empty() && unconfirmed_.empty(); }

@@ -4,15 +4,19 @@
 
 #include <algorithm>
 
+#include "common/catalog/replica_sets.h"
 #include "node/host/shard_host.h"
+#include "node/replication/replicator.h"
 #include "storage/engine/file_disk_data_center.h"
 
 namespace segue::simulation {
 
-SimulatedNode::SimulatedNode(World& world, Network& network, const ClusterConfig& config,
-                             std::string name, std::function<void()> on_step)
+SimulatedNode::SimulatedNode(World& world, Network& network, Etcd& etcd,
+                             const ClusterConfig& config, std::string name,
+                             std::function<void()> on_step)
     : Host(world, std::move(name)),
       network_(network),
+      etcd_(etcd),
       config_file_(config),
       on_step_(std::move(on_step)) {}
 
@@ -22,20 +26,44 @@ SimulatedNode::~SimulatedNode() {
 }
 
 void SimulatedNode::start() {
-  if (node_ != nullptr) return;
+  if (node_ != nullptr || world_.now() < down_until_) return;
   log_.info("process_started");
   left_ = shutting_down_ = false;
   config_ = config_file_;
   node::NodePlatform& platform = *this;
-  node_ = std::make_unique<node::Node>(
-      node::Node::Environment{config_, id(), {}, files_, *this, world_.random(), log_}, platform);
+  node::Node::Environment environment{config_, id(), {}, files_, *this, world_.random(), log_};
+  environment.joins = catalog_file_.index().value == 0 && etcd_.revision() > 0;
+  node_ = std::make_unique<node::Node>(std::move(environment), platform);
   const Status started = node_->start();
   if (files_.halted() || started.code() == Code::kNoSpace) return crash(files_.halted());
+  if (started.code() == Code::kCorruption && damaged_at_) {
+    world_.trace(id(), "cannot start: " + started.message());
+    crash(false);
+    return discard_damaged_directory();
+  }
   if (!started) {
     world_.fail(fmt::format("node cannot start: {}: {}", id(), started.message()));
     return crash(false);
   }
   network_.listen(*this);
+  wake();
+  on_step_();
+}
+
+/// Imitates discard_damaged_data(), which starts over once no in-sync set relies on the node. If
+/// that does not happen, the operator follows the node's advice and empties the directory.
+void SimulatedNode::discard_damaged_directory() {
+  bool needed = false;
+  for (std::uint16_t shard = 0; shard < config_.shards; ++shard)
+    needed |= is_in_sync(etcd_.record(ShardId(shard)), id());
+  if (!needed || world_.now() - *damaged_at_ > 20 * config_.replication.failure_timeout)
+    replace_disk();
+}
+
+void SimulatedNode::reload() {
+  if (!is_up() || node_->reactor().is_stopping()) return;
+  config_.replication = config_file_.replication;
+  node_->set_limits(config_);
   wake();
 }
 
@@ -49,6 +77,41 @@ bool SimulatedNode::stores(ShardId shard) const {
   if (!is_up()) return false;
   const auto copy = disk_->copies().copy(shard);
   return copy && !copy->dropped;
+}
+
+std::uint64_t SimulatedNode::copy_id(ShardId shard) const {
+  return stores(shard) ? disk_->copies().copy(shard)->id : 0;
+}
+
+v1::ReplicaReport SimulatedNode::report(ShardId shard) const {
+  if (!is_up() || node_->replicator() == nullptr) return {};
+  for (const v1::ReplicaReport& one : node_->replicator()->reports()) {
+    if (one.shard() == shard.value) return one;
+  }
+  return {};
+}
+
+const node::ReplicaLog* SimulatedNode::log(ShardId shard) const {
+  const node::ReplicaLog* found = is_up() ? node_->memory().replicas().log(shard) : nullptr;
+  return found != nullptr && found->is_active() && found->damage().empty() ? found : nullptr;
+}
+
+void SimulatedNode::trace_state() {
+  if (!is_up()) return world_.trace(id(), "is down");
+  std::string text = fmt::format("catalog_index={} lost_data={} blocked=\"{}\"",
+                                 node_->catalog().position().index.value, lost_data_,
+                                 node_->memory().state().blocked_reason());
+  for (const ShardId shard : disk_->pinning_log()) text += fmt::format(" pins={}", shard.value);
+  world_.trace(id(), text);
+  for (std::uint16_t shard = 0; shard < config_.shards; ++shard) {
+    v1::ReplicaReport replica = report(ShardId(shard));
+    const std::uint64_t version = replica.replica_set().version();
+    if (version == 0 && !stores(ShardId(shard))) continue;
+    replica.clear_replica_set();
+    world_.trace(
+        id(), fmt::format("shard={} copy={:04x} version={} {}", shard,
+                          copy_id(ShardId(shard)) & 0xffff, version, replica.ShortDebugString()));
+  }
 }
 
 Duration SimulatedNode::iterate() {
@@ -122,7 +185,7 @@ void SimulatedNode::end_process(bool power_loss) {
 }
 
 void SimulatedNode::schedule_restart() {
-  world_.record("node_restart");
+  if (!world_.happened("replicated")) world_.record("unreplicated_restart");
   world_.after(world_.up_to(2s), [this] { start(); });
 }
 
@@ -131,6 +194,48 @@ void SimulatedNode::shut_down() {
   shutting_down_ = true;
   node_->reactor().stop();
   wake();
+}
+
+void SimulatedNode::keep_down(Duration duration) {
+  down_until_ = world_.now() + duration;
+  world_.at(down_until_, [this] {
+    if (!left_) start();
+  });
+}
+
+SimulatedNode::DiskImage SimulatedNode::disk_image() const {
+  return {files_.disk(), catalog_file_.snapshot(), catalog_file_.index()};
+}
+
+void SimulatedNode::replace_disk(const DiskImage& image) {
+  crash(true);
+  log_.info("disk_replaced");
+  lost_data_ = true;
+  damaged_at_.reset();
+  files_.put_back(image.files);
+  files_.crash(world_.random());
+  catalog_file_.reset(image.catalog, image.catalog_index);
+}
+
+std::size_t SimulatedNode::damage_file(std::uint64_t number, bool truncates) {
+  crash(true);
+  std::vector<std::string> paths = files_.paths();
+  const auto used_bytes = [this](const std::string& path) {
+    return files_.content(path).find_last_not_of('\0') + 1;
+  };
+  std::erase_if(paths, [&](const std::string& path) { return used_bytes(path) == 0; });
+  if (paths.empty()) return 0;
+  const std::string& path = paths[number % paths.size()];
+  const std::uint64_t bit = world_.below(8 * used_bytes(path));
+  log_.info("file_damaged", {{"path", path}, {"offset", bit / 8}, {"truncated", truncates}});
+  lost_data_ = true;
+  damaged_at_ = world_.now();
+  if (truncates) {
+    files_.set_content(path, files_.content(path).substr(0, bit / 8));
+  } else {
+    files_.flip_bit(path, bit);
+  }
+  return paths.size();
 }
 
 void SimulatedNode::fill_disk(Duration duration) {

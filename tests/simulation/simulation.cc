@@ -2,50 +2,98 @@
 
 #include <fmt/core.h>
 
+#include <array>
+#include <map>
+
 #include "common/protocol/sharding.h"
 #include "tests/fakes/environment.h"
 
 namespace segue::simulation {
 
-Simulation::Simulation(std::uint64_t seed)
-    : world_(seed, number_from_environment("SEGUE_SIMULATION_TRACE", 0) != 0) {
-  for (int i = 0; i <= Cluster::kShards; ++i) add_queue();
+Simulation::Simulation(std::uint64_t seed, const Layout& layout)
+    : world_(seed, number_from_environment("SEGUE_SIMULATION_TRACE", 0) != 0),
+      cluster_(world_, network_, layout) {
+  for (int i = 0; i <= Cluster::kShards; ++i) add_random_queue();
   run_until("the cluster starts", [this] { return operator_.sees_stable_cluster(); });
   for (const char* name : {"p1", "p2"})
     producers_.emplace_back(world_, network_, ledger_, name, queues_);
 }
 
-void Simulation::add_queue() {
+std::string Simulation::name_on(ShardId shard) {
+  while (true) {
+    std::string name = fmt::format("q{}-{}", shard.value, ++names_);
+    if (shard_of("/", name, Cluster::kShards) == shard) return name;
+  }
+}
+
+void Simulation::add_random_queue() {
   // The first queues are durable, and there is one on each shard.
-  const std::size_t number = queues_.size();
-  const bool basic = number < Cluster::kShards;
-  QueuePlan queue;
-  do {
-    queue.name = fmt::format("q{}-{}", number, world_.below(1000));
-  } while (basic && shard_of("/", queue.name, Cluster::kShards).value != number);
+  const bool basic = queues_.size() < Cluster::kShards;
+  const std::uint64_t shard = basic ? queues_.size() : world_.below(Cluster::kShards);
+  QueuePlan queue{.name = name_on(ShardId(static_cast<std::uint16_t>(shard)))};
   queue.kind = static_cast<QueuePlan::Kind>(world_.below(QueuePlan::kKinds));
   queue.durable = basic || world_.one_in(3);
   queue.late = !producers_.empty();
   queue.backlog = world_.one_in(3);
   queue.polled = queue.kind != QueuePlan::kGroups && world_.one_in(6);
+  add_queue(queue);
+}
+
+const QueuePlan& Simulation::add_queue(const QueuePlan& queue) {
   world_.trace(queue.name,
                fmt::format("kind={} durable={} backlog={} polled={}", static_cast<int>(queue.kind),
                            queue.durable, queue.backlog, queue.polled));
   operator_.declare(queue);
   run_until("a queue is declared", [this] { return operator_.is_idle(); });
   consumers_.emplace_back(world_, network_, ledger_, queues_.emplace_back(queue));
+  return queues_.back();
+}
+
+v1::Reply Simulation::ask(const v1::Request& request) {
+  operator_.ask(request);
+  run_until("a request succeeds", [this] { return operator_.is_idle(); });
+  return world_.failure().empty() ? operator_.reply() : v1::Reply();
+}
+
+void Simulation::move(ShardId shard, const std::string& target) {
+  v1::ClusterChange change;
+  change.add_move()->set_shard(shard.value);
+  change.mutable_move(0)->set_target(target);
+  operator_.change(change);
+}
+
+std::string Simulation::browse(const std::string& queue) {
+  v1::Request request;
+  request.mutable_browse()->set_queue(queue);
+  std::string bodies;
+  for (bool more = true; more;) {
+    const v1::BrowseOk page = ask(request).browse_ok();
+    bodies += operator_.bodies();
+    request.mutable_browse()->set_after(page.through());
+    more = page.more();
+  }
+  return bodies;
 }
 
 void Simulation::run_random() {
+  const Duration half = cluster_.layout().factor > 0 ? 3s : 2s;
   if (!world_.one_in(5)) faults_.start();
+  if (cluster_.layout().converts) world_.after(world_.up_to(2s), [this] { convert(); });
   operator_.start_changes();
-  run_for(2s);
-  add_queue();
-  run_for(2s);
+  operator_.start_recovering();
+  run_for(half);
+  add_random_queue();
+  run_for(half);
   world_.clear_observers();
   operator_.stop_changes();
   faults_.stop();
   finish();
+}
+
+void Simulation::convert() {
+  cluster_.configure_replication();
+  for (SimulatedNode& member : cluster_.nodes())
+    world_.after(world_.up_to(500ms), [&member] { member.reload(); });
 }
 
 void Simulation::run_for(Duration duration) {
@@ -57,24 +105,70 @@ void Simulation::run_until(std::string_view goal, const std::function<bool()>& d
   const TimePoint deadline = world_.now() + 1min;
   while (world_.failure().empty() && !done()) {
     world_.run_next();
-    if (world_.now() > deadline) world_.fail(fmt::format("no progress: waited until {}", goal));
+    if (world_.now() <= deadline) continue;
+    for (SimulatedNode& member : cluster_.nodes()) member.trace_state();
+    world_.fail(fmt::format("no progress: waited until {}", goal));
   }
 }
 
-void Simulation::finish() {
-  for (Producer& producer : producers_) producer.finish();
+void Simulation::settle() {
   run_until("moves and drains end", [this] { return operator_.sees_stable_cluster(); });
-  run_until("each shard has one copy", [this] { return cluster_.is_settled(); });
-  for (Consumer& consumer : consumers_) consumer.finish();
-  for (const Producer& producer : producers_) {
-    run_until("every queue confirms a message", [&] { return producer.is_finished(); });
+  run_until("each shard has exactly its replicas",
+            [this] { return operator_.sees_stable_cluster() && cluster_.is_settled(); });
+}
+
+void Simulation::finish() {
+  const bool replicated = cluster_.layout().factor > 0;
+  for (Producer& one : producers_) one.finish();
+  if (replicated) {
+    for (Consumer& consumer : consumers_) consumer.hold();
+    run_until("the faults end", [this] { return faults_.have_ended(); });
   }
-  operator_.watch_queues();
-  run_until("the queues are empty", [this] { return operator_.sees_empty_queues(); });
+  settle();
+  for (const Producer& one : producers_) {
+    run_until("every queue confirms a message", [&] { return one.is_finished(); });
+  }
+  if (replicated) compare_replicas();
+  for (Consumer& consumer : consumers_) consumer.finish();
+  operator_.watch_queues([](const v1::QueueDescription& queue) {
+    return queue.ready() + queue.unacked() + queue.delayed() + queue.dead_lettering() == 0;
+  });
+  run_until("the queues are empty", [this] { return operator_.sees_expected_queues(); });
   for (const Consumer& consumer : consumers_) {
     run_until("every ack is answered", [&] { return consumer.is_idle(); });
   }
+  if (replicated) run_until("all logs are equal", [this] { return cluster_.logs_are_equal(); });
   if (world_.failure().empty()) ledger_.check_complete();
+}
+
+void Simulation::compare_replicas() {
+  operator_.watch_queues([](const v1::QueueDescription& queue) {
+    const bool expires = queue.arguments().contains("x-message-ttl");
+    return (expires ? queue.ready() : 0) + queue.delayed() + queue.dead_lettering() == 0;
+  });
+  run_until("no message is waiting for a timer",
+            [this] { return operator_.sees_expected_queues(); });
+  operator_.watch_queues(nullptr);
+  settle();
+
+  std::array<std::vector<std::string>, Cluster::kShards> followers;
+  for (std::uint16_t shard = 0; shard < Cluster::kShards; ++shard) {
+    const v1::ReplicaSet& record = cluster_.etcd().record(ShardId(shard));
+    for (const v1::ReplicaSet::Replica& replica : record.replicas()) {
+      if (replica.node() != record.leader()) followers[shard].push_back(replica.node());
+    }
+  }
+  std::map<std::string, std::string> expected;
+  for (const QueuePlan& queue : queues_) expected[queue.name] = browse(queue.consumed_name());
+  for (std::size_t i = 0; i + 1 < cluster_.layout().factor && world_.failure().empty(); ++i) {
+    for (std::uint16_t shard = 0; shard < Cluster::kShards; ++shard)
+      move(ShardId(shard), followers[shard].at(i));
+    settle();
+    for (const QueuePlan& queue : queues_) {
+      if (browse(queue.consumed_name()) != expected[queue.name])
+        world_.fail("replicas differ: in queue " + queue.consumed_name());
+    }
+  }
 }
 
 }  // namespace segue::simulation

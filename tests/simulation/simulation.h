@@ -3,7 +3,9 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
@@ -16,8 +18,8 @@ namespace segue::simulation {
 /// check has failed, all calls return at once, and World::failure() describes the problem.
 class Simulation {
  public:
-  /// Starts three nodes and two routers, declares random queues and starts the traffic.
-  explicit Simulation(std::uint64_t seed);
+  /// Starts the nodes and two routers, declares random queues and starts the traffic.
+  explicit Simulation(std::uint64_t seed, const Layout& layout = {});
 
   /// Changes the cluster at random for a few seconds, and calls finish(). Most seeds inject faults
   /// meanwhile. The others check that clients notice nothing.
@@ -25,27 +27,49 @@ class Simulation {
   void run_for(Duration duration);
   /// Runs until `done` returns true. Fails, naming `goal`, if that takes a simulated minute.
   void run_until(std::string_view goal, const std::function<bool()>& done);
-  /// Checks that moves end and that every queue accepts messages. Then consumes all messages and
-  /// checks the ledger.
+  /// Runs until moves and drains have ended, and all replicas are in sync and in place.
+  void settle();
+  /// Checks that the cluster settles, that every queue accepts messages, and that all replicas
+  /// agree. Then consumes all messages and checks the ledger.
   void finish();
+
+  /// Declares a queue, and then lets the clients use it.
+  const QueuePlan& add_queue(const QueuePlan& queue);
+  /// Returns an unused name of a queue on `shard`.
+  std::string name_on(ShardId shard);
+  /// Repeats the request until it succeeds.
+  v1::Reply ask(const v1::Request& request);
+  /// Queues a move, without waiting for its end.
+  void move(ShardId shard, const std::string& target);
+  /// Returns the concatenated bodies of the queue's messages.
+  std::string browse(const std::string& queue);
 
   World& world() { return world_; }
   Cluster& cluster() { return cluster_; }
   Operator& admin() { return operator_; }
+  Network& network() { return network_; }
+  Ledger& ledger() { return ledger_; }
+  Producer& producer() { return producers_.front(); }
+  /// Returns a durable queue on `shard`.
+  const QueuePlan& queue_on(ShardId shard) const { return queues_[shard.value]; }
 
  private:
-  /// Declares a random queue, and then lets the clients use it.
-  void add_queue();
+  void add_random_queue();
+  /// Gives the replication settings to each node at a random time.
+  void convert();
+  /// Lets each replica lead in turn, and checks that all of them serve the same messages.
+  void compare_replicas();
 
   World world_;
   Network network_{world_};
-  Cluster cluster_{world_, network_, 3};
+  Cluster cluster_;
   Faults faults_{world_, network_, cluster_};
   std::deque<QueuePlan> queues_;
   Ledger ledger_{world_};
   Operator operator_{world_, network_, ledger_, cluster_};
   std::deque<Producer> producers_;
   std::deque<Consumer> consumers_;
+  int names_ = 0;
 };
 
 }  // namespace segue::simulation

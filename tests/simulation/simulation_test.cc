@@ -17,22 +17,34 @@ namespace {
 /// The seeds are divided among this many tests, which can run in parallel.
 constexpr std::uint64_t kSeedGroups = 8;
 
-class RandomSimulation : public ::testing::TestWithParam<std::uint64_t> {};
+Layout single_copy(std::uint64_t /*seed*/) {
+  return {};
+}
 
-TEST_P(RandomSimulation, KeepsTheGuarantees) {
-  const std::uint64_t first = number_from_environment("SEGUE_SIMULATION_SEED", 1);
-  const std::uint64_t count =
-      number_from_environment("SEGUE_SIMULATION_SEEDS", is_soak()         ? 10'000
-                                                        : SEGUE_SANITIZED ? 40
-                                                                          : 320);
-  for (std::uint64_t seed = first + GetParam(); seed < first + count; seed += kSeedGroups) {
-    fmt::print("seed {}\n", seed);
-    std::fflush(stdout);
-    Simulation simulation(seed);
-    simulation.run_random();
-    ASSERT_TRUE(simulation.world().failure().empty())
-        << "seed " << seed << " failed: " << simulation.world().failure();
+class RandomSimulation : public ::testing::TestWithParam<std::uint64_t> {
+ protected:
+  /// Runs this test's share of `seeds` seeds, or of 10,000 in a soak.
+  static void run(Layout (*layout_of)(std::uint64_t), std::uint64_t seeds) {
+    const std::uint64_t first = number_from_environment("SEGUE_SIMULATION_SEED", 1);
+    const std::uint64_t count = number_from_environment(
+        "SEGUE_SIMULATION_SEEDS", is_soak() ? 10'000 : seeds / (SEGUE_SANITIZED ? 8 : 1));
+    for (std::uint64_t seed = first + GetParam(); seed < first + count; seed += kSeedGroups) {
+      fmt::print("seed {}\n", seed);
+      std::fflush(stdout);
+      Simulation simulation(seed, layout_of(seed));
+      simulation.run_random();
+      ASSERT_TRUE(simulation.world().failure().empty())
+          << "seed " << seed << " failed: " << simulation.world().failure();
+    }
   }
+};
+
+TEST_P(RandomSimulation, SingleCopy) {
+  run(single_copy, 320);
+}
+
+TEST_P(RandomSimulation, Replicated) {
+  run(Layout::random_replicated, 120);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, RandomSimulation, ::testing::Range<std::uint64_t>(0, kSeedGroups));
@@ -41,8 +53,9 @@ TEST(Simulation, ASeedDeterminesTheHistory) {
   std::set<std::uint64_t> histories;
   for (std::uint64_t seed = 1; seed <= 10; ++seed) {
     // Both exist at once, so that any dependence on addresses shows.
-    Simulation first(seed);
-    Simulation second(seed);
+    const Layout layout = seed % 2 == 0 ? Layout::random_replicated(seed) : Layout();
+    Simulation first(seed, layout);
+    Simulation second(seed, layout);
     first.run_random();
     second.run_random();
     EXPECT_EQ(first.world().fingerprint(), second.world().fingerprint()) << "seed " << seed;
@@ -50,16 +63,22 @@ TEST(Simulation, ASeedDeterminesTheHistory) {
   }
 }
 
-TEST(Simulation, RandomRunsReachTheInterestingEvents) {
-  std::set<std::string> missing = {"shard_moved", "node_removed", "power_lost", "wal_torn_tail",
-                                   "node_blocked"};
+void expect_events(Layout (*layout_of)(std::uint64_t), std::set<std::string> missing) {
   for (std::uint64_t seed = 1; seed <= 200 && !missing.empty(); ++seed) {
-    Simulation simulation(seed);
+    Simulation simulation(seed, layout_of(seed));
     simulation.run_random();
     std::erase_if(missing,
                   [&](const std::string& event) { return simulation.world().happened(event); });
   }
   EXPECT_EQ(missing, std::set<std::string>());
+}
+
+TEST(Simulation, RandomRunsReachTheInterestingEvents) {
+  expect_events(single_copy,
+                {"shard_moved", "node_removed", "power_lost", "wal_torn_tail", "node_blocked"});
+  expect_events(Layout::random_replicated,
+                {"shard_claimed", "shard_handed_over", "replica_out_of_sync", "replica_rebuilding",
+                 "replica_removed", "disk_replaced", "placement_frozen", "node_removed"});
 }
 
 v1::ClusterChange move_of(ShardId shard, const std::string& target) {
