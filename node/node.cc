@@ -276,6 +276,7 @@ void Node::create_mover() {
   MoveOptions options;
   options.node_id = self_.id;
   options.link = outgoing_link();
+  options.replicated = environment_.joins;
   options.window_bytes = std::min(options.window_bytes, self_.memory_limit / 64);
   options.held_wal_bytes =
       kHeldCheckpoints * (config.storage.checkpoint_wal_bytes + config.storage.wal_file_bytes);

@@ -48,8 +48,8 @@ class Node {
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
-  /// Declares that the cluster exists and is replicated. A node without a catalog then gets it from
-  /// the others, and never creates one. Call before start().
+  /// Declares that the cluster exists and is replicated. The node then never creates a catalog, and
+  /// never serves data from before the conversion. Call before start().
   void join() { environment_.joins = true; }
   /// Recovers the data and loads the catalog. Blocks on the disk, but never on another node.
   /// A node with an empty data directory adopts `first_catalog`, if given.

@@ -13,6 +13,7 @@
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "common/text/number_format.h"
+#include "node/catalog/carried_log.h"
 #include "node/catalog/first_start.h"
 #include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
@@ -122,11 +123,20 @@ std::unique_ptr<RecordStore> NodeProcess::open_record_store(const ClusterConfig&
                                      [this] { wakeup_.signal(); });
 }
 
-bool NodeProcess::cluster_is_replicated() {
+bool NodeProcess::has_missed_replication() {
+  const Result<v1::CatalogEntry> stored = peek_catalog(self_.data_dir + "/catalog.db");
+  if (!stored || has_removed_marker(files_, self_)) return false;
+  CatalogState catalog;
+  catalog.reset({*stored}, CatalogIndex(stored->index()));
+  if (is_catalog_replicated(catalog)) return false;
+  const auto is_own = [history = catalog.position().history](const auto& entry) {
+    v1::ReplicaSet record;
+    return history == 0 || (record.ParseFromString(entry.second) && record.history() == history);
+  };
   EtcdClient etcd(config_.replication.etcd, config_.cluster);
   for (Status reported;;) {
     const Result<StoredRecords> records = etcd.exchange({});
-    if (records) return !records->empty();
+    if (records) return std::ranges::any_of(*records, is_own);
     if (std::exchange(reported, records.status()) != records.status()) {
       log_.warn("etcd_unreachable", {{"reason", reported}});
       log_.flush();
@@ -157,12 +167,7 @@ Status NodeProcess::open_data() {
     SEGUE_RETURN_IF_ERROR(storage::set_data_aside(files_, self_.data_dir));
   }
   Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
-  const auto lacks_catalog = [this] {
-    const Result<v1::CatalogEntry> catalog = peek_catalog(self_.data_dir + "/catalog.db");
-    return catalog && catalog->index() == 0;
-  };
-  if (config_.replication.enabled() && lacks_catalog() && !has_removed_marker(files_, self_) &&
-      cluster_is_replicated()) {
+  if (config_.replication.enabled() && has_missed_replication()) {
     log_.info("joining_replicated_cluster",
               {{"detail",
                 "etcd has records of this cluster, so this node gets its data from the others; to "

@@ -62,8 +62,9 @@ class NodeProcess final : private NodePlatform {
   std::string readiness_problem();
   Status reload(const ClusterConfig& config);
   std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) override;
-  /// Returns true if etcd has records of this cluster. Blocks until etcd answers.
-  bool cluster_is_replicated();
+  /// Returns true if etcd has records of this cluster, but the node's catalog is empty or predates
+  /// them. Blocks until etcd answers, unless the catalog is replicated.
+  bool has_missed_replication();
 
   const ClusterConfig& config_;
   const NodeConfig& self_;

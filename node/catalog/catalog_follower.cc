@@ -137,10 +137,12 @@ void CatalogFollower::refuse(const std::string& detail) {
   if (any_source_) {
     // The source may simply be behind. Only a forced leader of shard 0 can lack committed entries.
     const Status reason(Code::kPreconditionFailed, detail);
-    if (diverged_) {
+    if (diverged_ && !std::exchange(reported_divergence_, true)) {
       log_.error(
           "catalog_diverged",
-          {{"reason", "shard 0 was forced to a leader that lacks changes which this node has"},
+          {{"reason",
+            "this node has catalog changes that the cluster lacks; shard 0 was forced to an older "
+            "copy, or the node ran from an old backup"},
            {"advice",
             "this node takes no part in replication; stop it, move its data directory away and "
             "start it again"}});

@@ -76,6 +76,7 @@ class CatalogFollower final : public NodeLink::Events {
   NodeLink* link_ = nullptr;
   bool any_source_ = false;
   bool diverged_ = false;
+  bool reported_divergence_ = false;
   bool source_leads_ = false;
   bool source_whole_ = false;
   bool lags_ = false;

@@ -25,6 +25,8 @@ struct MoveOptions {
   std::uint64_t held_wal_bytes = 1ull << 30;
   /// The disk space that arriving shards must leave free, in bytes.
   std::uint64_t free_disk_limit = 0;
+  /// True if the cluster is known to be replicated, whatever the node's catalog says.
+  bool replicated = false;
 };
 
 /// The settings and collaborators that the parts of ShardMover share.
@@ -51,7 +53,7 @@ struct MoveContext {
 
   /// Returns true if the shard is left to the Replicator. The catalog may not show that yet.
   bool is_replicated(ShardId shard) const {
-    return shard.value >= store.records().size() ||
+    return options.replicated || shard.value >= store.records().size() ||
            record(shard).mode() != v1::ShardPlacement::MODE_SINGLE ||
            (replica_set && replica_set(shard) != nullptr) ||
            host.status(shard).value_or(ShardStatus()).replicated;
