@@ -13,6 +13,8 @@ namespace {
 
 constexpr Duration kRecordReadInterval = std::chrono::seconds(1);
 constexpr Duration kRecordRetryDelay = std::chrono::milliseconds(50);
+// Far above any real version or epoch, and far enough from overflow.
+constexpr std::uint64_t kMaxRecordCounter = 1ull << 62;
 
 }  // namespace
 
@@ -32,6 +34,14 @@ bool PlacementRecords::is_valid(const v1::ReplicaSet& record) const {
   std::set<std::string> nodes;
   for (const v1::ReplicaSet::Replica& replica : record.replicas()) {
     if (!nodes.insert(replica.node()).second) return false;
+  }
+  if (std::max(record.version(), record.epoch()) >= kMaxRecordCounter) return false;
+  // A later record cannot return to an earlier epoch, or give an epoch a second leader.
+  const v1::ReplicaSet* known = find(shard_of(record));
+  if (known != nullptr && record.version() > known->version() &&
+      (record.epoch() < known->epoch() ||
+       (record.epoch() == known->epoch() && record.leader() != known->leader()))) {
+    return false;
   }
   return record.shard() < shard_count_ && record.epoch() > 0 && record.min_in_sync() > 0 &&
          is_in_sync(record, record.leader()) && (history_ == 0 || record.history() == history_);
@@ -62,7 +72,6 @@ std::uint64_t PlacementRecords::swap(v1::ReplicaSet next) {
   const v1::ReplicaSet* current = find(shard);
   if (current != nullptr) next.set_version(current->version() + 1);
   next.set_token(random_.next_u64() | 1);
-  SEGUE_CHECK(is_valid(next));
   known_[shard].swap = RecordSwap{shard, current != nullptr ? current->SerializeAsString() : "",
                                   next.SerializeAsString()};
   refresh();
@@ -134,7 +143,8 @@ std::string PlacementRecords::read_stored(ShardId shard) {
       !(record.ParseFromString(stored->second) && is_valid(record) && shard_of(record) == shard)) {
     return fmt::format(
         "etcd has a record of shard {} that is invalid or belongs to another cluster of the same "
-        "name; delete that key, or set another replication.etcd.prefix",
+        "name; delete that key and run `segue cluster recover`, or set another "
+        "replication.etcd.prefix",
         shard.value);
   }
   // A record that arrived from another node during the read may be newer than the answer.
