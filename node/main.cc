@@ -216,8 +216,9 @@ int report_start_failure(const Status& reason, StartFailure failure, const std::
 /// Returns the definitions to apply at startup, or prints an error and returns nullopt.
 std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
                                                                  const Arguments& arguments) {
-  // Only the catalog leader reads the definitions files.
-  if (!arguments.id.empty() && arguments.id != config.catalog_leader) {
+  // Only a node that may start as the catalog leader reads the definitions files.
+  if (!arguments.id.empty() && arguments.id != config.catalog_leader &&
+      !config.replication.enabled()) {
     return std::vector<DefinitionsDocument>();
   }
   std::vector<std::string> paths = config.definitions;

@@ -10,6 +10,12 @@
 #include "node/log/local_log.h"
 
 namespace segue::node {
+namespace {
+
+// A restarted node gets its shards back within this time, unless it has to be rebuilt.
+constexpr Duration kDefinitionsWindow = std::chrono::seconds(30);
+
+}  // namespace
 
 NodeCatalog::NodeCatalog(Options options, Parts parts)
     : options_(std::move(options)), parts_(std::move(parts)) {}
@@ -157,6 +163,7 @@ void NodeCatalog::on_caught_up() {
     return;
   }
   loaded_ = true;
+  definitions_due_ = parts_.clock.now() + kDefinitionsWindow;
   parts_.memory.end_of_catalog_load();
 }
 
@@ -363,6 +370,8 @@ void NodeCatalog::on_committed(LogIndex up_to) {
 void NodeCatalog::on_tick(TimePoint now) {
   if (stopping_) return;
   role_outdated_ = true;
+  // At a later failover, the definitions could bring back objects that were deleted meanwhile.
+  if (now >= definitions_due_) options_.definitions.clear();
   search_for_leader(now);
   if (!leads()) return;
   if (parts_.memory.awaits_routers()) leadership_->leader().keep_waiting_for_routers(now);

@@ -184,8 +184,9 @@ class NodeCatalog {
   std::optional<CatalogFollower> follower_;
   std::unique_ptr<LinkTransport> transport_;
   std::optional<NodeLink> link_;
-  bool role_outdated_ = false;  // true if update_role() has something to check
-  CatalogIndex role_index_;     // the catalog index at the last update_role()
+  bool role_outdated_ = false;                    // true if update_role() has something to check
+  CatalogIndex role_index_;                       // the catalog index at the last update_role()
+  TimePoint definitions_due_ = TimePoint::max();  // they are not applied after this time
   bool take_over_failed_ = false;
   bool diverged_ = false;
   std::vector<std::pair<CatalogLeader::Reply, v1::CatalogOutcome>> replies_;  // for publish()
