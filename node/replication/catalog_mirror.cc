@@ -1,5 +1,7 @@
 #include "node/replication/catalog_mirror.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 #include <vector>
@@ -71,6 +73,21 @@ void copy_records(const ReplicationContext& context, CatalogLeader& leader) {
 }
 
 }  // namespace
+
+std::string conversion_problem(const ReplicationContext& context) {
+  if (context.config.factor == 1 || context.catalog.position().is_empty() ||
+      is_replicated(context.placement(kCatalogCarrier))) {
+    return {};
+  }
+  for (const auto& [id, endpoint] : context.catalog.members()) {
+    if (is_ready(context, id)) continue;
+    return fmt::format(
+        "replication has not started: node {} must run with the replication settings, and reach "
+        "etcd",
+        id);
+  }
+  return "replication has not started yet; it waits for shard moves to end";
+}
 
 void update_catalog(ReplicationContext& context, bool ready) {
   CatalogLeadership* leadership = context.catalog.leadership();

@@ -67,7 +67,7 @@ std::string Election::problem() const {
   if (silent.empty() || context_.now() - began_ < context_.timeouts.lease()) return {};
   return fmt::format(
       "too few replicas to choose a leader: min_in_sync is {}, and there is no answer from {}. "
-      "Start a missing node, or see `segue shard force-leader --help`",
+      "Start each missing node, with an empty data directory if its disk is lost",
       record_.min_in_sync(), silent);
 }
 

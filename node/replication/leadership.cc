@@ -270,10 +270,15 @@ std::string Leadership::problem() const {
   } else if (followers_) {
     for (const FollowerStream& follower : followers_->all()) {
       if (!followers_->is_required(follower) || follower.is_healthy()) continue;
-      reason += fmt::format("{}replica {} is not {}", reason.empty() ? "too few replicas: " : ", ",
-                            follower.node(), follower.is_responsive() ? "syncing" : "responding");
+      reason += fmt::format("{}replica {} is not {}", reason.empty() ? "" : ", ", follower.node(),
+                            follower.is_responsive() ? "syncing" : "responding");
     }
-    if (!reason.empty()) reason += fmt::format(", and min_in_sync is {}", record_.min_in_sync());
+    if (!reason.empty()) {
+      reason = followers_->healthy_members() + 1 >= record_.min_in_sync()
+                   ? reason + ", and cannot be removed from the in-sync set yet"
+                   : fmt::format("too few replicas: {}, and min_in_sync is {}", reason,
+                                 record_.min_in_sync());
+    }
   }
   if (reason.empty() && context_.catalog.position().index.value < log_.state().catalog_index) {
     return fmt::format("its leader {} is waiting for a newer catalog", context_.self());

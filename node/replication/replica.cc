@@ -365,9 +365,9 @@ std::string Replica::problem() const {
     if (replica.in_sync()) members += (members.empty() ? "" : ", ") + replica.node();
   }
   return fmt::format(
-      "too few replicas to choose a leader: the in-sync set is {}, and the copy on {} is {}. Start "
-      "a "
-      "missing node, or see `segue shard force-leader --help`",
+      "too few replicas to choose a leader: none of the in-sync replicas ({}) can lead, and the "
+      "copy on {} is {}. Start them if they are down. If all their copies are lost, see `segue "
+      "shard force-leader --help`",
       members, context_.self(), following_ ? "out of date" : "lost or damaged");
 }
 

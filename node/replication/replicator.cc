@@ -402,6 +402,8 @@ void Replicator::describe(v1::NodeState& state) const {
   if (zone != context_.zones.end()) state.set_zone(zone->second);
   state.set_replicates(was_ready_);
   state.set_etcd_problem(records_.problem());
+  if (is_active() && state.etcd_problem().empty())
+    state.set_etcd_problem(conversion_problem(context_));
   for (const Replica& replica : replicas_) {
     if (std::optional<v1::ShardNotice> notice = replica.notice()) {
       *state.add_shards() = std::move(*notice);
