@@ -57,6 +57,7 @@ typedef Node {
 
 Node node[NODES];
 Record etcd;
+byte committed_epoch, committed_leader; /* of the last first entry that has committed */
 
 hidden byte i, j;
 hidden Record no_record;
@@ -93,7 +94,7 @@ inline tick() {
    (me.view.epoch == node[f].promised || has_waited(f, me.view.members) || planted(FOLLOWER_DOES_NOT_WAIT)))
 inline answer(n, f) {
   printf("node %d answers node %d\n", f, n);
-  for (i : 0 .. NODES - 1) { node[f].wait[i] = (planted(WAIT_FOR_LAST_LEADER) -> 0 : node[f].wait[i]) }
+  for (i : 0 .. NODES - 1) { node[f].wait[i] = (me.committed || planted(WAIT_FOR_LAST_LEADER) -> 0 : node[f].wait[i]) }
   node[f].wait[n] = WAIT;
   node[f].promised = me.view.epoch;
   me.lease[f] = MEMBER_LEASE;
@@ -104,6 +105,8 @@ inline answer(n, f) {
 inline commit(n) {
   printf("node %d commits its first entry\n", n);
   me.committed = true;
+  committed_epoch = me.view.epoch;
+  committed_leader = n;
   me.hold = 0
 }
 
@@ -118,7 +121,9 @@ inline store(n, new_epoch, new_members) {
 }
 
 #define may_change (etcd.version <= CHANGES)
-#define can_change(n) (may_change && me.view.version == etcd.version && (me.hold == 0 || planted(EARLY_REMOVAL)))
+#define predecessor_answered(n) (committed_epoch + 1 == me.view.epoch && has(me.answered, committed_leader))
+#define can_change(n) \
+  (may_change && me.view.version == etcd.version && (me.hold == 0 || predecessor_answered(n) || planted(EARLY_REMOVAL)))
 #define can_remove(n, f)    (can_change(n) && has(etcd.members, f) && count(etcd.members) > MIN_IN_SYNC)
 #define can_add(n, f)       (can_change(n) && has(me.answered & ~etcd.members, f))
 #define can_hand_over(n, f) (can_change(n) && has(etcd.members, f) && me.committed)
