@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -50,19 +51,42 @@ std::vector<std::uint32_t> under_replicated_shards(const client::ClusterDescript
   return numbers;
 }
 
-/// Describes the replicas that are not in sync, or else the largest lag of the others.
-std::string lag_cell(const client::ShardReplication& replication) {
+/// Returns the part of the status heading that counts replicas. Routers do not know the settings.
+std::string replica_counts(const client::ClusterDescription& cluster) {
+  std::set<std::size_t> counts;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.replication && shard.replication->version > 0)
+      counts.insert(shard.replication->replicas.size());
+  }
+  if (counts.empty()) return {};
+  const std::string most = counted(*counts.rbegin(), "replica") + " per shard\n";
+  if (counts.size() == 1) return most;
+  return fmt::format(
+      "{} to {}If this difference lasts, the nodes' replication settings may disagree.\n",
+      *counts.begin(), most);
+}
+
+std::string entry_count(std::uint64_t count) {
+  return grouped(count) + (count == 1 ? " entry" : " entries");
+}
+
+/// Describes the replicas that are down or not in sync, or else the largest lag of the others.
+std::string lag_cell(const client::ClusterDescription& cluster,
+                     const client::ShardReplication& replication) {
   std::vector<std::string> parts;
   std::uint64_t largest = 0;
   for (const client::ReplicaDescription& replica : replication.replicas) {
     largest = std::max(largest, replica.lag_entries);
-    if (replica.in_sync) continue;
+    const client::NodeDescription* node = find_node(cluster, replica.node);
+    const bool down = node != nullptr && !node->connected;
+    if (replica.in_sync && !down) continue;
     parts.push_back(replica.node + " " +
-                    (replica.rebuilding        ? "rebuilding"
-                     : replica.lag_entries > 0 ? grouped(replica.lag_entries) + " behind"
+                    (down                      ? "down"
+                     : replica.rebuilding      ? "rebuilding"
+                     : replica.lag_entries > 0 ? entry_count(replica.lag_entries) + " behind"
                                                : "out of sync"));
   }
-  return parts.empty() ? grouped(largest) : fmt::format("{}", fmt::join(parts, ", "));
+  return parts.empty() ? entry_count(largest) : fmt::format("{}", fmt::join(parts, ", "));
 }
 
 /// Returns why the shard is not served, or why its move is waiting.
@@ -156,7 +180,7 @@ Table shard_table(const client::ClusterDescription& cluster, bool moves) {
       const auto replication = shard.replication.value_or(client::ShardReplication{});
       row.push_back(shard.home());
       row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(replication), ",")));
-      row.push_back(lag_cell(replication));
+      row.push_back(lag_cell(cluster, replication));
     }
     if (moves) {
       row.push_back(shard.report ? human_bytes(shard.report->bytes) : "-");
@@ -235,8 +259,7 @@ std::string reasons(const client::ClusterDescription& cluster) {
           printable(node.id), human_duration(in_ms(std::chrono::abs(node.clock_skew))));
     }
     if (!node.etcd_problem.empty()) {
-      out += fmt::format("\n{} cannot use etcd, so failover may not work: {}", printable(node.id),
-                         printable(node.etcd_problem));
+      out += fmt::format("\nNode {}: {}", printable(node.id), printable(node.etcd_problem));
     }
     if (node.quarantined == 0) continue;
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
@@ -416,12 +439,12 @@ std::string cluster_json(const client::ClusterDescription& cluster) {
 
 std::string cluster_text(const client::ClusterDescription& cluster, bool shards) {
   const std::size_t down = unavailable_shards(cluster);
-  std::string out = fmt::format("Cluster {}, version {}, {}{}\nCatalog index {}, leader {}{}\n\n",
-                                printable(cluster.cluster), printable(cluster.version),
-                                counted(cluster.shard_count, "shard"),
-                                down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "",
-                                grouped(cluster.catalog_index), printable(cluster.catalog_leader),
-                                cluster.catalog_available ? "" : " (DOWN: declares unavailable)");
+  std::string out = fmt::format(
+      "Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n\n",
+      printable(cluster.cluster), printable(cluster.version), counted(cluster.shard_count, "shard"),
+      down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "", replica_counts(cluster),
+      grouped(cluster.catalog_index), printable(cluster.catalog_leader),
+      cluster.catalog_available ? "" : " (catalog UNAVAILABLE: declarations fail)");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
   out += move_summary(cluster);
@@ -455,10 +478,14 @@ std::string nodes_json(const client::ClusterDescription& cluster) {
 }
 
 std::string shards_text(const client::ClusterDescription& cluster) {
-  std::string problems;
+  std::map<std::string, std::vector<std::uint32_t>> shards;
   for (const client::ShardDescription& shard : cluster.shards) {
-    if (problem_of(shard).empty()) continue;
-    problems += fmt::format("shard {}: {}\n", shard.shard, printable(problem_of(shard)));
+    if (!problem_of(shard).empty()) shards[problem_of(shard)].push_back(shard.shard);
+  }
+  std::string problems;
+  for (const auto& [problem, numbers] : shards) {
+    problems += fmt::format("{} {}: {}\n", numbers.size() == 1 ? "shard" : "shards",
+                            ranges(numbers), printable(problem));
   }
   return shard_table(cluster, true).text() + (problems.empty() ? "" : "\n" + problems);
 }

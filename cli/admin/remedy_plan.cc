@@ -142,6 +142,16 @@ client::Result<RecoveryPlan> plan_recovery(const client::ClusterDescription& clu
       if (copy.answered) answered.insert(copy.node);
     }
   }
+  for (const std::string& node : lost) {
+    if (!find_node(cluster, node)->connected && !answered.contains(node)) continue;
+    return unsafe_remedy(
+        fmt::format("node {0} is running, so it is not lost; omit --lost {0}", node));
+  }
+  if (std::ranges::any_of(cluster.nodes, &client::NodeDescription::connected) &&
+      std::ranges::all_of(cluster.nodes,
+                          [](const auto& node) { return node.etcd_problem.empty(); })) {
+    return RecoveryPlan{};
+  }
   for (const client::NodeDescription& node : cluster.nodes) {
     // A node without replicas has nothing to report.
     if (node.connected && (answered.contains(node.id) || replicas_on(cluster, node.id) == 0)) {

@@ -27,7 +27,8 @@ struct RecoveryPlan {
 };
 
 /// Selects each shard's newest record. Fails unless every node has answered or is listed in `lost`,
-/// because a silent node may know a newer one.
+/// because a silent node may know a newer one. Also fails if a node in `lost` is running. The plan
+/// is empty if no node reports a problem with etcd.
 client::Result<RecoveryPlan> plan_recovery(const client::ClusterDescription& cluster,
                                            const std::vector<std::string>& lost);
 

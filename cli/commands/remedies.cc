@@ -105,6 +105,8 @@ class ForceLeader final : public SessionCommand {
           std::string_view(line.data()) == "yes\n") {
         return true;
       }
+      console.note("segue: nothing was changed");
+      return false;
     }
     console.note("segue: nothing was changed; add --yes to accept the loss");
     return false;
@@ -129,10 +131,14 @@ class ClusterRecover final : public SessionCommand {
     if (!cluster) return report(console, kAction, cluster.error());
     const auto plan = plan_recovery(*cluster, lost_);
     if (!plan) return report(console, kAction, plan.error());
+    if (plan->records.empty()) {
+      console.write("There is nothing to recover: no running node reports a problem with etcd.\n");
+      return kExitOk;
+    }
     if (const auto sent = admin.restore_placement(plan->node, plan->records); !sent)
       return report(console, kAction, sent.error());
-    console.write(fmt::format("restore the records of {} through node {}\n",
-                              counted(plan->records.size(), "shard"), printable(plan->node)));
+    console.write(fmt::format("Node {} is writing the records of {} to etcd.\n",
+                              printable(plan->node), counted(plan->records.size(), "shard")));
     console.flush();
     const int code = wait_for_remedy(console, admin, first_etcd_problem);
     if (code == kExitOk) console.write("Done.\n");

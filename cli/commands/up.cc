@@ -147,7 +147,7 @@ class UpCommand final : public Command {
   int run(Console& console) override {
     DirectoryLock lock;
     const Status prepared = prepare(lock);
-    if (prepared.code() == Code::kResourceLocked && nodes_) return grow(console, prepared);
+    if (prepared.code() == Code::kResourceLocked) return grow(console, prepared);
     if (!prepared.is_ok()) return fail(console, prepared);
     const Result<ClusterConfig> config = load_cluster_config(config_path_, process_environment());
     if (!config) return fail(console, config.status());
@@ -179,6 +179,7 @@ class UpCommand final : public Command {
       return fail(console,
                   Status(locked.code(), locked.message() + "; stop it to change --replicas"));
     }
+    if (!nodes_) return fail(console, locked);
     const auto added = grow_cluster_yaml(data_dir_, static_cast<std::uint32_t>(*nodes_));
     if (!added) return fail(console, added.status());
     if (added->empty()) return fail(console, locked);
@@ -362,7 +363,13 @@ class UpCommand final : public Command {
     if (!admitted || !config.replication.enabled()) return kExitOk;
     // This comes last, because some replicas may belong on the new nodes.
     readiness.require_replicas(config.replication.factor);
-    return wait_until_ready(console, cluster, readiness, "copying shards to their replicas ...");
+    const int copied =
+        wait_until_ready(console, cluster, readiness, "copying shards to their replicas ...");
+    if (copied == kExitTimeout) {
+      console.note(
+          "segue: run the command again to continue copying; --ready-timeout allows more time");
+    }
+    return copied;
   }
 
   int wait_until_ready(Console& console, LocalCluster& cluster, ClusterReadiness& readiness,

@@ -24,8 +24,9 @@ std::string_view transport_hint(CURLcode code, bool tls) {
   switch (code) {
     case CURLE_COULDNT_RESOLVE_HOST:
     case CURLE_COULDNT_CONNECT:
-    case CURLE_OPERATION_TIMEDOUT:
       return "check that etcd is reachable there, and that a majority of its members is running";
+    case CURLE_OPERATION_TIMEDOUT:
+      return "etcd is unreachable there, lacks a majority of its members, or is overloaded";
     case CURLE_PEER_FAILED_VERIFICATION:
     case CURLE_SSL_CACERT_BADFILE:
       return "check replication.etcd.ca_file, and that etcd's certificate names this host";

@@ -1040,7 +1040,7 @@ components:
         draining: {type: boolean}
         catalog_leader: {type: boolean}
         zone: {type: string}
-        etcd_problem: {type: string, description: "Why the node cannot use etcd. Empty if it can, or needs none."}
+        etcd_problem: {type: string, description: "Why the node cannot use etcd, or why replication has not started."}
         shards: {type: integer, description: "The shards that the node leads."}
         queues: {type: integer}
         uptime: {type: integer, description: "In milliseconds."}

@@ -531,7 +531,8 @@ TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   CommandResult down;
   EXPECT_TRUE(eventually([&] { return (down = run(status)).code != 0; }, std::chrono::seconds(20)));
   EXPECT_EQ(down.code, 1);
-  EXPECT_NE(down.out.find("leader n1 (DOWN: declares unavailable)"), std::string::npos) << down.out;
+  EXPECT_NE(down.out.find("leader n1 (catalog UNAVAILABLE: declarations fail)"), std::string::npos)
+      << down.out;
   EXPECT_NE(down.out.find("n1    DOWN for "), std::string::npos) << down.out;
   EXPECT_NE(down.out.find(" on n1 are blocked: node n1 is not reachable"), std::string::npos)
       << down.out;

@@ -233,7 +233,7 @@ def test_an_emptied_etcd_freezes_placement_until_it_is_recovered(make):
         cluster.wait_for_log(node, "event=placement_frozen .*segue cluster recover")
     queues.publish()
     assert cluster.etcd.etcdctl("get", "--prefix", "--keys-only", "/segue/test/shards/") == ""
-    cluster.segue("cluster", "recover")
+    eventually(lambda: "Done" in cluster.segue("cluster", "recover"))
     cluster.kill(cluster.shards()[0]["node"])
     queues.publish()
     queues.check()

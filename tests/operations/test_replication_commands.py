@@ -79,11 +79,13 @@ def test_recover_needs_every_node_that_is_not_declared_lost(replicated):
     replicated.etcd.wipe()
     replicated.etcd.start()
     eventually(lambda: all("cluster recover" in node["etcd_problem"] for node in status(replicated)["nodes"][:2]))
-    assert "n1 cannot use etcd" in refusal(replicated, "status")
+    assert "Node n1: etcd has lost changes" in refusal(replicated, "status")
     assert "--lost n3" in refusal(replicated, "cluster", "recover")
     assert "not a member" in refusal(replicated, "cluster", "recover", "--lost", "n9")
+    assert "n2 is running" in refusal(replicated, "cluster", "recover", "--lost", "n2", "--lost", "n3")
     assert "4 shards" in replicated.segue("cluster", "recover", "--lost", "n3")
     assert not any(node["etcd_problem"] for node in status(replicated)["nodes"])
+    assert "nothing to recover" in replicated.segue("cluster", "recover")
 
 
 def test_a_dead_node_can_be_drained_and_removed(make_cluster):
@@ -122,6 +124,7 @@ def test_a_backup_of_all_nodes_can_be_restored(replicated):
     for name in names:
         replicated.start(name)
     replicated.wait_until_connected()
+    eventually(lambda: "cluster recover" in outcome(replicated, "status")[1])
     replicated.segue("cluster", "recover")
     replicated.wait_until_in_sync()
     assert replicated.segue("consume", queue, "--until-empty") == LINES

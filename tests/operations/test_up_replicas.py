@@ -76,6 +76,7 @@ def test_etcd_is_supervised_and_a_lost_node_is_rebuilt(up):
     up.segue("queue", "declare", "q")
     up.segue("publish", "--queue", "q", "--body", "kept")
     assert "stop it to change --replicas" in up.refused(73, "--nodes", "4", "--replicas", "2")
+    assert "stop it to change --replicas" in up.refused(73, "--replicas", "2")
     os.kill(up.pid("etcd"), signal.SIGKILL)
     etcd = int(eventually(lambda: re.search(r"etcd restarted, pid (\d+)", up.output()))[1])
     up.stop()

@@ -50,7 +50,7 @@ TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
   }
   const std::string text = cluster_text(dead, false);
   EXPECT_TRUE(has(text, "8 shards, 4 of them DOWN")) << text;
-  EXPECT_TRUE(has(text, "leader n1 (DOWN: declares unavailable)")) << text;
+  EXPECT_TRUE(has(text, "leader n1 (catalog UNAVAILABLE: declarations fail)")) << text;
   EXPECT_TRUE(has(text, "n1    DOWN for 12s")) << text;
   EXPECT_TRUE(
       has(text, "\npublishes to shards 0-2, 7 on n1 are blocked: node n1 is not reachable\n"))
@@ -78,6 +78,32 @@ TEST(ClusterText, ShowsNodeReasonOnceAndUsesSingularForOneShard) {
   EXPECT_TRUE(has(
       text, "\n\nn1 is blocking publishes: memory\npublishes to shard 4 on n2 are blocked: held\n"))
       << text;
+}
+
+TEST(ClusterText, DescribesReplicas) {
+  client::ClusterDescription given = cluster();
+  for (client::ShardDescription& shard : given.shards) {
+    shard.replication = client::ShardReplication{};
+    shard.replication->version = 1;
+    shard.replication->replicas = {{"n1", true}, {"n2", false}};
+    shard.replication->replicas[1].lag_entries = 5;
+    if (shard.shard < 3) shard.problem = "too few replicas";
+  }
+  EXPECT_TRUE(has(cluster_text(given, false), "\n2 replicas per shard\nCatalog"));
+  EXPECT_TRUE(has(shards_text(given), "n2 5 entries behind"));
+  EXPECT_TRUE(has(shards_text(given), "\nshards 0-2: too few replicas\n"));
+  given.nodes[1].connected = false;
+  EXPECT_TRUE(has(shards_text(given), "n2 down"));
+  given.shards[0].replication->replicas.pop_back();
+  EXPECT_TRUE(has(cluster_text(given, false), "\n1 to 2 replicas per shard\nIf this difference"));
+}
+
+TEST(ClusterText, ReportsAConversionThatHasNotStarted) {
+  client::ClusterDescription given = cluster();
+  given.nodes[0].etcd_problem = "replication has not started";
+  EXPECT_TRUE(has(cluster_text(given, false), "\nNode n1: replication has not started\n"));
+  EXPECT_TRUE(healthy(given));
+  EXPECT_TRUE(degraded(given));
 }
 
 TEST(ClusterJson, ContainsTheTableFields) {
