@@ -35,7 +35,7 @@ def parse_arguments():
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: random")
     parser.add_argument("--rounds", type=positive, default=4, help="the total number of faults (default: 4)")
     parser.add_argument("--clusters", type=positive, default=1, help="clusters that run at a time (default: 1)")
-    parser.add_argument("--nodes", type=int, choices=range(3, 8), default=3, help="nodes per cluster (default: 3)")
+    parser.add_argument("--nodes", type=int, choices=(3, 4), default=3, help="nodes per cluster (default: 3)")
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS), metavar="KIND",
                         help=f"the faults to choose from (default: all of {', '.join(KINDS)})")
     parser.add_argument("--output", type=Path, help="a new directory for the summary, histories and logs "
