@@ -1,6 +1,7 @@
 #include "node/node_snapshot.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <functional>
 #include <map>
 #include <string_view>
@@ -8,6 +9,7 @@
 #include <utility>
 
 #include "metrics/report.h"
+#include "storage/directory/data_directory.h"
 
 namespace segue::node {
 namespace {
@@ -26,6 +28,7 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
     : node_(node),
       wal_syncs_(wal_syncs),
       max_queues_(config.metrics.max_queues),
+      data_dir_(self.data_dir),
       memory_limit_(self.memory_limit),
       free_disk_limit_(config.storage.free_disk_limit),
       host_(node.memory().statistics()),
@@ -155,6 +158,10 @@ void NodeSnapshot::write_storage(metrics::Report& report) const {
       .add(host_.disk.scrub.bytes);
   report.gauge("segue_node_quarantined_messages", "Damaged messages in the quarantine file.")
       .add(host_.disk.quarantined);
+  std::error_code ignored;
+  report.gauge("segue_node_data_set_aside", "1 while the node keeps damaged data that it replaced.")
+      .add(std::filesystem::exists(
+          std::filesystem::path(data_dir_) / storage::kDamagedDirectoryName, ignored));
 }
 
 void NodeSnapshot::write_cluster(metrics::Report& report) const {

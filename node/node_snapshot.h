@@ -48,6 +48,7 @@ class NodeSnapshot final : public metrics::Snapshot {
   Node& node_;
   const metrics::Histogram& wal_syncs_;
   const std::size_t max_queues_;
+  const std::string data_dir_;
   const std::uint64_t memory_limit_;
   const std::uint64_t free_disk_limit_;
   const HostStatistics host_;

@@ -175,6 +175,19 @@ tests:
               summary: n1 dropped a damaged copy of a shard.
               runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
 
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_data_set_aside{member="n1"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {alertname: SegueCopyDamaged, eval_time: 4m}
+      - alertname: SegueCopyDamaged
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 dropped a damaged copy of a shard.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
+
   # Damage that is found during recovery is counted before the first scrape.
   - interval: 1m
     input_series:

@@ -89,6 +89,7 @@ groups:
         expr: >-
           increase(segue_node_damaged_copies_total[1h]) > 0
           or segue_node_damaged_copies_total > 0 and time() - process_start_time_seconds < 3600
+          or segue_node_data_set_aside == 1
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} dropped a damaged copy of a shard."

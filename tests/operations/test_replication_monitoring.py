@@ -24,6 +24,10 @@ def test_a_failover_is_visible(replicated):
     scrape = wait_for(cluster, "segue_node_messages", 5)  # followers do not count their copies
     assert scrape("segue_queue_ready_messages") == scrape("segue_node_published_messages_total") == 5
 
+    assert scrape("segue_node_data_set_aside") == 0
+    (cluster.data_dir("n1") / "damaged").mkdir()
+    assert Scrape(cluster, "n1")("segue_node_data_set_aside") == 1
+
     queue = cluster.get("queues/%2F/orders")
     victim, number = queue["node"], queue["shard"]
     survivors = [node for node in NODES if node != victim]
