@@ -234,7 +234,8 @@ def count_events(cluster, event):
 def measure_failovers(options, table):
     with segue_cluster(options.directory) as cluster:
         before = {event: count_events(cluster, event) for event in ("shard_claimed", "replica_out_of_sync")}
-        report = Load(cluster, round(60 * options.minutes), "--queues", 64, "--producers", 4, "--consumers", 4).finish()
+        report = Load(cluster, round(60 * options.minutes), "--queues", 64, "--producers", 4, "--consumers", 4,
+                      "--window", 10 * WINDOW).finish()
         during = {event: count_events(cluster, event) - count for event, count in before.items()}
         name = f"saturated for {options.minutes:g} min"
         table.record(f"{name}: messages/s", report["consume_per_s"])
