@@ -40,7 +40,9 @@ bool Following::may_support(const v1::ReplicaSet& record) const {
 }
 
 bool Following::may_answer(const v1::ReplicaSet& record) {
-  if (record.epoch() != answered_epoch_ && !may_support(record)) return false;
+  const bool same_leader = record.epoch() == answered_epoch_;
+  if (same_leader ? context_.now() < quiet_until_ : !may_support(record)) return false;
+  quiet_until_ = {};
   answered_epoch_ = record.epoch();
   promises_[record.leader()] = context_.now() + context_.timeouts.failure;
   return true;

@@ -27,6 +27,9 @@ class Following {
   std::optional<v1::AppendReply> take_acknowledgement();
   /// Invalidates all acknowledgements so far, and all requests that are on their way.
   void start_session();
+  /// Stops answering the current leader for a moment, because a claim is on its way. A leader that
+  /// returns just then would renew the promise, and make the winner wait for another timeout.
+  void await_claim() { quiet_until_ = context_.now() + 2 * context_.timeouts.heartbeat(); }
 
   /// Returns true if no earlier leader can hold a lease with this node's help once the leader of
   /// `record` commits.
@@ -57,6 +60,7 @@ class Following {
   bool complete_ = false;
   std::uint64_t answered_epoch_;
   std::map<std::string, TimePoint> promises_;  // until when each node may count on an answer
+  TimePoint quiet_until_{};
   std::uint64_t handover_token_ = 0;
   std::string handover_;
   LogPosition handover_position_;

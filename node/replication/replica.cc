@@ -299,6 +299,7 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
     if (!changing_copy_) vote.set_result(v1::Vote::RESULT_NO_COPY);
   } else if (suspects_leader()) {
     following_->start_session();
+    following_->await_claim();
     vote.set_result(v1::Vote::RESULT_GRANTED);
     vote.set_last_epoch(usable_log()->last().epoch);
     vote.set_last_index(usable_log()->last().index);
@@ -332,6 +333,7 @@ void Replica::on_vote(const std::string& node, const v1::Vote& vote) {
   if (!context_.records.can_swap(shard_)) return;
   if (auto claim = election_->decide(usable_log()->last(), following_->is_complete())) {
     claim_token_ = context_.records.swap(std::move(*claim));
+    following_->await_claim();
   }
 }
 
