@@ -3,18 +3,10 @@
 #include <algorithm>
 #include <string>
 
+#include "common/catalog/replica_sets.h"
 #include "metrics/report.h"
 
 namespace segue::node {
-namespace {
-
-bool is_listed_in_sync(const v1::ReplicaSet& set, const std::string& node) {
-  return std::ranges::any_of(set.replicas(), [&](const v1::ReplicaSet::Replica& replica) {
-    return replica.node() == node && replica.in_sync();
-  });
-}
-
-}  // namespace
 
 std::uint64_t ReplicationHealth::serving() const {
   return std::ranges::count_if(reports_, &v1::ReplicaReport::serving);
@@ -29,7 +21,7 @@ std::uint64_t ReplicationHealth::unavailable() const {
 std::uint64_t ReplicationHealth::out_of_sync() const {
   return std::ranges::count_if(reports_, [](const v1::ReplicaReport& replica) {
     return replica.role() == v1::ReplicaReport::ROLE_NONE ||
-           !is_listed_in_sync(replica.replica_set(), replica.node());
+           !is_in_sync(replica.replica_set(), replica.node());
   });
 }
 
@@ -76,13 +68,10 @@ void ReplicationHealth::write_led_shards(metrics::Report& report) const {
   report.gauge("segue_shard_replication_factor", "The number of replicas that the shard needs.");
   add_shards([](const auto& set) { return set.factor(); });
   report.gauge("segue_shard_in_sync_replicas", "The size of the in-sync set, with the leader.");
-  add_shards([](const auto& set) {
-    return std::ranges::count_if(set.replicas(), &v1::ReplicaSet::Replica::in_sync);
-  });
+  add_shards([](const auto& set) { return count_in_sync(set); });
   report.gauge("segue_shard_follower_in_sync", "1 while the follower is in the in-sync set.");
-  add_followers([](const auto& set, const Follower& follower) {
-    return is_listed_in_sync(set, follower.node());
-  });
+  add_followers(
+      [](const auto& set, const Follower& follower) { return is_in_sync(set, follower.node()); });
   report.gauge("segue_shard_follower_lag_entries", "Log entries that the follower has not synced.");
   add_followers([](const auto&, const Follower& follower) { return follower.lag_entries(); });
   report.gauge("segue_shard_follower_lag_bytes", "The size of the lag that is still in memory.");
