@@ -291,7 +291,9 @@ std::uint64_t WalWriter::held_bytes() const {
 }
 
 void WalWriter::note_written(std::uint64_t bytes, const std::vector<Committed>& highest) {
-  if (spans_.empty() || spans_.back().bytes >= kLogSpanBytes) spans_.emplace_back();
+  // With small files, the limit on the log may be less than one span of the usual size.
+  const std::uint64_t span_bytes = std::min(kLogSpanBytes, options_.file_bytes);
+  if (spans_.empty() || spans_.back().bytes >= span_bytes) spans_.emplace_back();
   LogSpan& span = spans_.back();
   span.bytes += bytes;
   written_bytes_ += bytes;
