@@ -41,6 +41,12 @@ std::vector<Faults::Kind> Faults::replication_kinds() {
          node.crash(world_.one_in(2));
          node.keep_down(time);
        }},
+      // A leader that still reaches the routers logs entries that its successor will not have.
+      {"cut_off_from_nodes",
+       [this](Node& node, Duration time) {
+         for (const Host& other : cluster_.nodes()) network_.partition(node, other, time + 1s);
+         end_ += 1s;
+       }},
       {"wiped_disk",
        [this](Node& node, Duration) {
          if (cluster_.may_lose_a_disk()) node.replace_disk();
