@@ -133,7 +133,8 @@ bool Cluster::has_recovered(const SimulatedNode& replica) {
   for (std::uint16_t number = 0; number < kShards; ++number) {
     const ShardId shard(number);
     const v1::ReplicaSet& record = etcd_.record(shard);
-    if (!is_in_sync(record, replica.id())) continue;
+    // A swap that is on its way may still add a learner to the in-sync set.
+    if (find_replica(record, replica.id()) == nullptr) continue;
     const node::ReplicaLog* log = replica.log(shard);
     if (log == nullptr || find_replica(record, replica.id())->copy() != replica.copy_id(shard) ||
         log->applied() < history_[number].committed || owner(shard) == nullptr)
