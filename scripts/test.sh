@@ -165,7 +165,7 @@ phase_crash() {
 
 phase_simulation() {
   step 'build simulator' build release segue_simulation_tests &&
-    SEGUE_SOAK=1 step 'long simulation' run_ctest release -R '^simulation/' &&
+    SEGUE_SOAK=1 step 'long simulation' run_ctest release -R '^simulation/' --timeout 7200 &&
     step 'planted bugs' scripts/planted_bugs.sh
 }
 
