@@ -3,15 +3,17 @@
 A busy machine can cause a failover at any time, so only tests that raise the failure timeout assume that there is none.
 """
 
+import base64
 import itertools
 import json
+import shutil
 import signal
 import subprocess
 import threading
 
 import pytest
 
-from cluster import TIMEOUT, eventually
+from cluster import TIMEOUT, eventually, fetch
 
 NODES = ["n1", "n2", "n3"]
 
@@ -178,6 +180,45 @@ def test_a_cluster_converts_to_three_replicas_under_load(make):
     assert cluster.segue("get", "backlog").strip() == "from before"
 
 
+def test_a_directory_from_before_the_conversion_waits_for_etcd_and_does_not_lead(make):
+    cluster = make(replicas=None)
+    queues = Queues(cluster)
+    assert cluster.stop("n1") == 0
+    image = shutil.copytree(cluster.data_dir("n1"), cluster.directory / "image")
+    cluster.start("n1")
+    cluster.wait_for_log("n1", "event=node_ready ")
+    cluster.config["replication"] = {"failure_timeout": "750ms"}
+    cluster.configure_replication(3)
+    for process in cluster.processes.values():
+        process.send_signal(signal.SIGHUP)
+    cluster.wait_until_in_sync()
+    queues.publish()
+
+    cluster.etcd.kill()
+    cluster.wipe("n1")
+    shutil.copytree(image, cluster.data_dir("n1"))
+    cluster.start("n1")
+    cluster.wait_for_log("n1", "event=etcd_unreachable ")
+    cluster.etcd.start()
+    cluster.wait_for_log("n1", "event=joining_replicated_cluster ")
+    wait_until_at_home(cluster)
+    queues.check()
+
+
+def test_definitions_are_loaded_by_whichever_node_leads_the_catalog(make, tmp_path):
+    path = tmp_path / "definitions.json"
+    path.write_text(json.dumps({"queues": []}))
+    cluster = make(settings={"definitions": [str(path)]})
+    cluster.stop("n1")  # the default `catalog.leader`
+    wait_until_replaced(cluster, "n1")
+    path.write_text(json.dumps({"queues": [{"name": "added", "vhost": "/", "durable": True}]}))
+    for node in ("n2", "n3"):
+        cluster.kill(node)
+    for node in ("n2", "n3"):
+        cluster.start(node)
+    eventually(lambda: attempt(cluster, "queue", "show", "added")[0] == 0)
+
+
 def test_a_rolling_restart_redelivers_nothing(make):
     cluster = make(failure_timeout="5s")
     queues = Queues(cluster)
@@ -235,6 +276,26 @@ def test_an_emptied_etcd_freezes_placement_until_it_is_recovered(make):
     assert cluster.etcd.etcdctl("get", "--prefix", "--keys-only", "/segue/test/shards/") == ""
     eventually(lambda: "Done" in cluster.segue("cluster", "recover"))
     cluster.kill(cluster.shards()[0]["node"])
+    queues.publish()
+    queues.check()
+
+
+def test_a_record_with_an_earlier_epoch_freezes_placement(make):
+    cluster = make(failure_timeout="3s")
+    queues = Queues(cluster)
+    cluster.restart(wait_until_at_home(cluster)[1]["node"])
+    cluster.wait_until_in_sync()
+    wait_until_at_home(cluster)
+
+    def call(method, **fields):
+        fields = {name: base64.b64encode(value).decode() for name, value in fields.items()}
+        return fetch(cluster.etcd.url.removeprefix("http://"), "POST", f"/v3/kv/{method}", fields).json
+
+    key = b"/segue/test/shards/1"
+    record = base64.b64decode(call("range", key=key)["kvs"][0]["value"])
+    # The last occurrence of a protobuf field wins. These bytes set `version` to 127 and `epoch` to 1.
+    call("put", key=key, value=record + b"\x10\x7f\x28\x01")
+    eventually(lambda: logged(cluster, "placement_frozen"))
     queues.publish()
     queues.check()
 
