@@ -260,7 +260,7 @@ TEST_F(ShardMoveProcesses, ARestoredTargetDoesNotServeTheShardAsEmpty) {
   ASSERT_NO_FATAL_FAILURE(restore("n3"));
   EXPECT_TRUE(cluster_.process("n3").wait_for_stderr("shard_not_served"));
   EXPECT_TRUE(eventually([&] {
-    const ClusterDescription status = admin().cluster_status().value();
+    const ClusterDescription status = admin().shard_status().value();
     return !status.shards.at(shard_).available &&
            std::ranges::count_if(status.shards, &ShardDescription::available) == 2;
   }));
