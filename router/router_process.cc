@@ -98,19 +98,18 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 }
 
 void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
-  poller_.add_fd(signals.fd());
   poller_.add_fd(worker_.fd());
   poller_.add_fd(mailbox_.fd());
   while (true) {
     const TimePoint tick = next_tick_;
     const bool more = run_iteration();
-    if (more && next_tick_ == tick) continue;
-    // Signals are checked when the loop is idle, and once per tick under load.
-    if (const int signal = signals.take(); signal != 0) {
-      log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
-      return shut_down(signals);
+    if (next_tick_ != tick) {
+      if (const int signal = signals.take(); signal != 0) {
+        log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
+        return shut_down(signals);
+      }
+      reloader.poll(std::bind_front(&RouterProcess::reload, this));
     }
-    if (next_tick_ != tick) reloader.poll(std::bind_front(&RouterProcess::reload, this));
     if (!more) sleep();
   }
 }
@@ -124,9 +123,8 @@ bool RouterProcess::run_iteration() {
     ++frames;
     if (clock_.now() >= until) break;
   }
-  bool more = frames > 0;
   const TimePoint now = clock_.now();
-  more |= nodes_.poll(now);
+  const bool more = nodes_.poll(now) || frames == kMaxClientFramesPerIteration;
   worker_.poll();
   mailbox_.poll();
   if (now >= next_tick_) {

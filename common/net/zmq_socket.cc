@@ -1,6 +1,7 @@
 #include "common/net/zmq_socket.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
@@ -16,6 +17,7 @@
 
 #include "common/base/check.h"
 #include "common/net/name_lookup.h"
+#include "common/net/polled_socket.h"
 
 namespace segue {
 
@@ -100,16 +102,13 @@ zmq::message_t frame_of(const std::vector<SharedBytes>& chunks,
   return frame;
 }
 
-std::vector<std::string> read_frames(zmq::socket_t& socket) {
+std::vector<std::string> read_frames(PolledSocket& socket) {
   std::vector<std::string> frames;
   zmq::message_t frame;
-  do {
-    while (zmq_msg_recv(frame.handle(), socket.handle(), ZMQ_DONTWAIT) < 0) {
-      if (zmq_errno() == EAGAIN) return frames;
-      SEGUE_CHECK(zmq_errno() == EINTR);
-    }
+  while (socket.receive(frame)) {
     frames.push_back(frame.to_string());
-  } while (frame.more());
+    if (!frame.more()) break;
+  }
   return frames;
 }
 
@@ -147,13 +146,12 @@ struct ZmqSocket::Holder {
         kind(of) {}
   ~Holder() {
     // Stop the monitor first, or ZeroMQ's I/O thread could block forever on sending an event.
-    if (events) zmq_socket_monitor(socket.handle(), nullptr, 0);
-    events.close();
+    if (events) zmq_socket_monitor(socket.use().handle(), nullptr, 0);
   }
 
-  zmq::socket_t socket;
+  PolledSocket socket;
   Kind kind;
-  zmq::socket_t events;  // receives monitor events if Options::watch is set
+  std::optional<PolledSocket> events;  // receives monitor events if Options::watch is set
 };
 
 Result<ZmqSocket> ZmqSocket::create(ZmqContext& context, Kind kind, const Options& options) {
@@ -166,7 +164,7 @@ Result<ZmqSocket> ZmqSocket::create(ZmqContext& context, Kind kind, const Option
 
 ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
     : holder_(std::make_unique<Holder>(context.holder_->context, kind)) {
-  zmq::socket_t& socket = holder_->socket;
+  zmq::socket_t& socket = holder_->socket.use();
   socket.set(zmq::sockopt::sndhwm,
              kind == Kind::kRouter ? kMaxUnsentMessages : options.high_water_mark);
   socket.set(zmq::sockopt::rcvhwm, options.high_water_mark);
@@ -191,12 +189,13 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
                      ZMQ_EVENT_CONNECTED | ZMQ_EVENT_ACCEPTED |
                      ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL |
                      ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
-  holder_->events = zmq::socket_t(context.holder_->context, zmq::socket_type::pair);
+  zmq::socket_t& monitor =
+      holder_->events.emplace(context.holder_->context, zmq::socket_type::pair).use();
   if (zmq_socket_monitor(socket.handle(), name.c_str(), events) != 0) throw zmq::error_t();
-  holder_->events.set(zmq::sockopt::linger, 0);
+  monitor.set(zmq::sockopt::linger, 0);
   // Leave the event queue unbounded, because a full queue would block ZeroMQ's I/O thread.
-  holder_->events.set(zmq::sockopt::rcvhwm, 0);
-  holder_->events.connect(name);
+  monitor.set(zmq::sockopt::rcvhwm, 0);
+  monitor.connect(name);
 }
 
 ZmqSocket::~ZmqSocket() = default;
@@ -204,7 +203,7 @@ ZmqSocket::ZmqSocket(ZmqSocket&&) noexcept = default;
 ZmqSocket& ZmqSocket::operator=(ZmqSocket&&) noexcept = default;
 
 void ZmqSocket::set_server_security(const std::string& zap_domain, const std::string& secret_key) {
-  zmq::socket_t& socket = holder_->socket;
+  zmq::socket_t& socket = holder_->socket.use();
   socket.set(zmq::sockopt::zap_domain, zap_domain);
   socket.set(zmq::sockopt::curve_server, !secret_key.empty());
   if (!secret_key.empty()) socket.set(zmq::sockopt::curve_secretkey, secret_key);
@@ -240,7 +239,7 @@ Status ZmqSocket::bind(const std::string& endpoint) {
 
 Status ZmqSocket::bind_address(const std::string& address, const std::string& endpoint) {
   try {
-    holder_->socket.bind(address);
+    holder_->socket.use().bind(address);
     return Status::ok();
   } catch (const zmq::error_t& error) {
     return Status(Code::kInvalidConfig,
@@ -250,7 +249,7 @@ Status ZmqSocket::bind_address(const std::string& address, const std::string& en
 
 Status ZmqSocket::connect(const std::string& endpoint) {
   try {
-    holder_->socket.connect(endpoint);
+    holder_->socket.use().connect(endpoint);
     return Status::ok();
   } catch (const zmq::error_t& error) {
     return Status(Code::kInvalidConfig,
@@ -260,7 +259,7 @@ Status ZmqSocket::connect(const std::string& endpoint) {
 
 std::string ZmqSocket::bound_endpoint() const {
   // An IPv6 socket reports IPv4 addresses as tcp://[::ffff:127.0.0.1]:5680. Undo that mapping.
-  std::string endpoint = holder_->socket.get(zmq::sockopt::last_endpoint);
+  std::string endpoint = holder_->socket.use().get(zmq::sockopt::last_endpoint);
   constexpr std::string_view kMapped = "[::ffff:";
   const std::size_t at = endpoint.find(kMapped);
   const std::size_t end = endpoint.find(']');
@@ -273,7 +272,7 @@ std::string ZmqSocket::bound_endpoint() const {
 bool ZmqSocket::send(std::string_view peer, std::string header,
                      const std::vector<SharedBytes>& bodies, bool with_bodies,
                      const ByteCounter& unsent) {
-  zmq::socket_t& socket = holder_->socket;
+  zmq::socket_t& socket = holder_->socket.use();
   const bool more = with_bodies || !bodies.empty();
   try {
     const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
@@ -296,54 +295,46 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
 void ZmqSocket::send_frames(const std::vector<std::string>& frames) {
   for (const std::string& frame : frames) {
     const int flags = ZMQ_DONTWAIT | (&frame == &frames.back() ? 0 : ZMQ_SNDMORE);
-    while (zmq_send(holder_->socket.handle(), frame.data(), frame.size(), flags) < 0) {
+    while (zmq_send(holder_->socket.use().handle(), frame.data(), frame.size(), flags) < 0) {
       if (zmq_errno() != EINTR) return;
     }
   }
 }
 
 void ZmqSocket::set_linger(std::chrono::milliseconds linger) {
-  holder_->socket.set(zmq::sockopt::linger, static_cast<int>(linger.count()));
+  holder_->socket.use().set(zmq::sockopt::linger, static_cast<int>(linger.count()));
 }
 
 bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
-  zmq::socket_t& socket = holder_->socket;
   zmq::message_t frame;
-  try {
-    if (!socket.recv(frame, zmq::recv_flags::dontwait)) return false;
-    message.peer.clear();
-    message.header = {};
-    message.bodies = {};
-    message.malformed = false;
-    message.disconnected = false;
-    bool more = frame.more();
-    if (holder_->kind == Kind::kRouter) {
-      message.peer.assign(frame.data<char>(), frame.size());
-      if (!more) {
-        message.malformed = true;
-        return true;
-      }
-      (void)socket.recv(frame, zmq::recv_flags::dontwait);
-      more = frame.more();
-    }
-    if (origin != nullptr) *origin = origin_of(frame);
-    message.header = bytes_of(std::move(frame));
-    if (!more) return true;
-    zmq::message_t bodies;
-    (void)socket.recv(bodies, zmq::recv_flags::dontwait);
-    more = bodies.more();
-    message.bodies = bytes_of(std::move(bodies));
-    while (more) {
+  if (!holder_->socket.receive(frame)) return false;
+  message.peer.clear();
+  message.header = {};
+  message.bodies = {};
+  message.malformed = false;
+  message.disconnected = false;
+  bool more = frame.more();
+  // ZeroMQ delivers the frames of a message together.
+  const auto next_frame = [&] {
+    SEGUE_CHECK(holder_->socket.receive(frame));
+    more = frame.more();
+  };
+  if (holder_->kind == Kind::kRouter) {
+    message.peer.assign(frame.data<char>(), frame.size());
+    if (!more) {
       message.malformed = true;
-      zmq::message_t surplus;
-      (void)socket.recv(surplus, zmq::recv_flags::dontwait);
-      more = surplus.more();
+      return true;
     }
-    return true;
-  } catch (const zmq::error_t& error) {
-    SEGUE_CHECK(error.num() == EINTR || error.num() == EAGAIN);
-    return false;
+    next_frame();
   }
+  if (origin != nullptr) *origin = origin_of(frame);
+  message.header = bytes_of(std::exchange(frame, {}));
+  if (!more) return true;
+  next_frame();
+  message.bodies = bytes_of(std::exchange(frame, {}));
+  message.malformed = more;
+  while (more) next_frame();
+  return true;
 }
 
 std::vector<std::string> ZmqSocket::receive_frames() {
@@ -351,8 +342,10 @@ std::vector<std::string> ZmqSocket::receive_frames() {
 }
 
 std::optional<ZmqSocket::Event> ZmqSocket::next_event() {
-  const std::vector<std::string> frames = read_frames(holder_->events);
+  const std::vector<std::string> frames = read_frames(*holder_->events);
   if (frames.empty()) return std::nullopt;
+  // The next receive() must find the messages that arrived before this event.
+  holder_->socket.use();
   std::uint16_t type = 0;
   std::int32_t value = 0;
   SEGUE_CHECK(frames[0].size() == sizeof type + sizeof value);
@@ -397,7 +390,9 @@ void Wakeup::clear() {
 }
 
 struct Poller::Holder {
-  std::vector<zmq::pollitem_t> items;
+  std::vector<PolledSocket*> sockets;
+  std::vector<int> descriptors;
+  std::vector<pollfd> polled;              // reused to avoid allocations
   Duration max_timeout = Duration::max();  // applies to the next wait
 };
 
@@ -405,27 +400,21 @@ Poller::Poller() : holder_(std::make_unique<Holder>()) {}
 Poller::~Poller() = default;
 
 void Poller::add(ZmqSocket& socket) {
-  holder_->items.push_back({socket.holder_->socket.handle(), 0, ZMQ_POLLIN, 0});
-  if (!socket.holder_->events) return;
-  holder_->items.push_back({socket.holder_->events.handle(), 0, ZMQ_POLLIN, 0});
+  holder_->sockets.push_back(&socket.holder_->socket);
+  if (socket.holder_->events) holder_->sockets.push_back(&*socket.holder_->events);
 }
 
 void Poller::remove(ZmqSocket& socket) {
-  void* handle = socket.holder_->socket.handle();
-  void* events = socket.holder_->events.handle();
-  std::erase_if(holder_->items, [&](const zmq::pollitem_t& item) {
-    return item.socket != nullptr && (item.socket == handle || item.socket == events);
-  });
+  std::erase(holder_->sockets, &socket.holder_->socket);
+  if (socket.holder_->events) std::erase(holder_->sockets, &*socket.holder_->events);
 }
 
 void Poller::add_fd(int fd) {
-  holder_->items.push_back({nullptr, fd, ZMQ_POLLIN, 0});
+  holder_->descriptors.push_back(fd);
 }
 
 void Poller::remove_fd(int fd) {
-  std::erase_if(holder_->items, [fd](const zmq::pollitem_t& item) {
-    return item.socket == nullptr && item.fd == fd;
-  });
+  std::erase(holder_->descriptors, fd);
 }
 
 void Poller::wake_within(Duration timeout) {
@@ -434,12 +423,21 @@ void Poller::wake_within(Duration timeout) {
 
 void Poller::wait(Duration timeout) {
   timeout = std::min(timeout, std::exchange(holder_->max_timeout, Duration::max()));
-  auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(timeout);
-  wait_ms = std::max(wait_ms, std::chrono::milliseconds(0));
-  try {
-    zmq::poll(holder_->items.data(), holder_->items.size(), wait_ms);
-  } catch (const zmq::error_t& error) {
-    SEGUE_CHECK(error.num() == EINTR);
+  std::vector<pollfd>& polled = holder_->polled;
+  polled.clear();
+  for (PolledSocket* socket : holder_->sockets) {
+    if (!socket->prepare_poll()) timeout = Duration::zero();
+    polled.push_back({socket->descriptor(), POLLIN, 0});
+  }
+  for (const int descriptor : holder_->descriptors) polled.push_back({descriptor, POLLIN, 0});
+  timeout = std::clamp<Duration>(timeout, Duration::zero(), std::chrono::hours(24));
+  const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(timeout).count();
+  if (::poll(polled.data(), polled.size(), static_cast<int>(wait_ms)) < 0) {
+    SEGUE_CHECK(errno == EINTR);
+    return;
+  }
+  for (std::size_t i = 0; i < holder_->sockets.size(); ++i) {
+    holder_->sockets[i]->on_polled(polled[i].revents != 0);
   }
 }
 

@@ -172,7 +172,8 @@ class Poller {
   void add_fd(int fd);
   void remove_fd(int fd);
   /// Blocks until any item is readable, a signal interrupts, or `timeout` (rounded up to
-  /// milliseconds) elapses. Does not report which item is ready; the caller tries them all.
+  /// milliseconds) elapses. May return early. Does not report which item is ready; the caller tries
+  /// them all. The first attempt on a socket that was idle costs no system call.
   void wait(Duration timeout);
   /// Makes the next wait() block for at most `timeout`.
   void wake_within(Duration timeout);

@@ -1,0 +1,60 @@
+#pragma once
+
+#include <utility>
+#include <zmq.hpp>
+
+#include "common/base/check.h"
+
+namespace segue {
+
+/// A ZeroMQ socket that remembers whether it can have input. ZeroMQ makes two system calls to find
+/// that a socket is empty, which adds up in a loop that tries many idle sockets.
+///
+/// An empty socket announces new input through its descriptor (ZMQ_FD in zmq_getsockopt(3)). Any
+/// call on the socket can consume that announcement, so all calls go through use().
+class PolledSocket {
+ public:
+  PolledSocket(zmq::context_t& context, zmq::socket_type type)
+      : socket_(context, type), descriptor_(socket_.get(zmq::sockopt::fd)) {}
+
+  zmq::socket_t& use() {
+    input_ = Input::kUnknown;
+    return socket_;
+  }
+  int descriptor() const { return descriptor_; }
+
+  /// Receives a frame without blocking. Returns false if there is none, or if there was none when
+  /// the last poll ended and this is the first call since then.
+  bool receive(zmq::message_t& frame) {
+    if (std::exchange(input_, Input::kNone) == Input::kNoneAtLastPoll) return false;
+    while (zmq_msg_recv(frame.handle(), socket_.handle(), ZMQ_DONTWAIT) < 0) {
+      if (zmq_errno() == EAGAIN) return false;
+      SEGUE_CHECK(zmq_errno() == EINTR);
+    }
+    input_ = Input::kUnknown;
+    return true;
+  }
+
+  /// Returns true if descriptor() will announce the next input, and false if input is waiting.
+  bool prepare_poll() {
+    if (input_ != Input::kUnknown) return true;
+    int events = 0;
+    std::size_t size = sizeof events;
+    if (zmq_getsockopt(socket_.handle(), ZMQ_EVENTS, &events, &size) != 0) return false;
+    if ((events & ZMQ_POLLIN) != 0) return false;
+    input_ = Input::kNone;
+    return true;
+  }
+  void on_polled(bool readable) {
+    if (input_ != Input::kUnknown) input_ = readable ? Input::kUnknown : Input::kNoneAtLastPoll;
+  }
+
+ private:
+  enum class Input { kUnknown, kNone, kNoneAtLastPoll };
+
+  zmq::socket_t socket_;
+  int descriptor_;
+  Input input_ = Input::kUnknown;
+};
+
+}  // namespace segue
