@@ -26,6 +26,10 @@ shards: 32
 # Unit: bytes. From 64MiB to 16TiB. Default: 512MiB.
 memory_limit: 512MiB
 
+# Microseconds for which a busy router or node polls for input before it sleeps. Polling lowers
+# latency but uses CPU time. 0 turns it off.
+busy_poll_us: 300
+
 # When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: N}
 # confirms after the write, which survives a process crash but not a power loss. A queue can
 # override this with x-durability.

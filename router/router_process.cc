@@ -60,6 +60,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
     : config_(config),
       self_(*config.find_router(router_id)),
       log_(log),
+      poller_(std::chrono::microseconds(config.busy_poll_us)),
       clients_(context_, poller_, client_listener(config, self_), clock_, log),
       router_(config, router_id, *this, clock_, random_, log,
               std::bind_front(&BackgroundWorker::start, &worker_)),

@@ -43,6 +43,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Memory limit of each node process (MEMORY in `segue status`). 'auto' uses 80 % of the "
      "cgroup's limit, and is the default in the container image.",
      SEGUE_FIELD(memory_limit)},
+    {"busy_poll_us", kCount, false, "300", 0, 10'000, "",
+     "Microseconds for which a busy router or node polls for input before it sleeps. Polling "
+     "lowers latency but uses CPU time. 0 turns it off.",
+     SEGUE_FIELD(busy_poll_us)},
     {"durability", kChoice, false, "sync", kNone, kNone, "sync",
      "When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: "
      "N} confirms after the write, which survives a process crash but not a power loss. A queue "

@@ -164,7 +164,8 @@ class Wakeup {
 /// immediately while any input is unread. Not thread-safe.
 class Poller {
  public:
-  Poller();
+  /// While input is frequent, wait() polls for up to `busy_poll` before it sleeps.
+  explicit Poller(Duration busy_poll = {});
   ~Poller();
   /// The socket must outlive the poller or be removed.
   void add(ZmqSocket& socket);
