@@ -119,8 +119,8 @@ def markdown(data):
     if targets := list(target_rows(data)):
         blocks += [
             "## Targets",
-            "A target is met or missed only if every round agrees.",
-            table(["Segue", "relative to", "median ratio", "every round", "target", "verdict"], targets),
+            "Ratios are computed within each round. A target is inconclusive unless all rounds meet it or all miss it.",
+            table(["Segue's workload", "relative to", "median ratio", "every round", "target", "verdict"], targets),
         ]
     rows = ([title, *(every_round(each) or "not run" for each in results.values())]
             for title, _, results in result_rows(data))

@@ -28,6 +28,7 @@ memory_limit: 512MiB
 
 # Microseconds for which a busy router or node polls for input before it sleeps. Polling lowers
 # latency but uses CPU time. 0 turns it off.
+# Unit: count. From 0 to 10000. Default: 300.
 busy_poll_us: 300
 
 # When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: N}
