@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstring>
+#include <map>
 
 #include "storage/io/aligned_buffer.h"
 #include "storage/io/bad_blocks.h"
@@ -53,7 +54,11 @@ Status WalFiles::open(const RecoveredWal& recovered) {
     direct_ = false;
     prepared = prepare_one();
   }
+  // The next prepare() would delete the spares of another mode, and may find no space to replace
+  // them.
+  while (prepared && mode_ != wanted_mode_ && !spares_.empty()) prepared = prepare_one();
   if (prepared.code() != Code::kNoSpace) return prepared;
+  prepare_small_file();
   // Start even though the disk is full, since consumers may free space. Appends fail until then.
   set_problem(prepared);
   return Status::ok();
@@ -69,13 +74,23 @@ Status WalFiles::collect_spares(const RecoveredWal& recovered) {
   }
   auto names = files_.list(options_.directory);
   if (!names) return names.status();
+  std::map<std::string, std::uint64_t> sizes;
   for (const std::string& name : *names) {
     if (!is_wal_spare_name(name)) continue;
     auto file = files_.open(path_of(name), OpenMode::kRead);
     if (!file) return file.status();
     auto size = (*file)->size();
     if (!size) return size.status();
-    if (*size == file_bytes(mode_)) {
+    sizes[name] = *size;
+  }
+  // The disk may have filled up while the node was stopped, so start with the files that it has.
+  const auto has_spare = [&](WalMode mode) {
+    return std::ranges::any_of(sizes,
+                               [&](const auto& spare) { return spare.second == file_bytes(mode); });
+  };
+  if (!has_spare(mode_) && has_spare(WalMode::kIdle)) mode_ = WalMode::kIdle;
+  for (const auto& [name, size] : sizes) {
+    if (size == file_bytes(mode_)) {
       const auto number = parse_wal_spare_name(name);
       const bool was_read =
           number && std::binary_search(recovered.unused.begin(), recovered.unused.end(), *number);
@@ -132,6 +147,7 @@ void WalFiles::prepare() {
     status = prepare_one();
     wake();  // the writer may be waiting for this file
   }
+  if (status.code() == Code::kNoSpace) prepare_small_file();
   if (status) status = drop_surplus();
   if (status) {
     clear_problem();
@@ -143,6 +159,14 @@ void WalFiles::prepare() {
     preparing_ = false;
   }
   wake();
+}
+
+void WalFiles::prepare_small_file() {
+  if (prepared_bytes() > 0 || !spares_.empty() || file_bytes(mode_) == options_.small_file_bytes)
+    return;
+  mode_ = WalMode::kIdle;  // until the next prepare()
+  // The caller reports the shortage either way.
+  static_cast<void>(prepare_one());
 }
 
 Status WalFiles::change_mode() {

@@ -97,6 +97,8 @@ class WalFiles {
   void count_recyclable();
   Status recycle(const Released& file);
   Status prepare_one();
+  /// Tries a small file after a full-size one did not fit, so that consumers can still acknowledge.
+  void prepare_small_file();
   Result<std::string> next_spare();
   Status make_spare();
   Status drop_bad_spares();

@@ -103,6 +103,24 @@ TEST(WalLoad, AReserveCreatedOnDemandTakesAcksOnAFullDisk) {
   }
 }
 
+TEST(WalLoad, TakesAcksAfterRestartsOnADiskThatFilledUpMeanwhile) {
+  ElasticWal wal;
+  wal.harness.options.reserving = true;
+  wal.harness.files.set_capacity(wal.harness.files.used_bytes() + ElasticWal::kSmall);
+  for (int restart = 0; restart < 5; ++restart) {
+    SCOPED_TRACE(restart);
+    SeededRandom random(1);
+    wal.harness.crash(random);
+    ASSERT_TRUE(wal.harness.open());
+    wal.checkpoint(wal.last);
+    wal.run(seconds(2));
+    wal.run(seconds(2));
+    LogRecord ack = WalHarness::record(1, ++wal.last);
+    ack.uses_reserve = true;
+    ASSERT_TRUE(wal.harness.write(std::move(ack)));
+  }
+}
+
 TEST(WalLoad, ShrinkingSurvivesAPowerFailureAtAnyCall) {
   bool halted = true;
   for (std::uint64_t call = 1; halted; ++call) {
