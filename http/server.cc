@@ -22,6 +22,7 @@
 #include <thread>
 
 #include "common/process/regular_file.h"
+#include "http/socket_stream.h"
 
 namespace segue::http {
 
@@ -51,6 +52,35 @@ class Connection;
 struct Gate {
   std::mutex mutex;  // protects io
   asio::io_context* io = nullptr;
+
+  template <typename Task>
+  void post(Task task) {
+    const std::lock_guard lock(mutex);
+    if (io != nullptr) asio::post(*io, std::move(task));
+  }
+};
+
+/// Passes the calls of other threads to a SocketStream.
+class StreamProxy final : public Stream {
+ public:
+  StreamProxy(std::shared_ptr<Gate> gate, std::weak_ptr<SocketStream> target)
+      : gate_(std::move(gate)), target_(std::move(target)) {}
+
+  void read_until(std::uint64_t offset) override { post(&SocketStream::read_until, offset); }
+  void write(std::string bytes) override { post(&SocketStream::write, std::move(bytes)); }
+  void close() override { post(&SocketStream::close); }
+  void abort() override { post(&SocketStream::abort); }
+
+ private:
+  template <typename... Arguments>
+  void post(void (SocketStream::*call)(Arguments...), Arguments... arguments) {
+    gate_->post([weak = target_, call, ... values = std::move(arguments)]() mutable {
+      if (const auto target = weak.lock()) (target.get()->*call)(std::move(values)...);
+    });
+  }
+
+  const std::shared_ptr<Gate> gate_;
+  const std::weak_ptr<SocketStream> target_;
 };
 
 /// The state that the connections of one listener share.
@@ -198,9 +228,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     set_deadline(site_->limits.handler_timeout);
     site_->handler(std::move(request),
                    [gate = site_->gate, weak = weak_from_this()](Response sent) {
-                     const std::lock_guard lock(gate->mutex);
-                     if (gate->io == nullptr) return;
-                     asio::post(*gate->io, [weak, response = std::move(sent)]() mutable {
+                     gate->post([weak, response = std::move(sent)]() mutable {
                        const auto self = weak.lock();
                        if (self && self->state_ == State::kHandling)
                          self->send(std::move(response));
@@ -281,15 +309,21 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::string body_;
 };
 
+/// Closes the connection that has waited longest for a request, if the site is full. Returns false
+/// if there is still no room.
+bool make_room(Site& site) {
+  if (site.connections.size() < site.limits.max_connections) return true;
+  const auto waiting = std::ranges::find(site.connections, false, &Connection::has_request);
+  if (waiting == site.connections.end()) return false;
+  (*waiting)->close();
+  return true;
+}
+
 /// Accepts the connections of one address.
 class Acceptor {
  public:
-  /// `certificate` is null for plain HTTP, and otherwise must outlive this object.
-  Acceptor(tcp::acceptor socket, Site site, const std::shared_ptr<Certificate>* certificate)
-      : socket_(std::move(socket)),
-        backoff_(socket_.get_executor()),
-        site_(std::make_shared<Site>(std::move(site))),
-        certificate_(certificate) {}
+  Acceptor(tcp::acceptor socket, std::function<void(tcp::socket)> serve)
+      : socket_(std::move(socket)), backoff_(socket_.get_executor()), serve_(std::move(serve)) {}
 
   void accept() {
     socket_.async_accept([this](error_code error, tcp::socket client) {
@@ -298,28 +332,22 @@ class Acceptor {
         backoff_.expires_after(kAcceptBackoff);
         return backoff_.async_wait([this](error_code) { accept(); });
       }
-      if (make_room()) {
-        std::make_shared<Connection>(std::move(client), site_)
-            ->start(certificate_ ? *certificate_ : nullptr);
-      }
+      serve_(std::move(client));
       accept();
     });
   }
 
  private:
-  bool make_room() {
-    if (site_->connections.size() < site_->limits.max_connections) return true;
-    const auto waiting = std::ranges::find(site_->connections, false, &Connection::has_request);
-    if (waiting == site_->connections.end()) return false;
-    (*waiting)->close();
-    return true;
-  }
-
   tcp::acceptor socket_;
   asio::steady_timer backoff_;
-  const std::shared_ptr<Site> site_;
-  const std::shared_ptr<Certificate>* const certificate_;
+  const std::function<void(tcp::socket)> serve_;
 };
+
+int verify_mode_of(Server::ClientCertificate wanted) {
+  if (wanted == Server::ClientCertificate::kIgnored) return SSL_VERIFY_NONE;
+  return SSL_VERIFY_PEER |
+         (wanted == Server::ClientCertificate::kRequired ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0);
+}
 
 /// Opens a listening socket on host:port. Throws boost::system::system_error.
 tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
@@ -336,7 +364,8 @@ tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
 }  // namespace
 
 Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certificate_file,
-                                                      const std::string& key_file) {
+                                                      const std::string& key_file,
+                                                      const std::string& client_ca_file) {
   const auto invalid = [](const std::string& file, std::string_view problem) {
     return Status(Code::kInvalidConfig, fmt::format("{}: {}", file, problem));
   };
@@ -356,6 +385,14 @@ Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certifi
   if (error || SSL_CTX_check_private_key(context.native_handle()) != 1) {
     return invalid(key_file, "not the unencrypted PEM private key of " + certificate_file);
   }
+  if (client_ca_file.empty()) return certificate;
+  const Result<std::string> authorities = read_regular_file(client_ca_file, kMaxPemBytes);
+  if (!authorities) return invalid(client_ca_file, authorities.status().message());
+  context.add_certificate_authority(asio::buffer(*authorities), error);
+  if (error) return invalid(client_ca_file, "not a list of PEM certificates: " + error.message());
+  // Without this, OpenSSL fails a client that tries to resume a verified session.
+  constexpr unsigned char kSessionContext[] = "segue";
+  SSL_CTX_set_session_id_context(context.native_handle(), kSessionContext, sizeof kSessionContext);
   return certificate;
 }
 
@@ -375,6 +412,7 @@ struct Server::Loop {
   const std::shared_ptr<Gate> gate = std::make_shared<Gate>();
   std::shared_ptr<Certificate> certificate;
   std::vector<std::shared_ptr<Acceptor>> acceptors;
+  StreamTable streams;
   std::thread thread{[this] {
     const auto keep_running = asio::make_work_guard(io);
     io.run();
@@ -389,15 +427,15 @@ Server::Loop& Server::loop() {
   return *loop_;
 }
 
-Result<std::string> Server::listen(const std::string& address, const Limits& limits,
-                                   Handler handler, Transport transport) {
+template <typename Serve>
+Result<std::string> Server::accept_on(const std::string& address, Serve serve) {
   try {
     Loop& running = loop();
     tcp::acceptor socket = bind_address(running.io, address);
     const std::string bound = (std::ostringstream() << socket.local_endpoint()).str();
     auto acceptor = std::make_shared<Acceptor>(
-        std::move(socket), Site{limits, std::move(handler), running.gate},
-        transport == Transport::kTls ? &running.certificate : nullptr);
+        std::move(socket),
+        [&running, serve](tcp::socket client) { serve(running, std::move(client)); });
     asio::post(running.io, [&running, acceptor = std::move(acceptor)] {
       running.acceptors.emplace_back(acceptor)->accept();
     });
@@ -406,6 +444,34 @@ Result<std::string> Server::listen(const std::string& address, const Limits& lim
     return Status(Code::kInvalidConfig,
                   fmt::format("cannot listen on {}: {}", address, error.code().message()));
   }
+}
+
+Result<std::string> Server::listen(const std::string& address, const Limits& limits,
+                                   Handler handler, Transport transport) {
+  const auto site = std::make_shared<Site>(Site{limits, std::move(handler), nullptr});
+  return accept_on(address, [site, transport](Loop& running, tcp::socket client) {
+    site->gate = running.gate;
+    if (!make_room(*site)) return;
+    std::make_shared<Connection>(std::move(client), site)
+        ->start(transport == Transport::kTls ? running.certificate : nullptr);
+  });
+}
+
+Result<std::string> Server::listen_for_streams(const std::string& address, StreamHandler handler,
+                                               Transport transport,
+                                               ClientCertificate client_certificate) {
+  return accept_on(address, [=](Loop& running, tcp::socket client) {
+    error_code ignored;
+    const std::string peer = client.remote_endpoint(ignored).address().to_string();
+    const std::uint64_t id = ++running.streams.last_id;
+    const auto stream = running.streams.open[id] =
+        std::make_shared<SocketStream>(std::move(client), id, running.streams, handler);
+    handler({StreamEvent::Type::kOpened, id, peer, 0,
+             std::make_shared<StreamProxy>(running.gate, stream)});
+    if (transport == Transport::kPlain) return;
+    stream->secure({running.certificate, &running.certificate->context},
+                   verify_mode_of(client_certificate));
+  });
 }
 
 void Server::set_certificate(std::shared_ptr<Certificate> certificate) {

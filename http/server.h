@@ -7,6 +7,7 @@
 
 #include "common/base/status.h"
 #include "http/message.h"
+#include "http/stream.h"
 
 namespace segue::http {
 
@@ -29,10 +30,12 @@ struct Limits {
 /// A certificate chain and its private key. Immutable.
 struct Certificate;
 
-/// Loads two PEM files. Returns INVALID_CONFIG naming the file if either is unreadable or
-/// malformed, or if they do not belong together.
+/// Loads PEM files. `client_ca_file`, unless empty, has the authorities that sign client
+/// certificates. Returns INVALID_CONFIG naming the file if one is unreadable or malformed, or if
+/// the key does not belong to the certificate.
 Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certificate_file,
-                                                      const std::string& key_file);
+                                                      const std::string& key_file,
+                                                      const std::string& client_ca_file = {});
 
 /// An HTTP/1.1 server with any number of listeners. The first listener starts the server's thread.
 /// Malformed and oversized requests get a JSON error without reaching a handler.
@@ -41,6 +44,7 @@ Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certifi
 class Server {
  public:
   enum class Transport { kPlain, kTls };
+  enum class ClientCertificate { kIgnored, kOptional, kRequired };
 
   Server();
   /// Closes all connections. No handler runs afterwards.
@@ -53,12 +57,18 @@ class Server {
   /// Transport::kTls requires an earlier set_certificate().
   Result<std::string> listen(const std::string& address, const Limits& limits, Handler handler,
                              Transport transport = Transport::kPlain);
+  /// Like listen(), but passes on the bytes of each connection instead of speaking HTTP. The
+  /// handler must limit the number of connections.
+  Result<std::string> listen_for_streams(const std::string& address, StreamHandler handler,
+                                         Transport transport, ClientCertificate client_certificate);
   /// Sets the certificate for new TLS connections. Open connections are not affected.
   void set_certificate(std::shared_ptr<Certificate> certificate);
 
  private:
   struct Loop;
   Loop& loop();
+  template <typename Serve>
+  Result<std::string> accept_on(const std::string& address, Serve serve);
 
   std::unique_ptr<Loop> loop_;
 };

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+namespace segue::http {
+
+/// Controls an accepted TCP or TLS connection that carries another protocol than HTTP. The calls
+/// do not block, and do nothing once the connection or its server has ended. Thread-safe.
+class Stream {
+ public:
+  virtual ~Stream() = default;
+
+  /// Lets the server read until it has received `offset` bytes in total. It reads nothing at first.
+  virtual void read_until(std::uint64_t offset) = 0;
+  /// Queues bytes for writing. The caller must bound them, with the help of kWritten events.
+  virtual void write(std::string bytes) = 0;
+  /// Closes the connection after writing the queued bytes, or after a few seconds.
+  virtual void close() = 0;
+  /// Closes the connection at once.
+  virtual void abort() = 0;
+};
+
+struct StreamEvent {
+  enum class Type {
+    kOpened,   // always first; `text` is the client's IP address
+    kSecured,  // `text` is the common name of the client's verified certificate, or empty
+    kData,     // `text` has arrived
+    kWritten,  // `bytes` more bytes have been written to the socket
+    kClosed,   // always last; `text` is the reason if the TLS handshake has failed
+  };
+
+  Type type;
+  std::uint64_t id;  // unique among the streams of one server
+  std::string text = {};
+  std::size_t bytes = 0;
+  std::shared_ptr<Stream> stream = {};  // set in kOpened
+};
+
+/// Handles an event. Runs on the server's thread and must not block.
+using StreamHandler = std::function<void(StreamEvent)>;
+
+}  // namespace segue::http
