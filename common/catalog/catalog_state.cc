@@ -56,11 +56,9 @@ class SnapshotWriter {
   std::vector<v1::CatalogEntry> entries_;
 };
 
-constexpr std::pair<const char*, const char*> kPredeclared[] = {{"", "direct"},
-                                                                {"amq.direct", "direct"},
-                                                                {"amq.fanout", "fanout"},
-                                                                {"amq.topic", "topic"},
-                                                                {"amq.headers", "headers"}};
+constexpr std::pair<const char*, const char*> kPredeclared[] = {
+    {"", "direct"},         {"amq.direct", "direct"},   {"amq.fanout", "fanout"},
+    {"amq.topic", "topic"}, {"amq.headers", "headers"}, {"amq.match", "headers"}};
 
 bool is_predeclared(const v1::ExchangeDefinition& exchange) {
   return exchange.name().empty() ||

@@ -8,6 +8,7 @@
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
+#include "common/rules/catalog_checks.h"
 #include "common/text/json_output.h"
 
 namespace segue {
@@ -69,7 +70,7 @@ std::string difference(const v1::ExchangeDefinition& wanted,
   differences.add("durable", wanted.durable(), current.durable());
   differences.add("auto_delete", wanted.auto_delete(), current.auto_delete());
   differences.add("internal", wanted.internal(), current.internal());
-  differences.add(wanted.arguments(), current.arguments());
+  differences.add(effective_arguments(wanted), effective_arguments(current));
   return differences.take();
 }
 
@@ -78,7 +79,7 @@ std::string difference(const v1::QueueDefinition& wanted, const v1::QueueDefinit
   differences.add("durable", wanted.durable(), current.durable());
   differences.add("exclusive", wanted.exclusive(), current.exclusive());
   differences.add("auto_delete", wanted.auto_delete(), current.auto_delete());
-  differences.add(wanted.arguments(), current.arguments());
+  differences.add(effective_arguments(wanted), effective_arguments(current));
   return differences.take();
 }
 

@@ -7,6 +7,7 @@
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
 #include "common/protocol/field_json.h"
+#include "common/rules/catalog_checks.h"
 #include "common/text/json_output.h"
 
 namespace segue {
@@ -58,7 +59,7 @@ void write_exchanges(const Definitions& definitions, Lines& lines) {
     lines.vhost(exchange.vhost());
     json.field("type", exchange.type()).field("durable", exchange.durable());
     json.field("auto_delete", exchange.auto_delete()).field("internal", exchange.internal());
-    lines.arguments("arguments", exchange.arguments());
+    lines.arguments("arguments", effective_arguments(exchange));
     lines.end();
   }
 }
@@ -68,7 +69,7 @@ void write_queues(const Definitions& definitions, Lines& lines) {
     JsonWriter& json = lines.begin().field("name", queue.name());
     lines.vhost(queue.vhost());
     json.field("durable", queue.durable()).field("auto_delete", queue.auto_delete());
-    lines.arguments("arguments", queue.arguments());
+    lines.arguments("arguments", effective_arguments(queue));
     lines.end();
   }
 }

@@ -12,6 +12,7 @@
 #include "common/catalog/user_tags.h"
 #include "common/definitions/definitions_members.h"
 #include "common/protocol/rabbitmq_names.h"
+#include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 #include "common/text/number_format.h"
@@ -23,7 +24,6 @@ namespace {
 constexpr std::string_view kDeduplicationPlugin = "x-message-deduplication";
 /// Queue arguments that are dropped because they configure RabbitMQ's storage or plugins.
 constexpr std::array kIgnoredArguments = {
-    std::string_view("x-queue-type"),
     std::string_view("x-queue-mode"),
     std::string_view("x-queue-version"),
     std::string_view("x-queue-master-locator"),
@@ -41,11 +41,6 @@ constexpr std::array kIgnoredArguments = {
 constexpr std::array kKnownTypes = {std::string_view("direct"), std::string_view("fanout"),
                                     std::string_view("topic"), std::string_view("headers"),
                                     std::string_view("x-consistent-hash")};
-
-/// Exchange arguments that mean the same in RabbitMQ and Segue.
-constexpr std::array kExchangeArguments = {std::string_view("alternate-exchange"),
-                                           std::string_view("hash-header"),
-                                           std::string_view("hash-property")};
 
 /// The password hashing algorithms that Segue can verify. The first is RabbitMQ's default.
 constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
@@ -201,24 +196,13 @@ class RabbitReader {
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost || is_builtin(name)) return members.status();
     const std::string label = object("exchange", *vhost, name);
-    const auto delayed = arguments.find("x-delayed-type");
-    if (type == kDelayedExchangeType && delayed != arguments.end()) {
-      type = delayed->second.string_value();
-      if (contains(kKnownTypes, type)) {
-        note(false, label,
-             fmt::format("type 'x-delayed-message' is replaced by its x-delayed-type '{}': {}",
-                         type, kDelayedMessageHint));
-      }
-      arguments.erase("x-delayed-type");
-    }
-    if (!contains(kKnownTypes, type)) {
-      note(true, label, fmt::format("exchange type '{}' is not supported", printable(type)));
+    if (const auto routing = routing_type(type, arguments); !contains(kKnownTypes, routing)) {
+      note(true, label, fmt::format("exchange type '{}' is not supported", printable(routing)));
       left_out_exchanges_.emplace(*vhost, name);
       return {};
     }
     for (const std::string& argument : members.field_names("arguments")) {
-      if (!arguments.contains(argument)) continue;  // x-delayed-type was handled above
-      if (contains(kExchangeArguments, argument)) {
+      if (is_exchange_argument(type, argument)) {
         (*exchange.mutable_arguments())[argument] = arguments.at(argument);
       } else {
         note(true, label,
@@ -267,6 +251,10 @@ class RabbitReader {
         note(unknown || argument == kDeduplicationPlugin, label,
              fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
       }
+    }
+    // The application will declare the type, which an export may state outside the arguments.
+    if (type == arguments.end() && members.text("type", "") == kQuorumQueue) {
+      (*queue.mutable_arguments())["x-queue-type"].set_string_value(std::string(kQuorumQueue));
     }
     queue.set_vhost(*vhost);
     queue.set_name(name);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/protocol/reply_queue.h"
+
 namespace segue {
 
 bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
@@ -9,7 +11,8 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
   queues.clear();
   if (exchange.name().empty()) {
     // The default exchange routes to the queue named by the routing key.
-    if (const auto* queue = state_.find_queue(exchange.vhost(), message.routing_key)) {
+    if (const auto* queue =
+            state_.find_queue(exchange.vhost(), addressed_queue(message.routing_key))) {
       queues.push_back(QueueId(queue->id()));
     }
     return true;

@@ -5,7 +5,6 @@
 #include <array>
 #include <string>
 
-#include "common/protocol/rabbitmq_names.h"
 #include "common/routing/direct_exchange.h"
 #include "common/routing/fanout_exchange.h"
 #include "common/routing/hash_exchange.h"
@@ -53,12 +52,10 @@ Status no_such_type(std::string_view name) {
     names.push_back(type.name);
     known += (known.empty() ? "" : ", ") + std::string(type.name);
   }
+  known += ", " + std::string(kDelayedExchangeType);
   std::string message = fmt::format("there is no exchange type '{}'; the types are {}",
                                     name.substr(0, kMaxShown), known);
-  if (name == kDelayedExchangeType) {
-    message += "; use its x-delayed-type as the exchange type: ";
-    message += kDelayedMessageHint;
-  } else if (const auto near = closest_match(name, names)) {
+  if (const auto near = closest_match(name, names)) {
     message += fmt::format("; did you mean '{}'?", *near);
   }
   return {Code::kPreconditionFailed, std::move(message)};
@@ -66,14 +63,27 @@ Status no_such_type(std::string_view name) {
 
 }  // namespace
 
+std::string_view routing_type(std::string_view type, const FieldValues& arguments) {
+  if (type != kDelayedExchangeType) return type;
+  const auto found = arguments.find(std::string(kDelayedTypeArgument));
+  return found == arguments.end() ? std::string_view() : found->second.string_value();
+}
+
 Result<std::unique_ptr<ExchangeRouter>> make_exchange_router(std::string_view type,
                                                              const FieldValues& arguments) {
-  const ExchangeType* found = find_type(type);
+  const ExchangeType* found = find_type(routing_type(type, arguments));
   if (found == nullptr) return no_such_type(type);
   return found->make(arguments);
 }
 
 Status check_exchange_type(std::string_view type, const FieldValues& arguments) {
+  if (type == kDelayedExchangeType) {
+    type = routing_type(type, arguments);
+    if (find_type(type) == nullptr) {
+      return {Code::kPreconditionFailed,
+              "the argument 'x-delayed-type' must name another exchange type"};
+    }
+  }
   if (find_type(type) == nullptr) return no_such_type(type);
   return type == kHash ? HashExchange::check_arguments(arguments) : Status::ok();
 }
@@ -87,12 +97,14 @@ Status check_exchange_binding(std::string_view type, std::string_view routing_ke
 
 bool is_exchange_argument(std::string_view type, std::string_view name) {
   if (name == kAlternateExchange) return true;
-  return type == kHash &&
+  if (type == kDelayedExchangeType && name == kDelayedTypeArgument) return true;
+  return (type == kHash || type == kDelayedExchangeType) &&
          std::find(kHashArguments.begin(), kHashArguments.end(), name) != kHashArguments.end();
 }
 
 std::string exchange_arguments(std::string_view type) {
   std::string list(kAlternateExchange);
+  if (type == kDelayedExchangeType) return list + ", " + std::string(kDelayedTypeArgument);
   if (type != kHash) return list;
   for (const std::string_view argument : kHashArguments) list += ", " + std::string(argument);
   return list;

@@ -23,6 +23,12 @@ using FieldValues = google::protobuf::Map<std::string, v1::FieldValue>;
 /// The exchange argument that names the exchange for unroutable messages.
 inline constexpr std::string_view kAlternateExchange = "alternate-exchange";
 
+/// An exchange of this type routes as the type in its argument does, and delays each message by the
+/// milliseconds in its header.
+inline constexpr std::string_view kDelayedExchangeType = "x-delayed-message";
+inline constexpr std::string_view kDelayedTypeArgument = "x-delayed-type";
+inline constexpr std::string_view kDelayHeader = "x-delay";
+
 /// The parameters of ExchangeRouter::bind(). The referenced data is valid only during that call.
 struct ExchangeBinding {
   BindingNumber number;
@@ -57,6 +63,10 @@ class ExchangeRouter {
   virtual bool uses_properties() const { return false; }
   virtual std::size_t binding_count() const = 0;
 };
+
+/// Returns the type that decides how an exchange routes. It differs from `type` only for a delayed
+/// exchange, and is then valid as long as `arguments`.
+std::string_view routing_type(std::string_view type, const FieldValues& arguments);
 
 /// Creates the routing table for a "direct", "fanout", "topic", "headers" or "x-consistent-hash"
 /// exchange. Returns PRECONDITION_FAILED for any other type. Ignores invalid arguments.

@@ -123,6 +123,13 @@ Arguments unchangeable(const Arguments& arguments) {
   return kept;
 }
 
+/// Returns true for RabbitMQ's explicit spellings of an argument's absence.
+bool means_default(std::string_view name, const v1::FieldValue& value) {
+  if (name == kQueueType.name) return value.string_value() == kClassicQueue;
+  if (name == kMaxPriority.name) return value.has_int_value() && value.int_value() == 0;
+  return name == kDeliveryLimit.name && value.int_value() == -1;
+}
+
 Status check_retries(const v1::QueueDefinition& queue, const std::string& object) {
   const bool has_backoff = value_of(queue, kRetryDelay) != nullptr;
   for (const QueueArgument* argument : {&kRetryDelayMax, &kRetryFactor}) {
@@ -212,7 +219,23 @@ std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValu
   return wants(argument, value);
 }
 
-Status check_exchange(const v1::ExchangeDefinition& exchange) {
+Arguments effective_arguments(const v1::ExchangeDefinition& exchange) {
+  Arguments kept;
+  for (const auto& [name, value] : exchange.arguments()) {
+    if (is_exchange_argument(exchange.type(), name)) kept[name] = value;
+  }
+  return kept;
+}
+
+Arguments effective_arguments(const v1::QueueDefinition& queue) {
+  Arguments kept;
+  for (const auto& [name, value] : queue.arguments()) {
+    if (find_queue_argument(name) != nullptr && !means_default(name, value)) kept[name] = value;
+  }
+  return kept;
+}
+
+Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknown) {
   SEGUE_RETURN_IF_ERROR(check_name("exchange", exchange.name()));
   const std::string object = "exchange " + quoted_name(exchange.name());
   SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, exchange.arguments()));
@@ -220,7 +243,7 @@ Status check_exchange(const v1::ExchangeDefinition& exchange) {
     return unmet(fmt::format("{}: {}", object, type.message()));
   }
   for (const auto& [name, value] : in_order(exchange.arguments())) {
-    if (!is_exchange_argument(exchange.type(), name)) {
+    if (!ignore_unknown && !is_exchange_argument(exchange.type(), name)) {
       return unmet(fmt::format("{}: the argument {} is not known; an exchange of type '{}' has {}",
                                object, quoted_name(name), exchange.type(),
                                exchange_arguments(exchange.type())));
@@ -242,12 +265,13 @@ Status check_exchange(const v1::ExchangeDefinition& exchange) {
   return check_name("alternate exchange", alternate->second.string_value());
 }
 
-Status check_queue(const v1::QueueDefinition& queue) {
+Status check_queue(const v1::QueueDefinition& queue, bool ignore_unknown) {
   SEGUE_RETURN_IF_ERROR(check_name("queue", queue.name()));
   const std::string object = "queue " + quoted_name(queue.name());
   SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, queue.arguments()));
   for (const auto& [name, value] : in_order(queue.arguments())) {
     const QueueArgument* argument = find_queue_argument(name);
+    if (argument == nullptr ? ignore_unknown : means_default(name, value)) continue;
     if (argument == nullptr) {
       if (const std::string_view why = why_unsupported(name); !why.empty()) {
         return unmet(
@@ -272,7 +296,7 @@ Status check_queue(const v1::QueueDefinition& queue) {
     return unmet(object +
                  ": the argument 'x-deduplication-max' needs 'x-deduplication-window'; set both");
   }
-  if (is_set(queue, kMessageGroups) && value_of(queue, kMaxPriority) != nullptr) {
+  if (is_set(queue, kMessageGroups) && number_of(queue, kMaxPriority)) {
     return unmet(
         object +
         ": 'x-message-groups' and 'x-max-priority' contradict each other: the messages of a group "
@@ -305,7 +329,7 @@ Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefin
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());
   comparison.add("internal", current.internal(), wanted.internal());
-  comparison.add(current.arguments(), wanted.arguments());
+  comparison.add(effective_arguments(current), effective_arguments(wanted));
   return comparison.result();
 }
 
@@ -318,7 +342,7 @@ Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition&
   const bool can_be_changed = check_update(current, wanted).is_ok();
   if (can_be_changed)
     comparison.set_hint(", or change it in place with the update option (--update)");
-  comparison.add(current.arguments(), wanted.arguments());
+  comparison.add(effective_arguments(current), effective_arguments(wanted));
   return comparison.result();
 }
 
@@ -328,7 +352,8 @@ Status check_update(const v1::QueueDefinition& current, const v1::QueueDefinitio
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("exclusive", current.exclusive(), wanted.exclusive());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());
-  comparison.add(unchangeable(current.arguments()), unchangeable(wanted.arguments()));
+  comparison.add(unchangeable(effective_arguments(current)),
+                 unchangeable(effective_arguments(wanted)));
   return comparison.result();
 }
 

@@ -28,9 +28,13 @@ Status check_argument_bytes(const std::string& object, const Arguments& argument
 /// Returns an empty string if `value` is valid, otherwise a description of the allowed values.
 std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValue& value);
 /// Validates an exchange's name, type and arguments.
-Status check_exchange(const v1::ExchangeDefinition& exchange);
+Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknown = false);
 /// Validates a queue's name and arguments.
-Status check_queue(const v1::QueueDefinition& queue);
+Status check_queue(const v1::QueueDefinition& queue, bool ignore_unknown = false);
+/// These return the arguments that have an effect: those that are known and do not merely state a
+/// default. A redeclare compares only these.
+Arguments effective_arguments(const v1::ExchangeDefinition& exchange);
+Arguments effective_arguments(const v1::QueueDefinition& queue);
 /// Validates a binding's routing key and arguments for an exchange of `type`.
 Status check_binding(const std::string& type, const v1::BindingDefinition& binding);
 

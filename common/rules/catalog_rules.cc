@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/protocol/sharding.h"
+#include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/placement_rules.h"
 #include "common/rules/policy_rules.h"
@@ -139,9 +140,10 @@ void declare_exchange(const CatalogState& state, const v1::DeclareExchangeOp& op
     exchange_of(state, wanted.vhost(), wanted.name(), status);
     return;
   }
-  if (!(status = not_reserved(wanted.name())).is_ok()) return;
-  if (!(status = check_exchange(wanted)).is_ok()) return;
-  if (const v1::ExchangeDefinition* current = state.find_exchange(wanted.vhost(), wanted.name())) {
+  const v1::ExchangeDefinition* current = state.find_exchange(wanted.vhost(), wanted.name());
+  if (current == nullptr && !(status = not_reserved(wanted.name())).is_ok()) return;
+  if (!(status = check_exchange(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
+  if (current != nullptr) {
     status = check_same(*current, wanted);
     return;
   }
@@ -217,7 +219,10 @@ void bind(const CatalogState& state, v1::BindingDefinition binding, const v1::Se
   if (exchange == nullptr) return;
   decision.entity = binding.to_exchange().empty() ? binding.queue() : binding.to_exchange();
   if (!(status = check_destination(state, binding, asker, true)).is_ok()) return;
-  if (!(status = check_binding(exchange->type(), binding)).is_ok()) return;
+  if (!(status = check_binding(std::string(routing_type(exchange->type(), exchange->arguments())),
+                               binding))
+           .is_ok())
+    return;
   if (state.find_binding(binding) != nullptr) return;
   decision.created = true;
   binding.set_number(state.next_binding_number());
@@ -377,7 +382,7 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
                                         quoted_name(wanted.name())));
     return;
   }
-  if (!(status = check_queue(wanted)).is_ok()) return;
+  if (!(status = check_queue(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
   if (current != nullptr) return redeclare(*current, wanted, operation.update(), decision);
   if (!(status = check_room_for_queue(state, wanted.vhost())).is_ok()) return;
   if (state.queue_count() >= max_queues_) {
@@ -407,7 +412,10 @@ void CatalogRules::redeclare(const v1::QueueDefinition& current, const v1::Queue
   decision.status = update ? check_update(current, wanted) : check_same(current, wanted);
   if (!decision.status.is_ok()) return;
   decision.queue = current;
-  if (canonical_arguments(current.arguments()) == canonical_arguments(wanted.arguments())) return;
+  if (!update ||
+      canonical_arguments(current.arguments()) == canonical_arguments(wanted.arguments())) {
+    return;
+  }
   *decision.queue.mutable_arguments() = wanted.arguments();
   decision.updated = true;
   *decision.changes.emplace_back().mutable_queue_updated() = decision.queue;

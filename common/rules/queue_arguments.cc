@@ -22,6 +22,7 @@ constexpr const QueueArgument* kArguments[] = {
     &kMessageGroups,
     &kMessageTtl,
     &kOverflow,
+    &kQueueType,
     &kRetryDelay,
     &kRetryDelayMax,
     &kRetryFactor,

@@ -74,6 +74,11 @@ inline constexpr QueueArgument kDeduplicationMax =
 inline constexpr std::int64_t kDefaultDeduplicationMax = 100'000;
 inline constexpr QueueArgument kMessageGroups{"x-message-groups", QueueArgument::Kind::kBoolean};
 inline constexpr QueueArgument kMaxPriority{"x-max-priority", QueueArgument::Kind::kNumber, 1, 255};
+inline constexpr std::string_view kClassicQueue = "classic";
+inline constexpr std::string_view kQuorumQueue = "quorum";
+inline constexpr std::string_view kQueueTypes[] = {kClassicQueue, kQuorumQueue};
+inline constexpr QueueArgument kQueueType{"x-queue-type", QueueArgument::Kind::kWord, 0, 0,
+                                          kQueueTypes};
 inline constexpr QueueArgument kExpires = changeable_time("x-expires", 1);
 inline constexpr QueueArgument kRetryDelay = changeable_time("x-retry-delay", 1);
 inline constexpr QueueArgument kRetryDelayMax = changeable_time("x-retry-delay-max", 1);

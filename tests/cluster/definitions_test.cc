@@ -249,9 +249,6 @@ TEST_F(DefinitionsCommand, ImportsOneOrAllRabbitMqVirtualHosts) {
   EXPECT_EQ(run({"import", "--all-vhosts", "--from-vhost", "/"}, document).code, 64);
   const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 0) << imported.error;
-  EXPECT_NE(imported.out.find("adapted   exchange 'later' of virtual host 'shop': "),
-            std::string::npos)
-      << imported.out;
   EXPECT_NE(imported.out.find("3 created, 0 changed, 2 equal"), std::string::npos) << imported.out;
   EXPECT_EQ(run({"diff", "--all-vhosts"}, document).code, 0);
 }

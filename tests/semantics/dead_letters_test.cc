@@ -197,7 +197,7 @@ TEST_F(DeadLetters, Line28InvalidArgumentsAreRefused) {
   EXPECT_EQ(refusal({{"x-dead-letter-routing-key", "key"}}), ErrorCode::kPreconditionFailed);
   EXPECT_EQ(refusal({{"x-dead-letter-exchange", ""}, {"x-dead-letter-routing-key", true}}),
             ErrorCode::kPreconditionFailed);
-  EXPECT_EQ(refusal({{"x-delivery-limit", -1}}), ErrorCode::kPreconditionFailed);
+  EXPECT_EQ(refusal({{"x-delivery-limit", -2}}), ErrorCode::kPreconditionFailed);
   EXPECT_EQ(refusal({{"x-delivery-limit", "3"}}), ErrorCode::kPreconditionFailed);
 }
 

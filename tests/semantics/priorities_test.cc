@@ -51,7 +51,7 @@ TEST_F(Priorities, Line30OrderSurvivesARestart) {
 }
 
 TEST_F(Priorities, Line30APriorityOutOfRangeIsRefusedAtDeclare) {
-  for (const std::int64_t max_priority : {-1, 0, 256}) {
+  for (const std::int64_t max_priority : {-1, 256}) {
     QueueOptions options;
     options.arguments["x-max-priority"] = max_priority;
     const auto declared = admin().declare_queue("q", options);

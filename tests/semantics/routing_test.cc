@@ -190,7 +190,7 @@ TEST_F(Semantics, Line09PredeclaredExchangesExistAndAreReserved) {
     return !status && status.error().code == ErrorCode::kAccessRefused;
   };
   EXPECT_TRUE(refused(admin().declare_exchange("amq.mine", ExchangeOptions())));
-  EXPECT_TRUE(refused(admin().declare_exchange("amq.direct", ExchangeOptions())));
+  EXPECT_TRUE(admin().declare_exchange("amq.direct", ExchangeOptions()));
   EXPECT_TRUE(refused(admin().delete_exchange("amq.direct")));
 }
 

@@ -150,7 +150,7 @@ TEST_F(Vhosts, Line33DeletionRemovesContentsAndClosesSessions) {
   EXPECT_TRUE(again->admin().list_all_queues()->empty());
   EXPECT_TRUE(again->admin().list_all_bindings()->empty());
   EXPECT_TRUE(again->admin().list_all_policies()->empty());
-  EXPECT_EQ(again->admin().list_all_exchanges()->size(), 4u);
+  EXPECT_EQ(again->admin().list_all_exchanges()->size(), 5u);
   EXPECT_TRUE(admin().queue_status("q"));
 }
 

@@ -93,7 +93,7 @@ TEST(CatalogState, HasThePredeclaredExchangesFromTheStart) {
   EXPECT_EQ(state.find_exchange("/", "amq.topic")->type(), "topic");
   EXPECT_EQ(state.find_exchange("/", "amq.headers")->type(), "headers");
   EXPECT_EQ(state.find_exchange("other", "amq.topic"), nullptr);
-  EXPECT_EQ(state.list_exchanges("/", "", 100).size(), 4u);
+  EXPECT_EQ(state.list_exchanges("/", "", 100).size(), 5u);
 }
 
 TEST(CatalogState, AppliesEachEntryOnce) {

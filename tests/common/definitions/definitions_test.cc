@@ -236,14 +236,16 @@ TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
   EXPECT_TRUE(read->from_rabbitmq);
   const Definitions& taken = read->definitions;
   ASSERT_EQ(taken.queues.size(), 2u);
-  EXPECT_EQ(json_of(taken.queues.at({"/", "orders"}).arguments()), "{\"x-delivery-limit\":5}");
+  EXPECT_EQ(json_of(taken.queues.at({"/", "orders"}).arguments()),
+            R"({"x-delivery-limit":5,"x-queue-type":"quorum"})");
   EXPECT_TRUE(taken.queues.at({"/", "old"}).auto_delete());
   EXPECT_FALSE(taken.queues.at({"/", "old"}).durable());
   ASSERT_EQ(taken.exchanges.size(), 2u);
   EXPECT_EQ(json_of(taken.exchanges.at({"/", "events"}).arguments()),
             "{\"alternate-exchange\":\"lost\"}");
-  EXPECT_EQ(taken.exchanges.at({"/", "later"}).type(), "direct");
-  EXPECT_TRUE(taken.exchanges.at({"/", "later"}).arguments().empty());
+  EXPECT_EQ(taken.exchanges.at({"/", "later"}).type(), "x-delayed-message");
+  EXPECT_EQ(json_of(taken.exchanges.at({"/", "later"}).arguments()),
+            R"({"x-delayed-type":"direct"})");
   ASSERT_EQ(taken.bindings.size(), 3u);
   EXPECT_EQ(taken.bindings[0].routing_key(), "order.#");
   EXPECT_EQ(taken.bindings[1].to_exchange(), "events");
@@ -257,12 +259,10 @@ TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
   std::map<std::string, bool> notes;
   for (const DefinitionNote& note : read->notes) notes[note.object] = note.left_out;
   const std::map<std::string, bool> expected = {
-      {"queue 'orders'", false},
       {"queue 'log'", true},
       {"queue 'amq.gen-xyz'", true},
       {"virtual host 'shop'", true},
       {"exchange 'events'", true},
-      {"exchange 'later'", false},
       {"exchange 'odd'", true},
       {"users", true},
       {"policy 'p'", false},

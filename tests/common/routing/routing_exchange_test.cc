@@ -39,7 +39,7 @@ TEST(ExchangeTypes, AnUnknownOneIsRefusedWithASuggestion) {
   EXPECT_EQ(router.status().code(), Code::kPreconditionFailed);
   EXPECT_EQ(router.status().message(),
             "there is no exchange type 'topics'; the types are direct, fanout, topic, headers, "
-            "x-consistent-hash; did you mean 'topic'?");
+            "x-consistent-hash, x-delayed-message; did you mean 'topic'?");
   EXPECT_EQ(check_exchange_type("topics", {}), router.status());
   EXPECT_FALSE(check_exchange_type("", {}).is_ok());
   EXPECT_FALSE(check_exchange_type("Topic", {}).is_ok());
@@ -48,13 +48,13 @@ TEST(ExchangeTypes, AnUnknownOneIsRefusedWithASuggestion) {
     EXPECT_TRUE(check_exchange_type(type, {}).is_ok());
 }
 
-TEST(ExchangeRouter, ExplainsTheReplacementForDelayedExchanges) {
-  const Status status = check_exchange_type("x-delayed-message", {});
-  EXPECT_NE(
-      status.message().find("its x-delayed-type as the exchange type: every exchange supports"),
-      std::string::npos)
-      << status.message();
-  EXPECT_EQ(status.message().find("did you mean"), std::string::npos);
+TEST(ExchangeRouter, ADelayedExchangeNeedsAnotherTypeToRouteBy) {
+  FieldValues arguments;
+  EXPECT_FALSE(check_exchange_type("x-delayed-message", arguments).is_ok());
+  arguments["x-delayed-type"].set_string_value("x-delayed-message");
+  EXPECT_FALSE(check_exchange_type("x-delayed-message", arguments).is_ok());
+  arguments["x-delayed-type"].set_string_value("topic");
+  EXPECT_TRUE(check_exchange_type("x-delayed-message", arguments).is_ok());
 }
 
 TEST(DirectExchange, MatchesTheExactKey) {

@@ -143,7 +143,8 @@ TEST_F(CatalogRulesTest, DefaultAndPredeclaredExchangesAreReserved) {
   EXPECT_EQ(code(delete_exchange("")), Code::kAccessRefused);
   EXPECT_EQ(code(bind_queue("", "q", "k")), Code::kAccessRefused);
   EXPECT_EQ(code(unbind_queue("", "q", "q")), Code::kAccessRefused);
-  EXPECT_EQ(code(declare_exchange("amq.direct", "direct")), Code::kAccessRefused);
+  EXPECT_EQ(code(declare_exchange("amq.direct", "direct")), Code::kOk);
+  EXPECT_EQ(code(declare_exchange("amq.direct", "topic")), Code::kPreconditionFailed);
   EXPECT_EQ(code(declare_exchange("amq.mine", "direct")), Code::kAccessRefused);
   EXPECT_EQ(code(delete_exchange("amq.topic")), Code::kAccessRefused);
   EXPECT_EQ(code(declare_queue("amq.mine")), Code::kAccessRefused);
