@@ -31,7 +31,10 @@ SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
     : peer(peer_id), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
-    tags.push_back({{part.tags().first(), part.tags().last()}, part.outcome(), part.delay_ms()});
+    tags.push_back({{part.tags().first(), part.tags().last()},
+                    part.outcome(),
+                    part.delay_ms(),
+                    part.unseen()});
   }
 }
 
@@ -149,7 +152,9 @@ void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& wor
   }
   // A release requeues messages without raising their delivery counts. It needs no log record,
   // because a restart requeues unsettled messages anyway.
-  if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.paused);
+  if (tags.outcome == v1::OUTCOME_RELEASE) {
+    return subscriptions_.release(runs, work.paused, tags.unseen);
+  }
   for (const Unacked::Run& run : runs) {
     Lane* lane = queues_.find(run.queue);
     if (lane == nullptr) continue;

@@ -29,6 +29,7 @@ class SettleHandler {
     NumberRange numbers;
     v1::Outcome outcome;
     std::uint64_t delay_ms;
+    bool unseen;
   };
   /// A settle request and its progress.
   struct Work {

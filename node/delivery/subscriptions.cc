@@ -80,7 +80,8 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
       return unsubscribe(*consumer, command.unsubscribe());
     case v1::ConsumerCommand::kSetPrefetch:
       consumer->set_prefetch(command.set_prefetch().prefetch_count(),
-                             command.set_prefetch().prefetch_bytes());
+                             command.set_prefetch().prefetch_bytes(),
+                             command.set_prefetch().paused());
       return after_change(*consumer);
     case v1::ConsumerCommand::kReceived:
       on_received(*consumer, command.received());
@@ -462,11 +463,13 @@ void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t 
   }
 }
 
-void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues& queues) {
+void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues& queues,
+                            bool unseen) {
   for (const Unacked::Run& run : runs) {
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
     lane->queue.end_unacked(run.count);
+    if (!unseen) lane->queue.history().on_released(run.sequences());
     shards_.of(*lane).settler.release(*lane, run.sequences());
   }
 }

@@ -113,8 +113,9 @@ class Subscriptions {
   /// `queues`, which the caller must pass to end_requeue().
   void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
                PausedQueues& queues);
-  /// Acts like requeue(), but does not increment the delivery counts.
-  void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues);
+  /// Acts like requeue(), but does not increment the delivery counts. The messages are flagged as
+  /// redelivered unless `unseen` is set.
+  void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues, bool unseen = false);
   void end_requeue(const PausedQueues& queues);
 
   /// Reschedules the consumer after its credit or unsettled messages have changed. Destroys it if

@@ -39,11 +39,12 @@ void Consumer::subscribe(HostedQueue& queue, const v1::Subscribe& request) {
   queue_ = &queue;
   no_ack_ = request.no_ack();
   exclusive_ = request.exclusive();
+  counts_headers_ = request.counts_headers();
   priority_ = request.priority();
   window_bytes_ = request.window_bytes();
   ack_timeout_ = std::chrono::milliseconds(std::min<std::uint64_t>(
       request.ack_timeout_ms(), static_cast<std::uint64_t>(kMaxExpirationMs)));
-  set_prefetch(request.prefetch_count(), request.prefetch_bytes());
+  set_prefetch(request.prefetch_count(), request.prefetch_bytes(), request.paused());
 }
 
 void Consumer::save(v1::MovedConsumer& moved) const {
@@ -56,6 +57,8 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_ack_timeout_ms(static_cast<std::uint64_t>(ack_timeout_ / std::chrono::milliseconds(1)));
   terms.set_prefetch_count(prefetch_count_);
   terms.set_prefetch_bytes(prefetch_bytes_);
+  terms.set_paused(paused_);
+  terms.set_counts_headers(counts_headers_);
   terms.set_session(session_);
   moved.set_number(number_);
   moved.set_for_gets(for_gets());
@@ -144,24 +147,33 @@ bool Consumer::has_credit() const {
 }
 
 bool Consumer::has_own_credit() const {
-  if (suspended_) return false;
+  if (suspended_ || paused_) return false;
   if (window_bytes_ > 0 && window_.bytes() >= window_bytes_) return false;
   if (no_ack_ || unacked_.empty()) return true;
   if (prefetch_count_ > 0 && unacked_.count() >= prefetch_count_) return false;
   return prefetch_bytes_ == 0 || unacked_.bytes() < prefetch_bytes_;
 }
 
+std::uint64_t Consumer::overhead_of(const MessageRun& run) const {
+  std::size_t largest_header = 0;
+  for (std::uint32_t i = 0; counts_headers_ && i < run.count; ++i) {
+    largest_header = std::max(largest_header, run.batch->header(run.begin + i).size());
+  }
+  return kMessageOverhead + largest_header;
+}
+
 std::uint32_t Consumer::admits(const MessageRun& run) const {
+  const std::uint64_t overhead = overhead_of(run);
   std::uint32_t count = run.count;
   if (window_bytes_ > 0 && count > 0) {
     const std::uint64_t used = window_.bytes();
     const std::uint64_t room = window_bytes_ > used ? window_bytes_ - used : 0;
-    count = messages_within(run, count, room, kMessageOverhead);
+    count = messages_within(run, count, room, overhead);
     if (count == 0 && used == 0) count = 1;
   }
   if (budget_ != nullptr && count > 0) {
     const std::uint64_t room = budget_->room(*budget_session_, window_.bytes());
-    const std::uint32_t within = messages_within(run, count, room, kMessageOverhead);
+    const std::uint32_t within = messages_within(run, count, room, overhead);
     count = room > 0 ? std::max(1u, within) : 0;
   }
   if (no_ack_) return count;
@@ -186,7 +198,7 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs
   const std::uint64_t bytes = run.body_bytes();
   last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {
-    const std::uint64_t cost = bytes + run.count * kMessageOverhead;
+    const std::uint64_t cost = bytes + run.count * overhead_of(run);
     window_.add(next_number_ - 1, cost);
     if (budget_ != nullptr) budget_->add(*budget_session_, cost);
   }

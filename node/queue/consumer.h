@@ -52,7 +52,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
   /// the consumer's client session. Must be called before the first delivery.
   void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
-  void set_prefetch(std::uint32_t count, std::uint64_t bytes) {
+  void set_prefetch(std::uint32_t count, std::uint64_t bytes, bool paused = false) {
+    paused_ = paused;
     prefetch_count_ = count;
     prefetch_bytes_ = bytes;
   }
@@ -134,6 +135,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   friend struct QueueReaders;
 
   bool has_own_credit() const;
+  /// Returns the bytes that each message of `run` takes from the window, besides its body.
+  std::uint64_t overhead_of(const MessageRun& run) const;
   void release(std::uint64_t bytes);
 
   const PeerId peer_;
@@ -141,11 +144,13 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   const QueueId queue_id_;
   const ShardId shard_;
   bool suspended_ = false;
+  bool paused_ = false;  // by the client
   HostedQueue* queue_ = nullptr;
   bool stopped_ = false;
   bool queue_gone_ = false;
   bool no_ack_ = false;
   bool exclusive_ = false;
+  bool counts_headers_ = false;
   std::int32_t priority_ = 0;
   std::uint32_t prefetch_count_ = 0;
   std::uint64_t prefetch_bytes_ = 0;

@@ -173,7 +173,6 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
 }
 
 void ShardSettler::release(Lane& lane, NumberRange sequences) {
-  lane.queue.history().on_released(sequences);
   lane.queue.make_ready(sequences);
   on_requeued(lane, {&sequences, 1});
 }
