@@ -63,6 +63,7 @@ Properties from_wire(const v1::Properties& wire) {
     properties.deliver_at = Timestamp(std::chrono::milliseconds(wire.deliver_at_ms()));
   }
   properties.group_id = wire.group_id();
+  properties.amqp_encoding = wire.amqp_encoding();
   return properties;
 }
 

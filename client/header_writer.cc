@@ -93,6 +93,9 @@ class HeaderWriter {
     number(To::kDelayMsFieldNumber, from.delay.count());
     time(To::kDeliverAtMsFieldNumber, from.deliver_at);
     text(To::kGroupIdFieldNumber, "group_id", from.group_id);
+    if (!from.amqp_encoding.empty()) {
+      wire::append_bytes(out_, To::kAmqpEncodingFieldNumber, from.amqp_encoding);
+    }
   }
 
   void table(int field, const Table& entries) {

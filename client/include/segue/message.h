@@ -38,6 +38,8 @@ struct Properties {
   std::optional<Timestamp> deliver_at;
   /// In a queue with message groups, each group is delivered to only one consumer at a time.
   std::string group_id;
+  /// Opaque bytes that let AMQP consumers see the exact types of an AMQP publisher's properties.
+  std::string amqp_encoding;
 
   bool operator==(const Properties&) const = default;
 };
