@@ -64,6 +64,14 @@ routers:
     # Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.
     # Unit: bytes. From 64MiB to 16TiB. Default: see above.
     # memory_limit: 1GiB
+    # Address for AMQP 0-9-1 clients, without TLS. Beyond loopback it requires
+    # security.require_login. By default there is none.
+    # Unit: host:port. Default: see above.
+    # amqp_listen: 127.0.0.1:5672
+    # Address for AMQP 0-9-1 clients, with TLS. Requires http.certificate_file and http.key_file. By
+    # default there is none.
+    # Unit: host:port. Default: see above.
+    # amqps_listen: 0.0.0.0:5671
     # Address of the management API and the web console, without TLS. Beyond loopback it requires
     # security.require_login. By default there is none.
     # Unit: host:port. Default: see above.
@@ -305,7 +313,8 @@ security:
   insecure: false
 
 http:
-  # PEM certificate chain for https_listen, relative to this file. By default there is none.
+  # PEM certificate chain for https_listen and amqps_listen, relative to this file. By default there
+  # is none.
   # Unit: path. Default: see above.
   # certificate_file: console.crt
   # PEM private key of that certificate, relative to this file. By default there is none.
@@ -315,6 +324,24 @@ http:
   # only IP addresses, localhost and the hosts in the router's own addresses are accepted.
   # Unit: host name. Default: see above.
   # allowed_hosts: segue.example.com
+
+amqp:
+  # Product name that AMQP clients see.
+  # Unit: text. Default: Segue.
+  product: Segue
+  # Version that AMQP clients see. Frameworks compare it with RabbitMQ's versions.
+  # Unit: text. Default: 4.2.0.
+  version: 4.2.0
+  # Maximum size of the publishes in one transaction.
+  # Unit: bytes. From 1KiB to 1GiB. Default: 32MiB.
+  max_transaction_bytes: 32MiB
+  # PEM certificates of the authorities that sign client certificates, relative to this file. By
+  # default amqps_listen asks for no client certificate.
+  # Unit: path. Default: see above.
+  # client_ca_file: clients.crt
+  # Whether amqps_listen refuses clients without a certificate. Requires client_ca_file.
+  # Unit: true or false. Default: false.
+  require_client_certificate: false
 
 metrics:
   # Maximum number of queues per node that get their own time series. The longest queues are chosen.

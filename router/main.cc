@@ -81,8 +81,9 @@ std::optional<int> parse(int argc, char** argv, ServerArguments& arguments) {
 /// Checks the certificate files, if router `id` uses them. An empty `id` stands for all routers.
 Status check_certificate(const ClusterConfig& config, const std::string& id) {
   for (const segue::RouterConfig& router : config.routers) {
-    if (router.https_listen.empty() || (!id.empty() && router.id != id)) continue;
-    return segue::http::load_certificate(config.http.certificate_file, config.http.key_file)
+    if (!router.uses_tls() || (!id.empty() && router.id != id)) continue;
+    return segue::http::load_certificate(config.http.certificate_file, config.http.key_file,
+                                         config.amqp.client_ca_file)
         .status();
   }
   return {};

@@ -1,5 +1,6 @@
 #include "router/router.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 
 #include "common/catalog/replica_sets.h"
 #include "common/process/machine.h"
+#include "router/amqp/amqp_server.h"
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"
 #include "router/catalog/catalog_view.h"
@@ -109,7 +111,10 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
              catalog, sessions, time, log),
         server({config.limits, shares.frame_fields(), config.timeouts.heartbeat, config.cluster,
                 router_id},
-               core, clients, time, log) {
+               core, clients, time, log),
+        amqp({config.amqp, config.limits, config.timeouts, config.cluster,
+              fmt::format("amqp-{:x}", incarnation), config.replication.factor > 1},
+             core, catalog, time, log) {
     catalog.set_observer(this);
     publish.set_usage(usage);
   }
@@ -214,6 +219,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   Authenticator authenticator;
   SessionCore core;
   ClientServer server;
+  amqp::AmqpServer amqp;
 };
 
 Router::Router(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
@@ -245,6 +251,14 @@ void Router::set_limits(const ClusterConfig& config) {
   components_->requests.set_max_in_flight(config.limits.max_requests_in_flight);
   components_->core.set_options(core_options(config, components_->shares));
   components_->server.set_max_message_bytes(config.limits.max_message_bytes);
+  components_->amqp.set_limits(config.limits);
+}
+
+std::size_t Router::share_descriptors(std::size_t descriptors) {
+  const std::size_t amqp = amqp_connection_count();
+  const std::size_t native = session_count() - std::min(session_count(), amqp);
+  components_->amqp.set_max_connections(descriptors - std::min(descriptors, native));
+  return descriptors - std::min(descriptors, amqp);
 }
 
 void Router::add_node(const std::string& id, const std::string& endpoint, NodeChannel& channel) {
@@ -275,6 +289,12 @@ void Router::on_client_message(WireMessage& message) {
   update_time();
   components_->memory.on_input(message.header.size() + message.bodies.size());
   components_->server.on_message(message);
+}
+
+void Router::on_amqp_event(http::StreamEvent& event) {
+  update_time();
+  components_->memory.on_input(event.text.size());
+  components_->amqp.on_event(event);
 }
 
 SessionCore& Router::session_core() {
@@ -386,6 +406,7 @@ void Router::on_tick() {
   components_->authenticator.on_tick();
   components_->core.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
+  components_->amqp.on_tick();
 }
 
 void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident_bytes) {
@@ -395,14 +416,15 @@ void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident
 
 void Router::end_iteration() {
   // A failed send marks its node as down, which can queue more output for clients and other nodes.
-  // No event would wake the loop for that output, so repeat until no further node goes down.
+  // No event would wake the loop for that output, so repeat until no further node goes down. AMQP
+  // connections likewise answer the session core's output with new calls to it.
   do {
     components_->node_went_down = false;
     components_->lists.end_iteration();
     components_->publish.end_iteration();
     components_->core.end_iteration();
     components_->nodes.flush(components_->catalog.state());
-  } while (components_->node_went_down);
+  } while (components_->amqp.end_iteration() || components_->node_went_down);
 }
 
 void Router::begin_drain() {
@@ -417,7 +439,7 @@ void Router::close_sessions() {
   update_time();
   components_->core.close_all(Code::kConnectionForced,
                               "the router is shutting down; use another router or retry later");
-  components_->nodes.flush(components_->catalog.state());
+  end_iteration();
 }
 
 std::string_view Router::why_not_ready() const {
@@ -434,6 +456,10 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
 
 std::size_t Router::session_count() const {
   return components_->sessions.size();
+}
+
+std::size_t Router::amqp_connection_count() const {
+  return components_->amqp.connection_count();
 }
 
 std::size_t Router::retained_count() const {

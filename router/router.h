@@ -11,6 +11,7 @@
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "http/stream.h"
 #include "metrics/snapshot.h"
 #include "router/base/background.h"
 #include "router/nodes/node_channel.h"
@@ -43,6 +44,10 @@ class Router {
   /// exceeding a lowered limit.
   void set_limits(const ClusterConfig& config);
 
+  /// Sets the number of file descriptors that client connections of all protocols may use, and
+  /// returns the number that remains for ZeroMQ.
+  std::size_t share_descriptors(std::size_t descriptors);
+
   // ---- membership
 
   /// Registers a node. `channel` must stay valid until remove_node().
@@ -58,7 +63,8 @@ class Router {
   // ---- events
 
   void on_client_message(WireMessage& message);
-  /// Returns the entry point for protocols other than ZeroMQ. Call it again for each event, because
+  void on_amqp_event(http::StreamEvent& event);
+  /// Returns the entry point for the management API. Call it again for each event, because
   /// it also reads the clock.
   SessionCore& session_core();
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
@@ -93,6 +99,7 @@ class Router {
   // ---- for tests and logs
 
   std::size_t session_count() const;
+  std::size_t amqp_connection_count() const;
   /// Returns the number of publishes, consumers and requests held for sessions. Used to detect
   /// leaks.
   std::size_t retained_count() const;

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <functional>
 
+#include "common/config/config_values.h"
 #include "common/process/descriptor_limit.h"
+#include "router/base/errors.h"
 
 namespace segue::router {
 
@@ -83,6 +85,11 @@ RouterProcess::~RouterProcess() = default;
 Status RouterProcess::start() {
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
+  SEGUE_RETURN_IF_ERROR(load_certificate(config_));
+  SEGUE_RETURN_IF_ERROR(
+      listen_for_amqp("amqp", self_.amqp_listen, http::Server::Transport::kPlain));
+  SEGUE_RETURN_IF_ERROR(
+      listen_for_amqp("amqps", self_.amqps_listen, http::Server::Transport::kTls));
   SEGUE_RETURN_IF_ERROR(management_.start(config_, http_));
   SEGUE_RETURN_IF_ERROR(exporter_.listen(http_, self_.metrics_listen, log_));
   log_.info("router_started", {{"router", self_.id},
@@ -90,6 +97,36 @@ Status RouterProcess::start() {
                                {"listen", clients_.bound_endpoint()},
                                {"nodes", config_.nodes.size()}});
   return Status::ok();
+}
+
+Status RouterProcess::load_certificate(const ClusterConfig& config) {
+  if (!self_.uses_tls()) return {};
+  SEGUE_ASSIGN_OR_RETURN(certificate,
+                         http::load_certificate(config.http.certificate_file, config.http.key_file,
+                                                config.amqp.client_ca_file));
+  http_.set_certificate(certificate);
+  log_.info("certificate_loaded", {{"file", config.http.certificate_file}});
+  return {};
+}
+
+Status RouterProcess::listen_for_amqp(const char* listener, const std::string& address,
+                                      http::Server::Transport transport) {
+  if (address.empty()) return {};
+  using Wanted = http::Server::ClientCertificate;
+  const Wanted wanted = config_.amqp.client_ca_file.empty()       ? Wanted::kIgnored
+                        : config_.amqp.require_client_certificate ? Wanted::kRequired
+                                                                  : Wanted::kOptional;
+  const auto handler = [this](http::StreamEvent event) {
+    mailbox_.post([this, posted = std::move(event)]() mutable { router_.on_amqp_event(posted); });
+  };
+  SEGUE_ASSIGN_OR_RETURN(bound, http_.listen_for_streams(address, handler, transport, wanted));
+  log_.info("amqp_listening", {{"listener", listener}, {"address", bound}});
+  if (transport == http::Server::Transport::kPlain && !is_local_endpoint("tcp://" + address)) {
+    log_.warn("amqp_not_encrypted",
+              {{"address", address},
+               {"advice", "passwords cross the network in clear; use amqps_listen"}});
+  }
+  return {};
 }
 
 bool RouterProcess::send(std::string_view peer, std::string header,
@@ -135,8 +172,8 @@ bool RouterProcess::run_iteration() {
     }
     router_.on_tick();
     exporter_.on_tick(router_.why_not_ready());
-    clients_.set_max_connections(
-        descriptors_for_connections(reserved_descriptors(self_, nodes_.size())));
+    clients_.set_max_connections(router_.share_descriptors(
+        descriptors_for_connections(reserved_descriptors(self_, nodes_.size()))));
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }
   router_.end_iteration();
@@ -145,7 +182,8 @@ bool RouterProcess::run_iteration() {
 
 Status RouterProcess::reload(const ClusterConfig& config) {
   // Only this step can fail, so it comes first.
-  SEGUE_RETURN_IF_ERROR(management_.reload(config));
+  SEGUE_RETURN_IF_ERROR(load_certificate(config));
+  management_.reload(config);
   clients_.set_keys(config.security.router_keys);
   router_.set_limits(config);
   return {};
@@ -163,6 +201,11 @@ void RouterProcess::shut_down(ShutdownSignals& signals) {
     if (!run_iteration() && !drained()) sleep();
   }
   router_.close_sessions();
+  // Let AMQP clients read the reason, and answer.
+  const TimePoint lingered = clock_.now() + kLinger;
+  while (router_.amqp_connection_count() > 0 && clock_.now() < lingered) {
+    if (!run_iteration()) sleep();
+  }
   nodes_.close(clock_.now());
   log_.info("router_drained", {{"complete", router_.drained()}});
 }

@@ -36,7 +36,7 @@ class RouterProcess final : private ClientOutput {
   RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log);
   ~RouterProcess() override;
 
-  /// Binds the client endpoint and the HTTP listeners. Returns INVALID_CONFIG on failure.
+  /// Binds the client endpoint and the AMQP and HTTP listeners. Returns INVALID_CONFIG on failure.
   Status start();
   /// Serves clients until a shutdown signal arrives, then waits up to timeouts.shutdown for
   /// in-flight publishes to be confirmed and API requests to be answered.
@@ -59,6 +59,9 @@ class RouterProcess final : private ClientOutput {
   /// Runs one loop iteration. Returns true if more work may be pending.
   bool run_iteration();
   void sleep();
+  Status load_certificate(const ClusterConfig& config);
+  Status listen_for_amqp(const char* listener, const std::string& address,
+                         http::Server::Transport transport);
   Status reload(const ClusterConfig& config);
   void shut_down(ShutdownSignals& signals);
 

@@ -14,10 +14,16 @@ group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck pyt
 group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
 # For replication.
 group_test+=(etcd-server etcd-client iproute2 nftables spin)
+# For AMQP.
+group_test+=(python3-pika python3-celery amqp-tools amqp-specs)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 # For `./dev bench --peers`.
 group_peers=(librabbitmq-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika)
+# For `./dev compat`.
+group_compat=(python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php8.2-dev dpkg-dev golang-go
+  golang-github-rabbitmq-amqp091-go-dev golang-uber-goleak-dev python3-oslo.messaging python3-oslotest
+  python3-testscenarios)
 
 quiet=false
 packages=()
@@ -29,8 +35,9 @@ for word in "$@"; do
     etcd) packages+=(etcd-server) ;;
     bench) packages+=(python3-pika) ;;
     peers) packages+=("${group_peers[@]}") ;;
+    compat) packages+=("${group_compat[@]}") ;;
     package) packages+=(dpkg-dev) ;;
-    *) die "unknown package group '$word'" "one of: build test etcd bench peers package" ;;
+    *) die "unknown package group '$word'" "one of: build test etcd bench peers compat package" ;;
   esac
 done
 

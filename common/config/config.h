@@ -27,10 +27,14 @@ struct RouterConfig {
   std::string listen;             // bind address; defaults to the endpoint
   std::string plain_listen = {};  // optional second bind address, which is never encrypted
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
-  // The HTTP listeners, as host:port. An empty address disables the listener.
+  // The AMQP and HTTP listeners, as host:port. An empty address disables the listener.
   std::string http_listen = {};
   std::string https_listen = {};
   std::string metrics_listen = {};
+  std::string amqp_listen = {};
+  std::string amqps_listen = {};
+
+  bool uses_tls() const { return !https_listen.empty() || !amqps_listen.empty(); }
 };
 
 /// A node: a server process that stores queues and their messages.
@@ -160,6 +164,15 @@ struct HttpConfig {
   std::vector<std::string> allowed_hosts;
 };
 
+/// Settings of the AMQP listeners. They use the certificate of HttpConfig.
+struct AmqpConfig {
+  std::string product = "Segue";
+  std::string version = "4.2.0";
+  std::uint64_t max_transaction_bytes = 32ull << 20;
+  std::string client_ca_file;
+  bool require_client_certificate = false;
+};
+
 struct MetricsConfig {
   std::uint32_t max_queues = 1000;  // per node
 };
@@ -188,6 +201,7 @@ struct ClusterConfig {
   std::uint32_t busy_poll_us = 300;
   SecurityConfig security;
   HttpConfig http;
+  AmqpConfig amqp;
   MetricsConfig metrics;
   LoggingConfig logging;
   std::vector<std::string> definitions;  // paths of definitions files to load at startup

@@ -76,6 +76,14 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"routers[].memory_limit", kSize, false, "", 64 * kMiB, 16 * kTiB, "",
      "Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.",
      SEGUE_ELEMENT_FIELD(routers, memory_limit)},
+    {"routers[].amqp_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for AMQP 0-9-1 clients, without TLS. Beyond loopback it requires "
+     "security.require_login. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, amqp_listen)},
+    {"routers[].amqps_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for AMQP 0-9-1 clients, with TLS. Requires http.certificate_file and http.key_file. "
+     "By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, amqps_listen)},
     {"routers[].http_listen", kAddress, false, "", kNone, kNone, "",
      "Address of the management API and the web console, without TLS. Beyond loopback it requires "
      "security.require_login. By default there is none.",
@@ -290,7 +298,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(security.insecure)},
 
     {"http.certificate_file", kPath, false, "", kNone, kNone, "",
-     "PEM certificate chain for https_listen, relative to this file. By default there is none.",
+     "PEM certificate chain for https_listen and amqps_listen, relative to this file. By default "
+     "there is none.",
      SEGUE_FIELD(http.certificate_file)},
     {"http.key_file", kPath, false, "", kNone, kNone, "",
      "PEM private key of that certificate, relative to this file. By default there is none.",
@@ -300,6 +309,21 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "default only IP addresses, localhost and the hosts in the router's own addresses are "
      "accepted.",
      SEGUE_FIELD(http.allowed_hosts)},
+
+    {"amqp.product", kText, false, "Segue", kNone, kNone, "", "Product name that AMQP clients see.",
+     SEGUE_FIELD(amqp.product)},
+    {"amqp.version", kText, false, "4.2.0", kNone, kNone, "",
+     "Version that AMQP clients see. Frameworks compare it with RabbitMQ's versions.",
+     SEGUE_FIELD(amqp.version)},
+    {"amqp.max_transaction_bytes", kSize, false, "32MiB", kKiB, kGiB, "",
+     "Maximum size of the publishes in one transaction.", SEGUE_FIELD(amqp.max_transaction_bytes)},
+    {"amqp.client_ca_file", kPath, false, "", kNone, kNone, "",
+     "PEM certificates of the authorities that sign client certificates, relative to this file. By "
+     "default amqps_listen asks for no client certificate.",
+     SEGUE_FIELD(amqp.client_ca_file)},
+    {"amqp.require_client_certificate", kBoolean, false, "false", kNone, kNone, "",
+     "Whether amqps_listen refuses clients without a certificate. Requires client_ca_file.",
+     SEGUE_FIELD(amqp.require_client_certificate)},
 
     {"metrics.max_queues", kCount, false, "1000", 0, 1'000'000, "",
      "Maximum number of queues per node that get their own time series. The longest queues are "

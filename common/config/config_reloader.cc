@@ -32,6 +32,7 @@ constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "http.certificate_file",
     "http.key_file",
     "http.allowed_hosts",
+    "amqp.client_ca_file",
     "logging.level",
 });
 

@@ -8,15 +8,10 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "router/base/errors.h"
 #include "router/base/ids.h"
 #include "router/login/credentials.h"
 #include "segue/v1/client.pb.h"
-
-/// Declares `name` as the value of a Result, or returns its error from the enclosing function.
-#define SEGUE_ASSIGN_OR_RETURN(name, expression)     \
-  auto name##_result = (expression);                 \
-  if (!name##_result) return name##_result.status(); \
-  auto& name = *name##_result
 
 namespace segue::router {
 

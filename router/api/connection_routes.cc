@@ -12,7 +12,7 @@ namespace {
 using Connection = v1::SessionDescription;
 using RenderConnection = std::string (*)(const Connection&, const std::string& router);
 
-// A native connection has no channels. It is shown with one, number 1.
+// Sessions know nothing of channels, so each connection is shown with one, number 1.
 std::string channel_name(const Connection& connection) {
   return fmt::format("{} (1)", connection.id());
 }
@@ -27,7 +27,8 @@ JsonWriter begin_connection(const std::string& name, const Connection& connectio
 
 std::string connection_json(const Connection& connection, const std::string& router) {
   JsonWriter json = begin_connection(std::to_string(connection.id()), connection, router);
-  json.field("state", "running").field("protocol", connection.protocol()).field("channels", 1);
+  json.field("state", "running").field("protocol", connection.protocol());
+  json.field("channels", connection.channels());
   json.field("connected_at", connection.opened_ms()).field("consumers", connection.consumers());
   json.field("unconfirmed", connection.unconfirmed()).field("published", connection.published());
   json.field("delivered", connection.delivered()).key("client_properties").begin_object();
@@ -48,7 +49,9 @@ std::string consumer_json(const v1::ConsumerDescription& consumer, const std::st
   JsonWriter channel = begin_connection(channel_name(connection), connection, router);
   channel.field("number", 1).field("connection_name", std::to_string(connection.id()));
   JsonWriter json;
-  json.begin_object().field("consumer_tag", std::to_string(consumer.consumer()));
+  json.begin_object().field("consumer_tag", consumer.tag().empty()
+                                                ? std::to_string(consumer.consumer())
+                                                : consumer.tag());
   json.key("queue").begin_object().field("name", consumer.queue());
   json.field("vhost", connection.vhost()).end_object();
   json.key("channel_details").raw(channel.end_object().take());

@@ -48,6 +48,7 @@ Reply put_exchange(Call& call) {
   declare.set_auto_delete(members.boolean("auto_delete", false));
   declare.set_internal(members.boolean("internal", false));
   *declare.mutable_arguments() = members.fields("arguments");
+  declare.set_ignore_unknown_arguments(true);
   SEGUE_RETURN_IF_ERROR(members.status());
   return change(call, request);
 }

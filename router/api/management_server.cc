@@ -86,7 +86,7 @@ ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, 
 
 Status ManagementServer::start(const ClusterConfig& config, http::Server& server) {
   server_ = &server;
-  SEGUE_RETURN_IF_ERROR(reload(config));
+  reload(config);
   if (!self_.http_listen.empty() && !is_local_endpoint("tcp://" + self_.http_listen)) {
     log_.warn(
         "http_not_encrypted",
@@ -97,20 +97,13 @@ Status ManagementServer::start(const ClusterConfig& config, http::Server& server
   return listen("https", self_.https_listen, http::Server::Transport::kTls);
 }
 
-Status ManagementServer::reload(const ClusterConfig& config) {
-  if (!self_.https_listen.empty()) {
-    SEGUE_ASSIGN_OR_RETURN(
-        certificate, http::load_certificate(config.http.certificate_file, config.http.key_file));
-    server_->set_certificate(certificate);
-    log_.info("certificate_loaded", {{"file", config.http.certificate_file}});
-  }
+void ManagementServer::reload(const ClusterConfig& config) {
   const std::lock_guard lock(hosts_mutex_);
   hosts_ = config.http.allowed_hosts;
   for (std::string_view address : {self_.endpoint, self_.http_listen, self_.https_listen}) {
     if (address.starts_with("tcp://")) address.remove_prefix(6);
     if (!address.starts_with('*')) hosts_.emplace_back(address.substr(0, address.rfind(':')));
   }
-  return {};
 }
 
 Status ManagementServer::listen(const char* listener, const std::string& address,

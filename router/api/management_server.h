@@ -31,10 +31,10 @@ class ManagementServer {
   ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log);
 
   /// Opens the router's http_listen and https_listen on `server`. Returns INVALID_CONFIG if an
-  /// address cannot be bound or the certificate is invalid.
+  /// address cannot be bound. Requires that `server` has its certificate.
   Status start(const ClusterConfig& config, http::Server& server);
-  /// Applies the certificate and the allowed hosts. Changes nothing on failure. Requires start().
-  Status reload(const ClusterConfig& config);
+  /// Applies the allowed hosts.
+  void reload(const ClusterConfig& config);
   /// Returns true if every request that has logged in has sent its response.
   bool idle() const { return budget_.use_count() == 1; }
 

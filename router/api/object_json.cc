@@ -69,7 +69,9 @@ std::string queue_definition_json(const v1::QueueDescription& queue) {
 
 std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   JsonWriter json = begin_queue(queue);
-  json.field("exclusive", queue.exclusive()).field("type", "classic");
+  const auto type = queue.arguments().find("x-queue-type");
+  json.field("exclusive", queue.exclusive());
+  json.field("type", type == queue.arguments().end() ? "classic" : type->second.string_value());
   json.field("node", queue.node()).field("shard", queue.shard());
   if (queried) json.field("state", queue.available() ? "running" : "down");
   if (!queue.available()) return json.end_object().take();

@@ -157,6 +157,7 @@ Reply put_queue(Call& call) {
   declare.set_durable(members.boolean("durable", true));
   declare.set_auto_delete(members.boolean("auto_delete", false));
   *declare.mutable_arguments() = members.fields("arguments");
+  declare.set_ignore_unknown_arguments(true);
   SEGUE_RETURN_IF_ERROR(members.status());
   if (declare.name().empty()) return bad_request("the queue needs a name");
   return change(call, request);

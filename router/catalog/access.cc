@@ -66,7 +66,8 @@ class PermissionCheck {
   PermissionCheck& publish(const std::string& to, const std::string& key) {
     const bool to_any =
         !to.empty() || key.empty() || may_write_to_every_queue(users_, user_, vhost_);
-    return to_any ? exchange(Right::kWrite, to) : queue(Right::kWrite, key);
+    return to_any ? exchange(Right::kWrite, to)
+                  : queue(Right::kWrite, std::string(addressed_queue(key)));
   }
   /// These check that the user has any right on the object. The result does not reveal whether the
   /// object exists.
@@ -129,9 +130,10 @@ bool has_secret_name(const CatalogState& catalog, const std::string& vhost,
 /// received a request. A queue with bindings is a subscription, which must not accept messages that
 /// bypass its exchanges.
 bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
-                         const v1::MessageHeader& header) {
-  return header.exchange().empty() && has_secret_name(catalog, vhost, header.routing_key()) &&
-         catalog.bindings_to(vhost, header.routing_key()).empty();
+                         const std::string& exchange, const std::string& key) {
+  if (!exchange.empty()) return false;
+  const std::string queue(addressed_queue(key));
+  return has_secret_name(catalog, vhost, queue) && catalog.bindings_to(vhost, queue).empty();
 }
 
 template <typename BindingRequest>
@@ -160,12 +162,16 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
                                              const v1::MessageHeader& header) {
   if (user.empty()) return nullptr;
   const Users& users = catalog.users();
-  Status status;
-  if (!targets_reply_queue(catalog, vhost, header) || !has_any_pattern(users, user, vhost)) {
-    status = PermissionCheck(users, user, vhost)
-                 .publish(header.exchange(), header.routing_key())
-                 .status();
-  }
+  PermissionCheck rights(users, user, vhost);
+  const auto check_key = [&](const std::string& key) {
+    if (!targets_reply_queue(catalog, vhost, header.exchange(), key) ||
+        !has_any_pattern(users, user, vhost)) {
+      rights.publish(header.exchange(), key);
+    }
+  };
+  check_key(header.routing_key());
+  for (const std::string& key : header.extra_routing_keys()) check_key(key);
+  Status status = rights.status();
   const std::string& claimed_user = header.properties().user_id();
   if (status.is_ok() && !claimed_user.empty() && claimed_user != user &&
       !users.is_administrator(user)) {

@@ -18,6 +18,10 @@ constexpr std::size_t kMaxCachedTargets = 512 << 10;
 constexpr std::size_t kMaxRoutes = 16 << 10;
 constexpr std::size_t kMaxRouteKey = 512;
 
+bool in_route_order(const Route::Target& a, const Route::Target& b) {
+  return a.shard != b.shard ? a.shard < b.shard : a.queue < b.queue;
+}
+
 }  // namespace
 
 CatalogView::CatalogView(const LoopTime& time, Duration leader_timeout)
@@ -161,23 +165,44 @@ std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::str
   return routes_[route_key_] = std::move(route);
 }
 
+std::shared_ptr<const Route> CatalogView::route(std::string_view vhost,
+                                                const v1::MessageHeader& header) {
+  auto first = route(vhost, header.exchange(), {header.routing_key(), header.properties()});
+  if (header.extra_routing_keys().empty() || !first->status) return first;
+  auto all = std::make_shared<Route>(*first);
+  std::vector<Route::Target> merged;
+  for (const std::string& key : header.extra_routing_keys()) {
+    const auto next = route(vhost, header.exchange(), {key, header.properties()});
+    if (next == first) continue;
+    merged.clear();
+    std::ranges::set_union(all->targets, next->targets, std::back_inserter(merged), in_route_order);
+    all->targets.swap(merged);
+    all->required_index = std::max(all->required_index, next->required_index);
+  }
+  return all;
+}
+
+Result<const v1::ExchangeDefinition*> CatalogView::entry_exchange(std::string_view vhost,
+                                                                  std::string_view name) const {
+  const v1::ExchangeDefinition* exchange = state_.find_exchange(vhost, name);
+  if (exchange == nullptr) return Status(Code::kNotFound, "no exchange " + in_quotes(name));
+  if (!exchange->internal()) return exchange;
+  return Status(
+      Code::kAccessRefused,
+      fmt::format("exchange {} is internal: it accepts messages only from other exchanges",
+                  in_quotes(name)));
+}
+
 std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::string_view exchange,
                                                   const RoutedMessage& message, bool& cacheable) {
   auto route = std::make_shared<Route>();
-  const v1::ExchangeDefinition* definition = state_.find_exchange(vhost, exchange);
-  if (definition == nullptr) {
-    route->status = Status(Code::kNotFound, "no exchange " + in_quotes(exchange));
-    return route;
-  }
-  if (definition->internal()) {
-    route->status =
-        Status(Code::kAccessRefused,
-               fmt::format("exchange {} is internal: it accepts messages only from other exchanges",
-                           in_quotes(exchange)));
+  const Result<const v1::ExchangeDefinition*> definition = entry_exchange(vhost, exchange);
+  if (!definition) {
+    route->status = definition.status();
     return route;
   }
   std::vector<QueueId> queues;
-  cacheable = compiled_.match(*definition, message, queues);
+  cacheable = compiled_.match(**definition, message, queues);
   // Many routing keys may lead to the same queues, for example through a fanout exchange.
   if (last_route_ != nullptr && queues == last_queues_) return last_route_;
   route->targets.reserve(queues.size());
@@ -187,10 +212,7 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
     route->targets.push_back({queue, ShardId(static_cast<std::uint16_t>(found->shard()))});
     route->required_index = std::max(route->required_index, required_index_for(queue));
   }
-  std::sort(route->targets.begin(), route->targets.end(),
-            [](const Route::Target& a, const Route::Target& b) {
-              return a.shard != b.shard ? a.shard < b.shard : a.queue < b.queue;
-            });
+  std::ranges::sort(route->targets, in_route_order);
   last_queues_ = std::move(queues);
   last_route_ = route;
   return route;

@@ -91,6 +91,11 @@ class CatalogView final : private CatalogState::Listener {
 
   std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
                                      const RoutedMessage& message);
+  /// Like the function above, but returns the union of the routes of all the header's keys.
+  std::shared_ptr<const Route> route(std::string_view vhost, const v1::MessageHeader& header);
+  /// Returns the exchange, or the error that a publish to it gets.
+  Result<const v1::ExchangeDefinition*> entry_exchange(std::string_view vhost,
+                                                       std::string_view name) const;
   /// Returns the route if route() has cached it, or null. A cached route does not depend on the
   /// message's properties.
   std::shared_ptr<const Route> cached_route(std::string_view vhost, std::string_view exchange,

@@ -22,6 +22,14 @@ void ExclusiveQueues::on_session_ended(SessionId session) {
   }
 }
 
+bool ExclusiveQueues::is_deleting_for(SessionId session) const {
+  for (const auto& [id, deletion] : deletions_) {
+    const v1::QueueDefinition* const queue = lookup_.catalog().state().find_queue(id);
+    if (queue != nullptr && queue->owner().session_id() == session.value) return true;
+  }
+  return false;
+}
+
 void ExclusiveQueues::on_queue_created(const v1::QueueDefinition& queue) {
   // The session that owns an exclusive queue may have closed while its declare was in flight.
   // Adding an entry to deletions_ makes on_tick() delete the queue.

@@ -26,6 +26,7 @@ class ExclusiveQueues {
   void on_catalog_replaced();
   void on_tick();
 
+  bool is_deleting_for(SessionId session) const;
   std::size_t retained_count() const { return deletions_.size(); }
 
  private:

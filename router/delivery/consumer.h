@@ -27,6 +27,8 @@ struct Consumer {
   ConsumerId id;  // identifies the consumer to nodes
   SessionId session;
   std::uint64_t number = 0;  // identifies the consumer to the client
+  std::string tag;
+  bool direct_reply = false;  // needs no permission on its queue
   QueueId queue;
   const ShardRoute* route = nullptr;
   v1::Subscribe subscribe;

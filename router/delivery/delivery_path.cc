@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <limits>
 
+#include "common/base/utf8.h"
+#include "common/protocol/reply_queue.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -17,6 +19,7 @@ namespace {
 constexpr std::size_t kMaxUnsettledGets = 65536;
 // Limits how many of a session's acks, rejects and requeues may be awaiting a node's confirmation.
 constexpr std::size_t kMaxSettleConfirms = 65536;
+constexpr std::size_t kMaxTagBytes = 255;
 
 v1::Error stale_error() {
   return make_error(Code::kShardUnavailable, "",
@@ -49,7 +52,7 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
                       "consumer argument 'x-priority' must be a 32-bit integer");
       }
       subscription.set_priority(static_cast<std::int32_t>(number));
-    } else {
+    } else if (!consume.ignore_unknown_arguments()) {
       return Status(Code::kPreconditionFailed,
                     fmt::format("unknown consumer argument {}; supported arguments are "
                                 "x-consumer-timeout, x-priority",
@@ -163,6 +166,9 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   consumer->id = ConsumerId(next_id_++);
   consumer->session = session.id();
   consumer->number = consume.consumer();
+  consumer->tag = consume.tag().substr(0, kMaxTagBytes);
+  while (!is_utf8(consumer->tag)) consumer->tag.pop_back();
+  consumer->direct_reply = is_reply_queue(consume.queue());
   consumer->queue = QueueId(queue.id());
   consumer->route = &route;
   subscription.set_queue_id(queue.id());
@@ -173,6 +179,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   subscription.set_exclusive(consume.exclusive());
   subscription.set_window_bytes(next_window_bytes(session));
   subscription.set_session(session.id().value);
+  subscription.set_counts_headers(session.identity().is_amqp);
   consumer->subscribe = std::move(subscription);
   consumer->on_subscribed = std::move(callback);
   consumer->deadline = time_.now + subscribe_timeout_;
@@ -232,19 +239,18 @@ void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callb
   consumer->on_cancelled = std::move(callback);
   consumer->state = Consumer::State::kCancelling;
   unsubscribe(*consumer->route, consumer->id, false);
-  fence_cancel(*consumer);
+  after_deliveries(*consumer, [this, id = consumer->id] { cancelled(id); });
 }
 
-// Completes a cancellation once the consumer's last delivery has arrived. Sends the node a status
-// request as a barrier: its reply arrives after all earlier deliveries.
-void DeliveryPath::fence_cancel(Consumer& consumer) {
+// Sends the node a status request as a barrier: its reply arrives after all earlier deliveries.
+void DeliveryPath::after_deliveries(const Consumer& consumer, std::function<void()> done) {
   v1::QueueRequest request;
   request.set_queue_id(consumer.queue.value);
   request.mutable_status();
   NodeRequests::Options options;
   options.no_timeout = true;
   requests_.send(*consumer.route, std::move(request), {}, options,
-                 [this, id = consumer.id](v1::QueueReply&, const SharedBytes&) { cancelled(id); });
+                 [done = std::move(done)](v1::QueueReply&, const SharedBytes&) { done(); });
 }
 
 void DeliveryPath::cancelled(ConsumerId id) {
@@ -319,12 +325,15 @@ void DeliveryPath::qos(Session& session, const v1::Qos& qos, const Callback& cal
   }
   consumer->subscribe.set_prefetch_count(qos.prefetch_count());
   consumer->subscribe.set_prefetch_bytes(qos.prefetch_bytes());
+  consumer->subscribe.set_paused(qos.paused());
   if (consumer->state == Consumer::State::kSubscribed) {
     v1::ConsumerCommand command;
     command.set_consumer(consumer->id.value);
     command.mutable_set_prefetch()->set_prefetch_count(qos.prefetch_count());
     command.mutable_set_prefetch()->set_prefetch_bytes(qos.prefetch_bytes());
+    command.mutable_set_prefetch()->set_paused(qos.paused());
     routes_.send(*consumer->route, std::move(command));
+    if (qos.paused()) return after_deliveries(*consumer, [callback] { callback(nullptr); });
   }
   callback(nullptr);
 }
@@ -355,14 +364,14 @@ void DeliveryPath::recheck_access(Session& session) {
   if (state == nullptr) return;
   const auto check = [&](QueueId id) {
     const v1::QueueDefinition* queue = catalog_.state().find_queue(id);
-    if (queue == nullptr || queue->name() == session.reply_queue().name) return Status::ok();
+    if (queue == nullptr) return Status::ok();
     return check_read_access(catalog_.state().users(), session.user(), *queue);
   };
   for (auto next = state->by_number.begin(); next != state->by_number.end();) {
     // Advance first, because ended() erases the entry.
     const Consumer& consumer = *find((next++)->second);
     const Status allowed = check(consumer.queue);
-    if (allowed) continue;
+    if (allowed || consumer.direct_reply) continue;
     unsubscribe(*consumer.route, consumer.id, true);
     ended(consumer.id, make_error(allowed, catalog_.queue_name(consumer.queue)));
   }

@@ -109,7 +109,7 @@ class DeliveryPath {
   /// Completes the Consume request when the node first confirms the subscription.
   void subscribed(Consumer& consumer);
   void deliver(Consumer& consumer, v1::NodeDelivery& delivery, const SharedBytes& bodies);
-  void fence_cancel(Consumer& consumer);
+  void after_deliveries(const Consumer& consumer, std::function<void()> done);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
   /// Removes a cancelled consumer, but remembers any delivery tags that a node disconnect

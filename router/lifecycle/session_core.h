@@ -67,6 +67,11 @@ class SessionCore {
     if (draining_ && !session.identity().management) return;
     paths_.publish.on_publish(session, batch, std::move(bodies));
   }
+  /// Returns the error that a message with this header is certain to be rejected with, if any.
+  std::optional<v1::Error> check_publish(const Session& session,
+                                         const v1::MessageHeader& header) const {
+    return paths_.publish.check_header(session, header);
+  }
   void settle(Session& session, const v1::Settle& settle) {
     paths_.delivery.on_settle(session, settle);
   }
@@ -79,6 +84,10 @@ class SessionCore {
 
   // ---- closing
 
+  /// Returns true until an ended session has been destroyed and its exclusive queues are deleted.
+  bool is_releasing(SessionId id) const {
+    return sessions_.contains(id) || paths_.exclusive.is_deleting_for(id);
+  }
   void on_tick();
   /// Destroys the sessions that are marked as ended.
   void end_iteration();

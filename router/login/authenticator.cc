@@ -46,6 +46,7 @@ Authenticator::Authenticator(bool require_login, const CatalogView& catalog,
 
 void Authenticator::log_in(SessionId id, Credentials credentials, Callback callback) {
   if (!require_login_ && catalog_.state().users().count() == 0) return callback(std::string());
+  if (credentials.has_certificate) return callback(check_certificate_user(id, credentials));
   if (const Status possible = check_possible(credentials); !possible) return callback(possible);
   const bool trusted = cache_.matches_trusted(credentials, hash_of(credentials.user));
   const bool paused = !throttle_.rank(credentials, time_.now);
@@ -53,6 +54,17 @@ void Authenticator::log_in(SessionId id, Credentials credentials, Callback callb
                                time_.now + kMaxWaitForVerification});
   if (trusted) return accept(id);
   if (!paused) serve_waiting();
+}
+
+Result<std::string> Authenticator::check_certificate_user(SessionId id,
+                                                          const Credentials& credentials) {
+  const bool known = catalog_.state().users().find(credentials.user) != nullptr;
+  log_.audit(known ? "audit_login" : "audit_login_failed",
+             {{"user", credentials.user}, {"address", credentials.address}, {"session", id}});
+  if (known) return credentials.user;
+  return Status(Code::kAccessRefused,
+                fmt::format("the client certificate names {}, which is not a user",
+                            in_quotes(credentials.user)));
 }
 
 Status Authenticator::check_possible(const Credentials& credentials) const {

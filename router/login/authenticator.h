@@ -45,6 +45,7 @@ class Authenticator {
   struct Verification;
 
   /// Refuses attempts that cannot succeed, whichever user they name.
+  Result<std::string> check_certificate_user(SessionId id, const Credentials& credentials);
   Status check_possible(const Credentials& credentials) const;
   /// Returns the user's password hash, or "" for an unknown user.
   std::string hash_of(const std::string& user) const;

@@ -9,6 +9,8 @@ struct Credentials {
   std::string user;
   std::string password;
   std::string address;  // the client's IP address, or "local"
+  /// True if a verified client certificate names the user. The password is then not used.
+  bool has_certificate = false;
 };
 
 }  // namespace segue::router

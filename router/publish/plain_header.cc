@@ -7,6 +7,7 @@
 #include "common/protocol/message_ids.h"
 #include "common/protocol/reply_queue.h"
 #include "common/protocol/wire_scan.h"
+#include "common/routing/exchange_router.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::router {
@@ -58,9 +59,10 @@ bool is_plain_value(std::uint64_t tag, std::string_view bytes, std::uint64_t /*n
 bool is_plain_entry(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
   if (tag == tag_of(wire::kMapValueField, wire::kLength)) return all_fields(bytes, is_plain_value);
   if (tag != tag_of(wire::kMapKeyField, wire::kLength) || !is_utf8(bytes)) return false;
-  // The router checks the deduplication id, and removes forged dead-letter history.
-  return !bytes.starts_with("x-") ||
-         (bytes != kDeduplicationHeader && bytes.find("-death") == std::string_view::npos);
+  // The router checks the deduplication id, applies a delay, and removes forged dead-letter
+  // history.
+  return !bytes.starts_with("x-") || (bytes != kDeduplicationHeader && bytes != kDelayHeader &&
+                                      bytes.find("-death") == std::string_view::npos);
 }
 
 bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
@@ -77,6 +79,7 @@ bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t 
     case tag_of(Properties::kDeliveryModeFieldNumber, wire::kVarint):
     case tag_of(Properties::kPriorityFieldNumber, wire::kVarint):
     case tag_of(Properties::kTimestampMsFieldNumber, wire::kVarint):
+    case tag_of(Properties::kAmqpEncodingFieldNumber, wire::kLength):
       return true;
     case tag_of(Properties::kHeadersFieldNumber, wire::kLength):
       return all_fields(bytes, is_plain_entry);

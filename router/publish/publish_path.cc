@@ -24,7 +24,8 @@ namespace {
 // The maximum nesting depth of a message header. It must stay well below Protobuf's parsing limit
 // of 100, because delivery wraps the header in four more levels.
 constexpr int kMaxHeaderNesting = 64;
-constexpr std::size_t kMaxHeaderBytes = 64 << 10;
+// Each of a header's keys is routed separately.
+constexpr int kMaxExtraRoutingKeys = 256;
 // Limits the memory used to route a batch whose messages go to different queues. Such a batch is
 // routed in chunks of about this many (message, queue) pairs.
 constexpr std::size_t kMaxListedTargets = 256 << 10;
@@ -72,6 +73,21 @@ bool add_queue_name(std::vector<std::string>& queues, const std::string& name) {
   return true;
 }
 
+/// Turns the header x-delay into a delay if the exchange asks for that. Returns true if it did.
+bool apply_delay_header(const CatalogState& catalog, const std::string& vhost,
+                        v1::MessageHeader& header) {
+  const auto& fields = header.properties().headers();
+  const auto found = fields.empty() ? fields.end() : fields.find(std::string(kDelayHeader));
+  if (found == fields.end()) return false;
+  const v1::ExchangeDefinition* const exchange = catalog.find_exchange(vhost, header.exchange());
+  const std::int64_t delay = found->second.has_string_value()
+                                 ? parse_expiration(found->second.string_value()).value_or(0)
+                                 : found->second.int_value();
+  if (exchange == nullptr || exchange->type() != kDelayedExchangeType || delay <= 0) return false;
+  header.mutable_properties()->set_delay_ms(std::min<std::int64_t>(delay, kMaxExpirationMs));
+  return true;
+}
+
 std::uint64_t count_of(const v1::Range& range) {
   return range.last() - range.first() + 1;
 }
@@ -104,6 +120,17 @@ PublishLedger::Options PublishPath::ledger_options(const Session::Identity& iden
 }
 
 // ---- incoming batches
+
+std::optional<v1::Error> PublishPath::check_header(const Session& session,
+                                                   const v1::MessageHeader& header) const {
+  const std::string& vhost = session.identity().vhost;
+  if (const auto refusal = publish_refusal(catalog_.state(), session.user(), vhost, header)) {
+    return make_error(refusal->status, header.exchange());
+  }
+  const auto exchange = catalog_.entry_exchange(vhost, header.exchange());
+  if (!exchange && catalog_.complete()) return make_error(exchange.status(), header.exchange());
+  return bad_property(header.properties());
+}
 
 void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies) {
   const std::size_t body_bytes = bodies.size();
@@ -146,11 +173,12 @@ bool PublishPath::read_headers(Incoming& incoming) {
   incoming.headers.resize(headers.size());
   std::map<std::size_t, std::string> replacements;
   const std::string& vhost = incoming.session.identity().vhost;
+  const std::uint64_t max_bytes = incoming.session.identity().max_header_bytes;
   // Set if the previous header's result depends only on these fields.
   std::optional<RoutingFields> previous;
   for (std::size_t i = 0; i < headers.size(); ++i) {
     const auto plain =
-        headers[i].size() <= kMaxHeaderBytes ? scan_plain_header(headers[i]) : std::nullopt;
+        headers[i].size() <= max_bytes ? scan_plain_header(headers[i]) : std::nullopt;
     if (plain && plain == previous) {
       incoming.headers[i] = incoming.headers[i - 1];
       continue;
@@ -159,7 +187,7 @@ bool PublishPath::read_headers(Incoming& incoming) {
         plain ? catalog_.cached_route(vhost, plain->exchange, plain->routing_key) : nullptr;
     previous = route != nullptr ? plain : std::nullopt;
     if (route != nullptr) {
-      parsed_header_.clear_properties();
+      parsed_header_.Clear();
       parsed_header_.mutable_exchange()->assign(plain->exchange);
       parsed_header_.mutable_routing_key()->assign(plain->routing_key);
       parsed_header_.set_mandatory(plain->mandatory);
@@ -172,21 +200,20 @@ bool PublishPath::read_headers(Incoming& incoming) {
     }
     Header& header = incoming.headers[i];
     header.mandatory = parsed_header_.mandatory();
-    header.too_large = headers[i].size() > kMaxHeaderBytes;
+    header.too_large = headers[i].size() > max_bytes ||
+                       parsed_header_.extra_routing_keys_size() > kMaxExtraRoutingKeys;
+    if (header.too_large) parsed_header_.clear_extra_routing_keys();
     // Rejections repeat the name for each message. A longer name matches no exchange either way.
     header.exchange = parsed_header_.exchange().substr(0, kMaxNameBytes + 1);
     header.bad_property = bad_property(parsed_header_.properties()).has_value();
     header.route =
         publish_refusal(catalog_.state(), incoming.session.user(), vhost, parsed_header_);
     if (header.route != nullptr) continue;
-    if (rewrite_header(incoming.session, header)) {
-      replacements[i] = parsed_header_.SerializeAsString();
-    }
-    header.route =
-        route != nullptr
-            ? std::move(route)
-            : catalog_.route(vhost, header.exchange,
-                             {parsed_header_.routing_key(), parsed_header_.properties()});
+    bool changed = rewrite_header(incoming.session, header);
+    header.route = route != nullptr ? std::move(route) : catalog_.route(vhost, parsed_header_);
+    changed |= !parsed_header_.extra_routing_keys().empty();
+    parsed_header_.clear_extra_routing_keys();
+    if (changed) replacements[i] = parsed_header_.SerializeAsString();
     if (i == 0 || header.route != incoming.headers[i - 1].route) {
       incoming.route_bytes += header.route->targets.size() * sizeof(Route::Target);
       if (incoming.route_bytes > max_fan_out_bytes_) return true;  // the batch will be rejected
@@ -215,9 +242,11 @@ bool PublishPath::read_headers(Incoming& incoming) {
 }
 
 bool PublishPath::rewrite_header(Session& session, Header& header) {
-  const bool removed = remove_untrusted_deaths(catalog_.state().users(), session.user(),
-                                               session.identity().vhost, parsed_header_);
-  if (!is_reply_queue(parsed_header_.properties().reply_to())) return removed;
+  const std::string& vhost = session.identity().vhost;
+  bool changed =
+      remove_untrusted_deaths(catalog_.state().users(), session.user(), vhost, parsed_header_);
+  changed |= apply_delay_header(catalog_.state(), vhost, parsed_header_);
+  if (!is_reply_queue(parsed_header_.properties().reply_to())) return changed;
   header.no_reply_queue = session.reply_queue().name.empty();
   parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);
   return true;
@@ -345,8 +374,11 @@ bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
   } else if (header.too_large) {
     ledger.reject(
         seq, seq, cost,
-        make_error(Code::kContentTooLarge, header.exchange,
-                   fmt::format("the message's header has more than {} bytes", kMaxHeaderBytes)),
+        make_error(
+            Code::kContentTooLarge, header.exchange,
+            fmt::format(
+                "the message's header has more than {} bytes or more than {} extra routing keys",
+                incoming.session.identity().max_header_bytes, kMaxExtraRoutingKeys)),
         {});
   } else if (!header.route->status.is_ok()) {
     const Status& status = header.route->status;
@@ -384,6 +416,8 @@ void PublishPath::reject_reply_to(Incoming& incoming, std::uint32_t message) {
 }
 
 void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
+  // RabbitMQ confirms earlier unroutable messages before it returns this one.
+  if (incoming.session.identity().is_amqp) flush(incoming.session);
   v1::RouterFrame frame;
   v1::Return& returned = *frame.mutable_return_message();
   returned.set_seq(incoming.first_seq + message);

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -35,6 +36,9 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Returns the publish flow-control limits for a new session.
   PublishLedger::Options ledger_options(const Session::Identity& identity) const;
 
+  /// Returns the error that on_publish() is certain to reject a message with, if there is one.
+  std::optional<v1::Error> check_header(const Session& session,
+                                        const v1::MessageHeader& header) const;
   /// Handles a Publish frame. Closes the session on a protocol violation.
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
   void on_confirms(Node& node, const v1::ShardConfirms& confirms);

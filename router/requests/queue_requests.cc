@@ -95,14 +95,15 @@ void QueueRequestsPath::cancel_delayed(const RequestContext& context,
 }
 
 void QueueRequestsPath::consume(const RequestContext& context, Session& session,
-                                const v1::Consume& request) {
-  const v1::QueueDefinition* queue = usable(context, request.queue());
+                                const v1::Consume& request, const std::string& name) {
+  const v1::QueueDefinition* queue = usable(context, name);
   if (queue == nullptr) return;
   deliveries_.consume(session, request, *queue,
-                      [context, number = request.consumer()](const v1::Error* error) {
+                      [context, name, number = request.consumer()](const v1::Error* error) {
                         if (error != nullptr) return context.fail(*error);
                         v1::Reply reply;
                         reply.mutable_consume_ok()->set_consumer(number);
+                        reply.mutable_consume_ok()->set_queue(name);
                         context.reply(std::move(reply));
                       });
 }

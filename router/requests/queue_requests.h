@@ -18,7 +18,9 @@ class QueueRequestsPath {
   void status(const RequestContext& context, const v1::QueueStatus& request);
   void browse(const RequestContext& context, const v1::Browse& request);
   void cancel_delayed(const RequestContext& context, const v1::CancelDelayed& request);
-  void consume(const RequestContext& context, Session& session, const v1::Consume& request);
+  /// `name` differs from the request's queue only for direct reply-to.
+  void consume(const RequestContext& context, Session& session, const v1::Consume& request,
+               const std::string& name);
   void cancel(const RequestContext& context, Session& session, const v1::Cancel& request);
   void qos(const RequestContext& context, Session& session, const v1::Qos& request);
   void get(const RequestContext& context, Session& session, const v1::Get& request);

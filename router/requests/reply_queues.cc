@@ -19,14 +19,14 @@ void ReplyQueues::consume(const RequestContext& context, Session& session, v1::C
         Code::kAccessRefused, request.queue(),
         "the session is already starting a reply consumer; wait for that request to finish"));
   }
-  if (!queue.name.empty()) {
-    request.set_queue(queue.name);
-    request.set_exclusive(true);
-    return queues_.consume(context, session, request);
-  }
-  queue.declaring = true;
+  // A second consumer on the reply queue would take some of the replies.
+  request.set_exclusive(true);
+  if (!queue.name.empty()) return queues_.consume(context, session, request, queue.name);
+  const bool per_consumer = session.identity().is_amqp;
+  queue.declaring = !per_consumer;
   v1::QueueDeclare declare;
   declare.set_exclusive(true);
+  declare.set_auto_delete(per_consumer);
   const RequestContext declare_context(
       context.session(), context.vhost(), context.provisional_login(),
       [this, context, request](v1::Reply& declared, const SharedBytes&, bool) mutable {
@@ -42,12 +42,9 @@ void ReplyQueues::on_declared(const RequestContext& context, v1::Consume& reques
   if (session == nullptr || session->ended()) return context.done();
   session->reply_queue().declaring = false;
   if (declared.has_error()) return context.fail(declared.error());
-  session->reply_queue().name = declared.queue_declare_ok().name();
-  request.set_queue(declared.queue_declare_ok().name());
-  // Consume exclusively, because a second consumer on the reply queue would take some of the
-  // replies.
-  request.set_exclusive(true);
-  queues_.consume(context, *session, request);
+  const std::string& name = declared.queue_declare_ok().name();
+  if (!session->identity().is_amqp) session->reply_queue().name = name;
+  queues_.consume(context, *session, request, name);
 }
 
 }  // namespace segue::router

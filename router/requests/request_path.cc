@@ -83,7 +83,7 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       if (is_reply_queue(request.consume().queue())) {
         return replies_.consume(context, session, *request.mutable_consume());
       }
-      return queues_.consume(context, session, request.consume());
+      return queues_.consume(context, session, request.consume(), request.consume().queue());
     case v1::Request::kCancel:
       return queues_.cancel(context, session, request.cancel());
     case v1::Request::kQos:

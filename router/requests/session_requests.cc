@@ -45,6 +45,7 @@ v1::SessionDescription SessionRequests::describe(const Session& session) const {
   description.set_vhost(session.identity().vhost);
   description.set_address(session.identity().address);
   description.set_protocol(session.identity().protocol);
+  description.set_channels(static_cast<std::uint32_t>(session.output().channel_count()));
   description.set_opened_ms(session.opened_ms());
   description.set_consumers(static_cast<std::uint32_t>(delivery_.consumer_count(session)));
   description.set_unconfirmed(session.ledger()->unconfirmed());
@@ -107,6 +108,7 @@ void SessionRequests::list_consumers(const RequestContext& context,
     v1::ConsumerDescription& description = *page.add_consumers();
     description.set_id(consumer->id.value);
     description.set_consumer(consumer->number);
+    description.set_tag(consumer->tag);
     *description.mutable_session() = describe(*sessions_.find(consumer->session));
     description.set_queue(state.find_queue(consumer->queue)->name());
     description.set_prefetch_count(settings.prefetch_count());

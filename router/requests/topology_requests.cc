@@ -56,6 +56,8 @@ void TopologyRequests::exchange_declare(const RequestContext& context,
   exchange.set_auto_delete(request.auto_delete());
   exchange.set_internal(request.internal());
   exchange.mutable_arguments()->swap(*request.mutable_arguments());
+  operation.mutable_declare_exchange()->set_ignore_unknown_arguments(
+      request.ignore_unknown_arguments());
   change(context, std::move(operation));
 }
 
@@ -87,6 +89,8 @@ void TopologyRequests::queue_declare(const RequestContext& context, v1::QueueDec
   queue.mutable_arguments()->swap(*request.mutable_arguments());
   if (request.exclusive()) *queue.mutable_owner() = lookup_.owner(context.session());
   operation.mutable_declare_queue()->set_update(request.update());
+  operation.mutable_declare_queue()->set_ignore_unknown_arguments(
+      request.ignore_unknown_arguments());
   change(context, std::move(operation), [this, context](const v1::CatalogOutcome& outcome) {
     v1::QueueDeclareOk declared;
     declared.set_created(outcome.created());

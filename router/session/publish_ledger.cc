@@ -44,6 +44,15 @@ Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::u
   return Status::ok();
 }
 
+bool PublishLedger::has_room(std::uint32_t count, std::uint64_t cost,
+                             std::uint64_t batch_bytes) const {
+  if (unconfirmed_ == 0) return true;
+  const std::uint64_t credit = granted_bytes_ - published_bytes_;
+  return unconfirmed_ + count <= options_.max_unconfirmed && cost <= credit &&
+         batch_bytes_ + batch_bytes <= options_.max_batch_bytes &&
+         options_.credit_bytes - credit < options_.window_bytes;
+}
+
 void PublishLedger::refund(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost) {
   unconfirmed_ -= last_seq - first_seq + 1;
   granted_bytes_ += cost;

@@ -46,6 +46,9 @@ class PublishLedger {
   /// which case the caller must close the session.
   Status admit(std::uint64_t first_seq, std::uint32_t count, std::uint64_t cost,
                std::uint64_t batch_bytes);
+  /// Returns true if admit() would accept such a batch, and the publish window is not used up. Any
+  /// batch has room while nothing is unconfirmed.
+  bool has_room(std::uint32_t count, std::uint64_t cost, std::uint64_t batch_bytes) const;
 
   /// These three functions record an outcome for the next Confirm frame, and allow the client to
   /// send `cost` more bytes. Each sequence number must be confirmed or rejected exactly once.

@@ -30,9 +30,14 @@ class Session {
     /// prefixed with the user name, if any.
     std::string producer_id;
     std::string address = {};  // the client's IP address, or "local"
-    /// True for the session of one management API request. It starts without a virtual host, is not
-    /// listed, and counts towards no limit on sessions.
+    /// True for the session of one management API request or password check. It starts without a
+    /// virtual host, is not listed, and counts towards no limit on sessions.
     bool management = false;
+    /// An AMQP session has one reply queue per reply consumer, and repeats a header in each
+    /// delivery.
+    bool is_amqp = false;
+    /// Limits the serialized header of a published message.
+    std::uint64_t max_header_bytes = 64 << 10;
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;

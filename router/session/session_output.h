@@ -32,8 +32,10 @@ class SessionOutput {
 
   /// Reports that the login waits for the catalog, for at most `limit`.
   virtual void on_login_delayed(Duration /*limit*/) {}
-  /// Returns the memory used by output that the client has not read yet.
+  /// Returns the memory used by output that the client has not read yet, and by any other buffers
+  /// of the protocol.
   virtual std::uint64_t unsent_bytes() const { return 0; }
+  virtual std::size_t channel_count() const { return 1; }
   /// Returns how long the client tolerates silence from the router.
   virtual Duration heartbeat() const { return Duration::max(); }
 };

@@ -68,7 +68,7 @@ def make_certificate(directory, name):
 
 
 class Cluster:
-    """Routers r1, r2, ... and nodes n1, n2, ..., whose HTTP listeners use free loopback ports.
+    """Routers r1, r2, ... and nodes n1, n2, ..., whose AMQP and HTTP listeners use free loopback ports.
 
     `settings` is merged into the configuration, and `router` into each router's entry. Edit
     `config` and call write_config() to change the file later. With `replicas`, the cluster is
@@ -87,11 +87,11 @@ class Cluster:
         def entry(name):
             return {"id": name, "endpoint": f"{prefix}-{name}", "metrics_listen": "127.0.0.1:0"}
 
+        listeners = {"http_listen": "127.0.0.1:0", "amqp_listen": "127.0.0.1:0"}
         self.config = {
             "cluster": "test",
             "shards": 8,
-            "routers": [entry(f"r{i + 1}") | {"http_listen": "127.0.0.1:0"} | (router or {})
-                        for i in range(routers)],
+            "routers": [entry(f"r{i + 1}") | listeners | (router or {}) for i in range(routers)],
             "nodes": [entry(f"n{i + 1}") for i in range(nodes)],
             "storage": {"data_dir": str(directory / "data"), "wal_file_bytes": "4MiB",
                         "wal_reserve_bytes": "4MiB", "segment_bytes": "1MiB",
@@ -209,8 +209,8 @@ class Cluster:
         return eventually(find)
 
     def address(self, name="r1", listener="http"):
-        """Returns the host:port of a process's http, https or metrics listener."""
-        return self.wait_for_log(name, rf"http_listening listener={listener} address=(\S+)\n")[1]
+        """Returns the host:port of a process's http, https, amqp, amqps or metrics listener."""
+        return self.wait_for_log(name, rf"_listening listener={listener} address=(\S+)\n")[1]
 
     def api(self, method, path, body=None, status=None, router="r1", **options):
         """Calls /api/`path`. Asserts `status`, by default any success, and returns the response."""

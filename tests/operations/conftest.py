@@ -2,6 +2,7 @@
 
 import pytest
 
+from amqp_client import Connection
 from cluster import Cluster
 
 
@@ -30,3 +31,17 @@ def cluster(make_cluster):
 def replicated(make_cluster):
     """Three nodes that each have a replica of every shard, and their etcd server."""
     return make_cluster(nodes=3, replicas=3, settings={"shards": 4})
+
+
+@pytest.fixture
+def connect(cluster):
+    """Returns a function that opens an AMQP connection to `cluster`."""
+    return lambda **options: Connection(cluster.address(listener="amqp"), **options)
+
+
+@pytest.fixture
+def channel(connect):
+    """An AMQP channel that has declared the durable queue "q"."""
+    opened = connect().channel()
+    opened.declare("q")
+    return opened

@@ -118,7 +118,8 @@ def test_malformed_requests_get_json_errors(cluster):
     ]:
         answered, body = exchange_bytes(cluster, request)
         assert (answered, sorted(body)) == (status, ["error", "reason"]), request[:60]
-    for body in ("{", "[]", "[" * 1000, '{"durable": 1}', '{"arguments": 1}', '{"arguments": {"x": 1}}'):
+    for body in ("{", "[]", "[" * 1000, '{"durable": 1}', '{"arguments": 1}',
+                 '{"arguments": {"x-expires": 0}}'):
         cluster.api("PUT", "queues/%2F/q", body, 400)
     assert "memory" in cluster.api("PUT", "queues/%2F/q", "[" + "0," * (4 << 20), 503).json["reason"]
     assert cluster.get("queues") == []

@@ -120,7 +120,7 @@ def test_queues_are_searched_sorted_and_paged(cluster, console):
 def test_queue_actions(cluster, console):
     console.open("queues")
     console.click("Add queue")
-    console.submit(name="jobs", arguments="x-nonsense=1", error="x-nonsense")
+    console.submit(name="jobs", arguments="x-max-length=-1", error="x-max-length")
     console.submit(arguments="x-max-length=100")
     assert cluster.get("queues/%2F/jobs")["arguments"] == {"x-max-length": 100}
 

@@ -1,0 +1,51 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <unordered_map>
+
+#include "common/net/connection_guard.h"
+#include "http/stream.h"
+#include "router/amqp/context.h"
+
+namespace segue::router::amqp {
+
+class Connection;
+
+/// Serves AMQP 0-9-1 on streams that the caller has accepted. Translates between that protocol and
+/// the session core. Not thread-safe.
+class AmqpServer final : private ConnectionGuard::Host {
+ public:
+  /// The references must outlive this object.
+  AmqpServer(Options options, SessionCore& core, const CatalogView& catalog, const LoopTime& time,
+             Logger& log);
+  ~AmqpServer() override;
+
+  void set_limits(const LimitsConfig& limits) { services_.options.limits = limits; }
+  /// Sets the number of file descriptors that connections may use.
+  void set_max_connections(std::size_t count) { guard_.set_max_connections(count); }
+
+  void on_event(http::StreamEvent& event);
+  void on_tick();
+  /// Serves the connections that have work. Returns true if it may have used the session core,
+  /// which must then finish the loop iteration again.
+  bool end_iteration();
+
+  std::size_t connection_count() const { return connections_.size(); }
+
+ private:
+  using Id = ConnectionGuard::Id;
+
+  std::uint64_t arrived_bytes(Id id) override;
+  std::uint64_t resident_bytes() override { return 0; }
+  void evict(Id id, std::string_view reason) override;
+
+  Services services_;
+  ConnectionGuard guard_;
+  std::set<Id> runnable_;
+  std::set<Id> releasing_;
+  std::unordered_map<Id, std::unique_ptr<Connection>> connections_;
+};
+
+}  // namespace segue::router::amqp

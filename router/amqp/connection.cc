@@ -1,0 +1,376 @@
+#include "router/amqp/connection.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "common/base/utf8.h"
+#include "router/amqp/errors.h"
+#include "router/base/errors.h"
+
+namespace segue::router::amqp {
+
+namespace {
+
+// The largest frame before connection.tune-ok.
+constexpr std::size_t kHandshakeFrameMax = 8192;
+// How far the socket is read ahead of the frames that have been handled.
+constexpr std::uint64_t kMinReadAhead = 16 << 10;
+constexpr std::uint64_t kMaxReadAhead = 512 << 10;
+// Input pauses above these amounts. Deliveries do not count, because a client that blocks in a
+// write would never read them.
+constexpr std::uint64_t kMaxQueuedBytes = 1 << 20;
+constexpr std::uint64_t kMaxUnwrittenReplies = 4 << 20;
+// The most output that may stay queued after the session has ended. No budget covers it.
+constexpr std::uint64_t kMaxOutputAfterSession = 64 << 10;
+// Limits each step of closing that waits for the client or for the catalog leader.
+constexpr Duration kCloseStepTimeout = std::chrono::seconds(5);
+
+}  // namespace
+
+Connection::Connection(Services& services, std::uint64_t id, std::shared_ptr<http::Stream> stream,
+                       std::string address, std::function<void()> on_work)
+    : services_(services),
+      id_(id),
+      stream_(std::move(stream)),
+      on_work_(std::move(on_work)),
+      context_(services, *this) {
+  context_.client.credentials.address = std::move(address);
+  tuning_.frame_max = kHandshakeFrameMax;
+  tuning_.heartbeat_seconds = 0;
+  allow_input();
+}
+
+void Connection::on_stream_event(http::StreamEvent& event) {
+  using Type = http::StreamEvent::Type;
+  if (event.type == Type::kData) {
+    last_input_at_ = services_.time.now;
+    input_.add(std::move(event.text));
+    context_.link.on_memory_changed();
+  } else if (event.type == Type::kWritten) {
+    written_ += event.bytes;
+  } else if (event.type == Type::kSecured) {
+    certificate_name_ = std::move(event.text);
+  } else if (event.type == Type::kClosed) {
+    if (!event.text.empty()) {
+      services_.log.info("tls_handshake_failed", {{"address", address()}, {"reason", event.text}});
+    }
+    disconnected_ = true;
+    context_.delivering = false;
+    context_.output.mute();
+  }
+  wake();
+}
+
+void Connection::on_tick() {
+  if (state_ == State::kClosed) return;
+  const TimePoint now = services_.time.now;
+  if (state_ > State::kOpen || !context_.sleeping.empty()) wake();
+  context_.runnable.merge(context_.sleeping);
+  context_.sleeping.clear();
+  if (tuning_.heartbeat_seconds == 0 || state_ > State::kDraining) return;
+  const Duration interval = std::chrono::seconds(tuning_.heartbeat_seconds);
+  // The client's heartbeats cannot arrive while the socket is not read.
+  if (input_.received() >= allowed_ || state_ == State::kDraining) last_input_at_ = now;
+  if (now - last_input_at_ > 2 * interval) {
+    const std::string text =
+        fmt::format("the client sent nothing for {} s", 2 * tuning_.heartbeat_seconds);
+    if (!context_.failure) context_.failure = {Status(Code::kConnectionForced, text), {}, true};
+    wake();
+  } else if (now - last_output_at_ >= interval / 2 && unwritten_bytes() == 0) {
+    context_.output.heartbeat();
+    wake();
+  }
+}
+
+void Connection::poll() {
+  services_.publishes.forget();
+  context_.link.on_written(written_);
+  for (bool progress = true; progress;) {
+    for (SessionLink::Event& event : context_.link.take_events()) {
+      if (state_ != State::kClosed) on_session_event(event);
+    }
+    context_.batches.flush();
+    progress = read_input();
+    progress |= channels_.run();
+    context_.batches.flush();
+    context_.link.flush_settlements();
+    continue_closing();
+    // Waiting for publishes can take long, and other consumers need the messages meanwhile.
+    if (!context_.delivering) channels_.stop_consuming(state_ > State::kOpen);
+    context_.link.flush_settlements();
+    progress |= context_.link.has_events();
+  }
+  send_output();
+  allow_input();
+  input_.compact();
+  context_.link.on_memory_changed();
+}
+
+std::uint64_t Connection::memory_bytes() const {
+  return input_.memory_bytes() + unwritten_bytes() + context_.batches.memory_bytes() +
+         channels_.memory_bytes();
+}
+
+// ---- session events
+
+void Connection::on_session_event(SessionLink::Event& event) {
+  const v1::RouterFrame& frame = event.frame;
+  if (frame.has_hello_ok()) return on_session_opened();
+  if (frame.has_close()) return on_session_closed(frame.close());
+  if (frame.has_blocked() || frame.has_unblocked()) return on_blocked(frame);
+  channels_.on_event(event);
+}
+
+void Connection::on_session_opened() {
+  if (state_ == State::kAuthenticating) {
+    context_.link.drop({});
+    const Tuning offer;
+    context_.output.method(0, MethodId::kConnectionTune,
+                           {offer.channel_max, offer.frame_max, offer.heartbeat_seconds});
+    enter(State::kAwaitingTuneOk);
+  } else if (state_ == State::kOpening) {
+    context_.client.credentials.password.clear();
+    context_.output.method(0, MethodId::kConnectionOpenOk, {""});
+    has_opened_ = true;
+    enter(State::kOpen);
+  }
+}
+
+void Connection::on_session_closed(const v1::Close& close) {
+  const auto code = static_cast<Code>(close.code());
+  // The last confirms precede the close.
+  channels_.run();
+  if (state_ == State::kAuthenticating && code == Code::kAccessRefused) {
+    context_.fail(Status(code, fmt::format("Login was refused using authentication mechanism {}. "
+                                           "For details see the broker logfile.",
+                                           context_.client.mechanism)));
+  } else if (state_ == State::kOpening && code < Code::kShardUnavailable) {
+    context_.fail(Status(Code::kNotAllowed, close.text()), MethodId::kConnectionOpen);
+  } else {
+    context_.fail(Status(code, close.text()));
+  }
+}
+
+void Connection::on_blocked(const v1::RouterFrame& frame) {
+  const bool was_blocked = !blocked_shards_.empty();
+  blocked_shards_.insert(frame.blocked().shards().begin(), frame.blocked().shards().end());
+  for (const std::uint32_t shard : frame.unblocked().shards()) blocked_shards_.erase(shard);
+  if (!context_.client.accepts_blocked || was_blocked != blocked_shards_.empty()) return;
+  if (was_blocked) return context_.output.method(0, MethodId::kConnectionUnblocked);
+  std::string reason = frame.blocked().reason().substr(0, 255);
+  while (!is_utf8(reason)) reason.pop_back();
+  context_.output.method(0, MethodId::kConnectionBlocked, {reason});
+}
+
+// ---- input
+
+bool Connection::wants_input() const {
+  if (state_ == State::kClosing) return awaits_close_ok_;
+  if (context_.failure || state_ == State::kAuthenticating || state_ == State::kOpening ||
+      state_ > State::kOpen) {
+    return false;
+  }
+  const std::uint64_t limit = kMaxUnwrittenReplies + context_.link.unwritten_delivery_bytes();
+  return !context_.batches.stalled() && context_.queued_bytes < kMaxQueuedBytes &&
+         (disconnected_ || unwritten_bytes() < limit);
+}
+
+bool Connection::read_input() {
+  if (state_ == State::kAwaitingHeader) return read_protocol_header();
+  bool progress = false;
+  while (wants_input()) {
+    const Result<std::optional<Frame>> frame = input_.next(tuning_.frame_max);
+    if (!frame) {
+      context_.fail(frame.status());
+      awaits_close_ok_ = false;
+    } else if (*frame) {
+      on_frame(**frame);
+    } else if (disconnected_ && state_ != State::kClosing) {
+      enter(State::kDraining);
+    } else {
+      break;
+    }
+    progress = true;
+  }
+  return progress;
+}
+
+bool Connection::read_protocol_header() {
+  const std::optional<std::string_view> header = input_.take(kProtocolHeader.size());
+  if (!header && !disconnected_) return false;
+  // Some clients announce version 0-9 in its older spelling.
+  if (header == kProtocolHeader || header == std::string_view("AMQP\1\1\0\x09", 8)) {
+    write_start(context_.output, services_.options, !certificate_name_.empty());
+    enter(State::kAwaitingStartOk);
+    return true;
+  }
+  if (header) context_.output.protocol_header();
+  enter(State::kClosed);
+  return false;
+}
+
+void Connection::on_frame(const Frame& frame) {
+  if (frame.channel != 0) {
+    if (state_ == State::kClosing) return;
+    if (state_ != State::kOpen) {
+      return context_.fail(Status(Code::kChannelError, "the connection is not open yet"));
+    }
+    if (frame.channel <= tuning_.channel_max) return channels_.on_frame(frame);
+    return context_.fail(
+        Status(Code::kNotAllowed, fmt::format("channel {} is above the negotiated channel_max ({})",
+                                              frame.channel, tuning_.channel_max)),
+        MethodId::kChannelOpen);
+  }
+  if (frame.type == Frame::Type::kHeartbeat) return;
+  if (frame.type != Frame::Type::kMethod) {
+    return context_.fail(Status(kUnexpectedFrame, "channel 0 cannot carry content"));
+  }
+  const Result<Method> method = Method::parse(frame.payload);
+  if (!method) return context_.fail(method.status());
+  if (Status status = on_method(*method); !status) context_.fail(std::move(status), method->id());
+}
+
+Status Connection::on_method(const Method& method) {
+  using enum MethodId;
+  const auto is = [&](MethodId id, State state) { return method.id() == id && state_ == state; };
+  if (state_ == State::kClosing) {
+    // A client that closes at the same time takes the end of the stream as the answer.
+    if (method.id() == kConnectionClose || method.id() == kConnectionCloseOk)
+      awaits_close_ok_ = false;
+  } else if (method.id() == kConnectionClose) {
+    closed_by_client_ = true;
+    enter(State::kDraining);
+  } else if (is(kConnectionStartOk, State::kAwaitingStartOk)) {
+    enter(State::kAuthenticating);
+    SEGUE_RETURN_IF_ERROR(read_start_ok(method, certificate_name_, context_.client));
+    SEGUE_RETURN_IF_ERROR(services_.core.check_accepting());
+    log_in(/*only_authenticate=*/true);
+  } else if (is(kConnectionTuneOk, State::kAwaitingTuneOk)) {
+    SEGUE_ASSIGN_OR_RETURN(tuning, read_tune_ok(method));
+    tuning_ = tuning;
+    context_.output.set_frame_max(tuning.frame_max);
+    enter(State::kAwaitingOpen);
+  } else if (is(kConnectionOpen, State::kAwaitingOpen)) {
+    context_.client.vhost = method.bytes("virtual-host");
+    if (context_.client.vhost.empty() || !is_utf8(context_.client.vhost)) {
+      return Status(Code::kNotAllowed,
+                    fmt::format("no virtual host {}; in a URL, write the virtual host / as %2F",
+                                in_quotes(context_.client.vhost)));
+    }
+    SEGUE_RETURN_IF_ERROR(services_.core.check_accepting());
+    enter(State::kOpening);
+    log_in(/*only_authenticate=*/false);
+  } else if (is(kConnectionUpdateSecret, State::kOpen)) {
+    context_.output.method(0, kConnectionUpdateSecretOk);
+  } else {
+    return Status(Code::kChannelError, fmt::format("unexpected {} on channel 0", method.name()));
+  }
+  return {};
+}
+
+// AMQP reports a wrong password before the client names its virtual host. So a first session only
+// checks the credentials, and the login cache makes the second login cheap.
+void Connection::log_in(bool only_authenticate) {
+  const Client& client = context_.client;
+  const std::uint64_t frame_bytes = services_.options.limits.max_frame_bytes;
+  Session::Identity identity;
+  identity.protocol = "amqp";
+  identity.client_name = client.name;
+  identity.vhost = client.vhost;
+  identity.address = client.credentials.address;
+  identity.management = only_authenticate;
+  identity.is_amqp = true;
+  // A header that fills a frame can grow several times in the conversion.
+  identity.max_header_bytes = std::min(8 * Tuning().frame_max, frame_bytes / 2);
+  if (!only_authenticate) {
+    identity.producer_id = fmt::format("{}-{:x}", services_.options.producer_prefix, id_);
+  }
+  const std::chrono::seconds heartbeat(tuning_.heartbeat_seconds);
+  context_.link.open(std::move(identity), client.credentials,
+                     heartbeat.count() == 0 ? Duration::max() : Duration(heartbeat));
+}
+
+// ---- the socket
+
+void Connection::send_output() {
+  std::string bytes = context_.output.take();
+  if (bytes.empty()) return;
+  last_output_at_ = services_.time.now;
+  stream_->write(std::move(bytes));
+}
+
+void Connection::allow_input() {
+  if (state_ == State::kClosed) return;
+  const Session* const session = has_opened_ ? context_.link.session() : nullptr;
+  const std::uint64_t window =
+      std::clamp<std::uint64_t>(session == nullptr ? 0 : session->ledger()->options().window_bytes,
+                                kMinReadAhead, kMaxReadAhead);
+  const std::uint64_t needed = std::max<std::uint64_t>(window / 2, input_.awaited_bytes());
+  if (allowed_ >= input_.consumed() + needed) return;
+  allowed_ = input_.consumed() + std::max(window, needed);
+  stream_->read_until(allowed_);
+}
+
+// ---- closing
+
+void Connection::enter(State state) {
+  state_ = state;
+  entered_at_ = services_.time.now;
+  if (state > State::kOpen) context_.delivering = false;
+  if (state != State::kClosed) return;
+  context_.link.drop({});
+  input_.take(input_.received() - input_.consumed());
+  send_output();
+  context_.output.mute();
+  stream_->close();
+}
+
+void Connection::abort() {
+  stream_->abort();
+  if (state_ != State::kClosed) enter(State::kClosed);
+}
+
+void Connection::end_session(const Status& reason) {
+  context_.link.drop(reason);
+  // No budget covers this memory any more.
+  channels_.clear();
+  context_.batches.clear();
+  if (unwritten_bytes() > kMaxOutputAfterSession) abort();
+}
+
+void Connection::continue_closing() {
+  if (context_.failure && state_ <= State::kDraining) {
+    const auto& [error, cause, silent] = *context_.failure;
+    if (context_.link.id() == SessionId()) {
+      services_.log.info("client_refused", {{"code", error.code()}, {"reason", error.message()}});
+    }
+    const bool refused = state_ == State::kAuthenticating && error.code() == Code::kAccessRefused;
+    awaits_close_ok_ = !silent && (!refused || context_.client.accepts_login_failure);
+    if (awaits_close_ok_) context_.output.close(0, error, cause);
+    context_.output.mute();
+    enter(State::kClosing);
+    wake();
+  }
+  const auto overdue = [&] { return services_.time.now - entered_at_ >= kCloseStepTimeout; };
+  // Publishes that were received before the close are carried out.
+  if (state_ == State::kClosing &&
+      (context_.batches.empty() || context_.link.session() == nullptr)) {
+    end_session(context_.failure->error);
+    if (state_ != State::kClosed && (!awaits_close_ok_ || disconnected_ || overdue()))
+      enter(State::kClosed);
+  }
+  if (state_ == State::kDraining && channels_.idle() &&
+      (unwritten_bytes() <= kMaxOutputAfterSession || disconnected_ || overdue())) {
+    enter(State::kReleasing);
+    end_session(closed_by_client_ ? Status(Code::kOk, "closed by the client")
+                                  : Status(Code::kConnectionForced, "the connection ended"));
+  }
+  if (state_ == State::kReleasing &&
+      (disconnected_ || !context_.link.is_releasing() || overdue())) {
+    context_.output.method(0, MethodId::kConnectionCloseOk);
+    enter(State::kClosed);
+  }
+}
+
+}  // namespace segue::router::amqp

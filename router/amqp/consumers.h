@@ -1,0 +1,107 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "common/protocol/message_batch.h"
+#include "router/amqp/context.h"
+#include "router/amqp/delivery_tags.h"
+
+namespace segue::router::amqp {
+
+/// The consumers of one channel, and the prefetch limit that they share. Not thread-safe.
+///
+/// Nodes know only each consumer's own limit, so the consumers together can receive more than the
+/// shared limit. The excess waits here for a moment. If the client does not make room, the excess
+/// returns to its queues unflagged, and those consumers pause until there is room.
+class Consumers {
+ public:
+  /// The references must outlive this object.
+  Consumers(Context& context, ChannelNumber channel, DeliveryTags& tags)
+      : context_(context), channel_(channel), tags_(tags) {}
+
+  /// Implements basic.qos.
+  void set_prefetch(std::uint32_t count, bool global);
+  /// Returns the request that implements basic.consume, or the error that prevents it.
+  Status make_request(const Method& consume, const std::string& queue, v1::Request& request);
+  /// Registers the consumer that the request has started, and returns its tag.
+  const std::string& on_started(const Method& consume, const std::string& queue,
+                                const v1::ConsumeOk& started);
+  /// Returns the address of the direct reply-to consumer, or an empty string if there is none.
+  const std::string& reply_address() const { return reply_address_; }
+
+  /// These cancel consumers. They return true once that is complete. Otherwise the channel becomes
+  /// runnable later, and must call again.
+  bool cancel(std::string_view tag);
+  bool cancel_all();
+  /// Handles a cancellation by the broker.
+  void on_cancelled(std::uint64_t number);
+  /// Stops writing to the client, because the broker has closed the channel.
+  void mute() { muted_ = true; }
+
+  void on_delivery(v1::RawDeliver& delivery, const SharedBytes& bodies);
+  /// Returns true if settlements affect the shared limit, and must be followed by flush().
+  bool has_shared_limit() const { return shared_limit_ != 0; }
+  /// Writes or returns the waiting deliveries, and updates the limits on the nodes.
+  void flush();
+
+  std::uint64_t memory_bytes() const { return sizeof(Consumer) * 4 * consumers_.size(); }
+
+ private:
+  struct Consumer {
+    std::string tag;
+    bool no_ack;
+    bool reports_count;  // adds x-delivery-count, as a quorum queue does
+    std::uint32_t own_limit;
+    bool cancelling = false;
+    /// The number of limit changes that are not confirmed. Deliveries sent before a pause can
+    /// arrive until it is confirmed.
+    int updating = 0;
+  };
+  struct Delivery {
+    std::uint64_t consumer;
+    std::uint64_t first_tag;
+    MessageBatchPtr messages;
+    v1::RawDeliveryBatch flags;
+    TimePoint arrived;
+    std::uint32_t next = 0;  // the first message that is neither written nor released
+
+    bool redelivered(std::uint32_t message) const;
+    std::uint32_t delivery_count(std::uint32_t message) const;
+  };
+
+  std::string tag_for(const Method& consume, std::uint64_t number) const;
+  std::uint32_t node_limit(std::uint32_t own_limit) const;
+  std::uint64_t room() const;
+  bool can_request();
+  void write(Delivery& delivery, std::uint32_t count);
+  void write_waiting();
+  void release(const Delivery& delivery);
+  void update_limits();
+  void start_cancel(std::uint64_t number);
+  void remove(std::uint64_t number);
+
+  Context& context_;
+  const ChannelNumber channel_;
+  DeliveryTags& tags_;
+  std::uint32_t own_limit_ = 0;  // for the consumers that start from now on; 0 means none
+  std::uint32_t shared_limit_ = 0;
+  std::map<std::uint64_t, Consumer> consumers_;  // by number
+  std::map<std::string, std::uint64_t, std::less<>> numbers_;
+  std::uint64_t reply_consumer_ = 0;
+  std::string reply_address_;
+  std::list<Delivery> waiting_;
+  std::set<std::uint64_t> paused_;
+  std::set<std::uint64_t> outdated_;  // consumers whose node has an old limit
+  std::size_t requests_ = 0;
+  bool muted_ = false;
+};
+
+/// Returns true if redeliveries from the queue have the header x-delivery-count.
+bool reports_delivery_count(const Context& context, const std::string& queue);
+
+}  // namespace segue::router::amqp

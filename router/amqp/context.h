@@ -1,0 +1,86 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "router/amqp/frames.h"
+#include "router/amqp/message_headers.h"
+#include "router/amqp/publish_batches.h"
+#include "router/amqp/session_link.h"
+
+namespace segue::router::amqp {
+
+struct Options {
+  AmqpConfig amqp;
+  LimitsConfig limits;
+  TimeoutsConfig timeouts;
+  std::string cluster;
+  /// Starts every producer id. Must be unique to this run of this router.
+  std::string producer_prefix;
+  bool replicated = false;
+};
+
+/// The objects that all connections of a router share.
+struct Services {
+  Options options;
+  SessionCore& core;
+  const CatalogView& catalog;
+  const LoopTime& time;
+  Logger& log;
+  PublishConverter publishes{core};
+  DeliveryConverter deliveries{};
+};
+
+/// The client's identity and capabilities, from the handshake.
+struct Client {
+  Credentials credentials;
+  std::string mechanism;
+  std::string name;
+  std::string vhost;
+  bool accepts_cancel = false;
+  bool accepts_blocked = false;
+  bool accepts_login_failure = false;
+  /// True if every basic.qos of this client limits the whole channel.
+  bool always_global_qos = false;
+};
+
+/// An error and the method that caused it.
+struct Failure {
+  Status error;
+  MethodId cause = MethodId::kNone;
+  /// True if the socket is closed without connection.close.
+  bool silent = false;
+};
+
+/// The state that a connection shares with its channels.
+struct Context {
+  Context(Services& shared, SessionLink::Owner& owner)
+      : services(shared),
+        link(shared.core, shared.options.limits, owner),
+        batches(shared.core, shared.options.limits, link) {}
+
+  /// Makes the connection close with `error`, unless it has already failed.
+  void fail(Status error, MethodId cause = MethodId::kNone) {
+    if (!failure) failure = Failure{std::move(error), cause};
+  }
+
+  Services& services;
+  Client client;
+  FrameWriter output;
+  SessionLink link;
+  PublishBatches batches;
+  std::optional<Failure> failure;
+  /// False once the connection has begun to close.
+  bool delivering = true;
+  std::map<std::uint64_t, ChannelNumber> consumer_channels;  // by consumer number
+  /// The channels to run in this loop iteration, and those to run at the next tick.
+  std::set<ChannelNumber> runnable;
+  std::set<ChannelNumber> sleeping;
+  /// The size of the methods that wait for an earlier method of their channel.
+  std::uint64_t queued_bytes = 0;
+};
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,58 @@
+#include "router/amqp/delivery_tags.h"
+
+#include <optional>
+
+namespace segue::router::amqp {
+
+std::uint64_t DeliveryTags::add(std::uint64_t consumer, NumberRange tags, bool needs_ack) {
+  const std::uint64_t first = last_tag_ + 1;
+  last_tag_ += tags.count();
+  if (!needs_ack) return first;
+  open_.emplace_hint(open_.end(), last_tag_, Run{consumer, tags, last_tag_});
+  if (consumer != 0) prefetched_ += tags.count();
+  return first;
+}
+
+bool DeliveryTags::mark(std::uint64_t tag, bool multiple, v1::Outcome outcome) {
+  auto end = open_.end();
+  std::optional<Run> head;
+  if (tag != 0 || !multiple) {
+    end = open_.lower_bound(tag);
+    if (end == open_.end() || end->first - tag >= end->second.tags.count()) return false;
+    // Split the run after `tag`.
+    Run& tail = end->second;
+    const std::uint64_t own_tag = tail.tags.last - (tail.last_tag - tag);
+    head = Run{tail.consumer, {tail.tags.first, own_tag}, tag, outcome};
+    tail.tags.first = own_tag + 1;
+    if (tail.last_tag == tag) end = open_.erase(end);
+  }
+  if (multiple) {
+    for (auto run = open_.begin(); run != end; run = open_.erase(run)) {
+      marked_.emplace_back(run->second).outcome = outcome;
+    }
+  } else if (head->tags.count() > 1) {
+    open_.emplace(tag - 1, Run{head->consumer, {head->tags.first, head->tags.last - 1}, tag - 1});
+    head->tags.first = head->tags.last;
+  }
+  if (head) marked_.push_back(*head);
+  return true;
+}
+
+void DeliveryTags::unmark() {
+  for (const Run& run : std::exchange(marked_, {})) open_.emplace(run.last_tag, run);
+}
+
+std::vector<DeliveryTags::Run> DeliveryTags::take_unmarked() {
+  std::vector<Run> runs;
+  for (const auto& [last_tag, run] : std::exchange(open_, {})) runs.push_back(run);
+  return forget(std::move(runs));
+}
+
+std::vector<DeliveryTags::Run> DeliveryTags::forget(std::vector<Run> runs) {
+  for (const Run& run : runs) {
+    if (run.consumer != 0) prefetched_ -= run.tags.count();
+  }
+  return runs;
+}
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "common/base/range_set.h"
+#include "segue/v1/types.pb.h"
+
+namespace segue::router::amqp {
+
+/// Maps a channel's delivery tags to the session's, which count separately for each consumer.
+/// Consumer 0 stands for basic.get. Not thread-safe.
+class DeliveryTags {
+ public:
+  /// Deliveries that are consecutive on the channel and for their consumer.
+  struct Run {
+    std::uint64_t consumer;
+    NumberRange tags;        // the consumer's
+    std::uint64_t last_tag;  // the channel's
+    v1::Outcome outcome = v1::OUTCOME_UNSPECIFIED;
+  };
+
+  /// Assigns channel tags to deliveries, and returns the first one.
+  std::uint64_t add(std::uint64_t consumer, NumberRange tags, bool needs_ack);
+
+  /// Sets the outcome of `tag` and, with `multiple`, of all lower tags. With `multiple`, tag 0
+  /// stands for all. Returns false, without any effect, if the tag is unknown or already marked.
+  bool mark(std::uint64_t tag, bool multiple, v1::Outcome outcome);
+  /// Removes and returns the marked deliveries.
+  std::vector<Run> take_marked() { return forget(std::exchange(marked_, {})); }
+  void unmark();
+  /// Removes and returns the deliveries that are not marked.
+  std::vector<Run> take_unmarked();
+
+  /// Returns the number of deliveries to consumers that have not been taken.
+  std::uint64_t prefetched() const { return prefetched_; }
+  std::uint64_t memory_bytes() const { return 2 * sizeof(Run) * (open_.size() + marked_.size()); }
+
+ private:
+  std::vector<Run> forget(std::vector<Run> runs);
+
+  std::uint64_t last_tag_ = 0;
+  std::map<std::uint64_t, Run> open_;  // by last_tag
+  std::vector<Run> marked_;
+  std::uint64_t prefetched_ = 0;
+};
+
+}  // namespace segue::router::amqp

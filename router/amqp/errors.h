@@ -1,0 +1,30 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "common/base/status.h"
+#include "segue/v1/types.pb.h"
+
+namespace segue::router::amqp {
+
+// The reply codes that the native protocol does not use.
+inline constexpr Code kCommandInvalid{503};
+inline constexpr Code kUnexpectedFrame{505};
+
+/// Returns true if an error with this code closes only its channel.
+bool is_channel_error(Code code);
+/// Returns true if a request that failed with this code may succeed when a node is back.
+bool is_temporary(Code code);
+
+/// Converts an error of the session core. Common errors get RabbitMQ's wording, because
+/// applications match on it.
+Status translate_error(const v1::Error& error, std::string_view vhost);
+
+/// Returns the reply code for a close method. Segue's own codes are replaced by AMQP's.
+Code reply_code(Code code);
+/// Returns the text for a close method, such as "NOT_FOUND - no queue 'q' in vhost '/'". It is
+/// valid UTF-8 and fits a short string.
+std::string reply_text(const Status& error);
+
+}  // namespace segue::router::amqp

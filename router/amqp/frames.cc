@@ -1,0 +1,110 @@
+#include "router/amqp/frames.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "router/amqp/errors.h"
+#include "router/amqp/wire.h"
+
+namespace segue::router::amqp {
+
+namespace {
+
+constexpr char kFrameEnd = '\xCE';
+
+}  // namespace
+
+void FrameReader::add(std::string bytes) {
+  received_ += bytes.size();
+  if (buffer_.empty()) {
+    buffer_ = std::move(bytes);
+  } else {
+    buffer_ += bytes;
+  }
+}
+
+std::optional<std::string_view> FrameReader::take(std::size_t count) {
+  if (buffer_.size() - position_ < count) return std::nullopt;
+  position_ += count;
+  return std::string_view(buffer_).substr(position_ - count, count);
+}
+
+Result<std::optional<Frame>> FrameReader::next(std::size_t frame_max) {
+  Reader reader(std::string_view(buffer_).substr(position_));
+  const auto type = static_cast<Frame::Type>(reader.number(1));
+  const auto channel = static_cast<ChannelNumber>(reader.number(2));
+  const std::uint64_t size = reader.number(4);
+  // Some clients let the payload alone reach frame_max, and RabbitMQ accepts that.
+  if (size > frame_max) {
+    return Status(Code::kFrameError, fmt::format("a frame has {} bytes, but frame_max is {}",
+                                                 size + kFrameOverhead, frame_max));
+  }
+  awaited_bytes_ = size + kFrameOverhead;
+  const std::string_view payload = reader.bytes(size);
+  const std::string_view end = reader.bytes(1);
+  if (!reader.ok()) return std::optional<Frame>();
+  if (end[0] != kFrameEnd) return Status(Code::kFrameError, "a frame has an invalid end marker");
+  if (type != Frame::Type::kMethod && type != Frame::Type::kHeader && type != Frame::Type::kBody &&
+      type != Frame::Type::kHeartbeat) {
+    return Status(Code::kFrameError, fmt::format("unknown frame type {}", static_cast<int>(type)));
+  }
+  position_ += std::exchange(awaited_bytes_, 0);
+  return std::optional(Frame{type, channel, payload});
+}
+
+void FrameReader::compact() {
+  if (position_ == 0) return;
+  std::string rest = buffer_.substr(std::exchange(position_, 0));
+  buffer_.swap(rest);
+}
+
+template <typename Write>
+void FrameWriter::frame(Frame::Type type, ChannelNumber channel, const Write& write_payload) {
+  if (muted_) return;
+  buffer_.push_back(static_cast<char>(type));
+  append_number(buffer_, channel, 2);
+  append_with_length(buffer_, write_payload);
+  buffer_.push_back(kFrameEnd);
+}
+
+void FrameWriter::protocol_header() {
+  buffer_ += kProtocolHeader;
+}
+
+void FrameWriter::heartbeat() {
+  frame(Frame::Type::kHeartbeat, 0, [] {});
+}
+
+void FrameWriter::method(ChannelNumber channel, MethodId id,
+                         std::initializer_list<Argument> arguments) {
+  frame(Frame::Type::kMethod, channel, [&] { append_method(buffer_, id, arguments); });
+}
+
+void FrameWriter::close(ChannelNumber channel, const Status& error, MethodId cause) {
+  method(channel, channel == 0 ? MethodId::kConnectionClose : MethodId::kChannelClose,
+         {static_cast<int>(reply_code(error.code())), reply_text(error), class_of(cause),
+          index_of(cause)});
+}
+
+void FrameWriter::content(ChannelNumber channel, std::string_view properties,
+                          std::string_view body) {
+  frame(Frame::Type::kHeader, channel, [&] {
+    append_number(buffer_, kBasicClass, 2);
+    append_number(buffer_, 0, 2);
+    append_number(buffer_, body.size(), 8);
+    buffer_ += properties;
+  });
+  while (!body.empty()) {
+    const std::string_view part = body.substr(0, frame_max_ - kFrameOverhead);
+    frame(Frame::Type::kBody, channel, [&] { buffer_ += part; });
+    body.remove_prefix(part.size());
+  }
+}
+
+std::string FrameWriter::take() {
+  taken_ += buffer_.size();
+  return std::exchange(buffer_, {});
+}
+
+}  // namespace segue::router::amqp

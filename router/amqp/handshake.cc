@@ -1,0 +1,107 @@
+#include "router/amqp/handshake.h"
+
+#include <fmt/core.h>
+
+#include "common/base/utf8.h"
+#include "common/catalog/password.h"
+#include "router/amqp/errors.h"
+#include "router/amqp/fields.h"
+#include "router/base/errors.h"
+
+namespace segue::router::amqp {
+
+namespace {
+
+constexpr std::uint64_t kMinFrameMax = 4096;
+
+const v1::FieldValue& field_of(const Fields& fields, const std::string& name) {
+  const auto found = fields.find(name);
+  return found == fields.end() ? v1::FieldValue::default_instance() : found->second;
+}
+
+std::string string_of(const Fields& fields, const std::string& name) {
+  const v1::FieldValue& value = field_of(fields, name);
+  return value.has_bytes_value() ? value.bytes_value() : value.string_value();
+}
+
+void read_client_properties(const Fields& properties, Client& client) {
+  const Fields& capabilities = field_of(properties, "capabilities").table_value().fields();
+  client.accepts_cancel = field_of(capabilities, "consumer_cancel_notify").bool_value();
+  client.accepts_blocked = field_of(capabilities, "connection.blocked").bool_value();
+  client.accepts_login_failure =
+      field_of(capabilities, "authentication_failure_close").bool_value();
+  const std::string product = string_of(properties, "product");
+  // Celery raises the prefetch of running consumers for each scheduled task, but sets `global` only
+  // if the broker's product is RabbitMQ.
+  client.always_global_qos = product == "py-amqp";
+  const std::string name = string_of(properties, "connection_name");
+  client.name = printable((name.empty() ? product : name).substr(0, kMaxShortString));
+}
+
+}  // namespace
+
+void write_start(FrameWriter& output, const Options& options, bool has_certificate) {
+  Fields properties;
+  Fields& capabilities = *properties["capabilities"].mutable_table_value()->mutable_fields();
+  for (const char* name : {"publisher_confirms", "exchange_exchange_bindings", "basic.nack",
+                           "consumer_cancel_notify", "connection.blocked", "consumer_priorities",
+                           "authentication_failure_close", "per_consumer_qos", "direct_reply_to"}) {
+    capabilities[name].set_bool_value(true);
+  }
+  properties["product"].set_string_value(options.amqp.product);
+  properties["version"].set_string_value(options.amqp.version);
+  properties["segue_version"].set_string_value(SEGUE_VERSION);
+  properties["cluster_name"].set_string_value(options.cluster);
+  properties["platform"].set_string_value("C++");
+  output.method(0, MethodId::kConnectionStart,
+                {0, 9, table_content(properties),
+                 has_certificate ? "PLAIN AMQPLAIN EXTERNAL" : "PLAIN AMQPLAIN", "en_US"});
+}
+
+Status read_start_ok(const Method& method, const std::string& certificate_name, Client& client) {
+  Fields properties;
+  SEGUE_RETURN_IF_ERROR(read_table(method.bytes("client-properties"), properties));
+  read_client_properties(properties, client);
+  client.mechanism = method.bytes("mechanism");
+  const std::string_view response = method.bytes("response");
+  Credentials& login = client.credentials;
+  if (client.mechanism == "PLAIN") {
+    const std::size_t user = response.find('\0') + 1;
+    const std::size_t end = response.find('\0', user);
+    if (end == std::string_view::npos) return Status(Code::kAccessRefused, "malformed response");
+    login.user = response.substr(user, end - user);
+    login.password = response.substr(end + 1);
+  } else if (client.mechanism == "AMQPLAIN") {
+    Fields fields;
+    SEGUE_RETURN_IF_ERROR(read_table(response, fields));
+    login.user = string_of(fields, "LOGIN");
+    login.password = string_of(fields, "PASSWORD");
+  } else if (client.mechanism == "EXTERNAL" && !certificate_name.empty()) {
+    login.user = certificate_name;
+    login.has_certificate = true;
+  } else {
+    return Status(kCommandInvalid,
+                  "unknown authentication mechanism " + in_quotes(client.mechanism));
+  }
+  if (is_utf8(login.user) &&
+      std::max(login.user.size(), login.password.size()) <= kMaxPasswordBytes)
+    return {};
+  return Status(Code::kAccessRefused, "the user name or the password is too long or not UTF-8");
+}
+
+Result<Tuning> read_tune_ok(const Method& method) {
+  const Tuning offer;
+  Tuning tuning{method.number("channel-max"), method.number("frame-max"),
+                method.number("heartbeat")};
+  if (tuning.channel_max == 0) tuning.channel_max = offer.channel_max;
+  if (tuning.frame_max == 0) tuning.frame_max = offer.frame_max;
+  if (tuning.channel_max > offer.channel_max) {
+    return Status(Code::kNotAllowed, fmt::format("channel_max is {}, but the limit is {}",
+                                                 tuning.channel_max, offer.channel_max));
+  }
+  if (tuning.frame_max >= kMinFrameMax && tuning.frame_max <= offer.frame_max) return tuning;
+  return Status(Code::kNotAllowed, fmt::format("frame_max is {}, but must be between {} and {}",
+                                               tuning.frame_max, kMinFrameMax, offer.frame_max));
+}
+
+}  // namespace segue::router::amqp

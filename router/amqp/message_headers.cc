@@ -1,0 +1,99 @@
+#include "router/amqp/message_headers.h"
+
+#include <fmt/core.h>
+
+#include "common/base/utf8.h"
+#include "common/protocol/reply_queue.h"
+#include "router/amqp/errors.h"
+#include "router/amqp/fields.h"
+#include "router/amqp/properties.h"
+#include "router/base/errors.h"
+
+namespace segue::router::amqp {
+
+namespace {
+
+Status refused_publish(std::string text) {
+  return Status(Code::kPreconditionFailed, std::move(text));
+}
+
+}  // namespace
+
+Result<std::string_view> PublishConverter::convert(const Sender& sender, const Method& publish,
+                                                   std::string_view properties) {
+  if (reusable_ && properties == properties_ && publish.bytes("exchange") == header_.exchange() &&
+      publish.bytes("routing-key") == header_.routing_key() &&
+      publish.flag("mandatory") == header_.mandatory()) {
+    return std::string_view(serialized_);
+  }
+  reusable_ = false;
+  SEGUE_RETURN_IF_ERROR(read_header(sender, publish, properties));
+  const bool wants_reply = is_reply_queue(header_.properties().reply_to());
+  if (wants_reply) {
+    if (sender.reply_address.empty()) return refused_publish("fast reply consumer does not exist");
+    header_.mutable_properties()->mutable_reply_to()->assign(sender.reply_address);
+  }
+  if (const auto error = core_.check_publish(sender.session, header_)) {
+    return translate_error(*error, sender.session.identity().vhost);
+  }
+  header_.SerializeToString(&serialized_);
+  properties_ = properties;
+  reusable_ = !wants_reply;
+  return std::string_view(serialized_);
+}
+
+Status PublishConverter::read_header(const Sender& sender, const Method& publish,
+                                     std::string_view properties) {
+  // Clear() on the header would free its properties.
+  header_.mutable_properties()->Clear();
+  header_.clear_extra_routing_keys();
+  header_.mutable_exchange()->assign(publish.bytes("exchange"));
+  header_.mutable_routing_key()->assign(publish.bytes("routing-key"));
+  header_.set_mandatory(publish.flag("mandatory"));
+  if (!is_utf8(header_.exchange()) || !is_utf8(header_.routing_key())) {
+    return refused_publish("the exchange name and the routing key must be UTF-8");
+  }
+  SEGUE_RETURN_IF_ERROR(read_properties(properties, *header_.mutable_properties()));
+  const std::string& user = header_.properties().user_id();
+  if (!user.empty() && user != sender.login) {
+    return refused_publish(fmt::format("user_id property set to {} but authenticated user was {}",
+                                       in_quotes(user), in_quotes(sender.login)));
+  }
+  return read_extra_keys();
+}
+
+Status PublishConverter::read_extra_keys() {
+  if (header_.properties().headers().empty()) return {};
+  v1::Properties& properties = *header_.mutable_properties();
+  for (const std::string name : {"CC", "BCC"}) {
+    const auto found = properties.headers().find(name);
+    if (found == properties.headers().end()) continue;
+    if (!found->second.has_array_value()) {
+      return refused_publish(fmt::format("the header {} must be an array of routing keys", name));
+    }
+    for (const v1::FieldValue& key : found->second.array_value().values()) {
+      if (key.has_string_value()) header_.add_extra_routing_keys(key.string_value());
+    }
+    if (name == "BCC") remove_header(properties, name);
+  }
+  return {};
+}
+
+DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
+                                                        std::uint32_t delivery_count) {
+  if (properties_.empty() || header != serialized_ || delivery_count != delivery_count_) {
+    serialized_ = header;
+    delivery_count_ = delivery_count;
+    // The publisher's router has checked that the header can be parsed.
+    if (!header_.ParseFromString(serialized_)) header_.Clear();
+    if (delivery_count > 0) {
+      (*header_.mutable_properties()->mutable_headers())["x-delivery-count"].set_int_value(
+          delivery_count);
+    }
+    properties_.clear();
+    append_properties(properties_, header_.properties());
+  }
+  return {header_.exchange(), header_.routing_key(), properties_};
+}
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,30 @@
+#pragma once
+
+// Converts between AMQP's property list (section 4.2.6.1) and Properties.
+//
+// Properties cannot represent everything, such as an empty property or the width of an integer
+// header. Properties.amqp_encoding therefore keeps a property list with the original bytes of just
+// those properties and headers. An original is used only while it still converts to the message's
+// current value. So dead-lettering can edit headers, and a native client cannot forge a property.
+
+#include <string>
+#include <string_view>
+
+#include "common/base/status.h"
+#include "segue/v1/types.pb.h"
+
+namespace segue::router::amqp {
+
+/// Reads property flags and their values into `properties`, which must be empty. Fails as
+/// read_value() does, and with PRECONDITION_FAILED for an empty or binary `expiration` and a
+/// binary `user-id`.
+Status read_properties(std::string_view list, v1::Properties& properties);
+
+/// Appends the property flags and values, with the headers in name order. Omits strings that do not
+/// fit a short string.
+void append_properties(std::string& to, const v1::Properties& properties);
+
+/// Removes a header together with its original bytes. Requires a result of read_properties().
+void remove_header(v1::Properties& properties, const std::string& name);
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,95 @@
+#include "router/amqp/publish_batches.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace segue::router::amqp {
+
+namespace {
+
+// A larger batch saves no further work, and delays its first message.
+constexpr std::uint64_t kMaxBatchBytes = 256 << 10;
+
+}  // namespace
+
+bool PublishBatches::fits(std::uint64_t bytes) const {
+  const auto count = static_cast<std::uint32_t>(open_.sizes_size());
+  return count < std::min(limits_.max_batch_messages, limits_.max_unconfirmed) &&
+         open_bytes_ + bytes <=
+             std::min({kMaxBatchBytes, limits_.max_frame_bytes, limits_.publish_credit_bytes});
+}
+
+void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::string_view header,
+                         std::string_view body) {
+  const std::uint64_t bytes = kMessageCost + header.size() + body.size();
+  if (!fits(bytes)) flush();
+  if (open_run_.unanswered > 0 && open_run_.channel != channel) {
+    runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
+  }
+  if (open_run_.unanswered == 0) open_run_ = {channel, next_seq_, number, 0};
+  ++open_run_.unanswered;
+  ++next_seq_;
+  if (open_.headers().empty() || *open_.headers().rbegin() != header) {
+    open_.add_headers(header.data(), header.size());
+  }
+  open_.add_header_index(static_cast<std::uint32_t>(open_.headers_size() - 1));
+  open_.add_sizes(static_cast<std::uint32_t>(body.size()));
+  open_bodies_ += body;
+  open_bytes_ += bytes;
+}
+
+void PublishBatches::flush() {
+  if (open_bytes_ > 0) {
+    runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
+    if (open_.headers_size() == 1) open_.clear_header_index();
+    Batch& batch = waiting_.emplace_back();
+    batch.count = static_cast<std::uint32_t>(open_.sizes_size());
+    batch.publish.set_first_seq(next_seq_ - batch.count);
+    // Release the buffers, because most connections are idle most of the time.
+    batch.publish.set_batch(std::exchange(open_, {}).SerializeAsString());
+    batch.bodies = SharedBytes::from(std::exchange(open_bodies_, {}));
+    waiting_bytes_ += batch.publish.batch().size() + batch.bodies.size();
+    open_bytes_ = 0;
+  }
+  for (; !waiting_.empty(); waiting_.pop_front()) {
+    Session* const session = link_.session();
+    auto& [publish, bodies, count] = waiting_.front();
+    if (session == nullptr || !core_.check_accepting() ||
+        !session->ledger()->has_room(count, bodies.size() + kMessageCost * count,
+                                     publish.batch().size())) {
+      return;
+    }
+    waiting_bytes_ -= publish.batch().size() + bodies.size();
+    publish.set_settled_below(runs_.begin()->second.first_seq);
+    core_.publish(*session, publish, std::move(bodies));
+  }
+}
+
+void PublishBatches::clear() {
+  waiting_.clear();
+  waiting_bytes_ = 0;
+  runs_.clear();
+}
+
+void PublishBatches::on_confirm(const v1::Confirm& confirm, const OnOutcome& on_outcome) {
+  for (const v1::Rejected& rejected : confirm.rejected())
+    report(rejected.seqs(), &rejected.error(), on_outcome);
+  for (const v1::Range& seqs : confirm.confirmed()) report(seqs, nullptr, on_outcome);
+}
+
+void PublishBatches::report(const v1::Range& seqs, const v1::Error* error,
+                            const OnOutcome& on_outcome) {
+  for (std::uint64_t seq = seqs.first(); seq <= seqs.last();) {
+    const auto found = runs_.lower_bound(seq);
+    SEGUE_CHECK(found != runs_.end() && found->second.first_seq <= seq);
+    Run& run = found->second;
+    const std::uint64_t count = std::min(found->first, seqs.last()) - seq + 1;
+    const std::uint64_t first = run.first_number + (seq - run.first_seq);
+    on_outcome(run.channel, {first, first + count - 1}, error);
+    SEGUE_CHECK(run.unanswered >= count);
+    if ((run.unanswered -= count) == 0) runs_.erase(found);
+    seq += count;
+  }
+}
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,57 @@
+// Fuzzes an AMQP connection, from its handshake on. The output must be valid frames, and no state
+// may remain once the client has disconnected.
+//
+// The input is a sequence of frames: u8 control, u8 channel, u8 payload size, payload. The low bits
+// of `control` are the frame type. Its high bit lets the node reply and time pass afterwards.
+#include "router/amqp/frames.h"
+#include "router/amqp/wire.h"
+#include "tests/fuzz/fuzzed_router.h"
+
+namespace {
+
+using segue::http::StreamEvent;
+namespace amqp = segue::router::amqp;
+
+class CheckedStream final : public segue::http::Stream {
+ public:
+  void read_until(std::uint64_t) override {}
+  void write(std::string bytes) override {
+    unreported += bytes.size();
+    amqp::FrameReader reader;
+    reader.add(std::move(bytes));
+    while (reader.consumed() < reader.received()) {
+      const amqp::Frame frame = reader.next(SIZE_MAX).value().value();
+      SEGUE_CHECK(frame.type != amqp::Frame::Type::kMethod || amqp::Method::parse(frame.payload));
+    }
+  }
+  void close() override {}
+  void abort() override {}
+
+  std::size_t unreported = 0;
+};
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
+  segue::fuzz::FuzzedRouter fuzzed;
+  const auto stream = std::make_shared<CheckedStream>();
+  const auto send = [&](StreamEvent event) { fuzzed.router.on_amqp_event(event); };
+  send({StreamEvent::Type::kOpened, 1, "127.0.0.1", 0, stream});
+  send({StreamEvent::Type::kData, 1, std::string(amqp::kProtocolHeader)});
+  for (amqp::Reader input({reinterpret_cast<const char*>(bytes), size}); !input.at_end();) {
+    const std::uint64_t control = input.number(1);
+    std::string frame(1, static_cast<char>(control & 15));
+    amqp::append_number(frame, input.number(1), 2);
+    amqp::append_long_string(frame, input.short_string());
+    send({StreamEvent::Type::kData, 1, frame + '\xCE'});
+    if ((control & 128) == 0) continue;
+    fuzzed.router.end_iteration();
+    send({StreamEvent::Type::kWritten, 1, {}, std::exchange(stream->unreported, 0)});
+    fuzzed.advance(std::chrono::milliseconds(100));
+  }
+  send({StreamEvent::Type::kClosed, 1});
+  fuzzed.advance({});
+  fuzzed.finish();
+  SEGUE_CHECK(fuzzed.router.amqp_connection_count() == 0);
+  return 0;
+}

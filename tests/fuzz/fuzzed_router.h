@@ -1,0 +1,159 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/random.h"
+#include "common/process/logging.h"
+#include "common/protocol/message_batch.h"
+#include "router/router.h"
+
+namespace segue::fuzz {
+
+class FakeClock final : public Clock {
+ public:
+  TimePoint now() const override { return time; }
+  std::int64_t wall_ms() const override { return 1'700'000'000'000; }
+
+  TimePoint time{std::chrono::seconds(1000)};
+};
+
+class Clients final : public router::ClientOutput {
+ public:
+  bool send(std::string_view, std::string header, const std::vector<SharedBytes>&, bool,
+            ZmqSocket::Bound) override {
+    v1::RouterFrame frame;
+    SEGUE_CHECK(frame.ParseFromString(header));
+    return true;
+  }
+};
+
+/// A fake node that confirms every publish, and has two messages for every new consumer and one for
+/// every get. It never replies to catalog requests.
+class Node final : public router::NodeChannel {
+ public:
+  void reset(const Status&) override {}
+  void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override {
+    std::uint64_t size = 0;
+    for (const SharedBytes& chunk : bodies) size += chunk.size();
+    for (const v1::ShardPublish& publish : frame.publishes().publishes()) {
+      replies_.emplace_back().mutable_confirms()->add_confirms()->set_batch_id(publish.batch_id());
+      SEGUE_CHECK(publish.body_bytes() <= size);
+      size -= publish.body_bytes();
+      v1::MessageBatch batch;
+      SEGUE_CHECK(batch.ParseFromString(publish.batch()));
+      header_ = batch.headers(0).SerializeAsString();
+    }
+    SEGUE_CHECK(size == 0);
+    for (const v1::ConsumerCommand& command : frame.consumers().commands()) {
+      if (!command.has_subscribe()) continue;
+      fill(*replies_.emplace_back().mutable_deliveries()->add_deliveries(), command.consumer(), 2);
+    }
+    for (const v1::PeerSettle& settle : frame.settles().settles()) {
+      if (settle.confirm_id() == 0) continue;
+      auto& event = *replies_.emplace_back().mutable_consumer_events()->add_events();
+      event.mutable_settle_ok()->set_confirm_id(settle.confirm_id());
+    }
+    for (const v1::QueueRequest& request : frame.queue_requests().requests()) {
+      v1::QueueReply& reply = *replies_.emplace_back().mutable_queue_replies()->add_replies();
+      reply.set_request_id(request.request_id());
+      if (request.has_get()) fill(*reply.mutable_delivery(), request.get().consumer(), 1);
+    }
+  }
+  void send_replies(router::Router& router) {
+    for (v1::NodeFrame& frame : std::exchange(replies_, {}))
+      (void)router.on_node_frame("n1", frame, {});
+  }
+
+ private:
+  /// The messages are empty, and have the last published header.
+  void fill(v1::NodeDelivery& delivery, std::uint64_t consumer, std::uint32_t count) const {
+    MessageBatchBuilder builder;
+    for (std::uint32_t i = 0; i < count; ++i) builder.add(header_, {});
+    v1::RawDeliveryBatch batch;
+    batch.set_messages(builder.take().batch);
+    delivery.set_consumer(consumer);
+    delivery.set_first_number(1);
+    delivery.set_count(count);
+    delivery.set_batch(batch.SerializeAsString());
+  }
+
+  std::vector<v1::NodeFrame> replies_;
+  std::string header_;
+};
+
+inline void create_cluster(router::Router& router) {
+  v1::NodeFrame frame;
+  v1::CatalogEntry& entry = *frame.mutable_catalog_feed()->add_entries();
+  entry.set_index(1);
+  v1::ClusterCreated& cluster = *entry.add_changes()->mutable_cluster_created();
+  cluster.set_cluster("fuzz");
+  cluster.set_shard_count(2);
+  for (std::uint32_t shard = 0; shard < 2; ++shard) {
+    v1::ShardPlacement& assigned = *entry.add_changes()->mutable_shard_assigned();
+    assigned.set_shard(shard);
+    assigned.set_node("n1");
+    v1::QueueDefinition& queue = *entry.add_changes()->mutable_queue_created();
+    queue.set_id(shard + 1);
+    queue.set_vhost("/");
+    queue.set_name(shard == 0 ? "a" : "b");
+    queue.set_shard(shard);
+    v1::BindingDefinition& binding = *entry.add_changes()->mutable_binding_created();
+    binding.set_number(shard + 1);
+    binding.set_vhost("/");
+    binding.set_exchange("amq.topic");
+    binding.set_queue(queue.name());
+    binding.set_routing_key(shard == 0 ? "#" : "x.*");
+  }
+  (void)router.on_node_frame("n1", frame, {});
+}
+
+/// A router with one fake node, which has the queues "a" and "b".
+struct FuzzedRouter {
+  FuzzedRouter() {
+    router.add_node("n1", "", node);
+    v1::PeerHelloOk hello;
+    hello.set_catalog_leader(true);
+    hello.set_publish_window_bytes(1 << 20);
+    router.on_node_up("n1", hello);
+    create_cluster(router);
+  }
+
+  static ClusterConfig make_config() {
+    ClusterConfig config;
+    config.cluster = "fuzz";
+    config.shards = 2;
+    config.routers.emplace_back().id = "r1";
+    return config;
+  }
+
+  /// Lets the node reply, and `elapsed` pass.
+  void advance(Duration elapsed) {
+    node.send_replies(router);
+    clock.time += elapsed;
+    router.on_tick();
+    router.end_iteration();
+  }
+  /// Checks that no state remains once the sessions have closed.
+  void finish() {
+    router.close_sessions();
+    node.send_replies(router);
+    router.on_node_down("n1", "the end");
+    advance(std::chrono::minutes(1));
+    SEGUE_CHECK(router.session_count() == 0);
+    SEGUE_CHECK(router.retained_count() == 0);
+  }
+
+  Clients clients;
+  Node node;
+  FakeClock clock;
+  SeededRandom random{1};
+  Logger log{null_log_sink(), clock, {LogLevel::kOff, 0}};
+  router::Router router{make_config(), "r1", clients, clock, random, log};
+};
+
+}  // namespace segue::fuzz
