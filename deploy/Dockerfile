@@ -25,8 +25,9 @@ COPY deploy/make-secrets.sh /etc/segue/
 RUN install -d -o segue -g segue -m 700 /etc/segue/secrets /backup
 USER segue
 VOLUME /var/lib/segue
-# By convention, routers listen on 5680 and nodes on 7101. The console is on 15672, and metrics on 15692.
-EXPOSE 5680 7101 15672 15692
+# By convention, routers listen on 5680 and nodes on 7101. AMQP is on 5672, the console on 15672, and
+# metrics on 15692.
+EXPOSE 5672 5680 7101 15672 15692
 # Makes `auto` the default memory_limit.
 ENV SEGUE_CONTAINER=1
 CMD ["segue", "--help"]

@@ -75,7 +75,7 @@ services:
   r1:
     <<: *process
     command: ["segue-router", "--config", "/etc/segue/config/cluster.ha.yaml", "--id", "r1"]
-    ports: ["127.0.0.1:5680:5680", "127.0.0.1:15672:15672"]
+    ports: ["127.0.0.1:5680:5680", "127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     networks: [clients, cluster]
     volumes:
       - ./config:/etc/segue/config:ro
@@ -83,7 +83,7 @@ services:
   r2:
     <<: *process
     command: ["segue-router", "--config", "/etc/segue/config/cluster.ha.yaml", "--id", "r2"]
-    ports: ["127.0.0.1:5681:5680", "127.0.0.1:15673:15672"]
+    ports: ["127.0.0.1:5681:5680", "127.0.0.1:5673:5672", "127.0.0.1:15673:15672"]
     networks: [clients, cluster]
     volumes:
       - ./config:/etc/segue/config:ro

@@ -2,7 +2,8 @@
 #   docker compose -f deploy/compose.yaml up --build
 #   docker compose -f deploy/compose.yaml exec r1 segue status
 # Messages live in the named volumes n1-data, n2-data and n3-data, and survive `down` (not `down -v`).
-# The console is at http://127.0.0.1:15672. The directory config/ is mounted in every container.
+# AMQP clients connect to 127.0.0.1:5672, and the console is at http://127.0.0.1:15672.
+# The directory config/ is mounted in every container.
 # The first start generates keys and a password in the volume `secrets`. To connect from outside the
 # containers, see docs/how-to/deploy-a-cluster.md.
 x-process: &process
@@ -37,7 +38,7 @@ services:
   r1:
     <<: *process
     command: ["segue-router", "--config", "/etc/segue/config/cluster.yaml", "--id", "r1"]
-    ports: ["127.0.0.1:5680:5680", "127.0.0.1:15672:15672"]
+    ports: ["127.0.0.1:5680:5680", "127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     networks: [clients, cluster]
     volumes:
       - ./config:/etc/segue/config:ro

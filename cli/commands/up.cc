@@ -34,6 +34,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
+constexpr std::uint16_t kAmqpPort = 5672;
 constexpr std::uint16_t kConsolePort = 15672;
 constexpr std::uint16_t kMetricsPort = 15692;
 
@@ -41,8 +42,9 @@ constexpr const char* kUpDescription =
     "Runs one router and several nodes on this machine until Ctrl-C, for development and testing. "
     "The data directory holds the data, the logs (logs/ID.log) and a generated cluster.yaml, and "
     "is kept between runs.\n\n"
-    "The web console and the HTTP API are at http://127.0.0.1:15672, and metrics are on the ports "
-    "from 15692. If such a port is in use, or --endpoint is given, a free port replaces it.\n\n"
+    "AMQP clients connect to 127.0.0.1:5672. The web console and the HTTP API are at "
+    "http://127.0.0.1:15672, and metrics are on the ports from 15692. If such a port is in use, or "
+    "--endpoint is given, a free port replaces it.\n\n"
     "--config runs every router and node in the file. Data then goes to storage.data_dir or "
     "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
     "Raising --nodes adds nodes, even while another `segue up` is running the cluster. With "
@@ -320,7 +322,8 @@ class UpCommand final : public Command {
     plan.replicas = static_cast<std::uint32_t>(*replicas_);
     if (etcd_) plan.etcd_url = etcd_->url();
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
-    plan.http_listen = http_.value_or(free_http_address(endpoint_ ? 0 : kConsolePort));
+    plan.http_listen = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
+    plan.amqp_listen = free_listen_address(endpoint_ ? 0 : kAmqpPort);
     plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
     const Result<std::string> yaml = cluster_yaml(plan);
     if (!yaml) return yaml.status();
@@ -440,7 +443,9 @@ class UpCommand final : public Command {
       address = found == std::string::npos ? "" : log.substr(start, log.find('\n', start) - start);
     }
     if (address.starts_with('*')) address.replace(0, 1, "127.0.0.1");
-    return address.empty() ? "" : (listener == "https" ? "https://" : "http://") + address + "/";
+    return address.empty()
+               ? ""
+               : fmt::format("{}://{}/", listener == "metrics" ? "http" : listener, address);
   }
 
   std::string console_line(const RouterConfig& router, const LocalCluster& cluster) const {
@@ -449,6 +454,14 @@ class UpCommand final : public Command {
     if (url.empty()) return "";
     const bool replaced = !config_ && !endpoint_ && !http_ && router.http_listen.ends_with(":0");
     return fmt::format("\nConsole: {}{}", url, replaced ? " (port 15672 is in use)" : "");
+  }
+
+  std::string amqp_line(const RouterConfig& router, const LocalCluster& cluster) const {
+    std::string url = listener_url(cluster, router.id, "amqp", router.amqp_listen);
+    if (url.empty()) url = listener_url(cluster, router.id, "amqps", router.amqps_listen);
+    if (url.empty()) return "";
+    const bool replaced = !config_ && !endpoint_ && router.amqp_listen.ends_with(":0");
+    return fmt::format("\nAMQP:    {}%2F{}", url, replaced ? " (port 5672 is in use)" : "");
   }
 
   void print_ready(Console& console, const ClusterConfig& config,
@@ -474,6 +487,7 @@ class UpCommand final : public Command {
     if (!endpoint_ && !config_ && router != kDefaultRouter) {
       out += " (port 5680 is in use)";
     }
+    out += amqp_line(config.routers.front(), cluster);
     out += console_line(config.routers.front(), cluster);
     if (login_refused_) {
       console.write(out + "\n\nPress Ctrl-C to stop the cluster.\n");

@@ -91,7 +91,7 @@ Result<std::vector<std::string>> new_node_ids(const std::string& data_dir,
 std::string metrics_entry(std::optional<std::uint16_t> first_port, unsigned long offset) {
   if (!first_port) return "";
   const auto port = static_cast<std::uint16_t>(*first_port == 0 ? 0 : *first_port + offset);
-  return fmt::format("    metrics_listen: {}\n", free_http_address(port));
+  return fmt::format("    metrics_listen: {}\n", free_listen_address(port));
 }
 
 Result<std::string> node_entries(const std::string& data_dir, const std::vector<std::string>& ids,
@@ -118,7 +118,7 @@ std::string free_router_endpoint() {
   return tcp_endpoint(port != 0 ? port : try_port(0));
 }
 
-std::string free_http_address(std::uint16_t port) {
+std::string free_listen_address(std::uint16_t port) {
   return fmt::format("127.0.0.1:{}", port == 0 ? 0 : try_port(port));
 }
 
@@ -140,6 +140,8 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
                        yaml_quoted(plan.etcd_url));
   }
   out += fmt::format("routers:\n  - id: r1\n    endpoint: {}\n", yaml_quoted(plan.router_endpoint));
+  if (!plan.amqp_listen.empty())
+    out += fmt::format("    amqp_listen: {}\n", yaml_quoted(plan.amqp_listen));
   if (!plan.http_listen.empty())
     out += fmt::format("    http_listen: {}\n", yaml_quoted(plan.http_listen));
   // The nodes come last, so that more can be appended.

@@ -18,6 +18,7 @@ struct ClusterPlan {
   std::string router_endpoint;
   std::string durability = "sync";  // "sync", or the fsync interval in milliseconds
   std::string http_listen = {};     // the console's address, or empty for none
+  std::string amqp_listen = {};
   /// If set, the router serves metrics on this loopback port, and node nK on this port plus K. Any
   /// free port replaces 0 and ports that are in use.
   std::optional<std::uint16_t> metrics_port = {};
@@ -44,7 +45,7 @@ std::optional<std::uint32_t> configured_replicas(const std::string& data_dir);
 std::string free_router_endpoint();
 
 /// Returns 127.0.0.1:`port`, or 127.0.0.1:0 (any free port) if `port` is in use.
-std::string free_http_address(std::uint16_t port);
+std::string free_listen_address(std::uint16_t port);
 
 /// Returns the nodes n1, n2, ... that have run in `data_dir` and were not removed, in order.
 std::vector<std::string> nodes_with_data(const std::string& data_dir);

@@ -6,6 +6,7 @@ memory_limit: 512MiB
 routers:
   - id: r1
     endpoint: tcp://127.0.0.1:5680
+    amqp_listen: 127.0.0.1:5672
     http_listen: 127.0.0.1:15672
     metrics_listen: 127.0.0.1:15692
 

@@ -90,9 +90,13 @@ service:
   type: ClusterIP
   annotations: {}
 
+amqp:
+  # Serves AMQP without TLS on port 5672 of the Service. Passwords then cross the network in clear.
+  plain: true
+
 # The console and the HTTP API are always available through `kubectl port-forward`.
 console:
-  # Optional Secret of type kubernetes.io/tls. Adds HTTPS on port 15671 of the Service.
+  # Optional Secret of type kubernetes.io/tls. Adds HTTPS on port 15671 of the Service, and AMQPS on port 5671.
   tlsSecret: ""
   # Host names of the console, besides the Service's own names.
   allowedHosts: []

@@ -36,7 +36,11 @@ routers:
     listen: tcp://0.0.0.0:5680
     metrics_listen: 0.0.0.0:15692
     http_listen: 127.0.0.1:15672
+{{- if .Values.amqp.plain }}
+    amqp_listen: 0.0.0.0:5672
+{{- end }}
 {{- if .Values.console.tlsSecret }}
+    amqps_listen: 0.0.0.0:5671
     https_listen: 0.0.0.0:15671
 http:
   certificate_file: /etc/segue/tls/tls.crt

@@ -11,7 +11,11 @@ spec:
     {{- include "segue.selector" $router | nindent 4 }}
   ports:
     - {name: segue, port: 5680, targetPort: segue}
+    {{- if .Values.amqp.plain }}
+    - {name: amqp, port: 5672, targetPort: amqp}
+    {{- end }}
     {{- if $tls }}
+    - {name: amqps, port: 5671, targetPort: amqps}
     - {name: https, port: 15671, targetPort: https}
     {{- end }}
 ---
@@ -43,7 +47,11 @@ spec:
           ports:
             - {name: segue, containerPort: 5680}
             - {name: metrics, containerPort: 15692}
+            {{- if .Values.amqp.plain }}
+            - {name: amqp, containerPort: 5672}
+            {{- end }}
             {{- if $tls }}
+            - {name: amqps, containerPort: 5671}
             - {name: https, containerPort: 15671}
             {{- end }}
           lifecycle:
