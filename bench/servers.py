@@ -19,6 +19,15 @@ def free_ports(count):
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
+def make_certificate(directory):
+    """Returns the files of a self-signed certificate and of its key, and creates them if necessary."""
+    certificate, key = str(directory / "server.crt"), str(directory / "server.key")
+    if not os.path.exists(certificate):
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench",
+                        "-out", certificate, "-keyout", key], check=True, capture_output=True)
+    return certificate, key
+
+
 @contextlib.contextmanager
 def server(command, port, directory, environment=None):
     """Runs a command, from the time at which it listens on `port` until the end of the block."""
@@ -43,9 +52,13 @@ def server(command, port, directory, environment=None):
 
 
 @contextlib.contextmanager
-def rabbitmq(program, directory, nodes=1):
-    """Runs a RabbitMQ cluster with its default settings and no plugins. Yields the port of its first node."""
+def rabbitmq(program, directory, nodes=1, port=None, tls=None):
+    """Runs a RabbitMQ cluster with its default settings and no plugins. Yields the port of its first node.
+
+    `tls` is the port, the certificate file and the key file of a TLS listener. It requires a single node.
+    """
     epmd_port, *ports = free_ports(1 + 2 * nodes)
+    ports[0] = port or ports[0]
     names = [f"bench{number}@localhost" for number in range(nodes)]
     (directory / "enabled_plugins").write_text("[].\n")
     shared = {
@@ -65,6 +78,9 @@ def rabbitmq(program, directory, nodes=1):
         for number, name in enumerate(names):
             config = directory / f"rabbitmq{number}.conf"
             settings = [f"listeners.tcp.1 = 127.0.0.1:{ports[number]}"]
+            if tls:
+                settings += [f"listeners.ssl.1 = 127.0.0.1:{tls[0]}", f"ssl_options.certfile = {tls[1]}",
+                             f"ssl_options.keyfile = {tls[2]}"]
             if number > 0:
                 settings.append("cluster_formation.peer_discovery_backend = classic_config")
                 settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {names[i]}" for i in range(number + 1)]

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Compares Segue with RabbitMQ by running the tests in tests/compat. See usage() below.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# shellcheck source=scripts/lib.sh
+. scripts/lib.sh
+
+usage() {
+  cat <<'END'
+Usage: ./dev compat [PYTEST_OPTION...]
+
+Runs the test suites of AMQP clients, and random method sequences, against Segue and RabbitMQ 4.
+Use `-k NAME` to select tests. Requires root, npm, and RabbitMQ in build/rabbitmq:
+
+  micromamba create --yes --prefix build/rabbitmq --channel conda-forge rabbitmq-server
+END
+}
+
+if [[ ${1:-} == -h || ${1:-} == --help ]]; then
+  usage
+  exit 0
+fi
+[ -x build/rabbitmq/bin/rabbitmq-server ] || usage_error 'compat: RabbitMQ is not installed'
+[ "$(id -u)" -eq 0 ] || usage_error 'compat: creating a network namespace requires root'
+command -v npm >/dev/null || usage_error 'compat: npm is not installed'
+
+install_amqplib() (
+  cd "$suites"
+  npm pack --silent amqplib@0.10.9
+  tar -xzf amqplib-0.10.9.tgz
+  (cd package && npm install --silent --ignore-scripts)
+  mv package amqplib
+)
+
+# Downloads Debian's source package through a private copy of the system's package sources.
+install_php_amqp() (
+  mkdir -p "$suites/apt/lists/partial" "$suites/apt/sources"
+  cd "$suites/apt"
+  sed -n 's/^deb /deb-src /p' /etc/apt/sources.list >sources.list 2>/dev/null || true
+  sed 's/^Types:.*/Types: deb-src/' /etc/apt/sources.list.d/debian.sources >sources/debian.sources || true
+  local apt=(apt-get -qq -o "Dir::Etc::SourceList=$PWD/sources.list" -o "Dir::Etc::SourceParts=$PWD/sources"
+    -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD" -o APT::Sandbox::User=root)
+  "${apt[@]}" update && "${apt[@]}" source php-amqp && mv php-amqp-*/amqp-*/ ../php-amqp
+)
+
+scripts/deps.sh --quiet build test compat
+build release segue segue-router segue-node
+suites=$PWD/build/compat
+mkdir -p "$suites"
+[ -d "$suites/amqplib" ] || install_amqplib
+[ -d "$suites/php-amqp" ] || install_php_amqp || say 'the source of php-amqp is unavailable, so its suite is skipped'
+# Some suites insist on port 5672, so the brokers get their own network.
+exec unshare --net sh -c 'ip link set lo up && exec "$@"' - \
+  /usr/bin/python3 -B -m pytest -p no:cacheprovider -rsP --durations=5 tests/compat "$@"

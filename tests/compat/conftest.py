@@ -1,0 +1,46 @@
+"""Fixtures that start RabbitMQ and Segue. `./dev compat` runs these tests in their own network namespace."""
+
+import contextlib
+import sys
+from pathlib import Path
+
+import pytest
+
+SOURCE = Path(__file__).resolve().parents[2]
+sys.path += [str(SOURCE / "tests/operations"), str(SOURCE / "bench")]
+
+import servers  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+
+@pytest.fixture
+def rabbitmq(tmp_path):
+    """Returns a context manager that runs RabbitMQ on a port, by default a free one, and yields its address."""
+
+    @contextlib.contextmanager
+    def run(port=None):
+        (tmp_path / "rabbitmq").mkdir()
+        with servers.rabbitmq(SOURCE / "build/rabbitmq/bin/rabbitmq-server", tmp_path / "rabbitmq", port=port) as bound:
+            yield f"127.0.0.1:{bound}"
+
+    return run
+
+
+@pytest.fixture
+def segue(tmp_path):
+    """Returns a context manager that runs three nodes with RabbitMQ's default user, and yields their Cluster."""
+
+    @contextlib.contextmanager
+    def run(port=0):
+        cluster = Cluster(tmp_path / "segue", nodes=3, router={"amqp_listen": f"127.0.0.1:{port}"})
+        for key in "limits", "shards":
+            del cluster.config[key]
+        cluster.config["storage"] = {"data_dir": cluster.config["storage"]["data_dir"]}
+        cluster.write_config()
+        with contextlib.closing(cluster):
+            cluster.start_all()
+            cluster.api("PUT", "users/guest", {"password": "guest", "tags": "administrator"})
+            cluster.login = ("guest", "guest")
+            yield cluster
+
+    return run
