@@ -30,6 +30,7 @@ rate=0         if not 0, publish this many messages a second and report the conf
 messages=0     if not 0, end the run after this many messages
 ids=0          if 1, give each message a unique id
 headers=0      if 1, give each message three application headers
+tls=0          if 1, connect with TLS; only for classic and quorum
 )";
 
 template <typename Number>
@@ -49,7 +50,8 @@ void apply_setting(Workload& workload, std::string_view setting) {
     workload.seconds = parse_setting<double>(value);
     return;
   }
-  for (auto [known, flag] : {std::pair{"ids", &workload.ids}, {"headers", &workload.headers}}) {
+  for (auto [known, flag] :
+       {std::pair{"ids", &workload.ids}, {"headers", &workload.headers}, {"tls", &workload.tls}}) {
     if (name != known) continue;
     *flag = parse_setting<int>(value) != 0;
     return;

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import peers_report
-from servers import free_ports, rabbitmq, rabbitmq_version, server
+from servers import free_ports, make_certificate, rabbitmq, rabbitmq_version, server
 
 SOURCE = Path(__file__).resolve().parents[1]
 # The seconds that a run may spend on creating queues, connecting and cleaning up.
@@ -32,6 +32,7 @@ class Workload(NamedTuple):
 WORKLOADS = {
     "headline": Workload("unique ids and three headers", "both", "ids=1 headers=1"),
     "one-queue": Workload("one queue", "both", ""),
+    "tls": Workload("TLS, unique ids", "both", "ids=1 tls=1", skips=("segue", "nats", "redis")),
     "small": Workload("100 B", "both", "size=100"),
     "small-ids": Workload("100 B, unique ids", "both", "size=100 ids=1"),
     "50-queues": Workload("50 queues", "both", "queues=50 window=5000"),
@@ -50,29 +51,37 @@ def version_of(program):
     return re.search(r"\d+\.\d+\.\d+", output)[0]
 
 
-# Each of the following context managers runs a server, and yields its port and its version.
+# Each of the following context managers runs a server, and yields its port, its version and any TLS port.
 
 
 @contextlib.contextmanager
-def run_segue(options, directory):
-    router_port, node_port = free_ports(2)
-    config = directory / "segue.yaml"
+def run_segue(options, directory, amqp=False):
+    router_port, node_port, amqp_port, tls_port = free_ports(4)
+    certificate, key = make_certificate(directory)
+    config = directory / f"segue-{router_port}.yaml"
     config.write_text(json.dumps({
         "cluster": "bench",
-        "routers": [{"id": "r1", "endpoint": f"tcp://127.0.0.1:{router_port}"}],
+        "routers": [{"id": "r1", "endpoint": f"tcp://127.0.0.1:{router_port}",
+                     "amqp_listen": f"127.0.0.1:{amqp_port}", "amqps_listen": f"127.0.0.1:{tls_port}"}],
+        "http": {"certificate_file": certificate, "key_file": key},
         "nodes": [{"id": "n1", "endpoint": f"tcp://127.0.0.1:{node_port}"}],
-        "storage": {"data_dir": str(directory / "segue")},
+        "storage": {"data_dir": str(directory / f"segue-{router_port}")},
     }))
     node, router = options.binaries / "segue-node", options.binaries / "segue-router"
     with server([node, "--config", config, "--id", "n1"], node_port, directory):
-        with server([router, "--config", config, "--id", "r1"], router_port, directory):
-            yield router_port, version_of(node)
+        with server([router, "--config", config, "--id", "r1"], amqp_port, directory):
+            yield amqp_port if amqp else router_port, version_of(node), tls_port
+
+
+def run_segue_amqp(options, directory):
+    return run_segue(options, directory, amqp=True)
 
 
 @contextlib.contextmanager
 def run_rabbitmq(options, directory):
-    with rabbitmq(options.rabbitmq_server, directory) as port:
-        yield port, rabbitmq_version(port)
+    (tls_port,) = free_ports(1)
+    with rabbitmq(options.rabbitmq_server, directory, tls=(tls_port, *make_certificate(directory))) as port:
+        yield port, rabbitmq_version(port), tls_port
 
 
 @contextlib.contextmanager
@@ -96,10 +105,12 @@ class Broker(NamedTuple):
     title: str
     run: object
     durability: str
+    adapter: str = ""  # the driver's name for the broker, if it differs
 
 
 BROKERS = {
     "segue": Broker("Segue", run_segue, "defaults: syncs before each confirm"),
+    "amqp": Broker("Segue over AMQP", run_segue_amqp, "the same, with RabbitMQ's client", adapter="classic"),
     "classic": Broker("RabbitMQ classic", run_rabbitmq,
                       "durable queue, persistent messages: RabbitMQ 4 does not sync before a confirm"),
     "quorum": Broker("RabbitMQ quorum", run_rabbitmq, "one member: syncs before each confirm"),
@@ -123,7 +134,8 @@ def measure(options, broker, port, workload):
     """Returns the driver's result, or a dictionary with the key "error"."""
 
     def drive(mode):
-        command = [options.driver, broker, str(port), mode, f"seconds={options.seconds}", *workload.settings.split()]
+        command = [options.driver, BROKERS[broker].adapter or broker, str(port), mode, f"seconds={options.seconds}",
+                   *workload.settings.split()]
         return subprocess.run(command, capture_output=True, text=True, timeout=options.seconds + SETUP_TIMEOUT)
 
     # Data that the previous broker has not synced would otherwise be written during this run.
@@ -148,7 +160,8 @@ def compare(options, servers):
         for name, results in runs.items():
             for broker in reversed(results) if number % 2 else results:
                 if broker in servers:
-                    result = measure(options, broker, servers[broker][0], WORKLOADS[name])
+                    port = servers[broker][2 if name == "tls" else 0]
+                    result = measure(options, broker, port, WORKLOADS[name])
                 else:
                     result = {"error": "the server did not start"}
                 print(f"round {number + 1}, {name}, {broker}: {json.dumps(result)}", file=sys.stderr)

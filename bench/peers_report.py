@@ -16,6 +16,7 @@ class Target(NamedTuple):
     reference: str
     bound: float
     metric: str = "rate"  # a rate must reach the bound, and a latency must stay below it
+    subject: str = "segue"
 
 
 TARGETS = [
@@ -29,6 +30,9 @@ TARGETS = [
     Target("latency", "quorum", "latency", 1, "p99_ms"),
     Target("backlog", "classic", "backlog", 1.3),
     Target("connections", "quorum", "connections", 3),
+    *(Target(workload, queue_type, workload, 4, subject="amqp")
+      for workload in ("headline", "one-queue", "50-queues", "50-queues-ids", "tls")
+      for queue_type in ("classic", "quorum")),
 ]
 
 
@@ -79,7 +83,7 @@ def median_rows(data):
 
 def target_rows(data):
     for target in TARGETS:
-        own = rounds(data, target.workload, "segue", target.metric)
+        own = rounds(data, target.workload, target.subject, target.metric)
         reference = rounds(data, target.reference, target.broker, target.metric)
         if not own or not reference:
             continue
@@ -88,6 +92,8 @@ def target_rows(data):
         reached = {None if ratio is None else (ratio >= target.bound) == is_rate for ratio in ratios}
         verdict = "met" if reached == {True} else "missed" if reached == {False} else "inconclusive"
         title = f"{data['workloads'][target.workload]['title']}, {UNITS[target.metric]}"
+        if target.subject == "amqp":
+            title = f"over AMQP: {title}"
         against = data["brokers"][target.broker]["title"]
         if target.reference != target.workload:
             against += f", {data['workloads'][target.reference]['title']}"
@@ -146,7 +152,7 @@ def chart(data):
         for row, (broker, values) in enumerate(results.items(), 1):
             x, y = left + label_width, top + row * line
             length = round(bar_width * (median(values) or 0) / highest, 1)
-            color = "#1f6feb" if broker == "segue" else "#9aa4af"
+            color = "#1f6feb" if broker in ("segue", "amqp") else "#9aa4af"
             shapes += [f'<text x="{left}" y="{y}">{escape(data["brokers"][broker]["title"])}</text>',
                        f'<rect x="{x}" y="{y - 11}" width="{length}" height="13" fill="{color}"/>',
                        f'<text x="{x + length + 5:.1f}" y="{y}">{summary(values)}</text>']

@@ -1,5 +1,6 @@
 // RabbitMQ, through librabbitmq: durable queues, persistent messages, confirms and manual acks.
 #include <amqp.h>
+#include <amqp_ssl_socket.h>
 #include <amqp_tcp_socket.h>
 #include <sys/socket.h>
 
@@ -38,8 +39,15 @@ int check_amqp(int status, const std::string& action) {
 /// A connection with one open channel.
 class AmqpConnection {
  public:
-  explicit AmqpConnection(std::uint16_t port) : state_(amqp_new_connection()) {
-    check_amqp(amqp_socket_open(amqp_tcp_socket_new(state_), "127.0.0.1", port), "connect");
+  explicit AmqpConnection(const Workload& workload) : state_(amqp_new_connection()) {
+    amqp_socket_t* const socket =
+        workload.tls ? amqp_ssl_socket_new(state_) : amqp_tcp_socket_new(state_);
+    if (workload.tls) {
+      // The benchmark's servers use a throwaway certificate on loopback.
+      amqp_ssl_socket_set_verify_peer(socket, 0);
+      amqp_ssl_socket_set_verify_hostname(socket, 0);
+    }
+    check_amqp(amqp_socket_open(socket, "127.0.0.1", workload.port), "connect");
     const auto reply =
         amqp_login(state_, "/", 0, kAmqpFrameBytes, 0, AMQP_SASL_METHOD_PLAIN, "guest", "guest");
     if (reply.reply_type != AMQP_RESPONSE_NORMAL) fail("cannot log in");
@@ -138,8 +146,7 @@ class AmqpPublishBuffer {
 
 class RabbitSender : public Sender {
  public:
-  explicit RabbitSender(const Workload& workload)
-      : workload_(workload), connection_(workload.port) {
+  explicit RabbitSender(const Workload& workload) : workload_(workload), connection_(workload) {
     amqp_confirm_select(connection_.get(), kAmqpChannel);
     connection_.check_reply("confirm.select");
     for (const auto& [name, value] : kApplicationHeaders) {
@@ -161,7 +168,15 @@ class RabbitSender : public Sender {
       properties._flags |= AMQP_BASIC_HEADERS_FLAG;
       properties.headers = {static_cast<int>(headers_.size()), headers_.data()};
     }
-    buffer_.add(queue_name(queue), properties, body);
+    if (workload_.tls) {
+      // The library does not expose its TLS stream, so the writes cannot be combined.
+      check_amqp(
+          amqp_basic_publish(connection_.get(), kAmqpChannel, amqp_empty_bytes,
+                             amqp_view(queue_name(queue)), 0, 0, &properties, amqp_view(body)),
+          "publish");
+    } else {
+      buffer_.add(queue_name(queue), properties, body);
+    }
     unconfirmed_.insert(unconfirmed_.end(), number);
   }
 
@@ -197,7 +212,7 @@ class RabbitSender : public Sender {
 class RabbitReceiver : public Receiver {
  public:
   explicit RabbitReceiver(const Workload& workload)
-      : connection_(workload.port), batch_(std::max<std::size_t>(1, workload.prefetch / 4)) {
+      : connection_(workload), batch_(std::max<std::size_t>(1, workload.prefetch / 4)) {
     const auto prefetch = static_cast<std::uint16_t>(workload.prefetch);
     amqp_basic_qos(connection_.get(), kAmqpChannel, 0, prefetch, /*global=*/0);
     connection_.check_reply("basic.qos");
@@ -237,7 +252,7 @@ class RabbitBroker : public Broker {
       : workload_(workload), queue_type_(std::move(queue_type)) {}
 
   void create_queues() override {
-    const AmqpConnection connection(workload_.port);
+    const AmqpConnection connection(workload_);
     auto type = amqp_text_entry("x-queue-type", queue_type_);
     for (std::size_t queue = 0; queue < workload_.queues; ++queue) {
       amqp_queue_declare(connection.get(), kAmqpChannel, amqp_view(queue_name(queue)),
@@ -248,7 +263,7 @@ class RabbitBroker : public Broker {
   }
 
   void delete_queues() override {
-    const AmqpConnection connection(workload_.port);
+    const AmqpConnection connection(workload_);
     for (std::size_t queue = 0; queue < workload_.queues; ++queue) {
       amqp_queue_delete(connection.get(), kAmqpChannel, amqp_view(queue_name(queue)), 0, 0);
       connection.check_reply("queue.delete");

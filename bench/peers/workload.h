@@ -20,6 +20,7 @@ struct Workload {
   std::size_t messages = 0;
   bool ids = false;
   bool headers = false;
+  bool tls = false;
 };
 
 struct ApplicationHeader {
