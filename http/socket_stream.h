@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/ssl.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/write.hpp>
@@ -86,6 +87,7 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
     Error ignored;
     socket_.close(ignored);
     timer_.cancel();
+    report_input();
     handler_({StreamEvent::Type::kClosed, id_, failure_});
     table_.open.erase(id_);
   }
@@ -149,7 +151,14 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
                        std::bind(then(&SocketStream::on_readable), std::placeholders::_1, 0));
   }
 
-  void on_decrypted(std::size_t bytes) { on_input({tls_->input.data(), bytes}); }
+  // A client may send each small frame as its own TLS record. Records that have already arrived
+  // complete before the task posted here, so they are reported together.
+  void on_decrypted(std::size_t bytes) {
+    on_input({tls_->input.data(), bytes});
+    boost::asio::post(socket_.get_executor(), [self = shared_from_this(), offset = received_] {
+      if (self->received_ == offset || self->input_.size() >= kChunkBytes / 4) self->report_input();
+    });
+  }
 
   void on_readable(std::size_t) {
     table_.scratch.resize(kChunkBytes);
@@ -158,13 +167,18 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
         socket_.read_some(boost::asio::buffer(table_.scratch, allowed_ - received_), error);
     if (error && error != boost::asio::error::would_block) return abort();
     on_input({table_.scratch.data(), bytes});
+    report_input();
   }
 
   void on_input(std::string_view bytes) {
     received_ += bytes.size();
-    if (!bytes.empty() && !closing_) handler_({StreamEvent::Type::kData, id_, std::string(bytes)});
+    if (!closing_) input_ += bytes;
     reading_ = false;
     read();
+  }
+
+  void report_input() {
+    if (!input_.empty()) handler_({StreamEvent::Type::kData, id_, std::exchange(input_, {})});
   }
 
   void write_next() {
@@ -197,6 +211,7 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   const StreamHandler& handler_;
   std::uint64_t allowed_ = 0;
   std::uint64_t received_ = 0;
+  std::string input_;  // not reported yet
   bool reading_ = false;
   bool closing_ = false;
   std::string failure_;
