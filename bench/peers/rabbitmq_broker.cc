@@ -2,11 +2,14 @@
 #include <amqp.h>
 #include <amqp_ssl_socket.h>
 #include <amqp_tcp_socket.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <set>
+#include <utility>
 
 #include "broker.h"
 #include "support.h"
@@ -169,7 +172,8 @@ class RabbitSender : public Sender {
       properties.headers = {static_cast<int>(headers_.size()), headers_.data()};
     }
     if (workload_.tls) {
-      // The library does not expose its TLS stream, so the writes cannot be combined.
+      // The library does not expose its TLS stream, so only the kernel can combine the writes.
+      set_corked(true);
       check_amqp(
           amqp_basic_publish(connection_.get(), kAmqpChannel, amqp_empty_bytes,
                              amqp_view(queue_name(queue)), 0, 0, &properties, amqp_view(body)),
@@ -180,7 +184,10 @@ class RabbitSender : public Sender {
     unconfirmed_.insert(unconfirmed_.end(), number);
   }
 
-  void flush() override { buffer_.write_to(amqp_get_sockfd(connection_.get())); }
+  void flush() override {
+    buffer_.write_to(amqp_get_sockfd(connection_.get()));
+    set_corked(false);
+  }
 
   void poll(std::chrono::microseconds timeout, std::vector<MessageNumber>& confirmed) override {
     for (; connection_.has_input(timeout); timeout = {}) {
@@ -202,6 +209,12 @@ class RabbitSender : public Sender {
   }
 
  private:
+  void set_corked(int corked) {
+    if (std::exchange(corked_, corked) == corked) return;
+    setsockopt(amqp_get_sockfd(connection_.get()), IPPROTO_TCP, TCP_CORK, &corked, sizeof corked);
+  }
+
+  int corked_ = 0;
   const Workload& workload_;
   AmqpConnection connection_;
   std::vector<amqp_table_entry_t> headers_;
