@@ -316,11 +316,7 @@ bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
   message.malformed = false;
   message.disconnected = false;
   bool more = frame.more();
-  // ZeroMQ delivers the frames of a message together.
-  const auto next_frame = [&] {
-    SEGUE_CHECK(holder_->socket.receive(frame));
-    more = frame.more();
-  };
+  const auto next_frame = [&] { more = holder_->socket.receive(frame) && frame.more(); };
   if (holder_->kind == Kind::kRouter) {
     message.peer.assign(frame.data<char>(), frame.size());
     if (!more) {
