@@ -71,14 +71,14 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
     if (output_.size() == 1) write_next();
   }
 
-  // Closing a socket with unread input resets the connection, which can discard the last output. So
-  // the input is discarded until the client closes too.
+  // Closing a socket with unread input resets the connection, which can discard the last output.
+  // Some clients also report an error if the server closes first. So the input is discarded until
+  // the client closes.
   void close() {
     if (std::exchange(closing_, true)) return;
     timer_.expires_after(kLinger);
     timer_.async_wait([self = shared_from_this()](Error) { self->abort(); });
     read_until(UINT64_MAX);
-    if (output_.empty()) write_next();
   }
 
   void abort() {
@@ -182,11 +182,7 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   }
 
   void write_next() {
-    if (output_.empty()) {
-      Error ignored;
-      if (closing_) socket_.shutdown(Socket::shutdown_send, ignored);
-      return;
-    }
+    if (output_.empty()) return;
     const auto chunk =
         boost::asio::buffer(boost::asio::buffer(output_.front()) + sent_, kChunkBytes);
     tls_ != nullptr ? boost::asio::async_write(tls_->stream, chunk, then(&SocketStream::on_written))

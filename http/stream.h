@@ -18,7 +18,8 @@ class Stream {
   virtual void read_until(std::uint64_t offset) = 0;
   /// Queues bytes for writing. The caller must bound them, with the help of kWritten events.
   virtual void write(std::string bytes) = 0;
-  /// Closes the connection after writing the queued bytes, or after a few seconds.
+  /// Writes the queued bytes and discards input, until the client closes or two seconds have
+  /// passed.
   virtual void close() = 0;
   /// Closes the connection at once.
   virtual void abort() = 0;
