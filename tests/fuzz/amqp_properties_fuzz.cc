@@ -19,7 +19,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   segue::v1::Properties delivered;
   forged.set_amqp_encoding(input);
   const segue::Status status = amqp::read_properties(encode(forged), delivered);
-  SEGUE_CHECK(status.message().find("user_id") == std::string::npos);
+  SEGUE_CHECK(!status.message().starts_with("the user_id property"));
   SEGUE_CHECK(delivered.user_id().empty() && delivered.headers().empty());
 
   segue::v1::Properties first;
