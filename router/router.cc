@@ -399,7 +399,7 @@ void Router::on_tick() {
   components_->publish.shards().on_tick();
   components_->delivery.on_tick();
   components_->exclusive.on_tick();
-  components_->memory.review();
+  components_->memory.on_tick();
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
   components_->usage.on_tick();
   components_->lists.on_tick();

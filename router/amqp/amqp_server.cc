@@ -1,5 +1,7 @@
 #include "router/amqp/amqp_server.h"
 
+#include <vector>
+
 #include "router/amqp/connection.h"
 
 namespace segue::router::amqp {
@@ -14,17 +16,27 @@ AmqpServer::~AmqpServer() = default;
 void AmqpServer::on_event(http::StreamEvent& event) {
   const Id id = event.id;
   if (event.type == http::StreamEvent::Type::kOpened) {
-    connections_[id] = std::make_unique<Connection>(
+    connections_[id].connection = std::make_unique<Connection>(
         services_, id, std::move(event.stream), event.text, [this, id] { runnable_.insert(id); });
     guard_.add(id, std::move(event.text), services_.time.now);
     return guard_.check(services_.time.now);
   }
-  connections_.at(id)->on_stream_event(event);
+  connections_.at(id).connection->on_stream_event(event);
 }
 
 void AmqpServer::on_tick() {
   guard_.check(services_.time.now);
-  for (const auto& [id, connection] : connections_) connection->on_tick();
+  const auto due_end = timers_.upper_bound({services_.time.now, UINT64_MAX});
+  for (const auto& [time, id] : std::vector(timers_.begin(), due_end)) {
+    Connection& connection = *connections_.at(id).connection;
+    connection.on_timer();
+    set_timer(id, connection.next_timer());
+  }
+}
+
+void AmqpServer::set_timer(Id id, TimePoint time) {
+  timers_.erase({std::exchange(connections_.at(id).timer, time), id});
+  if (time != TimePoint::max()) timers_.emplace(time, id);
 }
 
 bool AmqpServer::end_iteration() {
@@ -34,12 +46,15 @@ bool AmqpServer::end_iteration() {
   for (const Id id : std::exchange(runnable_, {})) {
     const auto found = connections_.find(id);
     if (found == connections_.end()) continue;
-    Connection& connection = *found->second;
+    Connection& connection = *found->second.connection;
     const bool had_opened = connection.has_opened();
     connection.poll();
     if (!had_opened && connection.has_opened()) guard_.log_in(id);
     if (connection.awaits_release()) releasing_.insert(id);
+    // Traffic postpones the timer. Letting it fire early is cheaper than moving it every time.
+    if (connection.next_timer() < found->second.timer) set_timer(id, connection.next_timer());
     if (!connection.finished()) continue;
+    set_timer(id, TimePoint::max());
     guard_.remove(id);
     connections_.erase(found);
   }
@@ -47,11 +62,11 @@ bool AmqpServer::end_iteration() {
 }
 
 std::uint64_t AmqpServer::arrived_bytes(Id id) {
-  return connections_.at(id)->received_bytes();
+  return connections_.at(id).connection->received_bytes();
 }
 
 void AmqpServer::evict(Id id, std::string_view reason) {
-  Connection& connection = *connections_.at(id);
+  Connection& connection = *connections_.at(id).connection;
   services_.log.warn("connection_closed", {{"address", connection.address()}, {"reason", reason}});
   connection.abort();
   runnable_.insert(id);

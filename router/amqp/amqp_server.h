@@ -4,6 +4,7 @@
 #include <memory>
 #include <set>
 #include <unordered_map>
+#include <utility>
 
 #include "common/net/connection_guard.h"
 #include "http/stream.h"
@@ -36,7 +37,13 @@ class AmqpServer final : private ConnectionGuard::Host {
 
  private:
   using Id = ConnectionGuard::Id;
+  struct Entry {
+    std::unique_ptr<Connection> connection;
+    TimePoint timer = TimePoint::max();
+  };
 
+  /// Replaces the connection's timer. TimePoint::max() cancels it.
+  void set_timer(Id id, TimePoint time);
   std::uint64_t arrived_bytes(Id id) override;
   std::uint64_t resident_bytes() override { return 0; }
   void evict(Id id, std::string_view reason) override;
@@ -45,7 +52,8 @@ class AmqpServer final : private ConnectionGuard::Host {
   ConnectionGuard guard_;
   std::set<Id> runnable_;
   std::set<Id> releasing_;
-  std::unordered_map<Id, std::unique_ptr<Connection>> connections_;
+  std::set<std::pair<TimePoint, Id>> timers_;
+  std::unordered_map<Id, Entry> connections_;
 };
 
 }  // namespace segue::router::amqp

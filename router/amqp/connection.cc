@@ -62,7 +62,15 @@ void Connection::on_stream_event(http::StreamEvent& event) {
   wake();
 }
 
-void Connection::on_tick() {
+TimePoint Connection::next_timer() const {
+  if (state_ == State::kClosed) return TimePoint::max();
+  if (state_ > State::kOpen || !context_.sleeping.empty()) return services_.time.now;
+  if (tuning_.heartbeat_seconds == 0) return TimePoint::max();
+  const Duration interval = std::chrono::seconds(tuning_.heartbeat_seconds);
+  return std::min(last_input_at_ + 2 * interval, last_output_at_ + interval / 2);
+}
+
+void Connection::on_timer() {
   if (state_ == State::kClosed) return;
   const TimePoint now = services_.time.now;
   if (state_ > State::kOpen || !context_.sleeping.empty()) wake();

@@ -22,7 +22,9 @@ class Connection final : private SessionLink::Owner {
              std::string address, std::function<void()> on_work);
 
   void on_stream_event(http::StreamEvent& event);
-  void on_tick();
+  /// Returns the earliest time at which on_timer() has work. Only poll() can make it earlier.
+  TimePoint next_timer() const;
+  void on_timer();
   void poll();
   /// Closes the socket at once. Requires that the connection has not opened.
   void abort();

@@ -120,6 +120,7 @@ void SessionCore::open(Session& session, const std::string& user) {
   }
   register_producer(session);
   sessions_.open(session);
+  watched_.insert(session.id());
   session.output().on_opened(session);
 }
 
@@ -202,6 +203,7 @@ void SessionCore::destroy_session(SessionId id) {
   paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);
   log_closed(*session);
+  watched_.erase(id);
   sessions_.remove(id);
   paths_.exclusive.on_session_ended(id);
 }
@@ -228,11 +230,12 @@ void SessionCore::log_opened(Session& session) {
 
 void SessionCore::on_tick() {
   pauses_.update();
-  sessions_.for_each([&](Session& session) {
-    if (!session.open()) return;
+  std::erase_if(watched_, [&](SessionId id) {
+    Session& session = *sessions_.find(id);
     close_if_revoked(session);
-    if (session.logged() || session.identity().management) return;
-    if (session.open_for() >= kShortSession) log_opened(session);
+    const bool unlogged = !session.logged() && !session.identity().management;
+    if (unlogged && session.open_for() >= kShortSession) log_opened(session);
+    return !unlogged && !session.revocation();
   });
 }
 
@@ -274,6 +277,7 @@ void SessionCore::recheck_access() {
     if (session.revocation()) return;
     // Let pending requests finish, so that users who delete themselves still get the reply.
     session.revocation() = Session::Revocation{status, time_.now + kRevocationGracePeriod};
+    watched_.insert(session.id());
     close_if_revoked(session);
   });
 }

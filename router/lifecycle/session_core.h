@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "common/base/loop_time.h"
@@ -128,6 +129,8 @@ class SessionCore {
   bool draining_ = false;
   bool users_changed_ = false;
   Session::EndedList ended_;
+  /// The sessions that on_tick() visits: those that are not logged yet, or have lost their access.
+  std::set<SessionId> watched_;
 };
 
 }  // namespace segue::router

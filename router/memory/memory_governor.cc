@@ -9,6 +9,11 @@ namespace segue::router {
 
 namespace {
 
+// Each tick, and each byte of input, pays for a part of a review. So 10,000 idle sessions are
+// visited every 20 ticks, and on the next tick after 160 kB of input.
+constexpr std::uint64_t kSessionsPerTick = 500;
+constexpr std::uint64_t kInputBytesPerSession = 16;
+
 std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
   return total - std::min(total, used);
 }
@@ -29,8 +34,14 @@ void send_window(Session& session, std::uint64_t memory_bytes) {
 
 }  // namespace
 
+void MemoryGovernor::on_tick() {
+  ++ticks_;
+  if (ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.size()) review();
+}
+
 void MemoryGovernor::review() {
   input_bytes_ = 0;
+  ticks_ = 0;
   holders_.clear();
   std::uint64_t held = 0;
   std::vector<Session*> publishers;

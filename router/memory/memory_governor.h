@@ -29,8 +29,8 @@ class MemoryGovernor {
     input_bytes_ += bytes;
     if (input_bytes_ > shares_.limit / 16) review();
   }
-  /// Adjusts the publish windows and enforces the budget. Call it on every tick.
-  void review();
+  /// Calls review(). With many sessions and little input, does so only on some ticks.
+  void on_tick();
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
   std::uint64_t limit() const { return shares_.limit; }
@@ -38,6 +38,8 @@ class MemoryGovernor {
   std::uint64_t shed_sessions() const { return shed_sessions_; }
 
  private:
+  /// Adjusts the publish windows and enforces the budget. Visits every session.
+  void review();
   /// Closes the largest sessions until they have released `excess` bytes.
   void shed(std::uint64_t excess);
 
@@ -47,7 +49,8 @@ class MemoryGovernor {
   Logger& log_;
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::optional<std::uint64_t> measured_;
-  std::uint64_t input_bytes_ = 0;
+  std::uint64_t input_bytes_ = 0;  // since the last review
+  std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
   std::vector<std::pair<std::uint64_t, Session*>> holders_;  // valid only during review()
 };
