@@ -28,6 +28,8 @@ class Channel {
 
   /// Returns the channel's state, which exists while any consumer or publish refers to it.
   OpenChannel& open() { return *open_; }
+  const OpenChannel& open() const { return *open_; }
+  bool is_open() const { return state_ == State::kOpen; }
   /// Returns true if no command and no publish is outstanding.
   bool idle() const { return commands_.empty() && (!open_ || !open_->has_unanswered_publishes()); }
   /// Returns true if the channel is closed and this object can be destroyed.

@@ -75,4 +75,10 @@ std::uint64_t ChannelTable::memory_bytes() const {
   return bytes;
 }
 
+void ChannelTable::describe(v1::SessionDescription& session) const {
+  for (const auto& [number, channel] : channels_) {
+    if (channel.is_open()) *session.add_channel_details() = channel.open().describe();
+  }
+}
+
 }  // namespace segue::router::amqp

@@ -28,6 +28,8 @@ class ChannelTable {
   bool idle() const;
   std::size_t size() const { return channels_.size(); }
   std::uint64_t memory_bytes() const;
+  /// Adds the open channels to the channel_details of `session`.
+  void describe(v1::SessionDescription& session) const;
 
  private:
   /// Returns null if the consumer has ended.

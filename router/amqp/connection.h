@@ -56,6 +56,9 @@ class Connection final : private SessionLink::Owner {
   void wake() override { on_work_(); }
   std::uint64_t memory_bytes() const override;
   std::size_t channel_count() const override { return channels_.size(); }
+  void describe_channels(v1::SessionDescription& session) const override {
+    channels_.describe(session);
+  }
 
   void on_session_event(SessionLink::Event& event);
   void on_session_opened();

@@ -58,6 +58,7 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
   wanted.set_queue(queue);
   wanted.set_consumer(number);
   wanted.set_tag(printable(tag));
+  wanted.set_channel(channel_);
   wanted.set_prefetch_count(node_limit(own_limit_));
   wanted.set_no_ack(consume.flag("no-ack"));
   wanted.set_exclusive(consume.flag("exclusive"));
@@ -198,6 +199,12 @@ void Consumers::set_prefetch(std::uint32_t count, bool global) {
   for (const auto& [number, consumer] : consumers_) {
     if (!consumer.no_ack) outdated_.insert(number);
   }
+}
+
+void Consumers::describe(v1::ChannelDescription& channel) const {
+  channel.set_consumers(static_cast<std::uint32_t>(consumers_.size()));
+  channel.set_prefetch_count(own_limit_);
+  channel.set_global_prefetch_count(shared_limit_);
 }
 
 std::uint32_t Consumers::node_limit(std::uint32_t own_limit) const {

@@ -50,6 +50,8 @@ class Consumers {
   void flush();
 
   std::uint64_t memory_bytes() const { return sizeof(Consumer) * 4 * consumers_.size(); }
+  /// Sets the number of consumers and the prefetch limits in `channel`.
+  void describe(v1::ChannelDescription& channel) const;
 
  private:
   struct Consumer {

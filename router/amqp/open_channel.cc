@@ -257,6 +257,16 @@ bool OpenChannel::tear_down() {
   return publisher_.idle();
 }
 
+v1::ChannelDescription OpenChannel::describe() const {
+  v1::ChannelDescription description;
+  description.set_number(number_);
+  description.set_confirm(publisher_.mode() == Publisher::Mode::kConfirm);
+  description.set_transactional(publisher_.mode() == Publisher::Mode::kTransaction);
+  description.set_unconfirmed(publisher_.unanswered_count());
+  consumers_.describe(description);
+  return description;
+}
+
 std::uint64_t OpenChannel::memory_bytes() const {
   return sizeof *this + publisher_.memory_bytes() + tags_.memory_bytes() +
          consumers_.memory_bytes();

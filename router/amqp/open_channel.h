@@ -42,6 +42,7 @@ class OpenChannel {
   Consumers& consumers() { return consumers_; }
   bool has_unanswered_publishes() const { return !publisher_.idle(); }
   std::uint64_t memory_bytes() const;
+  v1::ChannelDescription describe() const;
 
  private:
   struct Answer {

@@ -23,6 +23,7 @@ class Publisher {
   Status select(Mode mode);
   /// Returns true if every publish outside the open transaction has had its outcome.
   bool idle() const { return unanswered_.empty(); }
+  std::uint64_t unanswered_count() const { return unanswered_.count(); }
 
   /// Publishes a message, or adds it to the transaction. Returns the error that closes the channel
   /// or the connection.

@@ -43,6 +43,9 @@ class SessionLink::Output final : public SessionOutput {
   std::size_t channel_count() const override {
     return link_ == nullptr ? 0 : link_->owner_.channel_count();
   }
+  void describe_channels(v1::SessionDescription& session) const override {
+    if (link_ != nullptr) link_->owner_.describe_channels(session);
+  }
   Duration heartbeat() const override { return heartbeat_; }
 
   /// Cached, because the memory governor asks every session several times a second.

@@ -24,6 +24,7 @@ class SessionLink {
     virtual void wake() = 0;
     virtual std::uint64_t memory_bytes() const = 0;
     virtual std::size_t channel_count() const = 0;
+    virtual void describe_channels(v1::SessionDescription& session) const = 0;
   };
   /// Holds a delivery, or else a frame. An empty HelloOk frame reports that the session has opened.
   struct Event {

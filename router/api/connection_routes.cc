@@ -1,6 +1,10 @@
 #include <fmt/core.h>
 
+#include <algorithm>
+#include <functional>
+
 #include "common/base/utf8.h"
+#include "common/protocol/field_json.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 #include "router/api/scan.h"
@@ -10,11 +14,20 @@ namespace segue::router::api {
 namespace {
 
 using Connection = v1::SessionDescription;
-using RenderConnection = std::string (*)(const Connection&, const std::string& router);
+using VisitConnection = std::function<Status(const Connection&, const std::string& router)>;
 
-// Sessions know nothing of channels, so each connection is shown with one, number 1.
-std::string channel_name(const Connection& connection) {
-  return fmt::format("{} (1)", connection.id());
+std::string channel_name(const Connection& connection, std::uint32_t number) {
+  return fmt::format("{} ({})", connection.id(), number);
+}
+
+/// Returns the single channel that represents a native session.
+v1::ChannelDescription native_channel(const Connection& connection) {
+  v1::ChannelDescription channel;
+  channel.set_number(1);
+  channel.set_confirm(true);
+  channel.set_consumers(connection.consumers());
+  channel.set_unconfirmed(connection.unconfirmed());
+  return channel;
 }
 
 JsonWriter begin_connection(const std::string& name, const Connection& connection,
@@ -35,19 +48,25 @@ std::string connection_json(const Connection& connection, const std::string& rou
   return json.field("connection_name", connection.client_name()).end_object().end_object().take();
 }
 
-std::string channel_json(const Connection& connection, const std::string& router) {
-  JsonWriter json = begin_connection(channel_name(connection), connection, router);
-  json.field("number", 1).field("state", "running").field("confirm", true);
-  json.field("consumer_count", connection.consumers());
-  json.field("messages_unconfirmed", connection.unconfirmed());
+std::string channel_json(const Connection& connection, const v1::ChannelDescription& channel,
+                         const std::string& router) {
+  JsonWriter json =
+      begin_connection(channel_name(connection, channel.number()), connection, router);
+  json.field("number", channel.number()).field("state", "running");
+  json.field("confirm", channel.confirm()).field("transactional", channel.transactional());
+  json.field("consumer_count", channel.consumers());
+  json.field("messages_unconfirmed", channel.unconfirmed());
+  json.field("prefetch_count", channel.prefetch_count());
+  json.field("global_prefetch_count", channel.global_prefetch_count());
   json.key("connection_details").begin_object().field("name", std::to_string(connection.id()));
   return json.field("peer_host", connection.address()).end_object().end_object().take();
 }
 
 std::string consumer_json(const v1::ConsumerDescription& consumer, const std::string& router) {
   const Connection& connection = consumer.session();
-  JsonWriter channel = begin_connection(channel_name(connection), connection, router);
-  channel.field("number", 1).field("connection_name", std::to_string(connection.id()));
+  const std::uint32_t number = std::max(consumer.channel(), 1u);
+  JsonWriter channel = begin_connection(channel_name(connection, number), connection, router);
+  channel.field("number", number).field("connection_name", std::to_string(connection.id()));
   JsonWriter json;
   json.begin_object().field("consumer_tag", consumer.tag().empty()
                                                 ? std::to_string(consumer.consumer())
@@ -59,7 +78,8 @@ std::string consumer_json(const v1::ConsumerDescription& consumer, const std::st
   json.field("prefetch_count", consumer.prefetch_count()).field("ack_required", !consumer.no_ack());
   json.field("exclusive", consumer.exclusive()).field("active", consumer.active());
   json.field("delivered", consumer.delivered()).field("unacked", consumer.unacked());
-  return json.key("arguments").raw("{}").end_object().take();
+  write_fields(json.key("arguments"), consumer.arguments().fields());
+  return json.end_object().take();
 }
 
 /// Returns the path's {name} without the router id that `segue connection list` puts before it.
@@ -68,31 +88,57 @@ std::string session_in_path(const Call& call) {
   return name.substr(name.rfind('/') + 1);
 }
 
-/// Adds the connections that match the path's {vhost} and {name}.
-Status add_connections(Call& call, RenderConnection render, const AddRow& add) {
+/// Visits the connections that match the path's {vhost} and {name}.
+Status each_connection(Call& call, bool with_channels, const VisitConnection& visit) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   const std::string router = router_name(status);
-  return each_session(call.session, [&](const Connection& connection) {
-    const std::string name = std::to_string(connection.id());
+  v1::ListSessions filter;
+  filter.set_with_channels(with_channels);
+  return each_session(call.session, filter, [&](const Connection& connection) {
     if (call.has("vhost") && connection.vhost() != call["vhost"]) return Status();
-    if (call.has("name") && name != session_in_path(call)) return Status();
-    return add(fmt::format("{} {} {} {}", name, connection.client_name(), connection.user(),
-                           connection.address()),
-               render(connection, router));
+    if (call.has("name") && std::to_string(connection.id()) != session_in_path(call))
+      return Status();
+    return visit(connection, router);
   });
 }
 
+/// Returns the text that the query's name filter searches.
+std::string search_text(const Connection& connection) {
+  return fmt::format("{} {} {} {}", connection.id(), connection.client_name(), connection.user(),
+                     connection.address());
+}
+
+Status add_connections(Call& call, const AddRow& add) {
+  return each_connection(call, /*with_channels=*/false,
+                         [&](const Connection& connection, const std::string& router) {
+                           return add(search_text(connection), connection_json(connection, router));
+                         });
+}
+
+Status add_channels(Call& call, const AddRow& add) {
+  return each_connection(
+      call, /*with_channels=*/true, [&](const Connection& connection, const std::string& router) {
+        const auto add_channel = [&](const v1::ChannelDescription& channel) {
+          return add(search_text(connection), channel_json(connection, channel, router));
+        };
+        if (connection.protocol() != "amqp") return add_channel(native_channel(connection));
+        for (const v1::ChannelDescription& channel : connection.channel_details())
+          SEGUE_RETURN_IF_ERROR(add_channel(channel));
+        return Status();
+      });
+}
+
 Reply list_connections(Call& call) {
-  return list(call, [&](const AddRow& add) { return add_connections(call, connection_json, add); });
+  return list(call, std::bind_front(add_connections, std::ref(call)));
 }
 
 Reply list_channels(Call& call) {
-  return list(call, [&](const AddRow& add) { return add_connections(call, channel_json, add); });
+  return list(call, std::bind_front(add_channels, std::ref(call)));
 }
 
 Reply get_connection(Call& call) {
   return single(call, not_found("connection", call["name"]),
-                [&](const AddRow& add) { return add_connections(call, connection_json, add); });
+                std::bind_front(add_connections, std::ref(call)));
 }
 
 Reply close_connection(Call& call) {
@@ -126,6 +172,7 @@ Routes connection_routes() {
           {"GET", "vhosts/{vhost}/connections", list_connections},
           {"GET", "connections/{name}", get_connection},
           {"DELETE", "connections/{name}", close_connection},
+          {"GET", "connections/{name}/channels", list_channels},
           {"GET", "channels", list_channels},
           {"GET", "vhosts/{vhost}/channels", list_channels},
           {"GET", "consumers", list_consumers},

@@ -402,9 +402,18 @@ paths:
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
+  /connections/{name}/channels:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List the channels of a connection
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ChannelList"}
+        default: {$ref: "#/components/responses/Error"}
   /channels:
     get:
-      summary: List one channel for each connection
+      summary: List the AMQP channels, and one channel for each native connection
       parameters: *list
       responses:
         "200": {$ref: "#/components/responses/ChannelList"}
@@ -1277,6 +1286,9 @@ components:
         consumer_count: {type: integer}
         messages_unconfirmed: {type: integer}
         confirm: {type: boolean}
+        transactional: {type: boolean}
+        prefetch_count: {type: integer}
+        global_prefetch_count: {type: integer}
         connection_details: {$ref: "#/components/schemas/Table"}
     Consumer:
       type: object
@@ -1284,7 +1296,7 @@ components:
         consumer_tag: {type: string}
         client_name: {type: string}
         queue: {type: object, description: "Has name and vhost."}
-        channel_details: {type: object, description: "Has connection_name, user and peer_host."}
+        channel_details: {type: object, description: "Has connection_name, number, user and peer_host."}
         priority: {type: integer}
         prefetch_count: {type: integer}
         delivered: {type: integer}

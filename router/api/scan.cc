@@ -58,9 +58,10 @@ Status each_user(ApiSession& session, const OnlyName& name,
               [&](const auto& last) { next.set_after(last.definition().name()); });
 }
 
-Status each_session(ApiSession& session, const Visit<v1::SessionDescription>& visit) {
+Status each_session(ApiSession& session, v1::ListSessions filter,
+                    const Visit<v1::SessionDescription>& visit) {
   v1::Request request;
-  v1::ListSessions& next = *request.mutable_list_sessions();
+  v1::ListSessions& next = *request.mutable_list_sessions() = std::move(filter);
   return scan(session, request, &v1::Reply::list_sessions_ok, &v1::ListSessionsOk::sessions, visit,
               [&](const auto& last) { next.set_after(last.id()); });
 }

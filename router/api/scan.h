@@ -27,7 +27,8 @@ Status each_vhost(ApiSession& session, const OnlyName& name,
                   const Visit<v1::VhostDescription>& visit);
 Status each_user(ApiSession& session, const OnlyName& name,
                  const Visit<v1::UserDescription>& visit);
-Status each_session(ApiSession& session, const Visit<v1::SessionDescription>& visit);
+Status each_session(ApiSession& session, v1::ListSessions filter,
+                    const Visit<v1::SessionDescription>& visit);
 Status each_consumer(ApiSession& session, const std::string& queue,
                      const Visit<v1::ConsumerDescription>& visit);
 

@@ -27,7 +27,11 @@ struct Consumer {
   ConsumerId id;  // identifies the consumer to nodes
   SessionId session;
   std::uint64_t number = 0;  // identifies the consumer to the client
+  /// These are kept only for listings. `arguments` is a serialized FieldTable.
   std::string tag;
+  std::uint32_t channel = 0;
+  std::string arguments;
+
   bool direct_reply = false;  // needs no permission on its queue
   QueueId queue;
   const ShardRoute* route = nullptr;

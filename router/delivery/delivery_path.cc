@@ -20,6 +20,7 @@ constexpr std::size_t kMaxUnsettledGets = 65536;
 // Limits how many of a session's acks, rejects and requeues may be awaiting a node's confirmation.
 constexpr std::size_t kMaxSettleConfirms = 65536;
 constexpr std::size_t kMaxTagBytes = 255;
+constexpr std::size_t kMaxListedArgumentBytes = 1024;
 
 v1::Error stale_error() {
   return make_error(Code::kShardUnavailable, "",
@@ -60,6 +61,17 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
     }
   }
   return {};
+}
+
+/// Copies the consumer's settings that only listings use.
+void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
+  consumer.tag = consume.tag().substr(0, kMaxTagBytes);
+  while (!is_utf8(consumer.tag)) consumer.tag.pop_back();
+  consumer.channel = consume.channel();
+  v1::FieldTable table;
+  *table.mutable_fields() = consume.arguments();
+  if (table.ByteSizeLong() <= kMaxListedArgumentBytes)
+    consumer.arguments = table.SerializeAsString();
 }
 
 }  // namespace
@@ -119,7 +131,7 @@ std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
                                 state.stale_tags.size() + state.gets.unsettled() +
                                 state.gets.subscriptions().size() +
                                 3 * confirms_.pending_count(session.id());
-  return kConsumerBytes * state.by_number.size() + kMapEntryBytes * entries;
+  return kConsumerBytes * state.by_number.size() + state.listed_bytes + kMapEntryBytes * entries;
 }
 
 // ---- consumer lifecycle
@@ -166,8 +178,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   consumer->id = ConsumerId(next_id_++);
   consumer->session = session.id();
   consumer->number = consume.consumer();
-  consumer->tag = consume.tag().substr(0, kMaxTagBytes);
-  while (!is_utf8(consumer->tag)) consumer->tag.pop_back();
+  keep_for_listings(consume, *consumer);
   consumer->direct_reply = is_reply_queue(consume.queue());
   consumer->queue = QueueId(queue.id());
   consumer->route = &route;
@@ -183,7 +194,9 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   consumer->subscribe = std::move(subscription);
   consumer->on_subscribed = std::move(callback);
   consumer->deadline = time_.now + subscribe_timeout_;
-  sessions_consumers_[session.id()].by_number[consumer->number] = consumer->id;
+  SessionConsumers& state = sessions_consumers_[session.id()];
+  state.by_number[consumer->number] = consumer->id;
+  state.listed_bytes += consumer->tag.size() + consumer->arguments.size();
   by_queue_[consumer->queue].insert(consumer->id);
   Consumer& added = *(consumers_[consumer->id] = std::move(consumer));
   if (route.node->up) subscribe(added);
@@ -289,6 +302,7 @@ void DeliveryPath::remove(ConsumerId id) {
   const auto session = sessions_consumers_.find(consumer.session);
   if (session != sessions_consumers_.end()) {
     session->second.by_number.erase(consumer.number);
+    session->second.listed_bytes -= consumer.tag.size() + consumer.arguments.size();
     session->second.settled_ranges -= consumer.settled.ranges().size();
   }
   consumers_.erase(found);

@@ -14,6 +14,7 @@ namespace segue::router {
 namespace {
 
 constexpr std::size_t kMaxSessionPage = 1000;
+constexpr int kMaxChannelPage = 4000;
 constexpr std::size_t kMaxCloseReasonBytes = 200;
 
 /// Reduces `found` to the first page in id order. Returns true if it removed any.
@@ -62,7 +63,16 @@ void SessionRequests::list(const RequestContext& context, const v1::ListSessions
   v1::Reply reply;
   v1::ListSessionsOk& page = *reply.mutable_list_sessions_ok();
   page.set_more(keep_first_page(found, request.limit(), &Session::id));
-  for (const Session* session : found) *page.add_sessions() = describe(*session);
+  int channels = 0;
+  for (const Session* session : found) {
+    if (channels >= kMaxChannelPage) {
+      page.set_more(true);
+      break;
+    }
+    v1::SessionDescription& description = *page.add_sessions() = describe(*session);
+    if (request.with_channels()) session->output().describe_channels(description);
+    channels += description.channel_details_size();
+  }
   context.reply(std::move(reply));
 }
 
@@ -109,6 +119,8 @@ void SessionRequests::list_consumers(const RequestContext& context,
     description.set_id(consumer->id.value);
     description.set_consumer(consumer->number);
     description.set_tag(consumer->tag);
+    description.set_channel(consumer->channel);
+    description.mutable_arguments()->ParseFromString(consumer->arguments);
     *description.mutable_session() = describe(*sessions_.find(consumer->session));
     description.set_queue(state.find_queue(consumer->queue)->name());
     description.set_prefetch_count(settings.prefetch_count());

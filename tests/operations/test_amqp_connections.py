@@ -41,11 +41,10 @@ def test_announces_its_limits_and_capabilities(cluster, connect):
     channel = connection.channel()
     assert channel.call(spec.Access.Request()).ticket == 1
     channel.declare("q")
-    connection.channel().consume("q", consumer_tag="worker")
+    connection.channel()
     (listed,) = cluster.get("connections")
     assert (listed["protocol"], listed["channels"]) == ("amqp", 2)
     assert listed["client_properties"]["connection_name"] == "billing"
-    assert cluster.get("consumers")[0]["consumer_tag"] == "worker"
     cluster.api("DELETE", f"connections/{listed['name']}")
     assert closure(channel.receive) == (0, 320)
 
@@ -79,6 +78,36 @@ def test_honours_a_lower_frame_size_and_channel_limit(connect):
     channel.publish("q", b"x" * 20000)
     assert channel.get("q").body == b"x" * 20000
     assert closure(connection.channel) == (0, 530)
+
+
+def test_the_management_api_lists_channels_and_consumers(cluster, connect):
+    connection = connect()
+    publishing, closed, consuming = (connection.channel() for _ in range(3))
+    closed.close()
+    publishing.call(spec.Confirm.Select())
+    consuming.call(spec.Tx.Select())
+    consuming.call(spec.Basic.Qos(prefetch_count=7))
+    consuming.call(spec.Basic.Qos(prefetch_count=9, global_qos=True))
+    consuming.declare("q")
+    consuming.consume("q", consumer_tag="worker", arguments={"x-priority": 3, "team": "billing"})
+    consuming.consume("q", arguments={"large": "x" * 2000})
+    (listed,) = cluster.get("connections")
+    connect()  # without a channel
+    columns = "number", "confirm", "transactional", "consumer_count", "prefetch_count", "global_prefetch_count"
+    for path in "channels", f"connections/{listed['name']}/channels":
+        channels = cluster.get(path)
+        assert [[channel[name] for name in columns] for channel in channels] == [
+            [1, True, False, 0, 0, 0], [3, False, True, 2, 7, 9]]
+    worker, large = cluster.get("consumers")
+    assert (worker["consumer_tag"], worker["channel_details"]["name"]) == ("worker", channels[1]["name"])
+    assert (worker["arguments"], large["arguments"]) == ({"x-priority": 3, "team": "billing"}, {})
+
+
+def test_the_management_api_lists_more_channels_than_fit_a_page(cluster, connect):
+    for connection in [connect() for _ in range(3)]:
+        connection.write(b"".join(method_frame(number, spec.Channel.Open()) for number in range(1, 2048)))
+        connection.receive(2047)
+    assert cluster.get("channels?page=1&page_size=1")["total_count"] == 3 * 2047
 
 
 def test_sends_heartbeats_and_closes_a_silent_client(connect):
