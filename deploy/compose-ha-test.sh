@@ -28,6 +28,9 @@ eventually in_sync 3
 for service in "${services[@]}"; do eventually is_healthy "$service"; done
 client segue status
 
+say "checking AMQP"
+for router in r1 r2; do check_amqp $router; done
+
 say "checking that only the nodes reach etcd"
 # With TLS 1.3, curl may see only a closed connection instead of the reason.
 version=(curl --silent --show-error --insecure --tls-max 1.2 --connect-timeout 5

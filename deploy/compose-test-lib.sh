@@ -57,6 +57,16 @@ client() {
     -e SEGUE_USER=admin -e "SEGUE_PASSWORD=$password" "$image" "$@"
 }
 
+# check_amqp ROUTER: uses the AMQP port that the router publishes on the host.
+check_amqp() {
+  local address
+  address=$(podman port "$(container "$1")" 5672)
+  [[ $address == 127.0.0.1:* ]] || fail "AMQP is published on $address"
+  amqp=(--server 127.0.0.1 --port "${address##*:}" --username admin --password "$password")
+  expect_amqp_round_trip command
+  expect_refusal ACCESS_REFUSED amqp-get "${amqp[@]}" --password wrong --queue over-amqp
+}
+
 wait_until_up() { eventually client segue status; }
 is_healthy() { podman healthcheck run "$(container "$1")"; }
 

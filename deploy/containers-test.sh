@@ -47,11 +47,7 @@ expect_refusal 401 host_curl "http://$console/api/overview"
 expect_output segue host_curl --user "admin:$password" "http://$console/api/overview"
 
 say "checking AMQP"
-amqp_address=$(podman port "$(container r1)" 5672)
-amqp=(--server 127.0.0.1 --port "${amqp_address##*:}" --username admin --queue over-amqp)
-expect_output over-amqp amqp-declare-queue "${amqp[@]}" --password "$password"
-expect_refusal ACCESS_REFUSED amqp-declare-queue "${amqp[@]}" --password wrong
-amqp-delete-queue "${amqp[@]}" --password "$password" >/dev/null
+check_amqp r1
 
 say "checking that outsiders are refused"
 expect_refusal ACCESS_REFUSED client env -u SEGUE_USER -u SEGUE_PASSWORD segue status

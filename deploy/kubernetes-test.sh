@@ -47,7 +47,7 @@ build_image
 build_etcd_image
 derive_image localhost/segue-test-pause 'CMD ["sleep", "infinity"]'
 derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get install -y --no-install-recommends \
-  containerd containernetworking-plugins curl iproute2 iptables openssl'
+  amqp-tools containerd containernetworking-plugins curl iproute2 iptables openssl'
 
 say "starting Kubernetes"
 mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/deploy:ro" -v "$work:/test")
@@ -153,9 +153,16 @@ for address in $(kubectl get pods -o 'jsonpath={..podIP}'); do
 done
 kubectl port-forward deployment/segue-router 15672 >/dev/null 2>&1 &
 eventually curl http://127.0.0.1:15672/
-https=(--cacert /test/tls.crt --resolve "segue.messaging:15671:$(kubectl get service segue -o 'jsonpath={.spec.clusterIP}')")
-expect_refusal 401 curl "${https[@]}" https://segue.messaging:15671/api/overview
-expect_output segue curl "${https[@]}" --user "admin:$password" https://segue.messaging:15671/api/overview
+quietly in_machine sh -c "echo $(kubectl get service segue -o 'jsonpath={.spec.clusterIP}') segue.messaging >>/etc/hosts"
+overview=(--cacert /test/tls.crt https://segue.messaging:15671/api/overview)
+expect_refusal 401 curl "${overview[@]}"
+expect_output segue curl --user "admin:$password" "${overview[@]}"
+
+say "checking AMQP through the Service, with and without TLS"
+amqp=(--server segue.messaging --username admin --password "$password")
+expect_amqp_round_trip in_machine
+amqp+=(--port 5671 --ssl --cacert /test/tls.crt)
+expect_amqp_round_trip in_machine
 
 say "starting a client that publishes through the Service"
 for queue in "${queues[@]}"; do

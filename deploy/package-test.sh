@@ -38,7 +38,7 @@ dpkg-deb --field "$old" Version Depends
 say "booting Debian"
 derive_image localhost/segue-test-systemd \
   'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean' \
-  'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl' \
+  'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl amqp-tools' \
   "RUN apt-get satisfy -y --no-install-recommends --download-only '$(dpkg-deb --field "$old" Depends)'"
 # systemd needs CAP_SYS_ADMIN to set up the services' sandboxes.
 quietly podman run --detach --name "$machine" --systemd always --cap-add SYS_ADMIN --cgroupns private --network none \
@@ -55,6 +55,7 @@ problems=$(run systemd-analyze verify segue.target "${units[@]/%/.service}" 2>&1
 [ -z "$problems" ] || fail "$problems"
 for port in 15692 15693; do eventually curl "http://127.0.0.1:$port/readyz"; done
 expect_output '<html' curl http://127.0.0.1:15672/
+expect_amqp_round_trip run
 quietly run segue queue declare orders
 seq 10000 >"$work/sent"
 quietly run segue publish --queue orders --lines --confirm <"$work/sent"

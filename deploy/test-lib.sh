@@ -9,6 +9,7 @@ readonly base_image=docker.io/library/debian:bookworm-slim
 readonly image=${SEGUE_TEST_IMAGE:-localhost/segue:latest}
 readonly etcd_image=localhost/segue-etcd:latest
 work=$(mktemp -d)
+amqp=()
 
 say() { printf '== %s\n' "$*"; }
 fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
@@ -38,6 +39,15 @@ expect_refusal() {
     cat "$work/refusal.txt" >&2
     fail "expected '$1' from: ${*:2}"
   fi
+}
+
+# expect_amqp_round_trip PREFIX...: sends a message through a new queue with the programs of amqp-tools.
+# They are run with the command PREFIX, and get the options in the array `amqp`.
+expect_amqp_round_trip() {
+  quietly "$@" amqp-declare-queue "${amqp[@]}" --queue over-amqp --durable
+  quietly "$@" amqp-publish "${amqp[@]}" --routing-key over-amqp --body sent-over-amqp
+  expect_output sent-over-amqp "$@" amqp-get "${amqp[@]}" --queue over-amqp
+  quietly "$@" amqp-delete-queue "${amqp[@]}" --queue over-amqp
 }
 
 # Installs podman and creates the base image, if they are missing.
