@@ -111,9 +111,16 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   /// Returns a completion handler that continues with `step`, or ends the stream on an error.
   Completion then(void (SocketStream::*step)(std::size_t)) {
     return [self = shared_from_this(), step](Error error, std::size_t bytes) {
-      if (error || !self->socket_.is_open()) return self->abort();
-      (self.get()->*step)(bytes);
+      if (!self->socket_.is_open()) return;
+      error ? self->on_error(error) : (self.get()->*step)(bytes);
     };
+  }
+
+  void on_error(Error error) {
+    if (tls_ == nullptr || error != boost::asio::error::eof || !output_.empty()) return abort();
+    // The client has sent close_notify, and may wait for ours (RFC 8446, section 6.1).
+    close();
+    tls_->stream.async_shutdown([self = shared_from_this()](Error) { self->abort(); });
   }
 
   void on_handshake(Error error) {

@@ -229,6 +229,16 @@ def test_tls_with_client_certificates_and_a_reload(make_cluster, tmp_path):
     assert channel.get("app.jobs").body == b"x" * 500_000
 
 
+def test_answers_the_end_of_a_tls_stream(make_cluster, tmp_path):
+    server = make_certificate(tmp_path, "server")
+    cluster = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0"}, settings={"http": server})
+    context = tls_context(server)
+    context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+    connection = Connection(cluster.address(listener="amqps"), tls=context)
+    connection.call(0, spec.Connection.Close(200, "", 0, 0))
+    assert connection.socket.unwrap().recv(1) == b""
+
+
 def test_can_require_a_client_certificate(make_cluster, tmp_path):
     server, client = make_certificate(tmp_path, "server"), make_certificate(tmp_path, "client")
     amqp = {"client_ca_file": client["certificate_file"], "require_client_certificate": True}
