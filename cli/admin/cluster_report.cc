@@ -59,7 +59,7 @@ std::string replica_counts(const client::ClusterDescription& cluster) {
       counts.insert(shard.replication->replicas.size());
   }
   if (counts.empty()) return {};
-  const std::string most = counted(*counts.rbegin(), "replica") + " per shard\n";
+  std::string most = counted(*counts.rbegin(), "replica") + " per shard\n";
   if (counts.size() == 1) return most;
   return fmt::format(
       "{} to {}If this difference lasts, the nodes' replication settings may disagree.\n",

@@ -10,7 +10,7 @@ namespace segue {
 namespace {
 
 // An upper bound on the bytes that framing and encryption add to a message of two frames.
-constexpr std::uint64_t kFramingBytes = 2 * (9 + 33);
+constexpr std::uint64_t kFramingBytes = std::uint64_t{2} * (9 + 33);
 // When there are too many connections, those younger than this may finish their login. Otherwise a
 // burst of reconnecting clients would keep evicting each other.
 constexpr Duration kLoginGracePeriod = std::chrono::seconds(1);

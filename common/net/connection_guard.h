@@ -99,6 +99,7 @@ class ConnectionGuard {
   struct Usage {
     std::uint64_t bytes;
     Id id;
+    // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
     auto operator<=>(const Usage&) const = default;
   };
 

@@ -224,7 +224,9 @@ void NodeLink::close(TimePoint now) {
 
 ZmqLinkTransport::ZmqLinkTransport(ZmqContext& context, Poller& poller, std::string endpoint,
                                    ZmqSocket::Options options, const CurveKeys* keys)
-    : endpoint_(std::move(endpoint)), keys_(keys), connection_(context, poller, options) {}
+    : endpoint_(std::move(endpoint)),
+      keys_(keys),
+      connection_(context, poller, std::move(options)) {}
 
 Status ZmqLinkTransport::open() {
   if (keys_ != nullptr) connection_.set_keys(*keys_);

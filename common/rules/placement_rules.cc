@@ -216,7 +216,7 @@ class PlacementChange {
       if (!stuck && !drains(members_, destination)) continue;
       planner_.assign(shard, source);
       if (!drains(members_, source)) continue;
-      const Status up = check_can_leave(shard);
+      Status up = check_can_leave(shard);
       if (!up && requested_.contains(shard)) return up;
       if (up) leaving.emplace(bytes, shard);
     }

@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds kEtcdLoginTimeout{5000};  // etcd runs bcryp
 constexpr std::size_t kSwapsPerTransaction = 126;
 // Reading in pages keeps the size and duration of a request independent of the number of shards.
 constexpr std::size_t kRecordsPerPage = 512;
-constexpr std::size_t kMaxRecordPages = 2 * kMaxShards / kRecordsPerPage;
+constexpr std::size_t kMaxRecordPages = std::size_t{2} * kMaxShards / kRecordsPerPage;
 
 /// A refusal by etcd, which is recognized by its text because the codes are ambiguous.
 struct EtcdRefusal {

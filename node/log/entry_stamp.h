@@ -14,6 +14,7 @@ struct LogPosition {
   std::uint64_t epoch = 0;
   std::uint64_t index = 0;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   auto operator<=>(const LogPosition&) const = default;
 };
 

@@ -270,6 +270,7 @@ void Replicator::step_rebuild() {
   next_rebuild_ = context_.now() + context_.timeouts.tick();
   // Shards that are not served come first. Otherwise the choice is random, so that one failing
   // transfer cannot block the others.
+  SEGUE_CHECK(shard_count_ > 0);
   const std::uint64_t start = context_.node.random.below(shard_count_);
   for (std::uint32_t count = 0; count < 2 * shard_count_; ++count) {
     const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shard_count_));

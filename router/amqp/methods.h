@@ -113,9 +113,10 @@ const MethodSpec* find_method(MethodId id);
 struct Argument {
   Argument() = default;
   template <std::integral Number>
+  // NOLINTNEXTLINE(google-explicit-constructor)
   Argument(Number value) : number(static_cast<std::uint64_t>(value)) {}
   template <std::convertible_to<std::string_view> Text>
-  Argument(const Text& value) : bytes(value) {}
+  Argument(const Text& value) : bytes(value) {}  // NOLINT(google-explicit-constructor)
 
   std::uint64_t number = 0;
   std::string_view bytes;

@@ -65,7 +65,7 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
     if (mode_ == Mode::kConfirm) confirmed_.add(numbers);
     return {};
   }
-  const Status status = translate_error(*error, context_.client.vhost);
+  Status status = translate_error(*error, context_.client.vhost);
   if (mode_ == Mode::kConfirm) {
     // Even before closing the channel, or a later ack with `multiple` would cover these numbers.
     for (std::uint64_t number = numbers.first; number <= numbers.last; ++number) {

@@ -160,10 +160,10 @@ void ManagementServer::handle(http::Request request, const http::Respond& respon
 // A request gets a worker only after its login, so that unauthenticated peers cannot occupy one.
 void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials credentials) {
   const auto opened = [this, job, anonymous = credentials.user.empty()](
-                          Result<std::shared_ptr<ApiSession>> session) {
+                          const Result<std::shared_ptr<ApiSession>>& session) {
     const Status& failure = session.status();
     if (session) {
-      dispatch(job, *std::move(session));
+      dispatch(job, *session);
     } else if (failure.code() == Code::kAccessRefused) {
       job->respond(refuse_login(
           job->request, anonymous ? "log in with Basic authentication" : failure.message()));

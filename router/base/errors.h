@@ -23,4 +23,4 @@ std::string in_quotes(std::string_view name);
 #define SEGUE_ASSIGN_OR_RETURN(name, expression)     \
   auto name##_result = (expression);                 \
   if (!name##_result) return name##_result.status(); \
-  auto& name = *name##_result
+  auto& name = *name##_result  // NOLINT(bugprone-macro-parentheses): a declaration

@@ -232,7 +232,7 @@ bool PublishPath::read_headers(Incoming& incoming) {
     if (full != nullptr) header.route = std::move(full);
   }
   if (replacements.empty()) return true;
-  auto rewritten = replace_headers(*incoming.batch, std::move(replacements));
+  auto rewritten = replace_headers(*incoming.batch, replacements);
   if (rewritten) {
     incoming.batch = *std::move(rewritten);
     return true;

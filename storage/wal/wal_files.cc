@@ -184,7 +184,7 @@ Status WalFiles::change_mode() {
     PreparedWalFile unused = std::move(prepared_.back());
     prepared_.pop_back();
     lock.unlock();
-    const Status removed = files_.remove(path_of(wal_file_name(unused.number)));
+    Status removed = files_.remove(path_of(wal_file_name(unused.number)));
     lock.lock();
     if (!removed) {
       prepared_.push_back(std::move(unused));
