@@ -36,7 +36,8 @@ void send_window(Session& session, std::uint64_t memory_bytes) {
 
 void MemoryGovernor::on_tick() {
   ++ticks_;
-  if (ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.size()) review();
+  if (ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.size())
+    review();
 }
 
 void MemoryGovernor::review() {
