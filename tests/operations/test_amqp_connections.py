@@ -104,7 +104,8 @@ def test_the_management_api_lists_channels_and_consumers(cluster, connect):
 
 
 def test_the_management_api_lists_more_channels_than_fit_a_page(cluster, connect):
-    for connection in [connect() for _ in range(3)]:
+    connections = [connect() for _ in range(3)]
+    for connection in connections:
         connection.write(b"".join(method_frame(number, spec.Channel.Open()) for number in range(1, 2048)))
         connection.receive(2047)
     assert cluster.get("channels?page=1&page_size=1")["total_count"] == 3 * 2047
