@@ -12,7 +12,7 @@ Usage: ./dev compat [PYTEST_OPTION...]
 Runs the test suites of AMQP clients, and random method sequences, against Segue and RabbitMQ 4.
 Use `-k NAME` to select tests. Requires root, npm, and RabbitMQ in build/rabbitmq:
 
-  micromamba create --yes --prefix build/rabbitmq --channel conda-forge rabbitmq-server
+  micromamba create --yes --prefix "$PWD/build/rabbitmq" --channel conda-forge rabbitmq-server
 END
 }
 
