@@ -1,14 +1,20 @@
 """Sends the same random methods to RabbitMQ and Segue, and compares the replies and close codes."""
 
+import contextlib
 import os
 import random
 
+import pytest
 from pika import spec
 
 from amqp_client import Closed, Connection, Message, properties
 
 SEQUENCES = 300
 STEPS = 40
+REOPEN = "close and reopen the channel"
+CONFIRMS = spec.Basic.Ack, spec.Basic.Nack
+# A method without an effect. It is answered after the earlier methods of its channel, and after a return.
+BARRIER = spec.Exchange.Declare(exchange="amq.direct", type="direct", passive=True)
 
 
 def random_step(generator, prefix):
@@ -47,6 +53,9 @@ def random_step(generator, prefix):
 def describe(answer):
     if isinstance(answer, Message):
         return describe(answer.method), answer.encoded_properties, answer.body
+    if isinstance(answer, CONFIRMS):
+        # Only one publish is unconfirmed at a time, so the flags have no meaning.
+        return answer.NAME, answer.delivery_tag
     # RabbitMQ's count in declare-ok can lag behind a publish.
     ignored = "message_count" if isinstance(answer, spec.Queue.DeclareOk) else None
     return answer.NAME, {name: value for name, value in vars(answer).items() if name != ignored}
@@ -64,13 +73,12 @@ class Client:
         answers = []
         try:
             self.channel.publish(**step) if isinstance(step, dict) else self.channel.send(step)
-            # This method is answered after the step, and after a return.
-            self.channel.send(spec.Exchange.Declare(exchange="amq.direct", type="direct", passive=True))
+            self.channel.send(BARRIER)
             awaited = 2 if isinstance(step, spec.Exchange.Declare) else 1
             while awaited:
                 answer = self.channel.receive()
                 awaited -= isinstance(answer, spec.Exchange.DeclareOk)
-                if not isinstance(answer, (spec.Basic.Ack, spec.Basic.Nack)):
+                if not isinstance(answer, CONFIRMS):
                     answers.append(describe(answer))
         except Closed as closed:
             answers.append(("channel" if closed.channel else "connection", closed.code))
@@ -95,10 +103,99 @@ def first_difference(seed, addresses):
     return None
 
 
-def test_random_methods(rabbitmq, segue):
+class Worker:
+    """Publishes to one queue with confirms, and consumes from it."""
+
+    def __init__(self, address, queue, arguments):
+        self.connection, self.queue = Connection(address), queue
+        self.observer = self.connection.channel()
+        self.observer.declare(queue, arguments=arguments)
+        self.open_channel()
+
+    def open_channel(self):
+        self.channel = self.connection.channel()
+        self.channel.call(spec.Confirm.Select())
+
+    def receive_until(self, kind):
+        answers = [self.channel.receive()]
+        while not isinstance(answers[-1], kind):
+            answers.append(self.channel.receive())
+        return answers
+
+    def run(self, step, expected_count=0):
+        """Returns what the broker has sent after `step`. Waits for `expected_count` answers, which may be late."""
+        answers = []
+        if step is REOPEN:
+            self.channel.close()
+            self.open_channel()
+        elif isinstance(step, dict):
+            self.channel.publish(self.queue, **step)
+            answers += self.receive_until(CONFIRMS)
+        else:
+            self.channel.send(step)
+        # After these round trips, the step has reached the queue, and the queue's deliveries have reached us.
+        for _ in range(2):
+            self.channel.send(BARRIER)
+            answers += self.receive_until(spec.Exchange.DeclareOk)[:-1]
+            self.observer.ready(self.queue)
+        with contextlib.suppress(TimeoutError):
+            while len(answers) < expected_count:
+                answers.append(self.channel.receive())
+        return answers
+
+
+def random_delivery_step(generator, queue, unsettled, consumer):
+    """Returns a step that is valid for a Worker. `unsettled` maps delivery tags to consumer tags."""
+    pick = lambda *values: generator.choice(values)  # noqa: E731
+    # RabbitMQ requeues the messages of each consumer separately, and in no particular order of consumers.
+    may_requeue_many = len(set(unsettled.values())) <= 1
+    if unsettled and generator.random() < 0.4:
+        tag, multiple = generator.choice(sorted(unsettled)), pick(False, True)
+        requeue = pick(False, may_requeue_many or not multiple)
+        return pick(spec.Basic.Ack(tag, multiple), spec.Basic.Nack(tag, multiple, requeue))
+    publish = {"body": b"%d" % generator.randrange(1000), "encoded": properties(priority=pick(0, 1, 2))}
+    # Tags are not reused, because RabbitMQ would credit a consumer for the acks of its predecessor.
+    start = spec.Basic.Consume(0, queue, f"t{generator.getrandbits(32)}", False, generator.random() < 0.2)
+    reset = pick(spec.Basic.Recover(True) if may_requeue_many else REOPEN, spec.Queue.Purge(0, queue), REOPEN)
+    return pick(*5 * [publish], spec.Basic.Cancel(consumer.consumer_tag) if consumer else start, reset,
+                spec.Basic.Get(0, queue, pick(False, True)), spec.Basic.Qos(0, pick(0, 1, 3)))
+
+
+def first_delivery_difference(seed, addresses):
+    generator, queue = random.Random(seed), f"{seed}.q"
+    arguments = generator.choice([{}, {"x-max-priority": 2}, {"x-max-length": 3, "x-overflow": "reject-publish"}])
+    reference, worker = (Worker(address, queue, arguments) for address in addresses)
+    history, unsettled, consumer = [f"seed {seed}: {arguments}"], {}, None
+    for _ in range(STEPS):
+        step = random_delivery_step(generator, queue, unsettled, consumer)
+        answers = reference.run(step)
+        expected, found = (sorted(map(describe, each), key=lambda described: str(described[0])[:14])
+                           for each in (answers, worker.run(step, len(answers))))
+        history.append(f"{step} -> {expected}")
+        if found != expected:
+            return "\n".join([*history, f"but Segue answered {found}"])
+        if step is REOPEN or isinstance(step, spec.Basic.Recover):
+            unsettled.clear()
+        elif isinstance(step, (spec.Basic.Ack, spec.Basic.Nack)):
+            for tag in range(1 if step.multiple else step.delivery_tag, step.delivery_tag + 1):
+                unsettled.pop(tag, None)
+        if step is REOPEN or isinstance(step, (spec.Basic.Consume, spec.Basic.Cancel)):
+            consumer = step if isinstance(step, spec.Basic.Consume) else None
+        for method in (answer.method for answer in answers if isinstance(answer, Message)):
+            request = step if isinstance(method, spec.Basic.GetOk) else consumer
+            if not request.no_ack:
+                unsettled[method.delivery_tag] = getattr(method, "consumer_tag", None)
+    for each in reference, worker:
+        each.connection.close()
+    return None
+
+
+@pytest.mark.parametrize("compare", [first_difference, first_delivery_difference], ids=["methods", "deliveries"])
+def test_random_sequences(rabbitmq, segue, compare):
     first = int(os.environ.get("SEGUE_SEED", random.randrange(1 << 30)))
     print(f"SEGUE_SEED={first}")
     with rabbitmq() as reference, segue() as cluster:
         addresses = reference, cluster.address(listener="amqp")
-        differences = [text for seed in range(first, first + SEQUENCES) if (text := first_difference(seed, addresses))]
-    assert not differences, "\n\n".join([f"{len(differences)} sequences differ", *differences])
+        for seed in range(first, first + SEQUENCES):
+            difference = compare(seed, addresses)
+            assert not difference, difference
