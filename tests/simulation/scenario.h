@@ -13,8 +13,8 @@ namespace segue::simulation {
 class Scenario : public Simulation {
  public:
   static constexpr ShardId kShard{1};
-  static constexpr Layout kThreeNodes{.nodes = 3, .factor = 3, .memory_limit = 64 << 20};
-  static constexpr Layout kFiveNodes{.nodes = 5, .factor = 3, .memory_limit = 64 << 20};
+  static inline const Layout kThreeNodes{.nodes = 3, .factor = 3, .memory_limit = 64 << 20};
+  static inline const Layout kFiveNodes{.nodes = 5, .factor = 3, .memory_limit = 64 << 20};
   /// The duration of a fault that lasts until heal().
   static constexpr Duration kUntilHealed = 10min;
 

@@ -17,8 +17,8 @@ using ::testing::HasSubstr;
 
 constexpr ShardId kShard = Scenario::kShard;
 constexpr ShardId kCatalog{0};
-constexpr Layout kThree = Scenario::kThreeNodes;
-constexpr Layout kFive = Scenario::kFiveNodes;
+const Layout kThree = Scenario::kThreeNodes;
+const Layout kFive = Scenario::kFiveNodes;
 
 void run_steps(Scenario& s, std::uint64_t steps, const std::function<bool()>& done) {
   const std::uint64_t end = s.cluster().steps() + steps;
