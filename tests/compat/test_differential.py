@@ -61,6 +61,19 @@ def describe(answer):
     return answer.NAME, {name: value for name, value in vars(answer).items() if name != ignored}
 
 
+def receive_until(channel, kind, answers):
+    """Appends to `answers` what the channel receives, up to and including an instance of `kind`."""
+    while not isinstance(answer := channel.receive(), kind):
+        answers.append(answer)
+    answers.append(answer)
+
+
+def pass_barrier(channel, answers):
+    channel.send(BARRIER)
+    receive_until(channel, spec.Exchange.DeclareOk, answers)
+    answers.pop()
+
+
 class Client:
     """Runs steps on one channel, which it reopens after an error."""
 
@@ -70,20 +83,17 @@ class Client:
 
     def run(self, step):
         """Returns everything that the broker sends in response, except confirms, whose timing varies."""
-        answers = []
+        answers, ending = [], []
         try:
             self.channel.publish(**step) if isinstance(step, dict) else self.channel.send(step)
-            self.channel.send(BARRIER)
-            awaited = 2 if isinstance(step, spec.Exchange.Declare) else 1
-            while awaited:
-                answer = self.channel.receive()
-                awaited -= isinstance(answer, spec.Exchange.DeclareOk)
-                if not isinstance(answer, CONFIRMS):
-                    answers.append(describe(answer))
+            if isinstance(step, (spec.Exchange.Declare, spec.Tx.Commit)):
+                # The reply to a declare looks like the barrier's, and RabbitMQ refuses methods during a commit.
+                receive_until(self.channel, (spec.Exchange.DeclareOk, spec.Tx.CommitOk), answers)
+            pass_barrier(self.channel, answers)
         except Closed as closed:
-            answers.append(("channel" if closed.channel else "connection", closed.code))
+            ending = [("channel" if closed.channel else "connection", closed.code)]
             self.channel = self.channel.connection.channel() if closed.channel else None
-        return answers
+        return [describe(answer) for answer in answers if not isinstance(answer, CONFIRMS)] + ending
 
 
 def first_difference(seed, addresses):
@@ -116,12 +126,6 @@ class Worker:
         self.channel = self.connection.channel()
         self.channel.call(spec.Confirm.Select())
 
-    def receive_until(self, kind):
-        answers = [self.channel.receive()]
-        while not isinstance(answers[-1], kind):
-            answers.append(self.channel.receive())
-        return answers
-
     def run(self, step, expected_count=0):
         """Returns what the broker has sent after `step`. Waits for `expected_count` answers, which may be late."""
         answers = []
@@ -130,13 +134,12 @@ class Worker:
             self.open_channel()
         elif isinstance(step, dict):
             self.channel.publish(self.queue, **step)
-            answers += self.receive_until(CONFIRMS)
+            receive_until(self.channel, CONFIRMS, answers)
         else:
             self.channel.send(step)
         # After these round trips, the step has reached the queue, and the queue's deliveries have reached us.
         for _ in range(2):
-            self.channel.send(BARRIER)
-            answers += self.receive_until(spec.Exchange.DeclareOk)[:-1]
+            pass_barrier(self.channel, answers)
             self.observer.ready(self.queue)
         with contextlib.suppress(TimeoutError):
             while len(answers) < expected_count:
