@@ -113,6 +113,7 @@ expect_refusal memory_limit render --set config.memory_limit=8GiB
 expect_refusal 'exceeds shards' render --set nodes.replicas=33
 # Also validate the options that the installation below does not use.
 for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,networkPolicy.monitoring=null \
+  amqp.plain=false \
   'image.pullSecrets={registry},secret.clientKeys=clients.pub,nodes.storage.className=fast,service.type=LoadBalancer' \
   'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a'; do
   render --set "$options" >"$work/rendered.yaml"
@@ -161,7 +162,8 @@ expect_output segue curl --user "admin:$password" "${overview[@]}"
 say "checking AMQP through the Service, with and without TLS"
 amqp=(--server segue.messaging --username admin --password "$password")
 expect_amqp_round_trip in_machine
-amqp+=(--port 5671 --ssl --cacert /test/tls.crt)
+# amqp-tools supports TLS only with a URL, in which a slash must be escaped.
+amqp=(--url "amqps://admin:${password//\//%2F}@segue.messaging:5671" --cacert /test/tls.crt)
 expect_amqp_round_trip in_machine
 
 say "starting a client that publishes through the Service"
