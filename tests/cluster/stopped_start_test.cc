@@ -19,6 +19,8 @@ namespace {
 bool handles_sigterm(pid_t pid) {
   std::ifstream status("/proc/" + std::to_string(pid) + "/status");
   for (std::string line; std::getline(status, line);) {
+    // ThreadSanitizer briefly blocks every signal between fork() and exec().
+    if (line.starts_with("Name:") && !line.ends_with("segue-node")) return false;
     if (!line.starts_with("SigBlk:")) continue;
     return (std::stoull(line.substr(7), nullptr, 16) >> (SIGTERM - 1) & 1) != 0;
   }
