@@ -270,12 +270,13 @@ void Replicator::step_rebuild() {
   next_rebuild_ = context_.now() + context_.timeouts.tick();
   // Shards that are not served come first. Otherwise the choice is random, so that one failing
   // transfer cannot block the others.
-  SEGUE_CHECK(shard_count_ > 0);
-  const std::uint64_t start = context_.node.random.below(shard_count_);
-  for (std::uint32_t count = 0; count < 2 * shard_count_; ++count) {
-    const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shard_count_));
+  const std::uint32_t shards = shard_count_;
+  SEGUE_CHECK(shards > 0);
+  const std::uint64_t start = context_.node.random.below(shards);
+  for (std::uint32_t count = 0; count < 2 * shards; ++count) {
+    const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shards));
     const Leadership* leadership = replicas_[shard.value].leadership();
-    if (leadership == nullptr || (count < shard_count_ && leadership->is_serving())) continue;
+    if (leadership == nullptr || (count < shards && leadership->is_serving())) continue;
     if (const FollowerStream* target = leadership->find_snapshot_target()) {
       rebuild_.emplace(context_, shard, *target,
                        leadership->is_serving() ? rebuild_bytes_per_second_ : 0);
