@@ -99,9 +99,14 @@ class Process {
   /// Returns true until wait() has observed the exit.
   bool running() const { return pid_ > 0 && !exit_.has_value(); }
 
-  /// Sends a signal to the process, but not to its children.
+  /// Sends a signal to the process, but not to its children. After SIGSTOP, waits until every
+  /// thread has stopped, because the others keep running until one of them receives the signal.
   void kill(int signal) const {
-    if (running()) ::kill(pid_, signal);
+    if (!running()) return;
+    ::kill(pid_, signal);
+    if (signal != SIGSTOP) return;
+    siginfo_t info{};
+    waitid(P_PID, static_cast<id_t>(pid_), &info, WSTOPPED | WEXITED | WNOWAIT);
   }
   /// Sends SIGKILL and waits for the process to exit.
   void kill_now() {

@@ -13,7 +13,7 @@ import uuid
 from dataclasses import dataclass
 from pathlib import Path
 
-from etcd import Etcd
+from etcd import Etcd, pause_process
 
 SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))
@@ -152,7 +152,7 @@ class Cluster:
         assert self.stop(name, signal.SIGKILL) == -signal.SIGKILL, self.log(name)
 
     def pause(self, name):
-        self.processes[name].send_signal(signal.SIGSTOP)
+        pause_process(self.processes[name])
 
     def resume(self, name):
         self.processes[name].send_signal(signal.SIGCONT)

@@ -7,6 +7,13 @@ import socket
 import subprocess
 
 
+def pause_process(process):
+    """Sends SIGSTOP, and waits until every thread has stopped."""
+    process.send_signal(signal.SIGSTOP)
+    if process.returncode is None:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
+
 class Etcd:
     """An etcd server that keeps its address across restarts. `settings` is its `replication.etcd`.
 
@@ -84,7 +91,7 @@ class Etcd:
         self.process.wait()
 
     def pause(self):
-        self.process.send_signal(signal.SIGSTOP)
+        pause_process(self.process)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)

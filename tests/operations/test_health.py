@@ -94,7 +94,7 @@ def test_a_stopping_router_is_not_ready(make_cluster):
     patient = {"link_heartbeat": "60s", "shutdown": "120s"}
     cluster = make_cluster(nodes=1, settings={"timeouts": patient})
     cluster.segue("queue", "declare", "orders")
-    cluster.processes["n1"].send_signal(signal.SIGSTOP)
+    cluster.pause("n1")
     cluster.spawn("publish", "--queue", "orders", "--body", "x")
     wait_for(cluster, "segue_router_unconfirmed_messages", 1, "r1")
     cluster.processes["r1"].terminate()
