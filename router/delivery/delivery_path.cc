@@ -68,10 +68,12 @@ void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
   consumer.tag = consume.tag().substr(0, kMaxTagBytes);
   while (!is_utf8(consumer.tag)) consumer.tag.pop_back();
   consumer.channel = consume.channel();
+  std::size_t bytes = 0;
+  for (const auto& [name, value] : consume.arguments()) bytes += name.size() + value.ByteSizeLong();
+  if (bytes > kMaxListedArgumentBytes) return;
   v1::FieldTable table;
   *table.mutable_fields() = consume.arguments();
-  if (table.ByteSizeLong() <= kMaxListedArgumentBytes)
-    consumer.arguments = table.SerializeAsString();
+  consumer.arguments = table.SerializeAsString();
 }
 
 }  // namespace
