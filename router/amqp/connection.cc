@@ -62,12 +62,19 @@ void Connection::on_stream_event(http::StreamEvent& event) {
   wake();
 }
 
+TimePoint Connection::heartbeat_due_at() const {
+  return last_output_at_ + Duration(std::chrono::seconds(tuning_.heartbeat_seconds)) / 2;
+}
+
+TimePoint Connection::input_deadline() const {
+  return last_input_at_ + 2 * std::chrono::seconds(tuning_.heartbeat_seconds);
+}
+
 TimePoint Connection::next_timer() const {
   if (state_ == State::kClosed) return TimePoint::max();
   if (state_ > State::kOpen || !context_.sleeping.empty()) return services_.time.now;
   if (tuning_.heartbeat_seconds == 0) return TimePoint::max();
-  const Duration interval = std::chrono::seconds(tuning_.heartbeat_seconds);
-  return std::min(last_input_at_ + 2 * interval, last_output_at_ + interval / 2);
+  return std::min(input_deadline(), heartbeat_due_at());
 }
 
 void Connection::on_timer() {
@@ -77,15 +84,14 @@ void Connection::on_timer() {
   context_.runnable.merge(context_.sleeping);
   context_.sleeping.clear();
   if (tuning_.heartbeat_seconds == 0 || state_ > State::kDraining) return;
-  const Duration interval = std::chrono::seconds(tuning_.heartbeat_seconds);
   // The client's heartbeats cannot arrive while the socket is not read.
   if (input_.received() >= allowed_ || state_ == State::kDraining) last_input_at_ = now;
-  if (now - last_input_at_ > 2 * interval) {
+  if (now > input_deadline()) {
     const std::string text =
         fmt::format("the client sent nothing for {} s", 2 * tuning_.heartbeat_seconds);
     if (!context_.failure) context_.failure = {Status(Code::kConnectionForced, text), {}, true};
     wake();
-  } else if (now - last_output_at_ >= interval / 2 && unwritten_bytes() == 0) {
+  } else if (now >= heartbeat_due_at() && unwritten_bytes() == 0) {
     context_.output.heartbeat();
     wake();
   }

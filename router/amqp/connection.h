@@ -65,6 +65,11 @@ class Connection final : private SessionLink::Owner {
   void on_session_closed(const v1::Close& close);
   void on_blocked(const v1::RouterFrame& frame);
 
+  /// Returns when the next heartbeat must be sent. Requires that heartbeats are enabled.
+  TimePoint heartbeat_due_at() const;
+  /// Returns when a silent client is disconnected. Requires that heartbeats are enabled.
+  TimePoint input_deadline() const;
+
   bool wants_input() const;
   /// Returns true if it has handled anything.
   bool read_input();
