@@ -48,7 +48,7 @@ class SessionLink::Output final : public SessionOutput {
   }
   Duration heartbeat() const override { return heartbeat_; }
 
-  /// Cached, because the memory governor asks every session several times a second.
+  /// Cached, because the memory governor polls every session, including the idle ones.
   mutable std::optional<std::uint64_t> memory_bytes;
 
  private:

@@ -133,7 +133,7 @@ std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
                                 state.stale_tags.size() + state.gets.unsettled() +
                                 state.gets.subscriptions().size() +
                                 3 * confirms_.pending_count(session.id());
-  return kConsumerBytes * state.by_number.size() + state.listed_bytes + kMapEntryBytes * entries;
+  return kConsumerBytes * state.by_number.size() + state.metadata_bytes + kMapEntryBytes * entries;
 }
 
 // ---- consumer lifecycle
@@ -198,7 +198,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   consumer->deadline = time_.now + subscribe_timeout_;
   SessionConsumers& state = sessions_consumers_[session.id()];
   state.by_number[consumer->number] = consumer->id;
-  state.listed_bytes += consumer->tag.size() + consumer->arguments.size();
+  state.metadata_bytes += consumer->tag.size() + consumer->arguments.size();
   by_queue_[consumer->queue].insert(consumer->id);
   Consumer& added = *(consumers_[consumer->id] = std::move(consumer));
   if (route.node->up) subscribe(added);
@@ -304,7 +304,7 @@ void DeliveryPath::remove(ConsumerId id) {
   const auto session = sessions_consumers_.find(consumer.session);
   if (session != sessions_consumers_.end()) {
     session->second.by_number.erase(consumer.number);
-    session->second.listed_bytes -= consumer.tag.size() + consumer.arguments.size();
+    session->second.metadata_bytes -= consumer.tag.size() + consumer.arguments.size();
     session->second.settled_ranges -= consumer.settled.ranges().size();
   }
   consumers_.erase(found);

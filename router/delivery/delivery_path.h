@@ -90,7 +90,7 @@ class DeliveryPath {
     RangeSet used_numbers;
     GetDeliveries gets;
     std::size_t settled_ranges = 0;  // in all of the session's consumers
-    std::size_t listed_bytes = 0;    // the consumers' tags and arguments
+    std::size_t metadata_bytes = 0;  // the consumers' tags and arguments
     /// Lets the router recognize late acks from cancelled consumers. When a node disconnects, it
     /// requeues its deliveries, so their tags become invalid. Maps each consumer number to its
     /// highest invalid tag.

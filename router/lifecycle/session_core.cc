@@ -120,7 +120,7 @@ void SessionCore::open(Session& session, const std::string& user) {
   }
   register_producer(session);
   sessions_.open(session);
-  watched_.insert(session.id());
+  sessions_to_check_.insert(session.id());
   session.output().on_opened(session);
 }
 
@@ -203,7 +203,7 @@ void SessionCore::destroy_session(SessionId id) {
   paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);
   log_closed(*session);
-  watched_.erase(id);
+  sessions_to_check_.erase(id);
   sessions_.remove(id);
   paths_.exclusive.on_session_ended(id);
 }
@@ -230,7 +230,7 @@ void SessionCore::log_opened(Session& session) {
 
 void SessionCore::on_tick() {
   pauses_.update();
-  std::erase_if(watched_, [&](SessionId id) {
+  std::erase_if(sessions_to_check_, [&](SessionId id) {
     Session& session = *sessions_.find(id);
     close_if_revoked(session);
     const bool unlogged = !session.logged() && !session.identity().management;
@@ -277,7 +277,7 @@ void SessionCore::recheck_access() {
     if (session.revocation()) return;
     // Let pending requests finish, so that users who delete themselves still get the reply.
     session.revocation() = Session::Revocation{status, time_.now + kRevocationGracePeriod};
-    watched_.insert(session.id());
+    sessions_to_check_.insert(session.id());
     close_if_revoked(session);
   });
 }

@@ -130,7 +130,7 @@ class SessionCore {
   bool users_changed_ = false;
   Session::EndedList ended_;
   /// The sessions that on_tick() visits: those that are not logged yet, or have lost their access.
-  std::set<SessionId> watched_;
+  std::set<SessionId> sessions_to_check_;
 };
 
 }  // namespace segue::router

@@ -9,8 +9,8 @@ namespace segue::router {
 
 namespace {
 
-// Each tick, and each byte of input, pays for a part of a review. So 10,000 idle sessions are
-// visited every 20 ticks, and on the next tick after 160 kB of input.
+// A review visits every session, so it runs less often when there are many. With 10,000 sessions,
+// it runs after 20 ticks or after 160 kB of input, whichever comes first.
 constexpr std::uint64_t kSessionsPerTick = 500;
 constexpr std::uint64_t kInputBytesPerSession = 16;
 
@@ -18,8 +18,8 @@ std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
   return total - std::min(total, used);
 }
 
-// Tells the client how much credit it may use to fill `memory_bytes`. Windows are powers of two, so
-// that they rarely change.
+// Notifies the client of how much credit it may use to fill `memory_bytes`. Windows are powers of
+// two, so that they rarely change.
 void send_window(Session& session, std::uint64_t memory_bytes) {
   PublishLedger& ledger = *session.ledger();
   const std::uint64_t current = ledger.options().window_bytes;
