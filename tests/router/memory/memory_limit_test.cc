@@ -73,6 +73,17 @@ TEST_F(RouterMemoryTest, AdmitsOnlyTheSessionsThatFit) {
   EXPECT_EQ(router->session_count(), 8u);
 }
 
+TEST_F(RouterMemoryTest, PollsManyIdleSessionsOnlyOnSomeTicks) {
+  start({});
+  begin();
+  for (int i = 0; i < 2000; ++i) TestClient(*router, clients, std::to_string(i)).open();
+  advance({});
+  clients.unsent.clear();  // a poll adds the session's entry again
+  int ticks = 0;
+  for (; clients.unsent.empty() && ticks < 100; ++ticks) advance({});
+  EXPECT_EQ(ticks, 4);
+}
+
 TEST_F(RouterMemoryTest, HeadersCountAgainstTheWindowOfANode) {
   create_binding("amq.fanout", "a", "");
   down("n1");
