@@ -61,6 +61,12 @@ def describe(answer):
     return answer.NAME, {name: value for name, value in vars(answer).items() if name != ignored}
 
 
+def method_name(described):
+    """Returns the name of the method in a result of describe()."""
+    first = described[0]
+    return first if isinstance(first, str) else first[0]
+
+
 def receive_until(channel, kind, answers):
     """Appends to `answers` what the channel receives, up to and including an instance of `kind`."""
     while not isinstance(answer := channel.receive(), kind):
@@ -172,7 +178,8 @@ def first_delivery_difference(seed, addresses):
     for _ in range(STEPS):
         step = random_delivery_step(generator, queue, unsettled, consumer)
         answers = reference.run(step)
-        expected, found = (sorted(map(describe, each), key=lambda described: str(described[0])[:14])
+        # The order of different methods is unspecified. The sort is stable, so deliveries keep their order.
+        expected, found = (sorted(map(describe, each), key=method_name)
                            for each in (answers, worker.run(step, len(answers))))
         history.append(f"{step} -> {expected}")
         if found != expected:
