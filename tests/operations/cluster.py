@@ -13,7 +13,8 @@ import uuid
 from dataclasses import dataclass
 from pathlib import Path
 
-from etcd import Etcd, pause_process
+from etcd import Etcd
+from processes import pause_process
 
 SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))

@@ -6,12 +6,7 @@ import signal
 import socket
 import subprocess
 
-
-def pause_process(process):
-    """Sends SIGSTOP, and waits until every thread has stopped."""
-    process.send_signal(signal.SIGSTOP)
-    if process.returncode is None:
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+from processes import pause_process
 
 
 class Etcd:
