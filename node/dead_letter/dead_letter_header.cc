@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "node/queue/dead_letters.h"
+#include "node/messages/dead_letters.h"
 
 namespace segue::node {
 

@@ -9,7 +9,7 @@
 
 #include "common/base/clock.h"
 #include "common/protocol/message_batch.h"
-#include "node/queue/dead_letters.h"
+#include "node/messages/dead_letters.h"
 #include "node/queue/queue.h"
 #include "storage/api/message_store.h"
 

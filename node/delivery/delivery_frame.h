@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "common/protocol/message_batch.h"
-#include "node/queue/consumer.h"
+#include "node/consumer/consumer.h"
 #include "node/queue/queue.h"
 #include "segue/v1/peer.pb.h"
 

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "node/queue/consumer.h"
-#include "node/queue/message_groups.h"
+#include "node/consumer/consumer.h"
+#include "node/consumer/message_groups.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
 

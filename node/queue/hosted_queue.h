@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "node/consumer/message_groups.h"
 #include "node/dedupe/dedupe_window.h"
-#include "node/queue/delay_schedule.h"
-#include "node/queue/message_groups.h"
+#include "node/messages/delay_schedule.h"
 #include "node/queue/queue.h"
 #include "node/queue/queue_readers.h"
 #include "node/queue/queue_settings.h"

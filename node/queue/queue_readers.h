@@ -5,9 +5,9 @@
 #include <map>
 #include <utility>
 
+#include "node/consumer/consumer.h"
+#include "node/consumer/consumer_ring.h"
 #include "node/peer/peer_output.h"
-#include "node/queue/consumer.h"
-#include "node/queue/consumer_ring.h"
 
 namespace segue::node {
 

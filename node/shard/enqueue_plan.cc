@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "node/queue/message_priorities.h"
+#include "node/messages/message_priorities.h"
 #include "node/queue/overflow.h"
 
 namespace segue::node {

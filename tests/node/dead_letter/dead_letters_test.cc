@@ -1,4 +1,4 @@
-#include "node/queue/dead_letters.h"
+#include "node/messages/dead_letters.h"
 
 #include <gtest/gtest.h>
 

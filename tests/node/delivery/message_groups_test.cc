@@ -1,6 +1,6 @@
 // Tests message groups through the MemoryDataCenter interface.
 
-#include "node/queue/message_groups.h"
+#include "node/consumer/message_groups.h"
 
 #include "node/base/incremental_task_queue.h"
 #include "tests/node/delivery/groups_fixture.h"

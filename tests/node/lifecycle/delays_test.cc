@@ -3,7 +3,7 @@
 #include <map>
 #include <random>
 
-#include "node/queue/delay_schedule.h"
+#include "node/messages/delay_schedule.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
 namespace segue::node {

@@ -1,4 +1,4 @@
-#include "node/queue/delivery_history.h"
+#include "node/messages/delivery_history.h"
 
 namespace segue::node {
 

@@ -1,4 +1,4 @@
-#include "node/queue/expiry_state.h"
+#include "node/messages/expiry_state.h"
 
 #include <algorithm>
 

@@ -6,7 +6,7 @@
 #include <list>
 #include <map>
 
-#include "node/queue/consumer.h"
+#include "node/consumer/consumer.h"
 
 namespace segue::node {
 

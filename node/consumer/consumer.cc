@@ -1,4 +1,4 @@
-#include "node/queue/consumer.h"
+#include "node/consumer/consumer.h"
 
 #include <algorithm>
 #include <chrono>

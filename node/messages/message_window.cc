@@ -1,4 +1,4 @@
-#include "node/queue/message_window.h"
+#include "node/messages/message_window.h"
 
 #include <algorithm>
 #include <utility>

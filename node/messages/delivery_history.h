@@ -6,8 +6,8 @@
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
 #include "common/protocol/message_batch.h"
-#include "node/queue/delivery_counts.h"
-#include "node/queue/lazy.h"
+#include "node/messages/delivery_counts.h"
+#include "node/messages/lazy.h"
 #include "segue/v1/shard_handover.pb.h"
 #include "segue/v1/shard_state.pb.h"
 

@@ -1,4 +1,4 @@
-#include "node/queue/delivery_counts.h"
+#include "node/messages/delivery_counts.h"
 
 #include <algorithm>
 #include <iterator>

@@ -9,10 +9,10 @@
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
 #include "common/protocol/message_batch.h"
-#include "node/queue/arrival_times.h"
-#include "node/queue/expiry_state.h"
-#include "node/queue/lazy.h"
-#include "node/queue/queue_messages.h"
+#include "node/messages/arrival_times.h"
+#include "node/messages/expiry_state.h"
+#include "node/messages/lazy.h"
+#include "node/messages/queue_messages.h"
 #include "storage/api/message_store.h"
 
 namespace segue::node {

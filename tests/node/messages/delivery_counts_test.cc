@@ -1,4 +1,4 @@
-#include "node/queue/delivery_counts.h"
+#include "node/messages/delivery_counts.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

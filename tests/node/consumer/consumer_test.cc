@@ -1,8 +1,8 @@
-#include "node/queue/consumer.h"
+#include "node/consumer/consumer.h"
 
 #include <gtest/gtest.h>
 
-#include "node/queue/consumer_ring.h"
+#include "node/consumer/consumer_ring.h"
 #include "node/queue/queue_table.h"
 #include "tests/node/host/batches.h"
 

@@ -9,7 +9,7 @@
 #include "common/base/range_set.h"
 #include "common/protocol/expiry.h"
 #include "common/protocol/message_batch.h"
-#include "node/queue/expiry_state.h"
+#include "node/messages/expiry_state.h"
 
 namespace segue::node {
 

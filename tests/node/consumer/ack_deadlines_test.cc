@@ -1,4 +1,4 @@
-#include "node/queue/ack_deadlines.h"
+#include "node/consumer/ack_deadlines.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 #include <map>
 
 #include "common/base/random.h"
-#include "node/queue/consumer.h"
+#include "node/consumer/consumer.h"
 
 namespace segue::node {
 namespace {

@@ -1,4 +1,4 @@
-#include "node/queue/unacked.h"
+#include "node/consumer/unacked.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

@@ -1,4 +1,4 @@
-#include "node/queue/queue_messages.h"
+#include "node/messages/queue_messages.h"
 
 #include <algorithm>
 #include <iterator>

@@ -1,4 +1,4 @@
-#include "node/queue/retry_schedule.h"
+#include "node/messages/retry_schedule.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

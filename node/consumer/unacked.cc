@@ -1,4 +1,4 @@
-#include "node/queue/unacked.h"
+#include "node/consumer/unacked.h"
 
 #include <algorithm>
 #include <iterator>

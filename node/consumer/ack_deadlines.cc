@@ -1,4 +1,4 @@
-#include "node/queue/ack_deadlines.h"
+#include "node/consumer/ack_deadlines.h"
 
 #include <algorithm>
 #include <iterator>

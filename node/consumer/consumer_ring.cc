@@ -1,4 +1,4 @@
-#include "node/queue/consumer_ring.h"
+#include "node/consumer/consumer_ring.h"
 
 #include <iterator>
 

@@ -1,4 +1,4 @@
-#include "node/queue/message_priorities.h"
+#include "node/messages/message_priorities.h"
 
 #include <gtest/gtest.h>
 

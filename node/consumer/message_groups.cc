@@ -1,11 +1,11 @@
-#include "node/queue/message_groups.h"
+#include "node/consumer/message_groups.h"
 
 #include <algorithm>
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/protocol/message_ids.h"
-#include "node/queue/consumer.h"
+#include "node/consumer/consumer.h"
 
 namespace segue::node {
 

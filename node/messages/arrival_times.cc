@@ -1,4 +1,4 @@
-#include "node/queue/arrival_times.h"
+#include "node/messages/arrival_times.h"
 
 #include <algorithm>
 #include <iterator>

@@ -1,4 +1,4 @@
-#include "node/queue/delay_schedule.h"
+#include "node/messages/delay_schedule.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>

@@ -1,10 +1,10 @@
-#include "node/queue/arrival_times.h"
+#include "node/messages/arrival_times.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "node/queue/message_window.h"
+#include "node/messages/message_window.h"
 #include "tests/node/host/batches.h"
 
 namespace segue::node {
