@@ -10,7 +10,7 @@ namespace segue::router {
 namespace {
 
 // A review visits every session, so it runs less often when there are many. With 10,000 sessions,
-// it runs after 20 ticks or after 160 kB of input, whichever comes first.
+// it runs at least every 20 ticks, and on the next tick after 160 kB of input.
 constexpr std::uint64_t kSessionsPerTick = 500;
 constexpr std::uint64_t kInputBytesPerSession = 16;
 
