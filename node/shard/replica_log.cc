@@ -130,7 +130,10 @@ Status ReplicaLog::propose(const ShardCommand& command, bool uses_reserve) {
 
 Status ReplicaLog::append(const SharedBytes& command, const SharedBytes& bodies) {
   SEGUE_CHECK(state_.following() && leading_epoch_ == 0);
-  return add(command, bodies, std::nullopt);
+  SEGUE_RETURN_IF_ERROR(add(command, bodies, std::nullopt));
+  // The leader slows down only once this node reports a shortage, so that cannot wait for a tick.
+  context_.admission.check_memory();
+  return {};
 }
 
 Status ReplicaLog::add(const SharedBytes& command, const SharedBytes& bodies,

@@ -104,6 +104,14 @@ TEST_F(ReplicaLogTest, ARepeatedEntryKeepsTheLaterOnes) {
   EXPECT_EQ(log().last(), (LogPosition{1, 2}));
 }
 
+TEST_F(ReplicaLogTest, TheEntryThatFillsTheMemoryBlocksPublishes) {
+  for (std::uint64_t index = 1; !memory_.above_block_mark(); ++index) {
+    EXPECT_TRUE(admission_.admits_transfers());
+    ASSERT_TRUE(append({1, index}, std::string(10'000, 'x')));
+  }
+  EXPECT_FALSE(admission_.admits_transfers());
+}
+
 TEST_F(ReplicaLogTest, RefusesToReplaceACommittedEntryOrToLeaveAGap) {
   ASSERT_TRUE(append({1, 1}, "a"));
   ASSERT_TRUE(append({1, 2}, "b", 1));
