@@ -113,6 +113,8 @@ class Proxy:
         self.connections = 0
         #: Discards what the router sends on the current connection.
         self.drop_replies = False
+        #: Limits the speed at which the router's bytes are forwarded, in bytes per second.
+        self.reply_rate = None
 
     def __enter__(self):
         self._thread.start()
@@ -146,4 +148,5 @@ class Proxy:
                 if source is client:
                     router.sendall(data)
                 elif not self.drop_replies:
+                    time.sleep(len(data) / self.reply_rate if self.reply_rate else 0)
                     client.sendall(data)

@@ -75,7 +75,7 @@ def test_an_old_delivery_cannot_settle_the_message_that_now_has_its_tag(proxy, c
 
 
 def test_a_silent_router_is_replaced_and_a_declare_is_repeated(proxy, name):
-    with segue.connect(proxy.endpoint, heartbeat=0.5) as connection:
+    with segue.connect(proxy.endpoint, heartbeat=1) as connection:
         proxy.drop_replies = True
         assert connection.declare_queue(name).name == name
         assert proxy.connections > 1
@@ -132,3 +132,13 @@ def test_unusable_endpoints_are_skipped_and_named(cluster, tmp_path):
         assert connection.router == cluster.routers[0]
     with fails_with("DISCONNECTED", match=dead):
         segue.connect(dead, connect_timeout=0.1)
+
+
+def test_a_message_that_arrives_slowly_does_not_end_the_session(connection, queue, proxy):
+    body = bytes(512 << 10)
+    connection.publish(queue, body)
+    connection.wait_for_confirms()
+    proxy.reply_rate = len(body) / 3
+    with segue.connect([proxy.endpoint], heartbeat=0.5) as slow:
+        assert drain(slow, queue) == [body]
+    assert proxy.connections == 1

@@ -170,6 +170,9 @@ class Driver:
                 now = time.monotonic()
                 for parts in messages:
                     core.receive(parts, now)
+                if not messages and session and session.open:
+                    # A large message on a slow link can take longer to arrive than the heartbeat timeout.
+                    session.last_received = max(session.last_received, now - transport.silence())
                 if transport.failure:
                     core.lose(Error(ErrorCode.DISCONNECTED, transport.failure), now)
         return True

@@ -1,7 +1,11 @@
 """The ZeroMQ sockets and CURVE keys of a connection."""
 
 import itertools
+import math
 import os
+import socket as sockets
+import struct
+import sys
 from collections import Counter
 from pathlib import Path
 
@@ -21,6 +25,8 @@ _EVENTS = {
 }
 # Limits how many messages are read before the driver attends to its other work.
 _MAX_MESSAGES_PER_READ = 256
+# The offset of tcpi_last_data_recv in Linux's struct tcp_info.
+_LAST_DATA_OFFSET = 52
 _monitor_numbers = itertools.count()
 
 
@@ -75,11 +81,13 @@ class Transport:
         self._endpoint = endpoint
         self._keys = keys
         self._answered = False
+        self._descriptor: int | None = None  # of the connection, which ZeroMQ owns
         self._socket = context.socket(zmq.DEALER)
         self._socket.ipv6 = True
         self._socket.sndhwm = 0  # the protocol's flow control limits the queue
         self._socket.reconnect_ivl = 60_000  # a session cannot continue on a new connection
-        self._monitor = self._socket.get_monitor_socket(sum(_EVENTS), f"inproc://monitor-{next(_monitor_numbers)}")
+        events = sum(_EVENTS) + zmq.EVENT_CONNECTED
+        self._monitor = self._socket.get_monitor_socket(events, f"inproc://monitor-{next(_monitor_numbers)}")
         self.sockets = [self._socket, self._monitor]
         keys.apply(self._socket, endpoint)
         try:
@@ -103,10 +111,31 @@ class Transport:
         except zmq.Again:
             # Report a failure only after the last message, which may be a Close with the router's reason.
             if event_pending:
-                event = recv_monitor_message(self._monitor)["event"]
-                unanswered = event == zmq.EVENT_DISCONNECTED and not self._answered
-                self.failure = _HANDSHAKE_FAILED if unanswered else _EVENTS[event]
+                self._read_event()
         return messages
+
+    def _read_event(self) -> None:
+        message = recv_monitor_message(self._monitor)
+        if message["event"] == zmq.EVENT_CONNECTED:
+            self._descriptor = int(message["value"])
+        elif message["event"] == zmq.EVENT_DISCONNECTED and not self._answered:
+            self.failure = _HANDSHAKE_FAILED
+        else:
+            self.failure = _EVENTS[message["event"]]
+
+    def silence(self) -> float:
+        """Returns the seconds since the last byte arrived, even of an incomplete message. Infinite if unknown."""
+        if self._descriptor is None or sys.platform != "linux":
+            return math.inf
+        try:
+            borrowed = sockets.socket(fileno=self._descriptor)
+            try:
+                info = borrowed.getsockopt(sockets.IPPROTO_TCP, sockets.TCP_INFO, _LAST_DATA_OFFSET + 4)
+            finally:
+                borrowed.detach()
+        except OSError:  # not TCP, or already closed
+            return math.inf
+        return int(struct.unpack_from("I", info, _LAST_DATA_OFFSET)[0]) / 1000
 
     def close(self, linger_ms: int = 0) -> None:
         if not self._answered:
