@@ -5,11 +5,13 @@
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>
+#include <ctime>
 #include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "metrics/loop_timer.h"
 #include "metrics/process_metrics.h"
 #include "metrics/report.h"
 
@@ -29,6 +31,12 @@ http::Response probe_response(const std::string& problem) {
           "text/plain; charset=utf-8"};
 }
 
+Duration thread_cpu_time() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
 }  // namespace
 
 class Exporter::State : public std::enable_shared_from_this<State> {
@@ -43,6 +51,8 @@ class Exporter::State : public std::enable_shared_from_this<State> {
     not_ready_ = not_ready;
     if (running) last_tick_ = clock_.now();
   }
+
+  void on_iteration() { loop_timer_.on_iteration(clock_.now(), thread_cpu_time); }
 
   void stop() {
     const std::lock_guard lock(mutex_);
@@ -90,7 +100,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
       const Collection done = std::exchange(collected_, {});
       const bool ready = not_ready_.empty();
       lock.unlock();
-      const std::string text = format(done.snapshot.get(), ready);
+      const std::string text = format(done, ready);
       for (const http::Respond& respond : requests) {
         respond({200, text, "text/plain; version=0.0.4; charset=utf-8"});
       }
@@ -104,6 +114,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
   struct Collection {
     std::shared_ptr<Snapshot> snapshot;
     Duration loop_time{};
+    Duration longest_iteration{};
   };
 
   /// Requires `mutex_`.
@@ -126,13 +137,14 @@ class Exporter::State : public std::enable_shared_from_this<State> {
     const bool more = collection.snapshot->collect();
     collection.loop_time += clock_.now() - began;
     if (more) return post_collect(std::move(collection));
+    collection.longest_iteration = loop_timer_.longest();
     const std::lock_guard lock(mutex_);
     collected_ = std::move(collection);
     changed_.notify_one();
   }
 
-  /// `snapshot` is null while the process is starting.
-  std::string format(const Snapshot* snapshot, bool ready) const {
+  /// `collection` has no snapshot while the process is starting.
+  std::string format(const Collection& collection, bool ready) const {
     Report report(member_.id);
     report.gauge("segue_info", "Always 1. The labels describe the process.")
         .add(1, {{"cluster_name", member_.cluster},
@@ -142,7 +154,12 @@ class Exporter::State : public std::enable_shared_from_this<State> {
     report.gauge("process_start_time_seconds", "When the process started, in Unix time.")
         .add(started_ms_ / 1000);
     report_process(report);
-    if (snapshot != nullptr) snapshot->write(report);
+    if (collection.snapshot == nullptr) return report.text();
+    report
+        .gauge("segue_longest_loop_iteration_seconds",
+               "The most CPU time that one iteration of the event loop took in the last minute.")
+        .add(std::chrono::duration<double>(collection.longest_iteration).count());
+    collection.snapshot->write(report);
     return report.text();
   }
 
@@ -151,6 +168,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
   const NewSnapshot new_snapshot_;
   const SystemClock clock_{};
   const std::int64_t started_ms_ = clock_.wall_ms();
+  LoopTimer loop_timer_;  // used only on the event loop
 
   std::mutex mutex_;  // protects the members below, which all three threads use
   std::condition_variable changed_;
@@ -189,6 +207,10 @@ void Exporter::on_starting(std::string_view reason) {
 
 void Exporter::on_tick(std::string_view not_ready) {
   state_->update(not_ready, true);
+}
+
+void Exporter::on_iteration() {
+  state_->on_iteration();
 }
 
 }  // namespace segue::metrics

@@ -49,6 +49,8 @@ class Exporter {
   /// Reports that the event loop is running. Call several times per second. `not_ready` says why
   /// the process should get no clients, and is empty if it is ready.
   void on_tick(std::string_view not_ready);
+  /// Measures the longest iteration of the event loop. Call once per iteration.
+  void on_iteration();
 
  private:
   class State;

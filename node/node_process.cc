@@ -271,6 +271,7 @@ void NodeProcess::run(ConfigReloader& reloader) {
       next_readiness = now + kReadinessInterval;
       exporter_.on_tick(readiness_problem());
     }
+    exporter_.on_iteration();
     mailbox_.poll();
     if (!reactor.run_iteration()) sleep();
   }

@@ -153,6 +153,7 @@ void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
 }
 
 bool RouterProcess::run_iteration() {
+  exporter_.on_iteration();
   WireMessage message;
   int frames = 0;
   const TimePoint until = clock_.now() + kClientTimePerIteration;
