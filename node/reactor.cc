@@ -54,8 +54,10 @@ bool Reactor::run_iteration() {
   more |= take_commits();
   if (!draining_) more |= parts_.replicator.step();
   parts_.catalog.publish(now_);
-  if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_)
+  if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||
+      parts_.catalog.reaches_leader() != reported_reaching_leader_) {
     report_state();
+  }
   if (!draining_ && parts_.mover.has_new_records()) parts_.mover.step();
   // Some requests wait until this node has a newer catalog version. Handle those that can now
   // proceed. They may write to disk, so they need another loop iteration.
@@ -93,6 +95,8 @@ void Reactor::report_state() {
   for (const std::string& router : parts_.links.connected_routers()) state.add_routers(router);
   reported_leading_ = parts_.catalog.leads();
   state.set_leads_catalog(reported_leading_);
+  reported_reaching_leader_ = parts_.catalog.reaches_leader();
+  state.set_reaches_catalog_leader(reported_reaching_leader_);
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
   parts_.replicator.describe(state);
   state.set_wall_ms(parts_.clock.wall_ms());

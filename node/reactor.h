@@ -71,6 +71,7 @@ class Reactor {
   TimePoint next_tick_{};
   bool reported_blocked_ = false;
   bool reported_leading_ = false;
+  bool reported_reaching_leader_ = false;
   bool stopping_ = false;
   bool draining_ = false;
   bool checkpointed_ = false;

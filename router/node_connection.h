@@ -1,5 +1,7 @@
 #pragma once
 
+#include <cstdint>
+#include <deque>
 #include <memory>
 #include <string>
 #include <vector>
@@ -22,12 +24,23 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
                  const Clock& clock, Random& random, Logger& log);
 
   NodeLink& link() { return link_; }
+  /// See NodeLink::poll().
+  bool poll(TimePoint now);
 
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override;
   void reset(const Status& reason) override { link_.reset(reason, clock_.now()); }
   bool congested() const override { return link_.congested(clock_.now()); }
+  std::int64_t acknowledged_at_ms() const override { return acknowledged_at_ms_; }
 
  private:
+  /// A frame, and a time before it was sent. The wall clock keeps running while the process is
+  /// suspended, unlike the event loop's clock.
+  struct SendTime {
+    std::uint64_t frame;
+    std::int64_t wall_ms;
+  };
+
+  void note_send_time();
   void on_up(const v1::PeerHelloOk& hello) override;
   void on_down(const Status& reason) override;
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
@@ -36,6 +49,9 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   const Clock& clock_;
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
+  TimePoint noted_at_{};
+  std::deque<SendTime> unacknowledged_;
+  std::int64_t acknowledged_at_ms_ = 0;
 };
 
 }  // namespace segue::router

@@ -84,7 +84,7 @@ void NodeLinks::remove_unwanted(TimePoint now) {
 
 bool NodeLinks::poll(TimePoint now) {
   bool more = false;
-  for (const auto& [id, node] : links_) more |= node->link().poll(now);
+  for (const auto& [id, node] : links_) more |= node->poll(now);
   router_.probes().poll(now);
   if (std::exchange(members_changed_, false)) {
     remove_unwanted(now);

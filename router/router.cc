@@ -79,7 +79,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         // reply before its own timeout expires.
         catalog(time, config.timeouts.request / 2),
         leaders(catalog.state(), nodes),
-        follower(nodes, catalog, log),
+        follower(nodes, catalog, time, log),
         probes(catalog.state(), time),
         routes(shares.request_bytes(), catalog.state(), leaders, nodes, time, *this),
         node_requests(config.timeouts.request, routes, time),
@@ -171,6 +171,12 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     follow_catalog_role(node);
     // A former leader may be cut off from the other nodes, so its feed is not enough.
     if (leaders.can_fail_over(kCatalogCarrier)) follower.follow_all_if_leaderless();
+    renew_catalog_lease();
+  }
+
+  void renew_catalog_lease() {
+    follower.renew_lease();
+    publish.release_held();
   }
 
   void follow_catalog_role(Node& node) {
@@ -340,6 +346,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->node_requests.on_node_down(*node);
   components_->catalog_requests.on_node_down(*node);
   components_->follower.on_node_down(*node);
+  components_->follower.renew_lease();
   components_->publish.shards().on_node_down(*node);
   components_->delivery.on_node_down(*node);
   components_->routes.on_node_down(*node);
@@ -375,6 +382,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       components_->leaders.on_catalog_changed();
       components_->drop_former_catalog_leaders();
       components_->routes.follow_leaders();
+      components_->renew_catalog_lease();
       break;
     case v1::NodeFrame::kState:
       node->state = frame.state();
@@ -393,6 +401,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
 void Router::on_tick() {
   update_time();
   components_->catalog.on_tick();
+  components_->renew_catalog_lease();
   components_->routes.on_tick();
   components_->catalog_requests.on_tick();
   components_->node_requests.on_tick();
@@ -444,7 +453,8 @@ void Router::close_sessions() {
 
 std::string_view Router::why_not_ready() const {
   if (!components_->core.check_accepting()) return "shutting down";
-  return components_->catalog.ready() ? "" : "waiting for the catalog from a node";
+  if (!components_->catalog.ready()) return "waiting for the catalog from a node";
+  return components_->follower.why_cut_off();
 }
 
 std::unique_ptr<metrics::Snapshot> Router::snapshot() const {

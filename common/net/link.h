@@ -46,6 +46,8 @@ class Link {
     return Verdict::kAccept;
   }
 
+  /// Returns the sequence number of the last frame that was sent.
+  std::uint64_t sent() const { return sent_; }
   /// Returns the sequence number of the last accepted frame.
   std::uint64_t received() const { return received_; }
   /// Records that the peer has received the frames up to `sequence`.

@@ -86,6 +86,8 @@ class NodeLink {
   bool is_up() const { return state_ == State::kUp; }
   /// See Link::congested().
   bool congested(TimePoint now) const { return is_up() && link_->congested(now); }
+  /// Returns the sequence number of the last frame that was sent. Requires is_up().
+  std::uint64_t sent() const { return link_->sent(); }
   const std::string& node_id() const { return options_.node_id; }
   const std::string& endpoint() const { return options_.endpoint; }
   /// Returns the reason why the link is down. OK while it is up and before the first failure.

@@ -24,15 +24,21 @@ void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
   changed_ = true;
 }
 
-bool CatalogFeed::has_diverged(PeerId peer) const {
+std::optional<CatalogIndex> CatalogFeed::applied_by(PeerId peer) const {
   const auto follower = followers_.find(peer);
-  return follower != followers_.end() && follower->second.applied == kDiverged;
+  return follower == followers_.end() ? std::nullopt : std::optional(follower->second.applied);
+}
+
+bool CatalogFeed::has_diverged(PeerId peer) const {
+  return applied_by(peer) == kDiverged;
 }
 
 bool CatalogFeed::has_applied(PeerId peer, CatalogIndex index) const {
-  const auto follower = followers_.find(peer);
-  return follower != followers_.end() && follower->second.applied != kDiverged &&
-         follower->second.applied >= index;
+  return !has_diverged(peer) && applied_by(peer) >= index;
+}
+
+void CatalogFeed::set_completion_limit(CatalogIndex limit) {
+  if (std::exchange(completion_limit_, limit) < limit) release_replies();
 }
 
 void CatalogFeed::on_peer_lost(PeerId peer) {
@@ -60,7 +66,7 @@ void CatalogFeed::reply_when_applied(PeerId peer, v1::CatalogReply reply) {
 
 void CatalogFeed::release_replies() {
   if (pending_replies_.empty()) return;
-  std::uint64_t min_applied = std::numeric_limits<std::uint64_t>::max();
+  std::uint64_t min_applied = completion_limit_.value;
   for (const auto& [peer, follower] : followers_) {
     min_applied = std::min(min_applied, follower.applied.value);
   }

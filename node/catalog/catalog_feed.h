@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -39,6 +40,11 @@ class CatalogFeed {
   bool has_diverged(PeerId peer) const;
   /// Returns true if `peer` follows this catalog and has applied it through `index`.
   bool has_applied(PeerId peer, CatalogIndex index) const;
+  /// Returns the last index that `peer` has applied, or nullopt if it is not a follower. The index
+  /// is UINT64_MAX if the follower has diverged.
+  std::optional<CatalogIndex> applied_by(PeerId peer) const;
+  /// Withholds the replies to changes after `limit`, until the limit is raised.
+  void set_completion_limit(CatalogIndex limit);
   /// Changes Options::leads.
   void set_leads(bool leads) { options_.leads = leads; }
   void on_peer_lost(PeerId peer);
@@ -87,6 +93,7 @@ class CatalogFeed {
   PeerOutput& output_;
   std::map<PeerId, Follower> followers_;
   std::deque<PendingReply> pending_replies_;  // in catalog index order
+  CatalogIndex completion_limit_{UINT64_MAX};
   std::deque<std::string> tail_;  // serialized, because a parsed entry is ten times as large
   std::size_t tail_bytes_ = 0;
   CatalogIndex tail_begin_;  // tail_ holds every entry after this index

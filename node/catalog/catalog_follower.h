@@ -43,6 +43,8 @@ class CatalogFollower final : public NodeLink::Events {
   void request(const v1::CatalogOperation& operation, Reply reply);
   /// Returns true if the replica has caught up with a connected leader that is not stale.
   bool is_current() const { return source_leads_ && source_whole_ && !lags_; }
+  /// Returns true if the link is up, and the node at its other end leads the catalog.
+  bool reaches_leader() const { return source_leads_ && link_->is_up(); }
   /// Returns true if the leader of a replicated catalog has replaced entries that this node has.
   bool has_diverged() const { return diverged_; }
   /// Returns true if the source has announced entries that the replica still lacks.

@@ -142,6 +142,12 @@ Status NodeCatalog::start_leader() {
     return started;
   }
   feed_->set_leads(true);
+  // A router may still have a lease from the previous leader, or from the other nodes.
+  const TimePoint now = parts_.clock.now();
+  for (const auto& [router, endpoint] : state_.routers().endpoints()) {
+    absent_routers_.add(router, state_.index(), now + 2 * options_.link.heartbeat);
+  }
+  limit_completions(now);
   on_caught_up();
   return {};
 }
@@ -302,6 +308,18 @@ void NodeCatalog::update_own_membership() {
   }
 }
 
+void NodeCatalog::limit_completions(TimePoint now) {
+  if (absent_routers_.empty()) return;
+  // With only two nodes, the routers wait instead, so that declares survive the loss of a machine.
+  bool isolated = members_.size() > 2;
+  for (const auto& [id, peer] : peers_) {
+    if (!feed_->applied_by(id)) continue;
+    if (peer.kind == v1::PEER_KIND_ROUTER) absent_routers_.remove(peer.id);
+    isolated &= peer.kind != v1::PEER_KIND_NODE;
+  }
+  feed_->set_completion_limit(absent_routers_.completion_limit(now, isolated));
+}
+
 void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   if (identity.kind != v1::PEER_KIND_ROUTER && identity.kind != v1::PEER_KIND_NODE) return;
   peers_[peer] = identity;
@@ -313,6 +331,11 @@ void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 
 void NodeCatalog::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   peers_.erase(peer);
+  const std::optional<CatalogIndex> applied = feed_->applied_by(peer);
+  if (leads() && identity.kind == v1::PEER_KIND_ROUTER && applied && identity.expires_at) {
+    absent_routers_.add(identity.id, *applied, *identity.expires_at);
+  }
+  limit_completions(parts_.clock.now());
   feed_->on_peer_lost(peer);
   if (leadership() != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
     leadership_->leader().router_down(identity.id, parts_.clock.now());
@@ -396,6 +419,7 @@ void NodeCatalog::publish(TimePoint now) {
     update_own_membership();
     update_role(now);
   }
+  limit_completions(now);
   if (leads()) feed_->set_standing(leadership_->stale_detector().at(now));
   if (!leads() || !leadership_->holds_back(now)) feed_->end_iteration();
   file_->on_iteration(now, stopping_);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/net/node_link.h"
+#include "node/catalog/absent_routers.h"
 #include "node/catalog/catalog_feed.h"
 #include "node/catalog/catalog_file.h"
 #include "node/catalog/catalog_follower.h"
@@ -70,6 +71,8 @@ class NodeCatalog {
   bool leads() const { return leadership_.has_value(); }
   /// Returns true if this node is, or has caught up with, a live leader that is not stale.
   bool is_current() const;
+  /// Returns true if this node leads the catalog, or has a link to the node that does.
+  bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
   /// Returns true once the node has seen that its copy of a replicated catalog is on a lost branch.
   bool has_diverged() const { return diverged_; }
   CatalogFeed& feed() { return *feed_; }
@@ -162,6 +165,8 @@ class NodeCatalog {
   void update_members();
   void limit_deliveries(PeerId peer, const PeerIdentity& identity);
   void update_own_membership();
+  /// Withholds the replies to changes that a router with a valid lease lacks.
+  void limit_completions(TimePoint now);
 
   Options options_;
   Parts parts_;
@@ -171,6 +176,7 @@ class NodeCatalog {
   std::optional<CatalogReplica> replica_;
   std::optional<LocalQueues> queues_;
   CatalogPeers peers_;
+  AbsentRouters absent_routers_{configured().router_absence};
   EndpointMap members_;
   Membership membership_ = Membership::kUnknown;
   LeaderSearch search_{options_.link, parts_.connect, state_};

@@ -235,6 +235,7 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
   if (frame.has_close()) {
     fail(peer, Status(code_from_number(frame.close().code()), "the peer closed the link"),
          Notify::kNobody);
+    peer.identity.expires_at.reset();
     return;
   }
   if (peer.link.on_frame(frame.link().epoch(), frame.link().sequence(), now_) !=
@@ -345,6 +346,7 @@ TimePoint LinkServer::next_timer() const {
 
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   const bool notify = state.leads_catalog() != state_.leads_catalog() ||
+                      state.reaches_catalog_leader() != state_.reaches_catalog_leader() ||
                       state.catalog_term() != state_.catalog_term() ||
                       state.replicates() != state_.replicates() ||
                       state.refuses_publishes() != state_.refuses_publishes() ||
@@ -436,6 +438,7 @@ void LinkServer::send_close(const std::string& route, std::uint64_t epoch, const
 void LinkServer::fail(Peer& peer, const Status& reason, Notify notify) {
   if (peer.failed) return;
   peer.failed = true;
+  peer.identity.expires_at = peer.link.expires_at();
   failed_.push_back(peer.id);
   log_.info("peer_down", {{"kind", kind_name(peer.identity.kind)},
                           {"peer", peer.identity.id},

@@ -1,9 +1,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "common/base/bytes.h"
+#include "common/base/clock.h"
 #include "common/base/status.h"
 #include "node/peer/peer_output.h"
 #include "segue/v1/peer.pb.h"
@@ -21,6 +23,9 @@ struct PeerIdentity {
   bool knows_members = false;
   std::string endpoint = {};
   std::uint64_t link_id = 0;  // see PeerHelloOk
+  /// Set for on_peer_lost(), unless the peer has closed the link. Until this time, the peer may
+  /// believe that the link is up.
+  std::optional<TimePoint> expires_at = {};
 };
 
 /// Receives peer events from LinkServer. Called on the reactor thread, never from within a

@@ -1,13 +1,33 @@
 #include "router/catalog/catalog_follower.h"
 
 #include <algorithm>
+#include <limits>
 
 #include "common/catalog/replica_sets.h"
 
 namespace segue::router {
+namespace {
+
+// After a restart of the catalog leader, other nodes may reconnect to it this much earlier.
+constexpr Duration kCutOffAfter = std::chrono::seconds(3);
+
+/// Returns true if the lost `leader` may still serve a router that `witness` does not.
+bool may_serve_other_router(const Node& leader, const Node& witness, TimePoint now) {
+  if (leader.state.routers_size() <= 1) return false;
+  // The witness's links to the far side of a partition may not have timed out yet.
+  if (now < leader.last_frame_at + 3 * std::chrono::milliseconds(leader.hello.heartbeat_ms())) {
+    return true;
+  }
+  const auto& known = witness.state.routers();
+  return std::ranges::any_of(leader.state.routers(), [&](const std::string& router) {
+    return std::ranges::find(known, router) == known.end();
+  });
+}
+
+}  // namespace
 
 void CatalogFollower::follow(Node& node) {
-  followed_[node.id] = {view_.index(), {}};
+  followed_[node.id] = {view_.index(), {}, time_.wall_ms, std::nullopt};
   node.outbox.catalog_follow(view_.state().position());
   log_.info("catalog_followed", {{"node", node.id}, {"after_index", view_.index()}});
 }
@@ -41,12 +61,64 @@ void CatalogFollower::follow_all_if_leaderless() {
 void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
   const auto followed = followed_.find(node.id);
   if (followed == followed_.end()) return;
+  followed->second.node_index = CatalogIndex(feed.index());
   if (!node.catalog_stale) apply_feed(node, feed, followed->second);
   // A former leader still waits for acknowledgements before it sends its last replies.
   if (node.hello.catalog_leader() || node.state.catalog_term() > 1 ||
       is_replicated(view_.state().placement(kCatalogCarrier))) {
     node.outbox.catalog_applied(view_.index());
   }
+}
+
+std::int64_t CatalogFollower::lease_from(const Node& node) const {
+  const auto followed = followed_.find(node.id);
+  if (followed == followed_.end()) return 0;
+  const Subscription& subscription = followed->second;
+  const std::int64_t acknowledged_at = node.channel->acknowledged_at_ms();
+  // A node that is behind this router sends no feed, but it acknowledges later frames.
+  const bool caught_up = subscription.node_index ? view_.index() >= *subscription.node_index
+                                                 : acknowledged_at > subscription.requested_at_ms;
+  return caught_up ? acknowledged_at + 2 * std::int64_t{node.hello.heartbeat_ms()} : 0;
+}
+
+// The leader counts as down if all other nodes have lost it too.
+std::int64_t CatalogFollower::lease_without_leader() const {
+  std::int64_t lease = std::numeric_limits<std::int64_t>::max();
+  const Node* missing = nullptr;
+  const Node* witness = nullptr;
+  for (const auto& [id, node] : nodes_.all()) {
+    if (!node->up || node->catalog_stale) {
+      if (std::exchange(missing, node.get()) != nullptr) return 0;
+    } else {
+      if (node->state.reaches_catalog_leader()) return 0;
+      witness = node.get();
+      lease = std::min(lease, lease_from(*node));
+    }
+  }
+  if (witness == nullptr) return 0;
+  // The leader of two nodes completes changes even when it is isolated.
+  const bool may_be_isolated = nodes_.all().size() == 2 && missing != nullptr &&
+                               may_serve_other_router(*missing, *witness, time_.now);
+  return may_be_isolated ? 0 : lease;
+}
+
+void CatalogFollower::renew_lease() {
+  const Node* leader = nodes_.catalog_leader();
+  view_.set_lease_end(leader != nullptr ? lease_from(*leader) : lease_without_leader());
+  const auto reaches_leader = [](const auto& entry) {
+    return entry.second->up && entry.second->state.reaches_catalog_leader();
+  };
+  if (leader != nullptr || nodes_.leader_is_stale() ||
+      std::ranges::none_of(nodes_.all(), reaches_leader)) {
+    not_cut_off_at_ = time_.now;
+  }
+}
+
+std::string_view CatalogFollower::why_cut_off() const {
+  if (std::ranges::none_of(nodes_.all(), [](const auto& entry) { return entry.second->up; })) {
+    return "no node is reachable";
+  }
+  return time_.now - not_cut_off_at_ < kCutOffAfter ? "" : "cut off from the catalog leader";
 }
 
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,

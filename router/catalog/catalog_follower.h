@@ -1,7 +1,10 @@
 #pragma once
 
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/process/logging.h"
@@ -14,17 +17,24 @@ namespace segue::router {
 ///
 /// If the leader is down or its catalog is outdated, the router subscribes to the other nodes. It
 /// uses all of them, because any single node may lag. A router can therefore start without the
-/// leader. Not thread-safe.
+/// leader.
+///
+/// The leader completes changes without a router whose link has timed out. The router therefore
+/// holds a lease, which ends before that can happen (docs/decisions/0015). Not thread-safe.
 class CatalogFollower {
  public:
-  CatalogFollower(NodeTable& nodes, CatalogView& view, Logger& log)
-      : nodes_(nodes), view_(view), log_(log) {}
+  CatalogFollower(NodeTable& nodes, CatalogView& view, const LoopTime& time, Logger& log)
+      : nodes_(nodes), view_(view), time_(time), log_(log) {}
 
   void on_node_up(Node& node);
   void on_node_down(Node& node);
   /// Subscribes to all connected nodes, unless one of them leads the catalog.
   void follow_all_if_leaderless();
   void on_feed(Node& node, const v1::CatalogFeed& feed);
+  /// Updates the view's lease. Call after each change of a node's state or feed, and on each tick.
+  void renew_lease();
+  /// Returns why clients should use another router, or an empty string.
+  std::string_view why_cut_off() const;
 
  private:
   struct Subscription {
@@ -32,8 +42,15 @@ class CatalogFollower {
     /// node is outdated only if it lacks this index.
     CatalogIndex after;
     std::vector<v1::CatalogEntry> snapshot;  // the parts received so far
+    std::int64_t requested_at_ms = 0;
+    /// The node's index according to its latest feed.
+    std::optional<CatalogIndex> node_index;
   };
 
+  /// Returns until when `node` is certain to treat this router as a follower that has all its
+  /// entries, in Unix milliseconds. Returns 0 if it does not.
+  std::int64_t lease_from(const Node& node) const;
+  std::int64_t lease_without_leader() const;
   bool follows_leader() const;
   void follow(Node& node);
   void follow_all();
@@ -43,7 +60,9 @@ class CatalogFollower {
 
   NodeTable& nodes_;
   CatalogView& view_;
+  const LoopTime& time_;
   Logger& log_;
+  TimePoint not_cut_off_at_ = time_.now;
   std::map<std::string, Subscription> followed_;  // by node id
 };
 

@@ -132,12 +132,15 @@ void CatalogView::on_reset() {
 }
 
 Status CatalogView::not_found(std::string text) const {
-  if (complete_) return Status(Code::kNotFound, std::move(text));
+  return complete_ ? Status(Code::kNotFound, std::move(text)) : maybe_missing(std::move(text));
+}
+
+Status CatalogView::maybe_missing(std::string text) {
   return Status(
       Code::kCatalogUnavailable,
       std::move(text) +
           " as far as this router knows, but its catalog may be incomplete: the catalog leader "
-          "(see segue status) is down, or its data directory was lost or is an old copy");
+          "(see segue status) is unreachable, or its data directory was lost or is an old copy");
 }
 
 std::shared_ptr<const Route> CatalogView::cached_route(std::string_view vhost,

@@ -80,9 +80,16 @@ class CatalogView final : private CatalogState::Listener {
   /// Makes complete() false. Call when the leader reports that its own catalog is outdated.
   /// when_reached() then stops waiting for the leader.
   void set_incomplete();
+  /// Returns true if this replica is certain to have every change whose reply was sent before
+  /// `wall_ms`, in Unix milliseconds. A later renewal of the lease can make this true.
+  bool was_current_at(std::int64_t wall_ms) const { return wall_ms < lease_end_ms_; }
+  /// Sets the time before which no change completes without this router (see CatalogFollower).
+  void set_lease_end(std::int64_t wall_ms) { lease_end_ms_ = wall_ms; }
   /// Returns the error for a missing object: NOT_FOUND with `text` (such as "no queue 'q'"), or
   /// CATALOG_UNAVAILABLE if the object may only be missing from an outdated replica.
   Status not_found(std::string text) const;
+  /// Returns the CATALOG_UNAVAILABLE form of not_found().
+  static Status maybe_missing(std::string text);
 
   /// Applies all `entries`. Then runs the when_reached() callbacks whose version has been reached.
   void apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntry>& entries);
@@ -140,6 +147,7 @@ class CatalogView final : private CatalogState::Listener {
   const Duration leader_timeout_;
   std::optional<TimePoint> leader_deadline_;
   bool complete_ = false;
+  std::int64_t lease_end_ms_ = 0;
   CatalogState state_;
   CompiledExchanges compiled_;
   std::unordered_map<std::string, std::shared_ptr<const Route>> routes_;

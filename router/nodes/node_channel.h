@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <vector>
 
 #include "common/base/bytes.h"
@@ -19,6 +20,10 @@ class NodeChannel {
   virtual void reset(const Status& reason) = 0;
   /// Returns true while frames are queued on a slow link. Requests do not time out meanwhile.
   virtual bool congested() const { return false; }
+  /// Returns when the newest frame that the node has acknowledged was sent, or a slightly earlier
+  /// time, in Unix milliseconds. The node keeps the link for two heartbeat intervals after that. By
+  /// default, the link never times out.
+  virtual std::int64_t acknowledged_at_ms() const { return INT64_MAX / 2; }
 };
 
 }  // namespace segue::router

@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "common/protocol/reply_queue.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
@@ -128,7 +129,9 @@ std::optional<v1::Error> PublishPath::check_header(const Session& session,
     return make_error(refusal->status, header.exchange());
   }
   const auto exchange = catalog_.entry_exchange(vhost, header.exchange());
-  if (!exchange && catalog_.complete()) return make_error(exchange.status(), header.exchange());
+  if (!exchange && catalog_.complete() && catalog_.was_current_at(time_.wall_ms)) {
+    return make_error(exchange.status(), header.exchange());
+  }
   return bad_property(header.properties());
 }
 
@@ -149,12 +152,50 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!admitted) return session.close(admitted.code(), admitted.message());
   counts_.received += count;
 
-  Incoming incoming{session, batch.value(), publish.first_seq(), publish.settled_below(), {}};
-  if (!read_headers(incoming)) return;
+  Received received{*std::move(batch), publish.first_seq(), publish.settled_below(), cost, time_};
+  if (held_.contains(session.id()) || !route_batch(session, received)) {
+    hold(session, std::move(received));
+  }
+}
+
+bool PublishPath::awaits_catalog(const Received& received) const {
+  return catalog_.complete() && !catalog_.was_current_at(received.time.wall_ms) &&
+         time_.now < received.time.now + std::chrono::milliseconds(shard_timeout_ms_);
+}
+
+void PublishPath::hold(Session& session, Received received) {
+  std::deque<Received>& held = held_[session.id()];
+  if (held.empty()) {
+    on_waiting(session.id(), kCatalogCarrier, "the router cannot reach the catalog leader");
+  }
+  session.ledger()->hold_batch_bytes(received.batch->serialized().size());
+  session.ledger()->hold_overhead(kPendingPublishBytes + received.batch->serialized().size());
+  held.push_back(std::move(received));
+}
+
+void PublishPath::release_held() {
+  for (auto& [id, held] : held_) {
+    Session& session = *sessions_.find(id);
+    for (; !held.empty() && !session.ended() && !awaits_catalog(held.front()); held.pop_front()) {
+      const std::uint64_t bytes = held.front().batch->serialized().size();
+      session.ledger()->release_batch_bytes(bytes);
+      session.ledger()->release_overhead(kPendingPublishBytes + bytes);
+      if (held.size() == 1) on_resumed(session.id(), kCatalogCarrier);
+      SEGUE_CHECK(route_batch(session, held.front()));
+    }
+  }
+  std::erase_if(held_, [](const auto& session) { return session.second.empty(); });
+}
+
+bool PublishPath::route_batch(Session& session, const Received& received) {
+  Incoming incoming{session, received.batch, received.first_seq, received.settled_below, {}};
+  incoming.catalog_current = catalog_.complete() && catalog_.was_current_at(received.time.wall_ms);
+  if (!read_headers(incoming)) return true;
+  if (incoming.needs_current_catalog && awaits_catalog(received)) return false;
   const bool uniform = incoming.route_bytes <= max_fan_out_bytes_ && is_uniform(incoming);
   if (!fan_out_fits(incoming, uniform)) {
     session.ledger()->reject(
-        incoming.first_seq, incoming.first_seq + count - 1, cost,
+        incoming.first_seq, incoming.first_seq + incoming.batch->count() - 1, received.cost,
         make_error(Code::kResourceError, "",
                    fmt::format("routing this batch takes more than {} bytes; send smaller batches "
                                "or raise the router's memory_limit",
@@ -166,6 +207,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
     publish_mixed(incoming);
   }
   if (session.ledger()->has_results()) schedule_flush(session.ledger());
+  return true;
 }
 
 bool PublishPath::read_headers(Incoming& incoming) {
@@ -218,12 +260,13 @@ bool PublishPath::read_headers(Incoming& incoming) {
       incoming.route_bytes += header.route->targets.size() * sizeof(Route::Target);
       if (incoming.route_bytes > max_fan_out_bytes_) return true;  // the batch will be rejected
     }
-    // The router may lack queues and bindings until it has received the leader's catalog. Until
-    // then, accept only messages sent through the default exchange to a known queue.
-    if (!catalog_.complete() && (!header.exchange.empty() || header.route->targets.empty())) {
+    // An outdated catalog may lack queues and bindings, so it is trusted only for messages that go
+    // through the default exchange to a known queue.
+    if (!incoming.catalog_current && (!header.exchange.empty() || header.route->targets.empty())) {
+      incoming.needs_current_catalog = true;
       auto unknown = std::make_shared<Route>();
       unknown->status =
-          catalog_.not_found("no route through exchange " + in_quotes(header.exchange));
+          CatalogView::maybe_missing("no route through exchange " + in_quotes(header.exchange));
       header.route = std::move(unknown);
       continue;
     }
@@ -644,6 +687,7 @@ void PublishPath::flush(Session& session) {
 }
 
 void PublishPath::end_session(Session& session) {
+  held_.erase(session.id());
   session.ledger()->close();
   shards_.forget(*session.ledger());
 }

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -41,6 +43,8 @@ class PublishPath final : private InflightPublishes::Listener {
                                         const v1::MessageHeader& header) const;
   /// Handles a Publish frame. Closes the session on a protocol violation.
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
+  /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
+  void release_held();
   void on_confirms(Node& node, const v1::ShardConfirms& confirms);
   InflightPublishes& shards() { return shards_; }
   const InflightPublishes& shards() const { return shards_; }
@@ -78,13 +82,24 @@ class PublishPath final : private InflightPublishes::Listener {
     bool no_reply_queue = false;
     std::string exchange;
   };
-  /// The state of a batch during on_publish().
+  /// A batch that has been admitted, but not routed.
+  struct Received {
+    MessageBatchPtr batch;
+    std::uint64_t first_seq;
+    std::uint64_t settled_below;
+    std::uint64_t cost;
+    LoopTime time;
+  };
+  /// The state of a batch while it is routed.
   struct Incoming {
     Session& session;
     MessageBatchPtr batch;
     std::uint64_t first_seq;
     std::uint64_t settled_below;
     std::vector<Header> headers;
+    bool catalog_current = false;
+    /// True if a message's route may depend on a change that the catalog lacks.
+    bool needs_current_catalog = false;
     std::uint64_t route_bytes = 0;
 
     const Header& header_of(std::uint32_t message) const {
@@ -103,6 +118,11 @@ class PublishPath final : private InflightPublishes::Listener {
   void on_waiting(SessionId session, ShardId shard, const std::string& reason) override;
   void on_resumed(SessionId session, ShardId shard) override;
 
+  /// Returns true if `received` would have to wait before it is routed through an exchange.
+  bool awaits_catalog(const Received& received) const;
+  /// Routes and submits a batch. Returns false, without any effect, if the batch must be held.
+  bool route_batch(Session& session, const Received& received);
+  void hold(Session& session, Received received);
   bool read_headers(Incoming& incoming);
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, Header& header);
@@ -140,6 +160,7 @@ class PublishPath final : private InflightPublishes::Listener {
   v1::MessageHeader parsed_header_;  // reused to avoid allocations
   std::vector<std::shared_ptr<PublishLedger>> ledgers_to_flush_;
   std::vector<Notice> notices_;
+  std::map<SessionId, std::deque<Received>> held_;  // in publish order
 };
 
 }  // namespace segue::router

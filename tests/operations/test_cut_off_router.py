@@ -1,0 +1,161 @@
+"""A router that may have missed a declare must not confirm the messages that it cannot route."""
+
+import socket
+import threading
+import uuid
+
+import pytest
+from pika import spec
+
+from amqp_client import Connection
+from cluster import eventually
+from monitoring import request, wait_for
+
+
+class Relay:
+    """Forwards connections to an abstract Unix socket. While it is cut, both sides hear nothing."""
+
+    def __init__(self, endpoint):
+        address = f"segue-relay-{uuid.uuid4().hex}"
+        self.endpoint, self.target = "ipc://@" + address, endpoint.replace("ipc://@", "\0")
+        self.passing = threading.Event()
+        self.passing.set()
+        self.listener = socket.create_server("\0" + address, family=socket.AF_UNIX)
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            near, far = self.listener.accept()[0], socket.socket(socket.AF_UNIX)
+            if far.connect_ex(self.target) != 0:
+                near.close()
+                continue
+            for pair in (near, far), (far, near):
+                threading.Thread(target=self.forward, args=pair, daemon=True).start()
+
+    def forward(self, source, sink):
+        try:
+            while (data := source.recv(1 << 16), self.passing.wait())[0]:
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_RDWR)
+        except OSError:
+            source.close()
+
+
+def start_behind_relays(cluster, relayed):
+    """Starts a cluster. `relayed` maps a process to the nodes that it reaches only through the returned relays."""
+    relays, shared_file = [], cluster.config_file
+    for name in [entry["id"] for entry in cluster.config["nodes"] + cluster.config["routers"]]:
+        nodes = cluster.config["nodes"]
+        own = {node: Relay(cluster.endpoint(node)) for node in relayed.get(name, ())}
+        relays += own.values()
+        cluster.config["nodes"] = [node | {"endpoint": own[node["id"]].endpoint} if node["id"] in own else node
+                                   for node in nodes]
+        cluster.config_file = shared_file.with_name(f"{name}.yaml")
+        cluster.write_config()
+        cluster.start(name)
+        cluster.config["nodes"], cluster.config_file = nodes, shared_file
+    cluster.wait_until_connected()
+    return relays
+
+
+def open_channel(cluster, router):
+    channel = Connection(cluster.address(router, "amqp")).channel()
+    channel.call(spec.Confirm.Select())
+    return channel
+
+
+def declare_and_bind(channel, queue):
+    channel.declare(queue)
+    channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+
+
+def assert_blocked(channel):
+    """Asserts that connection.blocked arrives before any confirm."""
+    channel.connection.read_command()
+    assert not channel.connection.received[channel.number]
+    assert isinstance(channel.connection.receive(0), spec.Connection.Blocked)
+
+
+def await_confirms(channel, count):
+    """Returns the number of acks. Ignores connection.blocked, which arrives on channel 0."""
+    return count - len(channel.await_confirms(range(1, count + 1)))
+
+
+@pytest.mark.parametrize("relayed", [{"r2": ["n1", "n2"]}, {"r2": ["n1"]}, {"r2": ["n1"], "n2": ["n1"], "r1": ["n2"]}],
+                         ids=["from all nodes", "from the leader", "with a node"])
+def test_a_cut_off_router_holds_publishes_until_it_is_back(make_cluster, relayed):
+    cluster = make_cluster(start=False, routers=2)
+    relays = start_behind_relays(cluster, relayed)
+    good, publisher = open_channel(cluster, "r1"), open_channel(cluster, "r2")
+    on_leader = next(name for name in map("q{}".format, range(99))
+                     if good.declare(name) and cluster.get(f"queues/%2F/{name}")["node"] == "n1")
+    good.call(spec.Queue.Delete(queue=on_leader))
+    for relay in relays:
+        relay.passing.clear()
+    declare_and_bind(good, on_leader)
+
+    publisher.publish(on_leader, b"1")
+    publisher.publish("", b"2", "amq.fanout")
+    assert_blocked(publisher)
+    if "n2" not in relayed:
+        eventually(lambda: request(cluster, "r2", "/readyz")[0] == 503)
+    for relay in relays:
+        relay.passing.set()
+    assert await_confirms(publisher, 2) == 2
+    assert [good.get(on_leader).body for _ in range(2)] == [b"1", b"2"]
+    eventually(lambda: request(cluster, "r2", "/readyz")[0] == 200)
+
+
+def test_a_router_without_nodes_nacks_after_the_timeout(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"timeouts": {"shard_unavailable_timeout": "200ms"}})
+    publisher = open_channel(cluster, "r1")
+    cluster.kill("n1")
+    eventually(lambda: request(cluster, "r1", "/readyz") == (503, "no node is reachable\n"))
+    publisher.publish("unknown")
+    publisher.publish("", exchange="amq.fanout")
+    assert await_confirms(publisher, 2) == 0
+
+
+def test_a_paused_router_does_not_trust_its_catalog(make_cluster):
+    cluster = make_cluster(routers=2)
+    good, publisher = open_channel(cluster, "r1"), open_channel(cluster, "r2")
+    cluster.pause("r2")
+    declare_and_bind(good, "q")
+    publisher.publish("q")
+    publisher.publish("", exchange="amq.fanout")
+    cluster.resume("r2")
+    assert await_confirms(publisher, 2) == 2
+    assert good.ready("q") == 2
+
+
+def test_a_restarted_leader_waits_for_the_routers(make_cluster):
+    cluster = make_cluster(start=False, routers=2)
+    relays = start_behind_relays(cluster, {"r2": ["n1", "n2"]})
+    good, publisher = open_channel(cluster, "r1"), open_channel(cluster, "r2")
+    good.declare("before")
+    for relay in relays:
+        relay.passing.clear()
+    cluster.kill("n1")
+    cluster.start("n1")
+    eventually(lambda: cluster.log("r1").count("event=node_up node=n1 ") == 2)
+    declare_and_bind(good, "q")
+    publisher.publish("", exchange="amq.fanout")
+    assert_blocked(publisher)
+
+
+@pytest.mark.parametrize("nodes, down", [(2, ["n1"]), (3, ["n1", "r1"])])
+@pytest.mark.parametrize("failure", ["kill", "pause"])
+def test_traffic_continues_while_the_leader_is_down(make_cluster, nodes, down, failure):
+    cluster = make_cluster(nodes=nodes, routers=2)
+    publisher = open_channel(cluster, "r2")
+    queue = next(name for name in map("q{}".format, range(99))
+                 if publisher.declare(name) and cluster.get(f"queues/%2F/{name}")["node"] != "n1")
+    declare_and_bind(publisher, queue)
+    for name in down:
+        getattr(cluster, failure)(name)
+    wait_for(cluster, "segue_router_node_up", 0, "r2", node="n1")
+    publisher.publish("", exchange="amq.fanout")
+    publisher.publish("unroutable", exchange="amq.direct")
+    assert await_confirms(publisher, 2) == 2
+    assert publisher.ready(queue) == 1
+    assert request(cluster, "r2", "/readyz")[0] == 200
