@@ -52,15 +52,16 @@ def server(command, port, directory, environment=None):
 
 
 @contextlib.contextmanager
-def rabbitmq(program, directory, nodes=1, port=None, tls=None):
-    """Runs a RabbitMQ cluster with its default settings and no plugins. Yields the port of its first node.
+def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=None):
+    """Runs a RabbitMQ cluster with its default settings. Yields the port of its first node.
 
-    `tls` is the port, the certificate file and the key file of a TLS listener. It requires a single node.
+    `tls` is the port, the certificate file and the key file of a TLS listener. `management_port` enables the
+    management plugin. Both require a single node.
     """
     epmd_port, *ports = free_ports(1 + 2 * nodes)
     ports[0] = port or ports[0]
     names = [f"bench{number}@localhost" for number in range(nodes)]
-    (directory / "enabled_plugins").write_text("[].\n")
+    (directory / "enabled_plugins").write_text("[rabbitmq_management].\n" if management_port else "[].\n")
     shared = {
         "PATH": f"{program.parent}:{os.environ['PATH']}",
         "HOME": str(directory),
@@ -81,6 +82,8 @@ def rabbitmq(program, directory, nodes=1, port=None, tls=None):
             if tls:
                 settings += [f"listeners.ssl.1 = 127.0.0.1:{tls[0]}", f"ssl_options.certfile = {tls[1]}",
                              f"ssl_options.keyfile = {tls[2]}"]
+            if management_port:
+                settings += ["management.tcp.ip = 127.0.0.1", f"management.tcp.port = {management_port}"]
             if number > 0:
                 settings.append("cluster_formation.peer_discovery_backend = classic_config")
                 settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {names[i]}" for i in range(number + 1)]

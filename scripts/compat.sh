@@ -9,7 +9,7 @@ usage() {
   cat <<'END'
 Usage: ./dev compat [PYTEST_OPTION...]
 
-Runs the test suites of AMQP clients, and random method sequences, against Segue and RabbitMQ 4.
+Runs the test suites of AMQP clients, random method sequences and random topologies against Segue and RabbitMQ 4.
 Use `-k NAME` to select tests. Requires root, npm, and RabbitMQ in build/rabbitmq:
 
   micromamba create --yes --prefix "$PWD/build/rabbitmq" --channel conda-forge rabbitmq-server

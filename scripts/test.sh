@@ -25,6 +25,7 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   crash       run the crash tests with many more rounds
   simulation  simulate 10,000 seeds, and check that planted bugs are found
   faults      inject 200 random faults into replicated clusters of real processes
+  tenants     run expensive but legal topologies and traffic beside a second tenant
   model-soak  check the Spin models of replication within larger bounds
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
@@ -174,6 +175,11 @@ phase_faults() {
     step faults tests/faults/run.py --rounds 200 --clusters "$jobs"
 }
 
+phase_tenants() {
+  step 'build programs' build release segue segue-router segue-node &&
+    step tenants /usr/bin/python3 -B bench/tenants.py
+}
+
 # The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
 smoke_tests() {
   step "build $1-smoke" build "$1" segue_smoke_tests &&
@@ -219,7 +225,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation faults model-soak asan fuzz tsan separate tidy package compose-ha kubernetes)
+      phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy package compose-ha kubernetes)
       fuzz_seconds=60
       ;;
     *)

@@ -18,9 +18,10 @@ def rabbitmq(tmp_path):
     """Returns a context manager that runs RabbitMQ on a port, by default a free one, and yields its address."""
 
     @contextlib.contextmanager
-    def run(port=None):
+    def run(port=None, management_port=None):
         (tmp_path / "rabbitmq").mkdir()
-        with servers.rabbitmq(SOURCE / "build/rabbitmq/bin/rabbitmq-server", tmp_path / "rabbitmq", port=port) as bound:
+        with servers.rabbitmq(SOURCE / "build/rabbitmq/bin/rabbitmq-server", tmp_path / "rabbitmq", port=port,
+                              management_port=management_port) as bound:
             yield f"127.0.0.1:{bound}"
 
     return run
