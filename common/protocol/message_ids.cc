@@ -12,13 +12,17 @@ namespace {
 constexpr std::uint64_t kMessagePropertiesField = 4;
 constexpr std::uint64_t kHeadersField = 3;
 constexpr std::uint64_t kGroupIdField = 16;
+constexpr std::uint64_t kIntegerValue = 2;
 constexpr std::uint64_t kTextValue = 4;
 constexpr std::uint64_t kBytesValue = 5;
 
 std::string_view id_in(std::string_view value) {
   std::string_view id;
-  for_each_field(value, [&](std::uint64_t number, std::string_view bytes) {
+  const auto read_text = [&](std::uint64_t number, std::string_view bytes) {
     if (number == kTextValue || number == kBytesValue) id = bytes;
+  };
+  for_each_field(value, read_text, [&](std::uint64_t number, std::uint64_t /*integer*/) {
+    if (number == kIntegerValue) id = value;
   });
   return id;
 }

@@ -4,7 +4,6 @@
 
 #include "common/base/utf8.h"
 #include "common/protocol/expiry.h"
-#include "common/protocol/message_ids.h"
 #include "common/protocol/reply_queue.h"
 #include "common/protocol/wire_scan.h"
 #include "common/routing/exchange_router.h"
@@ -59,10 +58,9 @@ bool is_plain_value(std::uint64_t tag, std::string_view bytes, std::uint64_t /*n
 bool is_plain_entry(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
   if (tag == tag_of(wire::kMapValueField, wire::kLength)) return all_fields(bytes, is_plain_value);
   if (tag != tag_of(wire::kMapKeyField, wire::kLength) || !is_utf8(bytes)) return false;
-  // The router checks the deduplication id, applies a delay, and removes forged dead-letter
-  // history.
-  return !bytes.starts_with("x-") || (bytes != kDeduplicationHeader && bytes != kDelayHeader &&
-                                      bytes.find("-death") == std::string_view::npos);
+  // The router applies a delay, and removes forged dead-letter history.
+  return !bytes.starts_with("x-") ||
+         (bytes != kDelayHeader && bytes.find("-death") == std::string_view::npos);
 }
 
 bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {

@@ -5,7 +5,6 @@
 #include <string>
 
 #include "common/protocol/expiry.h"
-#include "common/protocol/message_ids.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -30,27 +29,6 @@ std::optional<v1::Error> bad_time(const char* name, const char* description, std
                   description, value, max));
 }
 
-std::optional<v1::Error> bad_deduplication_id(const v1::Properties& properties) {
-  static const std::string name(kDeduplicationHeader);
-  if (properties.headers().empty()) return {};
-  const auto found = properties.headers().find(name);
-  if (found == properties.headers().end()) return {};
-  const v1::FieldValue& value = found->second;
-  std::string description;
-  if (value.has_string_value() || value.has_bytes_value()) {
-    const std::size_t size =
-        value.has_string_value() ? value.string_value().size() : value.bytes_value().size();
-    if (size > 0 && size <= kMaxDeduplicationId) return {};
-    description = fmt::format("has {} bytes", size);
-  } else {
-    description = "has the wrong type";
-  }
-  return make_error(
-      Code::kPreconditionFailed, name,
-      fmt::format("the message's header {} {}; it must be a string or byte array of 1 to {} bytes",
-                  name, description, kMaxDeduplicationId));
-}
-
 }  // namespace
 
 std::optional<v1::Error> bad_property(const v1::Properties& properties) {
@@ -58,11 +36,7 @@ std::optional<v1::Error> bad_property(const v1::Properties& properties) {
   if (auto error = bad_time("delay", "delay", properties.delay_ms(), kMaxExpirationMs)) {
     return error;
   }
-  if (auto error =
-          bad_time("deliver_at", "delivery time", properties.deliver_at_ms(), kLatestDeliverAtMs)) {
-    return error;
-  }
-  return bad_deduplication_id(properties);
+  return bad_time("deliver_at", "delivery time", properties.deliver_at_ms(), kLatestDeliverAtMs);
 }
 
 }  // namespace segue::router

@@ -205,7 +205,6 @@ Operation Generator::publish() {
   if (one_in(8)) op.delay = one_in(2) ? kShortDelay : static_cast<int>(kLongTime);
   if (one_in(2)) op.group = any_of<const char*>({"a", "b"});
   if (one_in(3)) op.headers["x-deduplication-id"] = any_of<const char*>({"1", "2", "3"});
-  if (one_in(100)) op.headers["x-deduplication-id"] = 5;
   return op;
 }
 

@@ -194,10 +194,6 @@ std::optional<Outcome> Model::perform(const Publish& op) {
     published_.push_back(std::move(body));
   }
   std::set<ErrorCode> errors;
-  const auto id = op.headers.find("x-deduplication-id");
-  if (id != op.headers.end() && id->second.as<std::string>() == nullptr) {
-    errors.insert(ErrorCode::kPreconditionFailed);
-  }
   if (!op.exchange.empty()) {
     const auto found = topology_.exchanges().find(op.exchange);
     if (found == topology_.exchanges().end()) {

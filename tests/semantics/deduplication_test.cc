@@ -93,16 +93,18 @@ TEST_F(Deduplication, Line07MessagesInFlightDuringACrashAreEnqueuedOnce) {
   EXPECT_EQ(taken, expected);
 }
 
-TEST_F(Deduplication, Line07InvalidIdsAndArgumentsAreRefused) {
+TEST_F(Deduplication, Line07StringsAndIntegersAreIds) {
   queue("q", kWindow);
-  for (const Value& bad : {Value(std::string(256, 'x')), Value(std::string()), Value(7)}) {
-    const PublishOutcome outcome = publish(with_id("q", bad, "body"));
-    EXPECT_FALSE(outcome.confirmed);
-    EXPECT_EQ(outcome.error, ErrorCode::kPreconditionFailed);
-    EXPECT_NE(outcome.text.find("x-deduplication-id"), std::string::npos) << outcome.text;
+  for (const char* body : {"first", "second"}) {
+    for (const Value& id :
+         {Value(std::string(256, 'x')), Value(7), Value("7"), Value(std::string())}) {
+      EXPECT_TRUE(publish(with_id("q", id, body)).confirmed);
+    }
   }
-  send("q", std::string(255, 'x'), "longest");
-  EXPECT_EQ(take("q"), (Bodies{"longest"}));
+  EXPECT_EQ(take("q"), (Bodies{"first", "first", "first", "first", "second"}));
+}
+
+TEST_F(Deduplication, Line07InvalidArgumentsAreRefused) {
   for (const Table& arguments :
        {Table{{"x-deduplication-window", 0}}, Table{{"x-deduplication-max", 10}},
         Table{{"x-deduplication-window", 10}, {"x-deduplication-max", 0}}}) {

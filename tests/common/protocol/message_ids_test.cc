@@ -29,6 +29,7 @@ v1::MessageHeader header_of(const std::string& group, const std::string& id) {
 std::string id_of(const v1::MessageHeader& header) {
   const auto found = header.properties().headers().find(std::string(kDeduplicationHeader));
   if (found == header.properties().headers().end()) return "";
+  if (found->second.has_int_value()) return found->second.SerializeAsString();
   return found->second.has_bytes_value() ? found->second.bytes_value()
                                          : found->second.string_value();
 }
@@ -47,7 +48,7 @@ TEST(MessageIds, AreFoundInASerializedHeader) {
   EXPECT_EQ(find_deduplication_id(bytes.SerializeAsString()), std::string_view("\0\xff", 2));
   (*bytes.mutable_properties()->mutable_headers())[std::string(kDeduplicationHeader)].set_int_value(
       7);
-  EXPECT_EQ(find_deduplication_id(bytes.SerializeAsString()), "");
+  EXPECT_EQ(find_deduplication_id(bytes.SerializeAsString()), "\x10\x0e");
 }
 
 TEST(MessageIds, LastOccurrenceWins) {

@@ -46,8 +46,7 @@ TEST(PlainHeader, ExcludesEveryPropertyThatTheRouterChecks) {
   EXPECT_FALSE(is_plain_with([](auto& to) { to.set_delay_ms(-1); }));
   EXPECT_FALSE(is_plain_with([](auto& to) { to.set_deliver_at_ms(-1); }));
   EXPECT_FALSE(is_plain_with([](auto& to) { (*to.mutable_headers())["t"].mutable_table_value(); }));
-  for (const char* name :
-       {"x-death", "x-first-death-queue", "x-last-death-queue", "x-deduplication-id"}) {
+  for (const char* name : {"x-death", "x-first-death-queue", "x-last-death-queue"}) {
     EXPECT_FALSE(is_plain_with([&](auto& to) { (*to.mutable_headers())[name].set_int_value(1); }))
         << name;
   }
