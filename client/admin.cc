@@ -13,6 +13,7 @@
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
 #include "common/protocol/message_batch.h"
+#include "common/rules/queue_arguments.h"
 
 namespace segue::client {
 
@@ -780,6 +781,7 @@ VhostDescription describe(const v1::VhostDescription& wire) {
   vhost.sessions = wire.sessions();
   vhost.bytes = wire.bytes();
   vhost.closing = limits.closing();
+  vhost.default_queue_type = default_queue_type(limits);
   return vhost;
 }
 
@@ -795,6 +797,8 @@ std::future<Status> Admin::declare_vhost_async(const std::string& name,
   if (options.max_queues) vhost->set_max_queues(*options.max_queues);
   if (options.max_sessions) vhost->set_max_sessions(*options.max_sessions);
   if (options.max_bytes) vhost->set_max_bytes(*options.max_bytes);
+  if (!options.default_queue_type.empty())
+    set_default_queue_type(*vhost, options.default_queue_type);
   return send_request(core_, std::move(request));
 }
 

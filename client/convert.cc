@@ -200,6 +200,7 @@ QueueDescription from_wire(const v1::QueueDescription& wire) {
   queue.exclusive = wire.exclusive();
   queue.auto_delete = wire.auto_delete();
   queue.arguments = from_wire(wire.arguments());
+  queue.implied_arguments = from_wire(wire.implied_arguments());
   queue.available = wire.available();
   queue.ready = wire.ready();
   queue.unacked = wire.unacked();

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/convert.h"
+#include "common/rules/queue_arguments.h"
 
 namespace segue::cli {
 
@@ -64,7 +65,9 @@ client::Status add_definitions(client::Connection& connection, const std::string
     definition.set_name(queue.name);
     definition.set_durable(queue.durable);
     definition.set_auto_delete(queue.auto_delete);
-    client::to_wire(queue.arguments, definition.mutable_arguments());
+    client::Table arguments = queue.arguments;
+    arguments.insert(queue.implied_arguments.begin(), queue.implied_arguments.end());
+    client::to_wire(arguments, definition.mutable_arguments());
   }
   auto bindings = connection.admin().list_all_bindings();
   if (!bindings) return bindings.error();
@@ -110,6 +113,7 @@ client::Status add_vhosts(client::Connection& connection, Definitions& to) {
     if (vhost.max_queues) definition.set_max_queues(*vhost.max_queues);
     if (vhost.max_sessions) definition.set_max_sessions(*vhost.max_sessions);
     if (vhost.max_bytes) definition.set_max_bytes(*vhost.max_bytes);
+    set_default_queue_type(definition, vhost.default_queue_type);
   }
   return {};
 }

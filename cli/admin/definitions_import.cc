@@ -10,6 +10,7 @@
 #include "client/convert.h"
 #include "common/base/random.h"
 #include "common/rules/catalog_rules.h"
+#include "common/rules/queue_arguments.h"
 
 namespace segue::cli {
 
@@ -63,6 +64,9 @@ client::VhostOptions options_of(const v1::VhostDefinition& vhost) {
   if (vhost.has_max_queues()) options.max_queues = vhost.max_queues();
   if (vhost.has_max_sessions()) options.max_sessions = vhost.max_sessions();
   if (vhost.has_max_bytes()) options.max_bytes = vhost.max_bytes();
+  const auto type = vhost.metadata().fields().find(kDefaultQueueType);
+  if (type != vhost.metadata().fields().end())
+    options.default_queue_type = type->second.string_value();
   return options;
 }
 

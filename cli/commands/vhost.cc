@@ -51,6 +51,10 @@ class VhostCreate final : public VhostCommand {
                  {"max-bytes", 0, "SIZE",
                   "approximate limit on the total size of message bodies, e.g. 1GiB"},
                  0, kMaxVhostLimit);
+    options.choice(settings_.default_queue_type,
+                   {"default-queue-type", 0, "TYPE",
+                    "classic or quorum, for durable queues that are declared without a type"},
+                   {"classic", "quorum"});
     options.flag(settings_.update,
                  {"update", 0, "",
                   "replace the limits of an existing virtual host; omitted limits are removed"});
@@ -66,7 +70,9 @@ class VhostCreate final : public VhostCommand {
       return report(console, fmt::format("create virtual host '{}'", name_), status.error());
     const bool equal = *before && (*before)->max_queues == settings_.max_queues &&
                        (*before)->max_sessions == settings_.max_sessions &&
-                       (*before)->max_bytes == settings_.max_bytes;
+                       (*before)->max_bytes == settings_.max_bytes &&
+                       (settings_.default_queue_type.empty() ||
+                        (*before)->default_queue_type == settings_.default_queue_type);
     print_outcome(console, json_, "virtual host", name_,
                   !*before ? "created" : (equal ? "unchanged" : "changed"));
     return kExitOk;
@@ -112,6 +118,7 @@ void write(JsonWriter& json, const client::VhostDescription& vhost) {
   if (vhost.max_queues) json.field("max_queues", *vhost.max_queues);
   if (vhost.max_sessions) json.field("max_sessions", *vhost.max_sessions);
   if (vhost.max_bytes) json.field("max_bytes", *vhost.max_bytes);
+  json.field("default_queue_type", vhost.default_queue_type);
   json.end_object();
 }
 
@@ -145,6 +152,7 @@ class VhostShow final : public VhostCommand {
     table.add({"max sessions", limit((*vhost)->max_sessions)});
     table.add({"bodies", human_bytes((*vhost)->bytes)});
     table.add({"max bytes", limit((*vhost)->max_bytes)});
+    table.add({"default queue type", (*vhost)->default_queue_type});
     console.write(table.text());
     return kExitOk;
   }

@@ -60,6 +60,10 @@ std::string difference(const v1::VhostDefinition& wanted, const v1::VhostDefinit
                   limit(current.has_max_sessions(), current.max_sessions()));
   differences.add("max_bytes", limit(wanted.has_max_bytes(), wanted.max_bytes()),
                   limit(current.has_max_bytes(), current.max_bytes()));
+  if (wanted.metadata().fields().contains(kDefaultQueueType)) {
+    differences.add(kDefaultQueueType, std::string(default_queue_type(wanted)),
+                    std::string(default_queue_type(current)));
+  }
   return differences.take();
 }
 
@@ -79,7 +83,11 @@ std::string difference(const v1::QueueDefinition& wanted, const v1::QueueDefinit
   differences.add("durable", wanted.durable(), current.durable());
   differences.add("exclusive", wanted.exclusive(), current.exclusive());
   differences.add("auto_delete", wanted.auto_delete(), current.auto_delete());
-  differences.add(effective_arguments(wanted), effective_arguments(current));
+  auto [has, asked] = comparable_arguments(current, wanted);
+  // An omitted type is left to the virtual host, whose settings the caller may not be able to read.
+  const std::string type(kQueueType.name);
+  if (!wanted.arguments().contains(type)) asked[type] = has.at(type);
+  differences.add(asked, has);
   return differences.take();
 }
 
@@ -271,6 +279,7 @@ CatalogState catalog_of(const Definitions& definitions) {
     v1::QueueDefinition& created = *entry.add_changes()->mutable_queue_created();
     created = queue;
     created.set_id(++number);
+    created.set_default_delivery_limit(is_quorum(queue));
   }
   for (const auto& [key, policy] : definitions.policies) {
     *entry.add_changes()->mutable_policy_set() = policy;

@@ -4,6 +4,7 @@
 #include "common/definitions/definitions.h"
 #include "common/definitions/definitions_members.h"
 #include "common/process/regular_file.h"
+#include "common/rules/queue_arguments.h"
 
 #include <nlohmann/json.hpp>
 
@@ -56,12 +57,14 @@ class NativeReader {
   }
 
   Status vhost(Members& members, const std::string& path) {
-    members.only({"name", "max_queues", "max_sessions", "max_bytes"});
+    members.only({"name", "max_queues", "max_sessions", "max_bytes", kDefaultQueueType});
     v1::VhostDefinition vhost;
     vhost.set_name(members.text("name"));
     if (const auto max = members.limit("max_queues")) vhost.set_max_queues(*max);
     if (const auto max = members.limit("max_sessions")) vhost.set_max_sessions(*max);
     if (const auto max = members.limit("max_bytes")) vhost.set_max_bytes(*max);
+    if (members.has(kDefaultQueueType))
+      set_default_queue_type(vhost, members.text(kDefaultQueueType));
     SEGUE_RETURN_IF_ERROR(members.status());
     if (to_.vhosts.emplace(vhost.name(), vhost).second) return {};
     return twice(path, "virtual host", vhost.name());

@@ -49,6 +49,7 @@ void write_vhosts(const Definitions& definitions, Lines& lines) {
     if (vhost.has_max_queues()) json.field("max_queues", std::uint64_t{vhost.max_queues()});
     if (vhost.has_max_sessions()) json.field("max_sessions", std::uint64_t{vhost.max_sessions()});
     if (vhost.has_max_bytes()) json.field("max_bytes", std::uint64_t{vhost.max_bytes()});
+    if (default_queue_type(vhost) == kQuorumQueue) json.field(kDefaultQueueType, kQuorumQueue);
     lines.end();
   }
 }

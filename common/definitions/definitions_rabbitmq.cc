@@ -13,7 +13,7 @@
 #include "common/definitions/definitions_members.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/routing/exchange_router.h"
-#include "common/rules/queue_arguments.h"
+#include "common/rules/catalog_checks.h"
 #include "common/rules/queue_policies.h"
 #include "common/text/number_format.h"
 
@@ -62,7 +62,7 @@ bool is_no_limit(const v1::FieldValue& value) {
 
 template <typename List>
 bool contains(const List& list, std::string_view name) {
-  return std::find(list.begin(), list.end(), name) != list.end();
+  return std::ranges::count(list, name) > 0;
 }
 
 class RabbitReader {
@@ -75,7 +75,10 @@ class RabbitReader {
     if (!options_.from_vhost) {
       SEGUE_RETURN_IF_ERROR(each("vhosts", &RabbitReader::vhost));
       SEGUE_RETURN_IF_ERROR(each("parameters", &RabbitReader::parameter));
+    } else {
+      SEGUE_RETURN_IF_ERROR(each("vhosts", &RabbitReader::skipped_vhost));
     }
+    note_default_queue_type(document_);
     SEGUE_RETURN_IF_ERROR(each("exchanges", &RabbitReader::exchange));
     SEGUE_RETURN_IF_ERROR(each("queues", &RabbitReader::queue));
     SEGUE_RETURN_IF_ERROR(each("bindings", &RabbitReader::binding));
@@ -124,12 +127,38 @@ class RabbitReader {
     return name.empty() || name.starts_with("amq.");
   }
 
+  /// Returns a virtual host's default queue type, which RabbitMQ accepts in two places.
+  static std::string default_type_in(const JsonValue& item) {
+    const std::string type = Members(item, "").text(kDefaultQueueType, "");
+    const JsonValue* const metadata = find_member(item, "metadata");
+    return metadata == nullptr ? type : Members(*metadata, "").text(kDefaultQueueType, type);
+  }
+  /// Reports the default queue type of a virtual host of which only the contents are imported.
+  void note_default_queue_type(const JsonValue& item) {
+    if (default_type_in(item) != kQuorumQueue) return;
+    note(
+        false, fmt::format("virtual host '{}'", printable(options_.vhost)),
+        "needs the default queue type 'quorum', which this import does not set (segue vhost create "
+        "--default-queue-type)");
+  }
+  Status skipped_vhost(const JsonValue& item, const std::string& path) {
+    if (Members(item, path).text("name", "") == options_.from_vhost) note_default_queue_type(item);
+    return {};
+  }
+
   // RabbitMQ writes `limits` as an empty list when there are none.
   Status vhost(const JsonValue& item, const std::string& path) {
     Members members(item, path);
     const std::string name = members.text("name");
-    const FieldMap labels = members.fields("metadata");
+    FieldMap labels = members.fields("metadata");
     SEGUE_RETURN_IF_ERROR(members.status());
+    if (const std::string type = default_type_in(item); type == "stream") {
+      note(true, fmt::format("virtual host '{}'", printable(name)),
+           "its default queue type 'stream' is not supported and is ignored");
+      labels.erase(kDefaultQueueType);
+    } else if (!type.empty()) {
+      labels[kDefaultQueueType].set_string_value(type);
+    }
     to_.definitions.vhosts[name].set_name(name);
     if (!labels.empty())
       *to_.definitions.vhosts[name].mutable_metadata()->mutable_fields() = labels;
@@ -238,23 +267,24 @@ class RabbitReader {
       left_out_queues_.emplace(*vhost, name);
       return {};
     }
+    *queue.mutable_arguments() = arguments;
+    // The application will declare the type, which an export may state outside the arguments.
+    if (type == arguments.end() && contains(kQueueTypes, members.text("type", ""))) {
+      (*queue.mutable_arguments())["x-queue-type"].set_string_value(members.text("type"));
+    }
+    const FieldMap effective = effective_arguments(queue);
     for (const std::string& argument : members.field_names("arguments")) {
+      if (is_standard_argument(argument)) continue;
+      if (effective.contains(argument)) {
+        (*queue.mutable_arguments())[argument] = effective.at(argument);
+        continue;
+      }
+      queue.mutable_arguments()->erase(argument);
       std::string why(why_unsupported(argument));
       const bool unknown = why.empty() && find_queue_argument(argument) == nullptr;
-      if (unknown) why = "is not supported";
-      if (why.empty() && argument == kDeliveryLimit.name && is_no_limit(arguments.at(argument))) {
-        why = "means no limit, which is the default";
-      }
-      if (why.empty()) {
-        (*queue.mutable_arguments())[argument] = arguments.at(argument);
-      } else {
-        note(unknown || argument == kDeduplicationPlugin, label,
-             fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
-      }
-    }
-    // The application will declare the type, which an export may state outside the arguments.
-    if (type == arguments.end() && members.text("type", "") == kQuorumQueue) {
-      (*queue.mutable_arguments())["x-queue-type"].set_string_value(std::string(kQuorumQueue));
+      if (why.empty()) why = unknown ? "is not supported" : "has no effect with this value";
+      note(unknown || argument == kDeduplicationPlugin, label,
+           fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
     }
     queue.set_vhost(*vhost);
     queue.set_name(name);
@@ -316,7 +346,7 @@ class RabbitReader {
     rabbitmq_policies_.set(original);
     for (const std::string& key : members.field_names("definition")) {
       if (key == "delivery-limit" && is_no_limit(definition.at(key))) {
-        note(false, label, "its key 'delivery-limit' means no limit and is ignored");
+        (*policy.mutable_definition())[key].set_int_value(kNoDeliveryLimit);
       } else if (is_policy_key(key)) {
         (*policy.mutable_definition())[key] = definition.at(key);
       } else {

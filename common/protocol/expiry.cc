@@ -10,6 +10,7 @@ namespace {
 
 // Field numbers in segue.v1.MessageHeader and segue.v1.Properties.
 constexpr std::uint32_t kPropertiesField = 4;
+constexpr std::uint32_t kPriorityField = 5;
 constexpr std::uint32_t kExpirationField = 8;
 constexpr std::uint32_t kDelayField = 14;
 constexpr std::uint32_t kDeliverAtField = 15;
@@ -34,10 +35,12 @@ MessageTimes find_times(std::string_view header) {
   std::string_view expiration;
   std::int64_t delay = 0;
   std::int64_t deliver_at = 0;
+  std::uint32_t priority = 0;
   const auto in_properties = [&](std::uint64_t number, std::string_view value) {
     if (number == kExpirationField) expiration = value;
   };
   const auto number_in_properties = [&](std::uint64_t number, std::uint64_t value) {
+    if (number == kPriorityField) priority = static_cast<std::uint32_t>(value);
     if (number == kDelayField) delay = static_cast<std::int64_t>(value);
     if (number == kDeliverAtField) deliver_at = static_cast<std::int64_t>(value);
   };
@@ -46,6 +49,7 @@ MessageTimes find_times(std::string_view header) {
   };
   MessageTimes times;
   if (!for_each_field(header, in_header)) return times;
+  times.priority = priority;
   times.expiration = parse_expiration(expiration).value_or(kNoExpiration);
   if (delay > 0 && delay <= kMaxExpirationMs) times.delay_ms = delay;
   if (deliver_at > 0 && deliver_at <= kLatestDeliverAtMs) times.deliver_at_ms = deliver_at;

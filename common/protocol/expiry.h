@@ -24,12 +24,13 @@ std::int64_t find_expiration(std::string_view header);
 /// The latest delivery time that a delayed message may request: the end of the year 9999.
 inline constexpr std::int64_t kLatestDeliverAtMs = 253'402'300'799'999;
 
-/// A message's TTL and delay properties. find_times() extracts them from a serialized MessageHeader
-/// and treats invalid values as unset.
+/// The properties that decide when a message is delivered. find_times() extracts them from a
+/// serialized MessageHeader and treats invalid values as unset.
 struct MessageTimes {
   std::int64_t expiration = kNoExpiration;
   std::int64_t delay_ms = 0;
   std::int64_t deliver_at_ms = 0;
+  std::uint32_t priority = 0;
 
   /// Returns the earliest delivery time for a message that arrived at `arrived_ms`.
   std::int64_t due(std::int64_t arrived_ms) const {

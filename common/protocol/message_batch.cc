@@ -95,6 +95,7 @@ bool MessageBatch::read_columns() {
 void MessageBatch::find_message_times() {
   for (std::size_t i = 0; i < headers_.size(); ++i) {
     const MessageTimes times = find_times(headers_[i]);
+    highest_priority_ = std::max(highest_priority_, times.priority);
     if (times.delay_ms > 0 || times.deliver_at_ms > 0) {
       if (delays_.empty()) delays_.resize(headers_.size());
       delays_[i] = times;

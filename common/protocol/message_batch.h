@@ -18,9 +18,9 @@ namespace segue {
 /// deliveries and disk writes can share it across threads.
 class MessageBatch {
  public:
-  /// Parses a serialized segue.v1.MessageBatch, decoding only the TTL and delay of each header.
-  /// Returns FRAME_ERROR if the batch is empty, a header index is out of range, or the sizes do not
-  /// add up to bodies.size().
+  /// Parses a serialized segue.v1.MessageBatch, decoding only the TTL, delay and priority of each
+  /// header. Returns FRAME_ERROR if the batch is empty, a header index is out of range, or the
+  /// sizes do not add up to bodies.size().
   static Result<std::shared_ptr<const MessageBatch>> parse(SharedBytes batch, SharedBytes bodies);
 
   std::uint32_t count() const { return static_cast<std::uint32_t>(offsets_.size() - 1); }
@@ -51,6 +51,7 @@ class MessageBatch {
   /// Returns the shortest message TTL in the batch, or kNoExpiration.
   std::int64_t min_expiration() const { return min_expiration_; }
   bool can_expire() const { return min_expiration_ != kNoExpiration; }
+  std::uint32_t highest_priority() const { return highest_priority_; }
   /// Returns true if any message requests delayed delivery.
   bool any_delayed() const { return !delays_.empty(); }
   /// Returns the message's earliest delivery time in Unix milliseconds, given its arrival time.
@@ -78,6 +79,7 @@ class MessageBatch {
   // The message TTL specified by each entry of headers_. Empty if no message has a TTL.
   std::vector<std::int64_t> expirations_;
   std::int64_t min_expiration_ = kNoExpiration;
+  std::uint32_t highest_priority_ = 0;
   // The delivery delay specified by each entry of headers_. Empty if no message is delayed.
   std::vector<MessageTimes> delays_;
 };

@@ -114,35 +114,27 @@ class Comparison {
   Status result_;
 };
 
-Arguments unchangeable(const Arguments& arguments) {
+template <typename Predicate>
+Arguments arguments_named(const Arguments& arguments, const Predicate& wanted) {
   Arguments kept;
   for (const auto& [name, value] : arguments) {
-    const QueueArgument* argument = find_queue_argument(name);
-    if (argument == nullptr || !argument->changeable) kept[name] = value;
+    if (wanted(name)) kept[name] = value;
   }
   return kept;
 }
 
-/// Returns true for RabbitMQ's explicit spellings of an argument's absence.
-bool means_default(std::string_view name, const v1::FieldValue& value) {
-  if (name == kQueueType.name) return value.string_value() == kClassicQueue;
-  if (name == kMaxPriority.name) return value.has_int_value() && value.int_value() == 0;
-  return name == kDeliveryLimit.name && value.int_value() == -1;
+/// Returns true for RabbitMQ's explicit spelling of a queue without priorities.
+bool disables_priorities(std::string_view name, const v1::FieldValue& value) {
+  return name == kMaxPriority.name && value.has_int_value() && value.int_value() == 0;
 }
 
-Status check_retries(const v1::QueueDefinition& queue, const std::string& object) {
-  const bool has_backoff = value_of(queue, kRetryDelay) != nullptr;
-  for (const QueueArgument* argument : {&kRetryDelayMax, &kRetryFactor}) {
-    if (has_backoff || value_of(queue, *argument) == nullptr) continue;
-    return unmet(fmt::format("{}: the argument '{}' needs 'x-retry-delay'; set both", object,
-                             argument->name));
-  }
-  if (has_backoff && is_set(queue, kMessageGroups)) {
-    return unmet(object +
-                 ": 'x-message-groups' and 'x-retry-delay' contradict each other: later messages "
-                 "of a group would overtake a message in retry backoff; set only one of them");
-  }
-  return {};
+/// Returns the argument that `queue` lacks, and without which `argument` has no effect, or null.
+const QueueArgument* missing_prerequisite(const v1::QueueDefinition& queue,
+                                          const QueueArgument* argument) {
+  const QueueArgument* needed = nullptr;
+  if (argument == &kDeduplicationMax) needed = &kDeduplicationWindow;
+  if (argument == &kRetryDelayMax || argument == &kRetryFactor) needed = &kRetryDelay;
+  return needed != nullptr && !number_of(queue, *needed) ? needed : nullptr;
 }
 
 }  // namespace
@@ -220,19 +212,51 @@ std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValu
 }
 
 Arguments effective_arguments(const v1::ExchangeDefinition& exchange) {
-  Arguments kept;
-  for (const auto& [name, value] : exchange.arguments()) {
-    if (is_exchange_argument(exchange.type(), name)) kept[name] = value;
-  }
-  return kept;
+  return arguments_named(exchange.arguments(), [&](const std::string& name) {
+    return is_exchange_argument(exchange.type(), name);
+  });
 }
 
 Arguments effective_arguments(const v1::QueueDefinition& queue) {
   Arguments kept;
   for (const auto& [name, value] : queue.arguments()) {
-    if (find_queue_argument(name) != nullptr && !means_default(name, value)) kept[name] = value;
+    const QueueArgument* const argument = find_queue_argument(name);
+    if (argument == &kDeliveryLimit && !delivery_limit_of(queue)) {
+      if (is_quorum(queue)) kept[name].set_int_value(kNoDeliveryLimit);
+    } else if (argument != nullptr && wants(*argument, value).empty() &&
+               missing_prerequisite(queue, argument) == nullptr) {
+      kept[name] = value;
+    }
   }
   return kept;
+}
+
+Arguments implied_arguments(const v1::QueueDefinition& queue, const v1::VhostDefinition& vhost) {
+  Arguments implied;
+  if (defaults_to_quorum(queue, vhost)) {
+    implied[std::string(kQueueType.name)].set_string_value(std::string(kClassicQueue));
+  }
+  if (is_quorum(queue) && !queue.default_delivery_limit() &&
+      value_of(queue, kDeliveryLimit) == nullptr) {
+    implied[std::string(kDeliveryLimit.name)].set_int_value(kNoDeliveryLimit);
+  }
+  return implied;
+}
+
+std::pair<Arguments, Arguments> comparable_arguments(const v1::QueueDefinition& current,
+                                                     const v1::QueueDefinition& wanted) {
+  const auto normalized = [&](const v1::QueueDefinition& queue) {
+    Arguments arguments = effective_arguments(queue);
+    arguments[std::string(kQueueType.name)].set_string_value(
+        std::string(is_quorum(queue) ? kQuorumQueue : kClassicQueue));
+    // An export adds "no limit" to a queue from before the default limit. Its applications, which
+    // omit the argument, must still be able to declare the imported queue.
+    if (!delivery_limit_of(current) && !delivery_limit_of(queue)) {
+      arguments.erase(std::string(kDeliveryLimit.name));
+    }
+    return arguments;
+  };
+  return {normalized(current), normalized(wanted)};
 }
 
 Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknown) {
@@ -256,22 +280,17 @@ Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknow
         fmt::format("argument 'alternate-exchange' of {} is {}; it must be the name of an exchange",
                     object, describe(alternate->second)));
   }
-  if (alternate->second.string_value().empty()) {
-    return unmet(
-        fmt::format("argument 'alternate-exchange' of {} is empty; it must be the name of an "
-                    "exchange, other than the default exchange",
-                    object));
-  }
+  if (alternate->second.string_value().empty()) return {};
   return check_name("alternate exchange", alternate->second.string_value());
 }
 
-Status check_queue(const v1::QueueDefinition& queue, bool ignore_unknown) {
+Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
   SEGUE_RETURN_IF_ERROR(check_name("queue", queue.name()));
   const std::string object = "queue " + quoted_name(queue.name());
   SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, queue.arguments()));
   for (const auto& [name, value] : in_order(queue.arguments())) {
+    if ((lenient && !is_standard_argument(name)) || disables_priorities(name, value)) continue;
     const QueueArgument* argument = find_queue_argument(name);
-    if (argument == nullptr ? ignore_unknown : means_default(name, value)) continue;
     if (argument == nullptr) {
       if (const std::string_view why = why_unsupported(name); !why.empty()) {
         return unmet(
@@ -284,6 +303,11 @@ Status check_queue(const v1::QueueDefinition& queue, bool ignore_unknown) {
       return unmet(fmt::format("argument '{}' of {} is {}; it must be {}", name, object,
                                describe(value), wanted));
     }
+    const QueueArgument* const needed = missing_prerequisite(queue, argument);
+    if (needed != nullptr && value_of(queue, *needed) == nullptr) {
+      return unmet(
+          fmt::format("{}: the argument '{}' needs '{}'; set both", object, name, needed->name));
+    }
   }
   if (value_of(queue, kDeadLetterRoutingKey) != nullptr &&
       value_of(queue, kDeadLetterExchange) == nullptr) {
@@ -291,18 +315,18 @@ Status check_queue(const v1::QueueDefinition& queue, bool ignore_unknown) {
                  ": the argument 'x-dead-letter-routing-key' needs 'x-dead-letter-exchange'; set "
                  "both (an empty string selects the default exchange)");
   }
-  if (value_of(queue, kDeduplicationMax) != nullptr &&
-      value_of(queue, kDeduplicationWindow) == nullptr) {
-    return unmet(object +
-                 ": the argument 'x-deduplication-max' needs 'x-deduplication-window'; set both");
-  }
   if (is_set(queue, kMessageGroups) && number_of(queue, kMaxPriority)) {
     return unmet(
         object +
         ": 'x-message-groups' and 'x-max-priority' contradict each other: the messages of a group "
         "are delivered in order, and priorities would change it; set only one of them");
   }
-  return check_retries(queue, object);
+  if (is_set(queue, kMessageGroups) && number_of(queue, kRetryDelay)) {
+    return unmet(object +
+                 ": 'x-message-groups' and 'x-retry-delay' contradict each other: later messages "
+                 "of a group would overtake a message in retry backoff; set only one of them");
+  }
+  return {};
 }
 
 Status check_binding(const std::string& type, const v1::BindingDefinition& binding) {
@@ -323,17 +347,23 @@ Status check_binding(const std::string& type, const v1::BindingDefinition& bindi
   return status ? status : unmet(fmt::format("{}: {}", object, status.message()));
 }
 
-Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefinition& wanted) {
+Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefinition& wanted,
+                  bool lenient) {
   Comparison comparison("exchange " + quoted_name(current.name()));
   comparison.add("type", current.type(), wanted.type());
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());
   comparison.add("internal", current.internal(), wanted.internal());
-  comparison.add(effective_arguments(current), effective_arguments(wanted));
+  const auto compared = [&](const std::string& name) {
+    return lenient ? name == kAlternateExchange : is_exchange_argument(current.type(), name);
+  };
+  comparison.add(arguments_named(current.arguments(), compared),
+                 arguments_named(wanted.arguments(), compared));
   return comparison.result();
 }
 
-Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted) {
+Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
+                  bool lenient) {
   Comparison comparison("queue " + quoted_name(current.name()));
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("exclusive", current.exclusive(), wanted.exclusive());
@@ -342,7 +372,12 @@ Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition&
   const bool can_be_changed = check_update(current, wanted).is_ok();
   if (can_be_changed)
     comparison.set_hint(", or change it in place with the update option (--update)");
-  comparison.add(effective_arguments(current), effective_arguments(wanted));
+  const auto compared = [&](const std::string& name) {
+    return !lenient || is_standard_argument(name) ||
+           (name == kDeliveryLimit.name && is_quorum(current));
+  };
+  const auto [has, asked] = comparable_arguments(current, wanted);
+  comparison.add(arguments_named(has, compared), arguments_named(asked, compared));
   return comparison.result();
 }
 
@@ -352,8 +387,9 @@ Status check_update(const v1::QueueDefinition& current, const v1::QueueDefinitio
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("exclusive", current.exclusive(), wanted.exclusive());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());
-  comparison.add(unchangeable(effective_arguments(current)),
-                 unchangeable(effective_arguments(wanted)));
+  const auto fixed = [](const std::string& name) { return !find_queue_argument(name)->changeable; };
+  const auto [has, asked] = comparable_arguments(current, wanted);
+  comparison.add(arguments_named(has, fixed), arguments_named(asked, fixed));
   return comparison.result();
 }
 

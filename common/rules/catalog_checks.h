@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "common/base/status.h"
 #include "common/rules/queue_arguments.h"
@@ -29,18 +30,27 @@ Status check_argument_bytes(const std::string& object, const Arguments& argument
 std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValue& value);
 /// Validates an exchange's name, type and arguments.
 Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknown = false);
-/// Validates a queue's name and arguments.
-Status check_queue(const v1::QueueDefinition& queue, bool ignore_unknown = false);
-/// These return the arguments that have an effect: those that are known and do not merely state a
-/// default. A redeclare compares only these.
+/// Validates a queue's name and arguments. With `lenient`, validates only the standard arguments.
+Status check_queue(const v1::QueueDefinition& queue, bool lenient = false);
+/// These return the arguments that are known and valid, and can therefore have an effect.
 Arguments effective_arguments(const v1::ExchangeDefinition& exchange);
 Arguments effective_arguments(const v1::QueueDefinition& queue);
+/// Returns the arguments that a declare must add to get the same queue again, because they differ
+/// from the defaults of a new queue in `vhost`.
+Arguments implied_arguments(const v1::QueueDefinition& queue, const v1::VhostDefinition& vhost);
+/// Returns the effective arguments of an existing queue and of its redeclare, in a form in which
+/// equivalent declares are equal.
+std::pair<Arguments, Arguments> comparable_arguments(const v1::QueueDefinition& current,
+                                                     const v1::QueueDefinition& wanted);
 /// Validates a binding's routing key and arguments for an exchange of `type`.
 Status check_binding(const std::string& type, const v1::BindingDefinition& binding);
 
 /// Checks that a redeclare matches the existing object. The error describes the first difference.
-Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefinition& wanted);
-Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted);
+/// With `lenient`, compares only the arguments that RabbitMQ compares.
+Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefinition& wanted,
+                  bool lenient);
+Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
+                  bool lenient);
 
 /// Checks that the definitions differ only in arguments that can be updated in place.
 Status check_update(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted);

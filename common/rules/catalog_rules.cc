@@ -142,11 +142,11 @@ void declare_exchange(const CatalogState& state, const v1::DeclareExchangeOp& op
   }
   const v1::ExchangeDefinition* current = state.find_exchange(wanted.vhost(), wanted.name());
   if (current == nullptr && !(status = not_reserved(wanted.name())).is_ok()) return;
-  if (!(status = check_exchange(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
-  if (current != nullptr) {
-    status = check_same(*current, wanted);
-    return;
-  }
+  const bool lenient = operation.ignore_unknown_arguments();
+  // RabbitMQ validates the arguments only of a new exchange.
+  if (current == nullptr || !lenient) status = check_exchange(wanted, lenient);
+  if (status.is_ok() && current != nullptr) status = check_same(*current, wanted, lenient);
+  if (!status.is_ok() || current != nullptr) return;
   decision.created = true;
   *decision.changes.emplace_back().mutable_exchange_created() = std::move(wanted);
 }
@@ -382,8 +382,14 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
                                         quoted_name(wanted.name())));
     return;
   }
+  // A change of the default type must not break the declares of the existing classic queues.
+  if ((current == nullptr || is_quorum(*current)) &&
+      defaults_to_quorum(wanted, *state.find_vhost(wanted.vhost()))) {
+    (*wanted.mutable_arguments())[std::string(kQueueType.name)].set_string_value(
+        std::string(kQuorumQueue));
+  }
   if (!(status = check_queue(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
-  if (current != nullptr) return redeclare(*current, wanted, operation.update(), decision);
+  if (current != nullptr) return redeclare(*current, wanted, operation, decision);
   if (!(status = check_room_for_queue(state, wanted.vhost())).is_ok()) return;
   if (state.queue_count() >= max_queues_) {
     status = Status(Code::kResourceError,
@@ -400,6 +406,7 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
   wanted.set_shard(
       shard_of(wanted.vhost(), wanted.name(), static_cast<std::uint16_t>(state.shard_count()))
           .value);
+  wanted.set_default_delivery_limit(is_quorum(wanted));
   wanted.clear_owner();
   if (wanted.exclusive()) *wanted.mutable_owner() = asker;
   decision.created = true;
@@ -408,8 +415,10 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
 }
 
 void CatalogRules::redeclare(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
-                             bool update, CatalogDecision& decision) {
-  decision.status = update ? check_update(current, wanted) : check_same(current, wanted);
+                             const v1::DeclareQueueOp& operation, CatalogDecision& decision) {
+  const bool update = operation.update();
+  decision.status = update ? check_update(current, wanted)
+                           : check_same(current, wanted, operation.ignore_unknown_arguments());
   if (!decision.status.is_ok()) return;
   decision.queue = current;
   if (!update ||

@@ -50,7 +50,7 @@ class CatalogRules {
   void declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,
                      const v1::SessionOwner& asker, CatalogDecision& decision);
   static void redeclare(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
-                        bool update, CatalogDecision& decision);
+                        const v1::DeclareQueueOp& operation, CatalogDecision& decision);
 
   std::uint32_t max_queues_;
   Random& random_;

@@ -1,5 +1,7 @@
 #include "common/rules/queue_arguments.h"
 
+#include <algorithm>
+
 namespace segue {
 
 namespace {
@@ -29,6 +31,11 @@ constexpr const QueueArgument* kArguments[] = {
     &kSingleActiveConsumer,
 };
 
+constexpr const QueueArgument* kStandardArguments[] = {
+    &kDeadLetterExchange, &kDeadLetterRoutingKey, &kExpires,  &kMaxLength, &kMaxLengthBytes,
+    &kMaxPriority,        &kMessageTtl,           &kOverflow, &kQueueType, &kSingleActiveConsumer,
+};
+
 std::string names_of(bool only_changeable) {
   std::string names;
   for (const QueueArgument* argument : kArguments) {
@@ -46,6 +53,10 @@ const QueueArgument* find_queue_argument(std::string_view name) {
     if (argument->name == name) return argument;
   }
   return nullptr;
+}
+
+bool is_standard_argument(std::string_view name) {
+  return std::ranges::count(kStandardArguments, name, &QueueArgument::name) > 0;
 }
 
 std::string queue_argument_names() {
@@ -79,6 +90,34 @@ bool is_set(const v1::QueueDefinition& definition, const QueueArgument& argument
 std::string text_of(const v1::QueueDefinition& definition, const QueueArgument& argument) {
   const v1::FieldValue* value = value_of(definition, argument);
   return value == nullptr ? std::string() : value->string_value();
+}
+
+bool is_quorum(const v1::QueueDefinition& definition) {
+  return text_of(definition, kQueueType) == kQuorumQueue;
+}
+
+std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definition) {
+  if (value_of(definition, kDeliveryLimit) == nullptr && definition.default_delivery_limit()) {
+    return kDefaultDeliveryLimit;
+  }
+  const std::optional<std::int64_t> limit = number_of(definition, kDeliveryLimit);
+  return limit == kNoDeliveryLimit ? std::nullopt : limit;
+}
+
+std::string_view default_queue_type(const v1::VhostDefinition& vhost) {
+  const auto& metadata = vhost.metadata().fields();
+  const auto found = metadata.find(kDefaultQueueType);
+  const bool quorum = found != metadata.end() && found->second.string_value() == kQuorumQueue;
+  return quorum ? kQuorumQueue : kClassicQueue;
+}
+
+void set_default_queue_type(v1::VhostDefinition& vhost, const std::string& type) {
+  (*vhost.mutable_metadata()->mutable_fields())[kDefaultQueueType].set_string_value(type);
+}
+
+bool defaults_to_quorum(const v1::QueueDefinition& queue, const v1::VhostDefinition& vhost) {
+  return default_queue_type(vhost) == kQuorumQueue && value_of(queue, kQueueType) == nullptr &&
+         queue.durable() && !queue.exclusive() && !queue.auto_delete();
 }
 
 }  // namespace segue

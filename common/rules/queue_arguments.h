@@ -54,8 +54,10 @@ inline constexpr QueueArgument kDeadLetterExchange{
     "x-dead-letter-exchange", QueueArgument::Kind::kName, 0, 0, {}, true};
 inline constexpr QueueArgument kDeadLetterRoutingKey{
     "x-dead-letter-routing-key", QueueArgument::Kind::kName, 0, 0, {}, true};
-inline constexpr QueueArgument kDeliveryLimit =
-    changeable_number("x-delivery-limit", 0, 1'000'000'000);
+inline constexpr std::int64_t kNoDeliveryLimit = -1;
+inline constexpr std::int64_t kDefaultDeliveryLimit = 20;  // of a quorum queue
+inline constexpr QueueArgument kDeliveryLimit = changeable_number(
+    "x-delivery-limit", kNoDeliveryLimit, std::numeric_limits<std::int64_t>::max());
 inline constexpr QueueArgument kMaxLength =
     changeable_number("x-max-length", 0, std::numeric_limits<std::int64_t>::max());
 inline constexpr QueueArgument kMaxLengthBytes =
@@ -87,6 +89,9 @@ inline constexpr QueueArgument kConsumerTimeout = changeable_time("x-consumer-ti
 
 /// Returns the argument called `name`, or null if it is not supported.
 const QueueArgument* find_queue_argument(std::string_view name);
+/// Returns true if RabbitMQ validates the argument, and compares it in a redeclare, for every type
+/// of queue. An AMQP application may use any other name for its own purposes.
+bool is_standard_argument(std::string_view name);
 /// Returns all argument names, comma-separated, for error messages.
 std::string queue_argument_names();
 /// Returns the comma-separated names of the arguments that can be updated in place.
@@ -103,5 +108,16 @@ std::optional<std::int64_t> number_of(const v1::QueueDefinition& definition,
 bool is_set(const v1::QueueDefinition& definition, const QueueArgument& argument);
 /// Returns the string argument, or an empty string if it is not set.
 std::string text_of(const v1::QueueDefinition& definition, const QueueArgument& argument);
+bool is_quorum(const v1::QueueDefinition& definition);
+/// Returns the delivery limit that the argument sets, or else the queue's default, if it has one.
+std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definition);
+
+/// The key in a virtual host's metadata that holds the type of queues declared without one.
+inline constexpr char kDefaultQueueType[] = "default_queue_type";
+/// Returns kQuorumQueue or kClassicQueue.
+std::string_view default_queue_type(const v1::VhostDefinition& vhost);
+void set_default_queue_type(v1::VhostDefinition& vhost, const std::string& type);
+/// Returns true if a declare of `queue` in `vhost` selects a quorum queue without naming the type.
+bool defaults_to_quorum(const v1::QueueDefinition& queue, const v1::VhostDefinition& vhost);
 
 }  // namespace segue

@@ -76,7 +76,13 @@ bool is_limit(std::string_view argument) {
 }
 
 /// Returns true if the policy's value overrides the queue's own argument.
-bool overrules(std::string_view argument, const v1::FieldValue& policy, const v1::FieldValue& own) {
+bool overrules(const v1::QueueDefinition& queue, std::string_view argument,
+               const v1::FieldValue& policy, const v1::FieldValue& own) {
+  if (argument == kDeliveryLimit.name) {
+    if (policy.int_value() == kNoDeliveryLimit) return false;
+    // Only in a new quorum queue does a policy override "no limit", as it does in RabbitMQ.
+    if (!delivery_limit_of(queue)) return queue.default_delivery_limit();
+  }
   return is_limit(argument) && policy.int_value() < own.int_value();
 }
 
@@ -92,7 +98,8 @@ std::map<std::string, Policies::Value> applicable_values(const v1::QueueDefiniti
     if (argument == nullptr || !argument->changeable) continue;
     if (!unmet_requirement(*argument, *match.value).empty()) continue;
     const auto own = queue.arguments().find(name);
-    if (own != queue.arguments().end() && !overrules(name, *match.value, own->second)) continue;
+    if (own != queue.arguments().end() && !overrules(queue, name, *match.value, own->second))
+      continue;
     counting.emplace(name, match);
   }
   return counting;
@@ -175,15 +182,19 @@ EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& po
   const auto by_policy = applicable_values(queue, values);
   EffectiveQueue effective;
   effective.definition = with_policy(queue, values);
-  const std::map<std::string, v1::FieldValue> all(effective.definition.arguments().begin(),
-                                                  effective.definition.arguments().end());
+  std::map<std::string, v1::FieldValue> all(effective.definition.arguments().begin(),
+                                            effective.definition.arguments().end());
+  if (const auto limit = delivery_limit_of(effective.definition)) {
+    all[std::string(kDeliveryLimit.name)].set_int_value(*limit);
+  }
   for (const auto& [name, value] : all) {
     v1::EffectiveSetting& setting = effective.settings.emplace_back();
     setting.set_name(name);
     *setting.mutable_value() = value;
     const auto match = by_policy.find(name);
-    setting.set_origin(match == by_policy.end() ? "argument"
-                                                : "policy " + std::string(match->second.policy));
+    setting.set_origin(match == by_policy.end()
+                           ? (queue.arguments().contains(name) ? "argument" : "default")
+                           : "policy " + std::string(match->second.policy));
   }
   return effective;
 }

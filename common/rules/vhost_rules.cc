@@ -27,7 +27,7 @@ std::vector<std::pair<const char*, std::optional<std::uint64_t>>> limits_of(
           {"max_bytes", given(vhost.has_max_bytes(), vhost.max_bytes())}};
 }
 
-/// Describes the first limit that differs, or returns an empty string.
+/// Describes the first setting that differs, or returns an empty string.
 std::string vhost_difference(const v1::VhostDefinition& current,
                              const v1::VhostDefinition& wanted) {
   const auto has = limits_of(current);
@@ -37,7 +37,26 @@ std::string vhost_difference(const v1::VhostDefinition& current,
     return fmt::format("{}: wanted {}, current value is {}", has[i].first, limit(wants[i].second),
                        limit(has[i].second));
   }
-  return "";
+  if (default_queue_type(wanted) == default_queue_type(current)) return "";
+  return fmt::format("{}: wanted {}, current value is {}", kDefaultQueueType,
+                     default_queue_type(wanted), default_queue_type(current));
+}
+
+/// Refuses a new default queue type that would have no effect.
+Status check_default_queue_type(const v1::VhostDefinition& wanted,
+                                const v1::VhostDefinition* current) {
+  const auto stated = [](const v1::VhostDefinition& vhost) {
+    const auto found = vhost.metadata().fields().find(kDefaultQueueType);
+    return found == vhost.metadata().fields().end() ? std::string() : found->second.string_value();
+  };
+  const std::string type = stated(wanted);
+  // Management tools send "undefined" or an empty string if the user has chosen no type.
+  if (type.empty() || type == "undefined" || type == default_queue_type(wanted)) return {};
+  if (current != nullptr && type == stated(*current)) return {};
+  return Status(Code::kPreconditionFailed,
+                fmt::format("the default queue type of virtual host {} is {}; it must be 'classic' "
+                            "or 'quorum'",
+                            quoted_name(wanted.name()), quoted_name(type)));
 }
 
 /// Plans one step of deleting a virtual host and appends it to `changes`. A step deletes at most
@@ -67,7 +86,7 @@ bool binding_step(const CatalogState& state, const std::string& vhost, std::size
 
 void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& operation,
                           CatalogDecision& decision) {
-  const v1::VhostDefinition& wanted = operation.vhost();
+  v1::VhostDefinition wanted = operation.vhost();
   decision.entity = wanted.name();
   if (!(decision.status = check_name("virtual host", wanted.name())).is_ok()) return;
   const v1::VhostDefinition* current = state.find_vhost(wanted.name());
@@ -77,6 +96,11 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
                fmt::format("the cluster has {} virtual hosts, which is the maximum", kMaxVhosts));
     return;
   }
+  if (current != nullptr && current->has_metadata()) {
+    const auto& kept = current->metadata().fields();
+    wanted.mutable_metadata()->mutable_fields()->insert(kept.begin(), kept.end());
+  }
+  if (!(decision.status = check_default_queue_type(wanted, current)).is_ok()) return;
   if (wanted.metadata().ByteSizeLong() > kMaxVhostMetadataBytes) {
     decision.status =
         Status(Code::kPreconditionFailed,
@@ -103,9 +127,6 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
   v1::VhostDefinition& set = *decision.changes.emplace_back().mutable_vhost_set();
   set = wanted;
   set.clear_closing();
-  if (current != nullptr && current->has_metadata() && !wanted.has_metadata()) {
-    *set.mutable_metadata() = current->metadata();
-  }
 }
 
 void decide_delete_vhost(const CatalogState& state, const std::string& name,

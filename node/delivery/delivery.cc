@@ -75,17 +75,19 @@ std::uint64_t Delivery::slice_for(HostedQueue& hosted) {
 bool Delivery::serve_slice(HostedQueue& hosted) {
   ConsumerRing& ring = hosted.readers->ring;
   Consumer& consumer = *ring.front();
-  Lane& lane = hosted.front_lane();
-  const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
+  const auto [lane, max_count] = hosted.next_turn();
+  const std::uint64_t limit =
+      std::min({slice_, kQueueMessages - queue_messages_, std::uint64_t{max_count}});
   Queue::Next next = shards_.of(lane).settler.next(lane, static_cast<std::uint32_t>(limit));
   if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
-  // No message is ready at this priority, so continue with the next lower one.
-  if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) return true;
+  // No message is ready at this priority, so continue with another.
+  if (next.wait == Queue::Wait::kEmpty && &lane != &hosted.front_lane()) return true;
   if (next.wait != Queue::Wait::kNothing) return false;
   const std::uint64_t room = kQueueBytes - queue_bytes_;
   next.run.count = std::max(1u, messages_within(next.run, next.run.count, room));
   const std::uint32_t admitted = consumer.admits(next.run);
   if (admitted > 0) {
+    hosted.count_turn(lane, admitted);
     deliver_run(lane, consumer, next.run.part(0, admitted));
     ring.rotate();
   }

@@ -34,11 +34,12 @@ bool QueueGets::serve(HostedQueue& hosted) {
     if (consumer != nullptr) {
       Lane& lane = hosted.front_lane();
       const Queue::Next next = this->next(lane, *consumer);
-      // No message is ready at this priority, so continue with the next lower one.
-      if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) continue;
+      // No message is ready at this priority, so continue with another.
+      if (next.wait == Queue::Wait::kEmpty && &lane != &hosted.front_lane()) continue;
       if (next.wait == Queue::Wait::kDisk) read_ahead_.consider(lane);
       if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
       if (next.wait == Queue::Wait::kDisk || next.wait == Queue::Wait::kMark) return false;
+      hosted.count_turn(lane, next.run.count);
       deliver(get, *consumer, lane, next.run);
     }
     hosted.readers->gets.pop_front();

@@ -196,7 +196,7 @@ QueueDurability MemoryDataCenter::Parts::durability_of(
   if (!definition.durable()) return QueueDurability::kTransient;
   if (const v1::FieldValue* value = value_of(definition, kDurabilityArgument)) {
     if (value->string_value() == "sync") return QueueDurability::kSync;
-    if (value->int_value() > 0) return QueueDurability::kInterval;
+    if (number_of(definition, kDurabilityArgument)) return QueueDurability::kInterval;
   }
   return options.durability_sync ? QueueDurability::kSync : QueueDurability::kInterval;
 }

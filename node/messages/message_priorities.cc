@@ -3,22 +3,16 @@
 #include <algorithm>
 #include <map>
 
-#include "segue/v1/types.pb.h"
-
 namespace segue::node {
 
 namespace {
 
 std::vector<std::uint8_t> priorities_of_headers(const MessageBatch& batch,
-                                                std::uint8_t max_priority) {
+                                                std::uint8_t max_priority, std::uint32_t step) {
   std::vector<std::uint8_t> priorities;
   priorities.reserve(batch.distinct_headers().size());
-  v1::MessageHeader header;
-  for (const std::string_view bytes : batch.distinct_headers()) {
-    std::uint32_t wanted = 0;
-    if (header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-      wanted = header.properties().priority();
-    }
+  for (const std::string_view header : batch.distinct_headers()) {
+    const std::uint32_t wanted = find_times(header).priority / step;
     priorities.push_back(static_cast<std::uint8_t>(std::min<std::uint32_t>(wanted, max_priority)));
   }
   return priorities;
@@ -28,8 +22,8 @@ std::vector<std::uint8_t> priorities_of_headers(const MessageBatch& batch,
 
 std::vector<PriorityPositions> by_priority(const MessageBatch& batch,
                                            std::vector<std::uint32_t> positions,
-                                           std::uint8_t max_priority) {
-  const std::vector<std::uint8_t> priorities = priorities_of_headers(batch, max_priority);
+                                           std::uint8_t max_priority, std::uint32_t step) {
+  const std::vector<std::uint8_t> priorities = priorities_of_headers(batch, max_priority, step);
   const bool all_equal = std::all_of(priorities.begin(), priorities.end(),
                                      [&](std::uint8_t one) { return one == priorities.front(); });
   std::vector<PriorityPositions> sorted;

@@ -16,10 +16,14 @@ struct PriorityPositions {
   std::vector<std::uint32_t> positions;
 };
 
+/// The lowest priority that a quorum queue treats as high.
+inline constexpr std::uint32_t kQuorumHighPriority = 5;
+
 /// Groups the messages at `positions` (all if empty) by priority, lowest first. Priorities are
-/// capped at `max_priority`. A message whose header cannot be parsed has priority 0.
+/// divided by `step`, and then capped at `max_priority`. A message whose header cannot be parsed
+/// has priority 0.
 std::vector<PriorityPositions> by_priority(const MessageBatch& batch,
                                            std::vector<std::uint32_t> positions,
-                                           std::uint8_t max_priority);
+                                           std::uint8_t max_priority, std::uint32_t step = 1);
 
 }  // namespace segue::node

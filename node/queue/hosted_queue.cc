@@ -4,6 +4,23 @@
 
 namespace segue::node {
 
+namespace {
+
+constexpr std::uint32_t kHighDeliveriesPerNormal = 2;
+
+/// Returns true if both priorities of a quorum queue have ready messages.
+bool priorities_compete(const HostedQueue& hosted) {
+  return hosted.settings.quorum_priorities && !hosted.lanes.empty() && hosted.queue.ready() > 0 &&
+         hosted.lanes.front()->queue.ready() > 0;
+}
+
+/// Returns when the next undelivered message arrived, or 0 if that is unknown.
+std::int64_t next_arrival_ms(const Queue& queue) {
+  return queue.window().arrival_ms(queue.cursor()).value_or(0);
+}
+
+}  // namespace
+
 Lane::Lane(QueueId id, ShardId shard, QueueTotals& totals) : queue(id, shard, totals) {
   if (is_delay_lane(id)) schedule = std::make_unique<DelaySchedule>();
 }
@@ -25,6 +42,26 @@ std::string Lane::display_name() const {
 bool Lane::has_waiting_readers() const {
   const QueueReaders* readers = parent != nullptr ? parent->readers.get() : nullptr;
   return readers != nullptr && (readers->ring.front() != nullptr || !readers->gets.empty());
+}
+
+HostedQueue::Turn HostedQueue::next_priority_turn() {
+  if (!priorities_compete(*this)) {
+    for (Lane* lane : lanes) {
+      if (lane->queue.ready() > 0) return {*lane};
+    }
+    return {*this};
+  }
+  Lane& high = *lanes.front();
+  // As in RabbitMQ, requeued messages come first, and a normal message overtakes no older one.
+  if (high.queue.has_requeued()) return {high};
+  if (queue.has_requeued()) return {*this};
+  if (high_streak < kHighDeliveriesPerNormal) return {high, kHighDeliveriesPerNormal - high_streak};
+  return next_arrival_ms(high.queue) < next_arrival_ms(queue) ? Turn{high} : Turn{*this, 1};
+}
+
+void HostedQueue::count_turn(const Lane& lane, std::uint32_t count) {
+  if (!priorities_compete(*this) || lane.queue.has_requeued()) return;
+  high_streak = &lane == this ? 0 : std::min(high_streak + count, kHighDeliveriesPerNormal);
 }
 
 std::uint64_t HostedQueue::head_age_ms(const storage::MessageStore& disk,

@@ -79,6 +79,8 @@ struct HostedQueue : Lane {
   /// The number of unfinished requeue operations, which may span several loop iterations. Delivery
   /// pauses until they finish, so that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;
+  /// The high-priority deliveries of a quorum queue that normal messages have waited for in a row.
+  std::uint32_t high_streak = 0;
   std::uint32_t ready_slot = kNoSlot;
   std::uint32_t over_length_slot = kNoSlot;
   std::uint32_t dedupe_slot = kNoSlot;
@@ -90,14 +92,18 @@ struct HostedQueue : Lane {
   Lane* delay_lane = nullptr;             // sub-queue for delayed messages; created on first use
   Lazy<TrafficMeter> traffic;
 
-  /// Returns the highest-priority sub-queue that has ready messages, or else the one for priority
-  /// 0.
-  Lane& front_lane() {
-    for (Lane* lane : lanes) {
-      if (lane->queue.ready() > 0) return *lane;
-    }
-    return *this;
-  }
+  /// The lane that delivers next, and the most messages that it may deliver before another lane
+  /// does.
+  struct Turn {
+    Lane& lane;
+    std::uint32_t max_count = std::numeric_limits<std::uint32_t>::max();
+  };
+  /// Selects the highest priority that has ready messages, or else priority 0. A quorum queue gives
+  /// a normal message its turn after two of high priority.
+  Turn next_turn() { return lanes.empty() ? Turn{*this} : next_priority_turn(); }
+  Lane& front_lane() { return next_turn().lane; }
+  /// Records that `lane` is about to deliver `count` messages.
+  void count_turn(const Lane& lane, std::uint32_t count);
   /// Calls `visit` for the sub-queue of each priority, highest first. Omits delayed messages.
   template <typename Visit>
   void each_lane(const Visit& visit) {
@@ -155,6 +161,9 @@ struct HostedQueue : Lane {
     if (!readers || !readers->consumers.empty() || !readers->line.empty()) return;
     if (readers->gets.empty()) readers.reset();
   }
+
+ private:
+  Turn next_priority_turn();
 };
 
 }  // namespace segue::node

@@ -67,6 +67,7 @@ class Queue {
   Sequence cursor() const { return cursor_; }
   std::uint64_t ready() const { return ready_; }
   std::uint64_t unacked() const { return unacked_; }
+  bool has_requeued() const { return !sets_->requeued.empty(); }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
   /// Returns the number of message ranges that are being removed without delivery, such as expired
   /// messages. A range counts until the log commits its removal.

@@ -38,8 +38,9 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.max_priority =
       static_cast<std::uint8_t>(number_of(definition, kMaxPriority).value_or(0));
   settings.dead_letters = dead_lettering_of(definition);
-  if (const auto limit = number_of(definition, kDeliveryLimit)) {
-    settings.delivery_limit = static_cast<std::uint32_t>(*limit);
+  if (const auto limit = delivery_limit_of(definition)) {
+    settings.delivery_limit =
+        static_cast<std::uint32_t>(std::min<std::int64_t>(*limit, UINT32_MAX));
   }
   settings.ttl_ms = number_of(definition, kMessageTtl).value_or(kNoExpiration);
   if (const auto messages = number_of(definition, kMaxLength)) {
@@ -72,6 +73,10 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
     settings.gc.valid_percent = static_cast<std::uint32_t>(*percent);
   }
   settings.gc.shared_by = std::uint32_t{settings.max_priority} + 1;
+  if (is_quorum(definition) && settings.max_priority == 0 && !settings.message_groups) {
+    settings.quorum_priorities = true;
+    settings.max_priority = 1;
+  }
   return settings;
 }
 

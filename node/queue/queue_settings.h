@@ -50,8 +50,10 @@ struct QueueSettings {
   bool single_active_consumer = false;
   bool message_groups = false;
   std::uint8_t max_priority = 0;  // 0 disables priorities
-  Duration expires{};             // the queue is deleted if unused for this long; 0 means never
-  Duration consumer_timeout{};    // a message is requeued if unacked for this long; 0 means never
+  /// True if the queue has a normal and a high priority, which share the deliveries.
+  bool quorum_priorities = false;
+  Duration expires{};           // the queue is deleted if unused for this long; 0 means never
+  Duration consumer_timeout{};  // a message is requeued if unacked for this long; 0 means never
   std::unique_ptr<const DeadLettering> dead_letters;  // null disables dead-lettering
   /// The max number of times a message is requeued. One more failed delivery removes the message.
   std::optional<std::uint32_t> delivery_limit;

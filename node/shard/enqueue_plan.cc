@@ -65,8 +65,11 @@ bool EnqueuePlan::divert_delayed(HostedQueue& hosted, Positions& positions) {
 
 void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
   const std::uint8_t max_priority = hosted.settings.max_priority;
-  if (max_priority == 0) return add_to_lane(hosted, std::move(positions), dead);
-  for (PriorityPositions& part : by_priority(*batch_, std::move(positions), max_priority)) {
+  const std::uint32_t step = hosted.settings.quorum_priorities ? kQuorumHighPriority : 1;
+  if (max_priority == 0 || batch_->highest_priority() < step) {
+    return add_to_lane(hosted, std::move(positions), dead);
+  }
+  for (PriorityPositions& part : by_priority(*batch_, std::move(positions), max_priority, step)) {
     Lane& lane = state_.lane_of(hosted, lane_id(hosted.queue.id(), part.priority));
     add_to_lane(lane, std::move(part.positions), dead);
   }

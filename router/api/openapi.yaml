@@ -1315,7 +1315,7 @@ components:
       type: object
       properties:
         description: {type: string}
-        default_queue_type: {type: string, description: "Stored, but has no effect."}
+        default_queue_type: {type: string, description: "classic or quorum, for durable queues declared without a type."}
         tags: {type: [array, string], items: {type: string}}
         limits: {$ref: "#/components/schemas/VhostLimits"}
     Vhost:

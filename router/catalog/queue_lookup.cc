@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -40,6 +41,9 @@ v1::QueueDescription QueueLookup::describe(const v1::QueueDefinition& queue) con
   description.set_exclusive(queue.exclusive());
   description.set_auto_delete(queue.auto_delete());
   *description.mutable_arguments() = queue.arguments();
+  if (const v1::VhostDefinition* vhost = catalog_.state().find_vhost(queue.vhost())) {
+    *description.mutable_implied_arguments() = implied_arguments(queue, *vhost);
+  }
   return description;
 }
 

@@ -385,7 +385,10 @@ Status SqliteCatalogDb::insert(const v1::QueueDefinition& queue) {
       << std::uint64_t{queue.durable()} << std::uint64_t{queue.exclusive()}
       << std::uint64_t{queue.auto_delete()};
   row.blob(queue.has_owner() ? queue.owner().SerializeAsString() : std::string());
-  row.blob(arguments_bytes(queue.arguments())).end();
+  v1::StoredQueueArguments stored;
+  *stored.mutable_arguments() = queue.arguments();
+  stored.set_default_delivery_limit(queue.default_delivery_limit());
+  row.blob(stored.SerializeAsString()).end();
   return database_->run(*into, "writing table queues");
 }
 
@@ -631,7 +634,11 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
         queue.set_auto_delete(row.number() != 0);
         const std::string owner = row.text();
         if (!owner.empty() && !queue.mutable_owner()->ParseFromString(owner)) return false;
-        return read_arguments(row, *queue.mutable_arguments());
+        v1::StoredQueueArguments stored;
+        if (!row.parse(stored)) return false;
+        *queue.mutable_arguments() = std::move(*stored.mutable_arguments());
+        queue.set_default_delivery_limit(stored.default_delivery_limit());
+        return true;
       }));
   SEGUE_RETURN_IF_ERROR(database_->each_row(
       "SELECT number, vhost, exchange, queue, to_exchange, routing_key, arguments, checksum FROM "

@@ -15,7 +15,7 @@ struct IntegerRange {
 
 const std::map<std::string, IntegerRange> kIntegerArguments = {
     {"x-expires", {1, kTenYears}},
-    {"x-delivery-limit", {0, 1'000'000'000}},
+    {"x-delivery-limit", {0, std::numeric_limits<std::int64_t>::max()}},
     {"x-message-ttl", {0, kTenYears}},
     {"x-max-length", {0, std::numeric_limits<std::int64_t>::max()}},
     {"x-max-length-bytes", {0, std::numeric_limits<std::int64_t>::max()}},

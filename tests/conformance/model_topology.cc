@@ -69,7 +69,7 @@ bool is_valid(const DeclareExchange& exchange) {
   if (!kTypes.contains(exchange.type)) return false;
   for (const auto& [name, value] : exchange.arguments) {
     const auto* text = value.as<std::string>();
-    if (name != "alternate-exchange" || text == nullptr || text->empty()) return false;
+    if (name != "alternate-exchange" || text == nullptr) return false;
   }
   return true;
 }

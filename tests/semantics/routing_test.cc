@@ -231,7 +231,6 @@ TEST_F(Semantics, Line10InvalidExchangeSettingsAreRefused) {
   };
   refused("topics", {}, "did you mean 'topic'");
   refused("direct", {{"alternate-exchange", 5}}, "alternate-exchange");
-  refused("direct", {{"alternate-exchange", ""}}, "alternate-exchange");
   refused("direct", {{"colour", "red"}}, "colour");
   refused("direct", {{"hash-header", "h"}}, "hash-header");
   refused("x-consistent-hash", {{"hash-property", "colour"}}, "message_id");

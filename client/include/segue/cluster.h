@@ -76,6 +76,9 @@ struct QueueDescription {
   Traffic traffic{};
   /// How long the message at the head of the queue has been waiting, or 0 if none is ready.
   std::chrono::milliseconds head_age{0};
+  /// The arguments that an export must add, because a new queue would get other defaults. Valid
+  /// even if `available` is false.
+  Table implied_arguments{};
 };
 
 /// A policy applies settings to all queues or exchanges whose names match a pattern.
@@ -101,6 +104,8 @@ struct VhostOptions {
   /// If true, replaces the limits of an existing virtual host. If false, the existing limits must
   /// match the ones given here.
   bool update = false;
+  /// "classic" or "quorum". If empty, an existing virtual host keeps its default.
+  std::string default_queue_type{};
 };
 
 struct VhostDescription {
@@ -115,6 +120,8 @@ struct VhostDescription {
   std::uint64_t bytes = 0;
   /// True while the virtual host is being deleted.
   bool closing = false;
+  /// The type of durable queues that are declared without x-queue-type: "classic" or "quorum".
+  std::string default_queue_type{};
 };
 
 /// Options for Admin::set_user(). Fields left unset keep an existing user's values.

@@ -83,6 +83,30 @@ TEST_F(CatalogRulesTest, ConflictingRedeclareReportsBothValues) {
             std::string::npos);
 }
 
+TEST_F(CatalogRulesTest, AQuorumQueueOfAnOlderVersionKeepsHavingNoDeliveryLimit) {
+  v1::CatalogOperation declare = declare_queue("q");
+  Arguments& arguments = *declare.mutable_declare_queue()->mutable_queue()->mutable_arguments();
+  arguments["x-queue-type"].set_string_value("quorum");
+  v1::CatalogEntry entry;
+  entry.set_index(state_.index().value + 1);
+  *entry.add_changes() = rules_.decide(state_, declare).changes.at(0);
+  v1::QueueDefinition& old = *entry.mutable_changes(0)->mutable_queue_created();
+  EXPECT_EQ(delivery_limit_of(old), 20);
+  EXPECT_TRUE(implied_arguments(old, {}).empty());
+  old.clear_default_delivery_limit();
+  state_.apply(entry);
+
+  EXPECT_EQ(code(declare), Code::kOk);
+  EXPECT_EQ(implied_arguments(old, {}).at("x-delivery-limit").int_value(), -1);
+  arguments["x-max-length"].set_int_value(5);
+  declare.mutable_declare_queue()->set_update(true);
+  EXPECT_TRUE(run(declare).updated);
+  EXPECT_FALSE(delivery_limit_of(*state_.find_queue("/", "q")));
+  arguments["x-delivery-limit"].set_int_value(-1);
+  declare.mutable_declare_queue()->set_update(false);
+  EXPECT_EQ(code(declare), Code::kOk);
+}
+
 TEST_F(CatalogRulesTest, UpdateAllowsOnlyChangeableArguments) {
   const auto declare = [](bool update, std::map<std::string, std::int64_t> arguments) {
     v1::CatalogOperation operation = declare_queue("q");

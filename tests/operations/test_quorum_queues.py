@@ -1,0 +1,138 @@
+"""The defaults of quorum queues, and a virtual host's default queue type."""
+
+import json
+
+import pytest
+from pika import spec
+
+from amqp_client import Closed, Connection, properties
+from cluster import eventually
+
+QUORUM = {"x-queue-type": "quorum"}
+LIMIT = "x-delivery-limit"
+UNLIMITED = 30
+
+
+def deliveries(channel, queue):
+    """Publishes a message and requeues it. Returns how often it was delivered, at most UNLIMITED."""
+    channel.publish(queue)
+    for count in range(UNLIMITED):
+        if not (message := channel.get(queue, no_ack=False)):
+            return count
+        assert message.properties.headers == ({"x-delivery-count": count} if count else None)
+        channel.send(spec.Basic.Nack(message.method.delivery_tag, requeue=True))
+    return UNLIMITED
+
+
+def test_an_argument_or_a_policy_overrides_the_default_delivery_limit(cluster, channel):
+    for number, (argument, policy, expected) in enumerate([
+        (None, None, 21), (25, None, 26), (-1, None, UNLIMITED), (-5, None, UNLIMITED), (2**62, None, UNLIMITED),
+        (None, 25, 26), (None, -1, UNLIMITED), (-1, 3, 4), (3, -1, 4), (3, 5, 4), (5, 3, 4),
+    ]):
+        name = f"q{number}"
+        if policy is not None:
+            cluster.api("PUT", f"policies/%2F/{name}", {"pattern": f"^{name}$", "definition": {"delivery-limit": policy}})
+        for _ in "declare", "redeclare":
+            channel.declare(name, arguments=QUORUM | ({} if argument is None else {LIMIT: argument}))
+        assert deliveries(channel, name) == expected, (argument, policy)
+    assert cluster.get("queues/%2F/q0")["arguments"] == QUORUM
+    assert "x-delivery-limit 20 (default)" in cluster.segue("queue", "show", "q0")
+
+
+def test_the_default_limit_survives_a_restart_and_dead_letters(cluster, channel):
+    channel.declare("jobs", arguments=QUORUM | {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
+    for node in "n1", "n2":
+        cluster.restart(node)
+    assert deliveries(channel, "jobs") == 21
+    assert eventually(lambda: channel.get("q")).properties.headers["x-first-death-reason"] == "delivery_limit"
+
+
+def test_a_queue_without_a_limit_keeps_none_through_an_export(cluster, channel):
+    channel.declare("jobs", arguments=QUORUM | {LIMIT: -1})
+    exported = cluster.segue("definitions", "export")
+    channel.call(spec.Queue.Delete(queue="jobs"))
+    cluster.segue("definitions", "import", stdin=exported)
+    channel.declare("jobs", arguments=QUORUM)
+    assert deliveries(channel, "jobs") == UNLIMITED
+    channel.declare("limited", arguments=QUORUM)
+    with pytest.raises(Closed, match="406 .*inequivalent arg 'x-delivery-limit'"):
+        channel.declare("limited", arguments=QUORUM | {LIMIT: -1})
+
+
+def publish_priorities(channel, priorities):
+    channel.declare("jobs", arguments=QUORUM)
+    for number, priority in enumerate(priorities):
+        channel.publish("jobs", b"%d" % number, encoded=properties(priority=priority))
+    assert channel.ready("jobs") == len(priorities)
+
+
+@pytest.mark.parametrize("consume", [False, True], ids=["get", "consume"])
+def test_two_high_priority_messages_are_delivered_for_each_normal_one(channel, consume):
+    publish_priorities(channel, [0, 4, 0, 1, 5, 200, 9, 5, 9])
+    if consume:
+        channel.consume("jobs", no_ack=True)
+    received = [channel.receive() if consume else channel.get("jobs") for _ in range(9)]
+    assert [int(message.body) for message in received] == [4, 5, 0, 6, 7, 1, 8, 2, 3]
+
+
+def test_a_normal_message_overtakes_no_older_one_unless_it_is_requeued(cluster, channel):
+    publish_priorities(channel, [9] * 5)
+    eventually(lambda: cluster.get("queues/%2F/jobs")["head_age_ms"] > 1)
+    channel.publish("jobs", b"normal")
+    received = [channel.get("jobs", no_ack=False) for _ in range(6)]
+    assert received[-1].body == b"normal"
+    channel.publish("jobs", b"high", encoded=properties(priority=9))
+    channel.send(spec.Basic.Nack(received[-1].method.delivery_tag, requeue=True))
+    assert [channel.get("jobs").body for _ in range(2)] == [b"normal", b"high"]
+
+
+def test_priorities_survive_a_restart(cluster, channel):
+    publish_priorities(channel, [0, 9])
+    for node in "n1", "n2":
+        cluster.restart(node)
+    assert [channel.get("jobs").body for _ in range(2)] == [b"1", b"0"]
+
+
+def types(cluster, vhost="%2F"):
+    return {queue["name"]: queue["type"] for queue in cluster.get(f"queues/{vhost}")}
+
+
+def test_the_default_queue_type_applies_to_new_durable_queues(cluster, channel):
+    cluster.api("PUT", "vhosts/%2F", {"default_queue_type": "quorum"})
+    cluster.api("PUT", "vhosts/%2F", {"default_queue_type": "stream"}, status=400)
+    channel.declare("q")
+    channel.declare("amqp")
+    channel.declare("amqp", arguments=QUORUM)
+    channel.declare("amqp")
+    channel.declare("classic", arguments={"x-queue-type": "classic"})
+    channel.declare("transient", durable=False)
+    channel.declare("exclusive", exclusive=True)
+    channel.declare("temporary", auto_delete=True)
+    cluster.api("PUT", "queues/%2F/http", {})
+    cluster.segue("queue", "declare", "native")
+    assert {name for name, kind in types(cluster).items() if kind == "quorum"} == {"amqp", "http", "native"}
+    assert deliveries(channel, "amqp") == 21
+    with pytest.raises(Closed, match="406 .*'x-queue-type' .* received 'classic' but current is 'quorum'$"):
+        channel.declare("amqp", arguments={"x-queue-type": "classic"})
+
+
+def test_exports_keep_the_default_queue_type_and_the_older_classic_queues(cluster):
+    cluster.api("PUT", "vhosts/shop", {"description": "kept"})
+    cluster.api("PUT", "queues/shop/old", {})
+    cluster.segue("vhost", "create", "shop", "--update", "--default-queue-type", "quorum")
+    assert cluster.get("vhosts/shop")["description"] == "kept"
+    for exported in cluster.segue("definitions", "export", "--all-vhosts"), json.dumps(cluster.get("definitions")):
+        cluster.segue("vhost", "delete", "shop")
+        cluster.segue("definitions", "import", "--all-vhosts", stdin=exported)
+        cluster.api("PUT", "queues/shop/new", {})
+        assert types(cluster, "shop") == {"old": "classic", "new": "quorum"}
+
+
+def test_an_imported_application_need_not_name_the_type(cluster):
+    document = json.dumps({"vhosts": [{"name": "shop", "metadata": {"default_queue_type": "quorum"}}],
+                           "queues": [{"name": "jobs", "vhost": "shop", "arguments": QUORUM},
+                                      {"name": "mail", "vhost": "shop"}]})
+    cluster.segue("definitions", "import", stdin=document)
+    assert "0 created, 0 changed, 3 equal" in cluster.segue("definitions", "import", stdin=document)
+    assert types(cluster, "shop") == {"jobs": "quorum", "mail": "quorum"}
+    Connection(cluster.address(listener="amqp"), vhost="shop").channel().declare("jobs")
