@@ -332,9 +332,9 @@ amqp:
   # Version that AMQP clients see. Frameworks compare it with RabbitMQ's versions.
   # Unit: text. Default: 4.2.0.
   version: 4.2.0
-  # Maximum size of the publishes in one transaction.
-  # Unit: bytes. From 1KiB to 1GiB. Default: 32MiB.
-  max_transaction_bytes: 32MiB
+  # Maximum size of the publishes in one transaction, up to a quarter of memory_limit.
+  # Unit: bytes. From 1KiB to 1GiB. Default: 256MiB.
+  max_transaction_bytes: 256MiB
   # PEM certificates of the authorities that sign client certificates, relative to this file. By
   # default amqps_listen asks for no client certificate.
   # Unit: path. Default: see above.

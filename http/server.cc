@@ -68,7 +68,7 @@ class StreamProxy final : public Stream {
 
   void read_until(std::uint64_t offset) override { post(&SocketStream::read_until, offset); }
   void write(std::string bytes) override { post(&SocketStream::write, std::move(bytes)); }
-  void close() override { post(&SocketStream::close); }
+  void close(bool end_output) override { post(&SocketStream::close, end_output); }
   void abort() override { post(&SocketStream::abort); }
 
  private:

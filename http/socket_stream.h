@@ -72,10 +72,11 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   }
 
   // Closing a socket with unread input resets the connection, which can discard the last output.
-  // Some clients also report an error if the server closes first. So the input is discarded until
-  // the client closes.
-  void close() {
+  // So the input is discarded until the client closes.
+  void close(bool end_output) {
     if (std::exchange(closing_, true)) return;
+    ends_output_ = end_output;
+    if (output_.empty()) write_next();
     timer_.expires_after(kLinger);
     timer_.async_wait([self = shared_from_this()](Error) { self->abort(); });
     read_until(UINT64_MAX);
@@ -119,7 +120,7 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   void on_error(Error error) {
     if (tls_ == nullptr || error != boost::asio::error::eof || !output_.empty()) return abort();
     // The client has sent close_notify, and may wait for ours (RFC 8446, section 6.1).
-    close();
+    close(/*end_output=*/false);
     tls_->stream.async_shutdown([self = shared_from_this()](Error) { self->abort(); });
   }
 
@@ -189,7 +190,11 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   }
 
   void write_next() {
-    if (output_.empty()) return;
+    if (output_.empty()) {
+      Error ignored;
+      if (ends_output_) socket_.shutdown(Socket::shutdown_send, ignored);
+      return;
+    }
     const auto chunk =
         boost::asio::buffer(boost::asio::buffer(output_.front()) + sent_, kChunkBytes);
     tls_ != nullptr ? boost::asio::async_write(tls_->stream, chunk, then(&SocketStream::on_written))
@@ -217,6 +222,7 @@ class SocketStream : public std::enable_shared_from_this<SocketStream> {
   std::string input_;  // not reported yet
   bool reading_ = false;
   bool closing_ = false;
+  bool ends_output_ = false;  // once the queued bytes are written
   std::string failure_;
   std::list<std::string> output_;
   std::size_t sent_ = 0;  // of output_.front()

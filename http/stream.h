@@ -19,8 +19,8 @@ class Stream {
   /// Queues bytes for writing. The caller must bound them, with the help of kWritten events.
   virtual void write(std::string bytes) = 0;
   /// Writes the queued bytes and discards input, until the client closes or two seconds have
-  /// passed.
-  virtual void close() = 0;
+  /// passed. With `end_output`, the client sees the end of the stream right after those bytes.
+  virtual void close(bool end_output) = 0;
   /// Closes the connection at once.
   virtual void abort() = 0;
 };

@@ -113,7 +113,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 router_id},
                core, clients, time, log),
         amqp({config.amqp, config.limits, config.timeouts, config.cluster,
-              fmt::format("amqp-{:x}", incarnation), config.replication.factor > 1},
+              fmt::format("amqp-{:x}", incarnation), config.replication.factor > 1, shares},
              core, catalog, time, log) {
     catalog.set_observer(this);
     publish.set_usage(usage);

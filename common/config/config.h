@@ -168,7 +168,7 @@ struct HttpConfig {
 struct AmqpConfig {
   std::string product = "Segue";
   std::string version = "4.2.0";
-  std::uint64_t max_transaction_bytes = 32ull << 20;
+  std::uint64_t max_transaction_bytes = 256ull << 20;
   std::string client_ca_file;
   bool require_client_certificate = false;
 };

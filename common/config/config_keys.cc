@@ -315,8 +315,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"amqp.version", kText, false, "4.2.0", kNone, kNone, "",
      "Version that AMQP clients see. Frameworks compare it with RabbitMQ's versions.",
      SEGUE_FIELD(amqp.version)},
-    {"amqp.max_transaction_bytes", kSize, false, "32MiB", kKiB, kGiB, "",
-     "Maximum size of the publishes in one transaction.", SEGUE_FIELD(amqp.max_transaction_bytes)},
+    {"amqp.max_transaction_bytes", kSize, false, "256MiB", kKiB, kGiB, "",
+     "Maximum size of the publishes in one transaction, up to a quarter of memory_limit.",
+     SEGUE_FIELD(amqp.max_transaction_bytes)},
     {"amqp.client_ca_file", kPath, false, "", kNone, kNone, "",
      "PEM certificates of the authorities that sign client certificates, relative to this file. By "
      "default amqps_listen asks for no client certificate.",

@@ -17,10 +17,8 @@ constexpr std::size_t kHandshakeFrameMax = 8192;
 // How far the socket is read ahead of the frames that have been handled.
 constexpr std::uint64_t kMinReadAhead = 16 << 10;
 constexpr std::uint64_t kMaxReadAhead = 512 << 10;
-// Input pauses above these amounts. Deliveries do not count, because a client that blocks in a
-// write would never read them.
+// Input pauses while this many bytes of commands wait.
 constexpr std::uint64_t kMaxQueuedBytes = 1 << 20;
-constexpr std::uint64_t kMaxUnwrittenReplies = 4 << 20;
 // The most output that may stay queued after the session has ended. No budget covers it.
 constexpr std::uint64_t kMaxOutputAfterSession = 64 << 10;
 // Limits each step of closing that waits for the client or for the catalog leader.
@@ -48,7 +46,8 @@ void Connection::on_stream_event(http::StreamEvent& event) {
     input_.add(std::move(event.text));
     context_.link.on_memory_changed();
   } else if (event.type == Type::kWritten) {
-    written_ += event.bytes;
+    if (context_.replies_backed_up()) context_.runnable.merge(context_.sleeping);
+    context_.written_bytes += event.bytes;
   } else if (event.type == Type::kSecured) {
     certificate_name_ = std::move(event.text);
   } else if (event.type == Type::kClosed) {
@@ -99,7 +98,7 @@ void Connection::on_timer() {
 
 void Connection::poll() {
   services_.publishes.forget();
-  context_.link.on_written(written_);
+  context_.link.on_written(context_.written_bytes);
   for (bool progress = true; progress;) {
     for (SessionLink::Event& event : context_.link.take_events()) {
       if (state_ != State::kClosed) on_session_event(event);
@@ -153,6 +152,7 @@ void Connection::on_session_opened() {
 
 void Connection::on_session_closed(const v1::Close& close) {
   const auto code = static_cast<Code>(close.code());
+  const std::string text = rabbitmq_wording(close.text(), context_.client.vhost);
   // The last confirms precede the close.
   channels_.run();
   if (state_ == State::kAuthenticating && code == Code::kAccessRefused) {
@@ -160,9 +160,9 @@ void Connection::on_session_closed(const v1::Close& close) {
                                            "For details see the broker logfile.",
                                            context_.client.mechanism)));
   } else if (state_ == State::kOpening && code < Code::kShardUnavailable) {
-    context_.fail(Status(Code::kNotAllowed, close.text()), MethodId::kConnectionOpen);
+    context_.fail(Status(Code::kNotAllowed, text), MethodId::kConnectionOpen);
   } else {
-    context_.fail(Status(code, close.text()));
+    context_.fail(Status(code, text));
   }
 }
 
@@ -185,9 +185,8 @@ bool Connection::wants_input() const {
       state_ > State::kOpen) {
     return false;
   }
-  const std::uint64_t limit = kMaxUnwrittenReplies + context_.link.unwritten_delivery_bytes();
   return !context_.batches.stalled() && context_.queued_bytes < kMaxQueuedBytes &&
-         (disconnected_ || unwritten_bytes() < limit);
+         (disconnected_ || !context_.replies_backed_up());
 }
 
 bool Connection::read_input() {
@@ -337,7 +336,8 @@ void Connection::enter(State state) {
   input_.take(input_.received() - input_.consumed());
   send_output();
   context_.output.mute();
-  stream_->close();
+  // Some clients report an error if the stream ends while they finish their own close.
+  stream_->close(/*end_output=*/!closed_by_client_);
 }
 
 void Connection::abort() {

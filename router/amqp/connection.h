@@ -79,7 +79,9 @@ class Connection final : private SessionLink::Owner {
   void log_in(bool only_authenticate);
   void send_output();
   void allow_input();
-  std::uint64_t unwritten_bytes() const { return context_.output.offset() - written_; }
+  std::uint64_t unwritten_bytes() const {
+    return context_.output.offset() - context_.written_bytes;
+  }
 
   void enter(State state);
   void continue_closing();
@@ -103,7 +105,6 @@ class Connection final : private SessionLink::Owner {
   bool closed_by_client_ = false;
   bool awaits_close_ok_ = false;
   std::uint64_t allowed_ = 0;  // the stream may read this many bytes in total
-  std::uint64_t written_ = 0;
   TimePoint last_input_at_;
   TimePoint last_output_at_;
 };

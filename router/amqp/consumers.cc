@@ -23,7 +23,7 @@ constexpr std::size_t kDeliveryFrameBytes = 128;
 
 bool reports_delivery_count(const Context& context, const std::string& queue) {
   const auto* found = context.services.catalog.state().find_queue(context.client.vhost, queue);
-  return found != nullptr && text_of(*found, kQueueType) == kQuorumQueue;
+  return found != nullptr && is_quorum(*found);
 }
 
 bool Consumers::Delivery::redelivered(std::uint32_t message) const {
@@ -172,7 +172,8 @@ void Consumers::write(Delivery& delivery, std::uint32_t count) {
   for (const std::uint32_t end = delivery.next + count; delivery.next < end; ++delivery.next) {
     const std::uint32_t message = delivery.next;
     const auto header = context_.services.deliveries.convert(
-        messages.header(message), consumer.reports_count ? delivery.delivery_count(message) : 0);
+        messages.header(message), consumer.reports_count ? delivery.delivery_count(message) : 0,
+        output.max_property_bytes());
     output.method(
         channel_, MethodId::kBasicDeliver,
         {consumer.tag, tag++, delivery.redelivered(message), header.exchange, header.routing_key});

@@ -10,6 +10,7 @@
 #include "router/amqp/message_headers.h"
 #include "router/amqp/publish_batches.h"
 #include "router/amqp/session_link.h"
+#include "router/base/memory_shares.h"
 
 namespace segue::router::amqp {
 
@@ -21,6 +22,7 @@ struct Options {
   /// Starts every producer id. Must be unique to this run of this router.
   std::string producer_prefix;
   bool replicated = false;
+  MemoryShares shares{};
 };
 
 /// The objects that all connections of a router share.
@@ -31,7 +33,7 @@ struct Services {
   const LoopTime& time;
   Logger& log;
   PublishConverter publishes{core};
-  DeliveryConverter deliveries{};
+  DeliveryConverter deliveries{log};
 };
 
 /// The client's identity and capabilities, from the handshake.
@@ -67,6 +69,14 @@ struct Context {
     if (!failure) failure = Failure{std::move(error), cause};
   }
 
+  /// Returns true if the client must read its replies before it gets more. Deliveries do not count,
+  /// because a client that blocks in a write would never read them.
+  bool replies_backed_up() const {
+    constexpr std::uint64_t kMaxUnwrittenReplies = 4 << 20;
+    return output.offset() - written_bytes >=
+           kMaxUnwrittenReplies + link.unwritten_delivery_bytes();
+  }
+
   Services& services;
   Client client;
   FrameWriter output;
@@ -81,6 +91,8 @@ struct Context {
   std::set<ChannelNumber> sleeping;
   /// The size of the methods that wait for an earlier method of their channel.
   std::uint64_t queued_bytes = 0;
+  /// The bytes of `output` that have been written to the socket.
+  std::uint64_t written_bytes = 0;
 };
 
 }  // namespace segue::router::amqp

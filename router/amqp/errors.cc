@@ -34,10 +34,16 @@ bool is_temporary(Code code) {
          code == Code::kTimeout || code == Code::kShardBlocked;
 }
 
-Status translate_error(const v1::Error& error, std::string_view vhost) {
+std::string rabbitmq_wording(std::string text, std::string_view vhost) {
   static const Wording kWordings[] = {
       {{"^(?:there is )?no (queue|exchange) ('.*')(?:; declare it first)?$"},
        "no \\1 \\2 in vhost {}"},
+      {{"^(\\w+ '.*') exists and differs in ('.*'): wanted not set, current value is '?(.*?)'?; "
+        "declare .*"},
+       "inequivalent arg \\2 for \\1 in vhost {}: received none but current is the value '\\3'"},
+      {{"^(\\w+ '.*') exists and differs in ('.*'): wanted '?(.*?)'?, current value is not set; "
+        ".*"},
+       "inequivalent arg \\2 for \\1 in vhost {}: received the value '\\3' but current is none"},
       {{"^(\\w+ '.*') exists and differs in ('.*'): wanted '?(.*?)'?, current value is "
         "'?(.*?)'?; declare .*"},
        "inequivalent arg \\2 for \\1 in vhost {}: received '\\3' but current is '\\4'"},
@@ -48,15 +54,34 @@ Status translate_error(const v1::Error& error, std::string_view vhost) {
       {{"^the default exchange cannot .*"}, "operation not permitted on the default exchange"},
       {{"^(exchange '.*') is internal: .*"}, "cannot publish to internal \\1 in vhost {}"},
       {{"^the message's expiration is ('.*'); .*"}, "invalid expiration \\1"},
+      {{"^argument ('.*?') of (\\w+ '.*') (is .*; it must be .*)"},
+       "invalid arg \\1 for \\2 in vhost {}: it \\3"},
+      {{"^(\\w+) ('.*'): names that begin with 'amq.' are reserved$"},
+       "\\1 name \\2 contains reserved prefix 'amq.*'"},
+      {{"^(queue '.*') has .*an exclusive consumer.*"}, "\\1 in vhost {} in exclusive use"},
+      {{"^(user '.*') has no (\\w+) permission for (\\w+ '.*') in virtual host .*"},
+       "\\2 access to \\3 in vhost {} refused for \\1"},
+      {{"^(user '.*') has no permissions in virtual host .*"},
+       "access to vhost {} refused for \\1"},
+      {{"^no virtual host '(.*)'; create .*"}, "vhost \\1 not found"},
+      {{"^virtual host '.*' was deleted$"}, "vhost {} is deleted"},
+      {{"^closed by an operator$"}, "Closed via management plugin"},
+      {{"^closed by an operator: (.*)"}, "\\1"},
+      {{"^the router is shutting down; .*"},
+       "broker forced connection closure with reason 'shutdown'"},
   };
   std::string place = in_quotes(vhost);
   RE2::GlobalReplace(&place, "\\\\", "\\\\\\\\");
-  std::string text = error.text();
   for (const auto& [pattern, replacement] : kWordings) {
     if (RE2::Replace(&text, pattern, fmt::format(fmt::runtime(replacement), place))) break;
   }
+  return text;
+}
+
+Status translate_error(const v1::Error& error, std::string_view vhost) {
   const auto code = static_cast<Code>(error.code());
-  return Status(code == Code::kContentTooLarge ? Code::kPreconditionFailed : code, std::move(text));
+  return Status(code == Code::kContentTooLarge ? Code::kPreconditionFailed : code,
+                rabbitmq_wording(error.text(), vhost));
 }
 
 Code reply_code(Code code) {

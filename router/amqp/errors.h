@@ -17,8 +17,9 @@ bool is_channel_error(Code code);
 /// Returns true if a request that failed with this code may succeed when a node is back.
 bool is_temporary(Code code);
 
-/// Converts an error of the session core. Common errors get RabbitMQ's wording, because
-/// applications match on it.
+/// Returns RabbitMQ's wording of a common error or close reason, because applications match on it.
+std::string rabbitmq_wording(std::string text, std::string_view vhost);
+/// Converts an error of the session core.
 Status translate_error(const v1::Error& error, std::string_view vhost);
 
 /// Returns the reply code for a close method. Segue's own codes are replaced by AMQP's.

@@ -119,6 +119,16 @@ Status read_value(Reader& reader, v1::FieldValue& value) {
   return read_nested_value(reader, value, 0);
 }
 
+void skip_value(Reader& reader) {
+  const auto type = static_cast<char>(reader.number(1));
+  if (type == 'F' || type == 'A') {
+    reader.long_string();
+  } else {
+    v1::FieldValue ignored;
+    read_scalar(type, reader, ignored);
+  }
+}
+
 Status read_table(std::string_view content, Fields& fields) {
   return read_nested_table(content, fields, 0);
 }

@@ -21,6 +21,8 @@ using Fields = google::protobuf::Map<std::string, v1::FieldValue>;
 /// Returns FRAME_ERROR for malformed input. Returns PRECONDITION_FAILED if a field name is not
 /// UTF-8, or if tables and arrays are nested too deeply.
 Status read_value(Reader& reader, v1::FieldValue& value);
+/// Passes over a value without checking the content of a table or an array.
+void skip_value(Reader& reader);
 /// Reads the content of a table, without its length. The first of several equal names wins. Fails
 /// as read_value() does.
 Status read_table(std::string_view content, Fields& fields);

@@ -89,6 +89,7 @@ void FrameWriter::close(ChannelNumber channel, const Status& error, MethodId cau
 
 void FrameWriter::content(ChannelNumber channel, std::string_view properties,
                           std::string_view body) {
+  SEGUE_CHECK(properties.size() <= max_property_bytes());
   frame(Frame::Type::kHeader, channel, [&] {
     append_number(buffer_, kBasicClass, 2);
     append_number(buffer_, 0, 2);

@@ -56,6 +56,11 @@ class FrameReader {
 class FrameWriter {
  public:
   void set_frame_max(std::size_t bytes) { frame_max_ = bytes; }
+  /// Returns the size of the largest property list that fits a content header.
+  std::size_t max_property_bytes() const {
+    constexpr std::size_t kClassWeightAndBodySize = 12;
+    return frame_max_ - kFrameOverhead - kClassWeightAndBodySize;
+  }
   /// Discards all further frames.
   void mute() { muted_ = true; }
   bool muted() const { return muted_; }
@@ -65,7 +70,8 @@ class FrameWriter {
   void method(ChannelNumber channel, MethodId id, std::initializer_list<Argument> arguments = {});
   /// Writes channel.close or, on channel 0, connection.close. `cause` is the failed method.
   void close(ChannelNumber channel, const Status& error, MethodId cause);
-  /// Writes a content header with the property list `properties`, and the body frames.
+  /// Writes a content header with the property list `properties`, and the body frames. Requires
+  /// that the list has at most max_property_bytes().
   void content(ChannelNumber channel, std::string_view properties, std::string_view body);
   /// Prepares for `bytes` more of output.
   void reserve(std::size_t bytes) { buffer_.reserve(buffer_.size() + bytes); }

@@ -80,8 +80,10 @@ Status PublishConverter::read_extra_keys() {
 }
 
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
-                                                        std::uint32_t delivery_count) {
-  if (properties_.empty() || header != serialized_ || delivery_count != delivery_count_) {
+                                                        std::uint32_t delivery_count,
+                                                        std::size_t max_bytes) {
+  if (max_bytes != max_bytes_ || header != serialized_ || delivery_count != delivery_count_) {
+    max_bytes_ = max_bytes;
     serialized_ = header;
     delivery_count_ = delivery_count;
     // The publisher's router has checked that the header can be parsed.
@@ -92,6 +94,15 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
     }
     properties_.clear();
     append_properties(properties_, header_.properties());
+    if (const std::size_t bytes = properties_.size(); bytes > max_bytes) {
+      const std::size_t omitted = omit_largest_headers(properties_, max_bytes);
+      log_.warn("amqp_headers_omitted",
+                {{"exchange", header_.exchange()},
+                 {"routing_key", header_.routing_key()},
+                 {"headers", omitted},
+                 {"property_bytes", bytes},
+                 {"advice", "send smaller headers, or raise the consumer's frame_max"}});
+    }
   }
   return {header_.exchange(), header_.routing_key(), properties_};
 }

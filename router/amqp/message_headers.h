@@ -50,13 +50,18 @@ class DeliveryConverter {
     std::string_view properties;
   };
 
+  explicit DeliveryConverter(Logger& log) : log_(log) {}
+
   /// Converts a serialized MessageHeader. A nonzero `delivery_count` is added as the header
-  /// x-delivery-count. The result is valid until the next call.
-  Converted convert(std::string_view header, std::uint32_t delivery_count);
+  /// x-delivery-count. Leaves out the largest headers, with a warning, if the properties exceed
+  /// `max_bytes`. The result is valid until the next call.
+  Converted convert(std::string_view header, std::uint32_t delivery_count, std::size_t max_bytes);
 
  private:
+  Logger& log_;
   std::string serialized_;
   std::uint32_t delivery_count_ = 0;
+  std::size_t max_bytes_ = 0;
   v1::MessageHeader header_;
   std::string properties_;
 };

@@ -174,6 +174,12 @@ Result<bool> OpenChannel::consume(const Method& method) {
 
 Result<bool> OpenChannel::get(const Method& method) {
   SEGUE_ASSIGN_OR_RETURN(queue, topology_.queue_of(method));
+  if (!reply_ && (context_.output.muted() || context_.replies_backed_up())) {
+    // A closing client would never read the message, so it stays in the queue.
+    if (!context_.delivering) return true;
+    context_.sleeping.insert(number_);
+    return false;
+  }
   const bool no_ack = method.flag("no-ack");
   const auto make_request = [&](v1::Request& request) {
     request.mutable_get()->set_queue(queue);
@@ -187,7 +193,8 @@ Result<bool> OpenChannel::get(const Method& method) {
     SEGUE_CHECK(batch.messages().headers_size() == 1);
     const bool counted = !batch.delivery_count().empty() && reports_delivery_count(context_, queue);
     const auto header = context_.services.deliveries.convert(
-        batch.messages().headers(0).SerializeAsString(), counted ? batch.delivery_count(0) : 0);
+        batch.messages().headers(0).SerializeAsString(), counted ? batch.delivery_count(0) : 0,
+        context_.output.max_property_bytes());
     answer(method, MethodId::kBasicGetOk,
            {tags_.add(0, {got.tag(), got.tag()}, !no_ack),
             !batch.redelivered().empty() && batch.redelivered(0), header.exchange,

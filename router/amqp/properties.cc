@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <vector>
 
 #include "common/base/utf8.h"
 #include "router/amqp/fields.h"
@@ -233,6 +234,43 @@ void append_properties(std::string& to, const Properties& properties) {
     flags |= flag_of(position);
   }
   store_number(to.data() + start, flags, 2);
+}
+
+std::size_t omit_largest_headers(std::string& list, std::size_t max_bytes) {
+  constexpr std::string_view kMarker = "x-omitted-headers";
+  constexpr std::size_t kMarkerBytes = 1 + kMarker.size() + 1 + 8;
+  EncodedValues values;
+  SEGUE_CHECK(split_list(list, values));
+  // The other properties are short, so that they fit the smallest frame together.
+  const std::string_view table = values[kHeaders];
+  SEGUE_CHECK(list.size() - table.size() + 4 + kMarkerBytes <= max_bytes);
+  std::size_t room = max_bytes - (list.size() - table.size() + 4 + kMarkerBytes);
+
+  std::vector<std::string_view> entries;
+  for (Reader reader(table.substr(4)); !reader.at_end();) {
+    std::string_view name;
+    entries.push_back(consumed_by(reader, [&] {
+      name = reader.short_string();
+      skip_value(reader);
+    }));
+    if (name == kMarker) entries.pop_back();
+  }
+  std::ranges::stable_sort(entries, {}, [](std::string_view entry) { return entry.size(); });
+  std::size_t kept = 0;
+  for (; kept < entries.size() && entries[kept].size() <= room; ++kept)
+    room -= entries[kept].size();
+  const std::size_t omitted = entries.size() - kept;
+  entries.resize(kept);
+  std::ranges::sort(entries, {}, [](std::string_view entry) { return entry.data(); });
+
+  std::string shortened;
+  append_with_length(shortened, [&] {
+    for (const std::string_view entry : entries) shortened += entry;
+    append_short_string(shortened, kMarker);
+    append_number(shortened += 'l', omitted, 8);
+  });
+  list.replace(static_cast<std::size_t>(table.data() - list.data()), table.size(), shortened);
+  return omitted;
 }
 
 void remove_header(Properties& properties, const std::string& name) {

@@ -24,6 +24,11 @@ Status read_properties(std::string_view list, v1::Properties& properties);
 /// fit a short string.
 void append_properties(std::string& to, const v1::Properties& properties);
 
+/// Shortens a result of append_properties() to `max_bytes` by leaving out its largest headers. Adds
+/// their number as the header x-omitted-headers, and returns it. Requires that the list is longer,
+/// and that `max_bytes` is what fits a frame of at least 4,096 bytes.
+std::size_t omit_largest_headers(std::string& list, std::size_t max_bytes);
+
 /// Removes a header together with its original bytes. Requires a result of read_properties().
 void remove_header(v1::Properties& properties, const std::string& name);
 

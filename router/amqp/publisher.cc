@@ -2,8 +2,9 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
 #include "router/amqp/errors.h"
-#include "router/amqp/properties.h"
 
 namespace segue::router::amqp {
 
@@ -34,11 +35,13 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
   }
   buffered_bytes_ += sizeof(Buffered) + header->size() + body.size();
   buffered_.push_back({std::string(*header), std::string(body)});
-  const std::uint64_t limit = context_.services.options.amqp.max_transaction_bytes;
+  const Options& options = context_.services.options;
+  const std::uint64_t limit =
+      std::min(options.amqp.max_transaction_bytes, options.shares.transaction_bytes());
   if (buffered_bytes_ <= limit) return {};
   return Status(Code::kPreconditionFailed,
                 fmt::format("the transaction exceeds {} bytes; commit more often, or raise "
-                            "amqp.max_transaction_bytes",
+                            "amqp.max_transaction_bytes and the router's memory_limit",
                             limit));
 }
 
@@ -49,7 +52,8 @@ void Publisher::send(std::string_view header, std::string_view body) {
 }
 
 void Publisher::commit() {
-  for (const auto& [header, body] : buffered_) send(header, body);
+  // Free each body once it is copied, so that a large transaction does not take twice its size.
+  for (auto& [header, body] : buffered_) send(header, std::string(std::move(body)));
   rollback();
 }
 
@@ -82,13 +86,12 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
 
 void Publisher::on_return(const v1::Return& returned, std::string_view body) {
   flush_confirms();
-  const v1::MessageHeader& header = returned.header();
+  const auto header = context_.services.deliveries.convert(returned.header().SerializeAsString(), 0,
+                                                           context_.output.max_property_bytes());
   context_.output.method(
       channel_, MethodId::kBasicReturn,
-      {static_cast<int>(Code::kNoRoute), "NO_ROUTE", header.exchange(), header.routing_key()});
-  std::string properties;
-  append_properties(properties, header.properties());
-  context_.output.content(channel_, properties, body);
+      {static_cast<int>(Code::kNoRoute), "NO_ROUTE", header.exchange, header.routing_key});
+  context_.output.content(channel_, header.properties, body);
 }
 
 void Publisher::flush_confirms() {

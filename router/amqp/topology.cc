@@ -72,8 +72,9 @@ Status Topology::declare_exchange(const Method& method, v1::ExchangeDeclare& dec
   declare.set_internal(method.flag("internal"));
   declare.set_ignore_unknown_arguments(true);
   SEGUE_RETURN_IF_ERROR(read_table(method.bytes("arguments"), *declare.mutable_arguments()));
-  if (!declare.passive()) {
-    SEGUE_RETURN_IF_ERROR(check_exchange_type(declare.type(), declare.arguments()));
+  if (!declare.passive() && declare.type() != kDelayedExchangeType &&
+      !check_exchange_type(declare.type(), {})) {
+    return Status(Code::kPreconditionFailed, "unknown exchange type " + in_quotes(declare.type()));
   }
   return name.empty() ? default_exchange_refused() : Status();
 }

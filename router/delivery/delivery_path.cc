@@ -38,6 +38,7 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
   for (const auto& [name, value] : consume.arguments()) {
     const std::int64_t number = value.int_value();
     if (name == "x-consumer-timeout") {
+      if (number <= 0 && consume.ignore_unknown_arguments()) continue;
       if (number <= 0) {
         return Status(
             Code::kPreconditionFailed,
@@ -45,14 +46,12 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
       }
       subscription.set_ack_timeout_ms(static_cast<std::uint64_t>(number));
     } else if (name == "x-priority") {
-      const bool fits = value.kind_case() == v1::FieldValue::kIntValue &&
-                        number >= std::numeric_limits<std::int32_t>::min() &&
-                        number <= std::numeric_limits<std::int32_t>::max();
-      if (!fits) {
+      const std::int64_t nearest = std::clamp<std::int64_t>(number, INT32_MIN, INT32_MAX);
+      if (!value.has_int_value() || (nearest != number && !consume.ignore_unknown_arguments())) {
         return Status(Code::kPreconditionFailed,
                       "consumer argument 'x-priority' must be a 32-bit integer");
       }
-      subscription.set_priority(static_cast<std::int32_t>(number));
+      subscription.set_priority(static_cast<std::int32_t>(nearest));
     } else if (!consume.ignore_unknown_arguments()) {
       return Status(Code::kPreconditionFailed,
                     fmt::format("unknown consumer argument {}; supported arguments are "

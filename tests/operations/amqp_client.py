@@ -103,7 +103,7 @@ class Connection:
         kind, channel, size = struct.unpack(">BHI", head)
         rest = self.input.read(size + 1)
         assert rest[size:] == b"\xce"
-        assert kind != BODY or size + 8 <= self.frame_max
+        assert size + 8 <= self.frame_max
         return kind, channel, rest[:size]
 
     def read_command(self):
