@@ -57,6 +57,7 @@ Result<std::unique_ptr<DemoCluster>> DemoCluster::start(const std::string& direc
       socket.size() <= kLongestSocketPath ? "ipc://" + socket : cli::free_router_endpoint();
   const Result<std::string> yaml = cli::cluster_yaml(plan);
   if (!yaml) return yaml.status();
+  SEGUE_RETURN_IF_ERROR(cli::create_cluster_key(directory));
   const std::string config_path = directory + "/cluster.yaml";
   SEGUE_RETURN_IF_ERROR(write_file(config_path, *yaml));
   const Result<ClusterConfig> config = load_cluster_config(config_path, process_environment());

@@ -1,6 +1,7 @@
 # An example cluster with one router and three nodes on one machine. Every process reads the same
 # file and selects its own entry with --id:
 #
+#   segue keygen cluster.key     # once, in the directory of this file
 #   segue-router --config cluster.yaml --id r1
 #   segue-node   --config cluster.yaml --id n1
 #
@@ -195,8 +196,9 @@ replication:
   # Unit: duration. From 1s to 365d. Default: 10m.
   replace_after: 10m
   etcd:
-    # Client URL of each etcd member, as http://host:port or https://host:port. Setting this key
-    # turns replication on, which cannot be undone. By default each shard has one copy.
+    # Client URL of each etcd member, as http://host:port, https://host:port or unix:///path.
+    # Setting this key turns replication on, which cannot be undone. By default each shard has one
+    # copy.
     # Unit: URL. Default: see above.
     # endpoints: http://127.0.0.1:2379
     # The cluster's keys in etcd start with <prefix>/<cluster>/.
@@ -295,7 +297,7 @@ security:
   # this file. To rotate it, list several files. The first is used and all are accepted. By default
   # these links are unencrypted.
   # Unit: path. Default: see above.
-  # cluster_key_file: cluster.key
+  cluster_key_file: cluster.key
   # Secret key with which routers encrypt client connections, relative to this file. Clients need
   # its public key. By default these connections are unencrypted.
   # Unit: path. Default: see above.
@@ -307,8 +309,8 @@ security:
   # Whether clients must log in even while the catalog has no users.
   # Unit: true or false. Default: false.
   require_login: false
-  # Allows listening beyond loopback without keys or require_login. Anyone who can reach an
-  # unprotected port can then take over the cluster.
+  # Allows listening beyond loopback without keys or require_login, and sending etcd's password
+  # unencrypted. Anyone who can reach an unprotected port can then take over the cluster.
   # Unit: true or false. Default: false.
   insecure: false
 

@@ -69,6 +69,10 @@ for unit in "${units[@]}"; do
   expect_output ' / ro,' run cat "/proc/$pid/mountinfo"
 done
 
+say "checking that only the services can reach the node"
+expect_refusal 'onnect' curl http://127.0.0.1:7411/
+expect_output '^segue 750$' run stat -c '%U %a' /var/lib/segue/n1.sock
+
 say "reloading a valid and an invalid configuration"
 before=$(process_ids "${units[@]}")
 run sh -c "echo 'logging: {level: loud}' >>$config"
@@ -84,7 +88,7 @@ quietly run systemctl kill --signal KILL segue-node@n1
 restarted() { [ "$(run systemctl show --value --property NRestarts segue-node@n1)" = 1 ] && run segue status; }
 eventually restarted
 
-say "adding a second node and retiring the first"
+say "adding a second node, on a port without a key, and retiring the first"
 run sed -i '/^nodes:/a\  - {id: n2, endpoint: "tcp://127.0.0.1:7412"}' $config
 run sh -c "echo 'catalog: {leader: n1}' >>$config"
 quietly run systemctl enable --now segue-node@n2
@@ -102,7 +106,9 @@ expect_output 'still use the old version' install_package "$new"
 [ "$(process_ids segue-node@n2 segue-router@r1)" = "$before" ] || fail "the upgrade restarted a process"
 quietly run systemctl restart segue.target
 eventually run segue status
+expect_output '^root:segue 640$' run stat -c '%U:%G %a' /etc/segue/local-cluster.key
 for unit in segue-node@n2 segue-router@r1; do
+  quietly run runuser -u segue -- grep -z ^SEGUE_CLUSTER_KEY_FILE= "/proc/$(process_ids $unit)/environ"
   expect_output '^/usr/bin/segue-[a-z]*$' run runuser -u segue readlink "/proc/$(process_ids $unit)/exe"
 done
 
@@ -120,7 +126,7 @@ eventually run segue status
 say "purging, and reading the messages after another installation"
 run cp $config /root/cluster.yaml
 expect_output 'Keeping /var/lib/segue' run apt-get purge -y segue
-expect_refusal 'No such file' run ls /etc/segue
+expect_refusal 'No such file' run ls $config
 [ -z "$(run find /etc/systemd -name 'segue*')" ] || fail "units are still enabled after the purge"
 quietly install_package "$new"
 quietly run systemctl disable --now segue-node@n1

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/config/config_security.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
@@ -256,6 +257,7 @@ void NodeProcess::run(ConfigReloader& reloader) {
   MemoryTrim trim;
   TimePoint next_housekeeping{};
   TimePoint next_readiness{};
+  bool has_seen_users = false;
   while (!reactor.is_finished()) {
     const TimePoint now = clock_.now();
     if (const auto bytes = gauge.poll(now)) node_.memory().on_memory_measured(*bytes);
@@ -264,6 +266,8 @@ void NodeProcess::run(ConfigReloader& reloader) {
       next_housekeeping = now + kHousekeepingInterval;
       trim.on_tick(now, reactor.message_bytes());
       listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
+      if (node_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users, true))
+        warn_of_open_node_ports(config_, log_);
       if (!reactor.is_stopping()) reloader.poll(std::bind_front(&NodeProcess::reload, this));
       on_signal();
     }

@@ -29,6 +29,7 @@ Result<std::unique_ptr<TestBed>> TestBed::start(const std::string& directory,
   std::unique_ptr<TestBed> bed(new TestBed(directory));
   Result<std::string> yaml = cli::cluster_yaml({directory, 1, bed->router_, "sync"});
   if (!yaml) return yaml.status();
+  SEGUE_RETURN_IF_ERROR(cli::create_cluster_key(directory));
   // The generated `storage` section ends where the routers begin.
   yaml->insert(yaml->find("\nrouters:") + 1, storage);
   SEGUE_RETURN_IF_ERROR(bed->launch(binaries, *yaml));

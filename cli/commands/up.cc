@@ -1,6 +1,7 @@
 #include <fcntl.h>
 #include <fmt/core.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -63,7 +64,7 @@ constexpr const char* kUpDescription =
     "  segue up\n"
     "  segue up --replicas 3\n"
     "  segue up --nodes 1 --data-dir /tmp/segue\n"
-    "  segue up --config deploy/cluster.example.yaml --definitions definitions.yaml\n";
+    "  segue up --config cluster.yaml --definitions definitions.yaml\n";
 
 // Prevents two `segue up` processes from using the same data directory.
 class DirectoryLock {
@@ -147,6 +148,8 @@ class UpCommand final : public Command {
   }
 
   int run(Console& console) override {
+    // The socket files of the nodes and etcd have no other protection. The children inherit this.
+    if (!config_) ::umask(077);
     DirectoryLock lock;
     const Status prepared = prepare(lock);
     if (prepared.code() == Code::kResourceLocked) return grow(console, prepared);
@@ -155,7 +158,7 @@ class UpCommand final : public Command {
     if (!config) return fail(console, config.status());
     LocalCluster::Options options{config_path_, own_directory(), data_dir_ + "/logs", !no_restart_};
     if (definitions_) options.node_arguments = {"--definitions", *definitions_};
-    if (etcd_) options.etcd = etcd_->command();
+    if (etcd_) options.etcd = etcd_->command;
     LocalCluster cluster(*config, std::move(options));
     if (config_) {
       console.note(fmt::format("data: {} (from {})\nlogs: {}/logs", directories(*config), *config_,
@@ -320,7 +323,7 @@ class UpCommand final : public Command {
     const std::vector<std::string> present = nodes_with_data(data_dir_);
     ClusterPlan plan{data_dir_, wanted_nodes(), endpoint_.value_or(free_router_endpoint())};
     plan.replicas = static_cast<std::uint32_t>(*replicas_);
-    if (etcd_) plan.etcd_url = etcd_->url();
+    if (etcd_) plan.etcd_url = etcd_->url;
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
     plan.http_listen = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
     plan.amqp_listen = free_listen_address(endpoint_ ? 0 : kAmqpPort);
@@ -335,6 +338,7 @@ class UpCommand final : public Command {
       if (!present.empty() && std::ranges::count(present, node.id) == 0)
         new_nodes_.push_back(node.id);
     }
+    SEGUE_RETURN_IF_ERROR(create_cluster_key(data_dir_));
     std::ofstream file(config_path_, std::ios::binary | std::ios::trunc);
     file << *yaml;
     file.close();
@@ -469,8 +473,7 @@ class UpCommand final : public Command {
     Table table({{"PROCESS"}, {"ENDPOINT"}, {"PID", Table::Align::kRight}, {"LOG"}, {"METRICS"}});
     for (const LocalCluster::Member& member : cluster.members()) {
       if (etcd_ && member.id == "etcd") {
-        table.add({member.id, etcd_->url(), std::to_string(member.pid), member.log,
-                   etcd_->url() + "/metrics"});
+        table.add({member.id, etcd_->url, std::to_string(member.pid), member.log, "-"});
         continue;
       }
       const std::string& endpoint = member.is_router ? config.find_router(member.id)->endpoint
@@ -548,7 +551,7 @@ class UpCommand final : public Command {
   std::optional<std::string> config_;
   std::optional<std::uint64_t> nodes_;
   std::optional<std::uint64_t> replicas_;
-  std::unique_ptr<LocalEtcd> etcd_;  // null unless this command runs etcd
+  std::optional<LocalEtcd> etcd_;  // empty unless this command runs etcd
   bool login_refused_ = false;
   std::string data_dir_;
   std::optional<std::string> endpoint_;

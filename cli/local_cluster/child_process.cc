@@ -21,7 +21,8 @@ namespace segue::cli {
 namespace {
 
 // Runs between fork and exec in a multithreaded program, so it may only make system calls.
-[[noreturn]] void exec_child(pid_t parent, const char* program, char* const* arguments, int log) {
+[[noreturn]] void exec_child(pid_t parent, const char* program, char* const* arguments, int log,
+                             const char* directory) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (::getppid() != parent) ::_exit(127);  // the parent died before prctl() took effect
   ::setpgid(0, 0);
@@ -35,6 +36,7 @@ namespace {
   }
   const int null = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
   if (null >= 0) ::dup2(null, STDIN_FILENO);
+  if (*directory != '\0' && ::chdir(directory) != 0) ::_exit(127);
   ::execv(program, arguments);
   ::_exit(127);
 }
@@ -57,6 +59,7 @@ Result<ChildProcess> ChildProcess::start(const Options& options) {
     log = ::open(options.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (log < 0) return failed("cannot write " + options.log);
   }
+  for (const std::string& path : options.stale_files) ::unlink(path.c_str());
   std::vector<char*> arguments = {const_cast<char*>(options.program.c_str())};
   for (const std::string& argument : options.arguments) {
     arguments.push_back(const_cast<char*>(argument.c_str()));
@@ -64,7 +67,8 @@ Result<ChildProcess> ChildProcess::start(const Options& options) {
   arguments.push_back(nullptr);
   const pid_t self = ::getpid();
   const pid_t pid = ::fork();
-  if (pid == 0) exec_child(self, options.program.c_str(), arguments.data(), log);
+  if (pid == 0)
+    exec_child(self, options.program.c_str(), arguments.data(), log, options.directory.c_str());
   if (log >= 0) ::close(log);
   if (pid < 0) return failed("cannot start " + options.program);
   return ChildProcess(pid);

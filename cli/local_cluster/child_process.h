@@ -18,6 +18,9 @@ class ChildProcess {
     std::string program;  // path of the executable
     std::vector<std::string> arguments;
     std::string log;  // file to append stdout and stderr to; if empty, both are inherited
+    std::string directory = {};  // the working directory; if empty, it is inherited
+    /// Files to delete first, because the program cannot start while an earlier run's copies exist.
+    std::vector<std::string> stale_files = {};
   };
 
   static Result<ChildProcess> start(const Options& options);

@@ -12,6 +12,7 @@
 #include <fstream>
 #include <set>
 
+#include "common/process/key_file.h"
 #include "common/process/regular_file.h"
 #include "common/text/json_output.h"
 #include "common/text/number_format.h"
@@ -27,6 +28,11 @@ constexpr const char* kGeneratedHeader =
 constexpr std::uint16_t kDefaultPort = 5680;
 // A Unix socket's path must fit in sockaddr_un::sun_path, which holds 108 bytes including the NUL.
 constexpr std::size_t kLongestSocketPath = 100;
+
+// Returns true if the nodes can listen on socket files. The limit leaves room for longer ids.
+bool fits_sockets(const std::string& data_dir) {
+  return (data_dir + "/n1.sock").size() <= kLongestSocketPath;
+}
 
 // Briefly binds a loopback port (0 picks any). Returns the port, or 0 if it is in use.
 std::uint16_t try_port(std::uint16_t port) {
@@ -100,7 +106,7 @@ Result<std::string> node_entries(const std::string& data_dir, const std::vector<
   for (const std::string& id : ids) {
     const std::string socket = fmt::format("{}/{}.sock", data_dir, id);
     std::string endpoint = "ipc://" + socket;
-    if (socket.size() > kLongestSocketPath) {
+    if (!fits_sockets(data_dir)) {
       const std::uint16_t port = try_port(0);
       if (port == 0) return Status(Code::kIoError, "no free port on 127.0.0.1 for node " + id);
       endpoint = tcp_endpoint(port);
@@ -134,6 +140,7 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
     out += "durability: sync\n";
   else
     out += fmt::format("durability:\n  interval_ms: {}\n", plan.durability);
+  if (!fits_sockets(plan.data_dir)) out += "security:\n  cluster_key_file: cluster.key\n";
   out += fmt::format("storage:\n  data_dir: {}\n", yaml_quoted(plan.data_dir));
   if (!plan.etcd_url.empty()) {
     out += fmt::format("replication:\n  factor: {}\n  etcd:\n    endpoints: [{}]\n", plan.replicas,
@@ -146,6 +153,13 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
     out += fmt::format("    http_listen: {}\n", yaml_quoted(plan.http_listen));
   // The nodes come last, so that more can be appended.
   return out + metrics_entry(plan.metrics_port, 0) + "nodes:\n" + *entries;
+}
+
+Status create_cluster_key(const std::string& data_dir) {
+  const std::string path = data_dir + "/cluster.key";
+  std::error_code error;
+  if (fits_sockets(data_dir) || std::filesystem::exists(path, error)) return {};
+  return create_key_files(path);
 }
 
 Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,

@@ -28,9 +28,12 @@ struct ClusterPlan {
 
 /// Generates cluster.yaml for the nodes that have data, plus new nodes up to `plan.nodes`.
 ///
-/// Nodes listen on IPC sockets in the data directory. If that path is too
-/// long, they use free loopback ports, which another process could take before the nodes bind them.
+/// Nodes listen on IPC sockets in the data directory. If that path is too long, they use free
+/// loopback ports, which another process could take before the nodes bind them, and a cluster key.
 Result<std::string> cluster_yaml(const ClusterPlan& plan);
+
+/// Creates the key that cluster_yaml() names for `data_dir`, unless it exists or is not needed.
+Status create_cluster_key(const std::string& data_dir);
 
 /// Appends new nodes to the generated cluster.yaml in `data_dir` until it has `nodes` that were not
 /// removed. Returns the new ids, or PRECONDITION_FAILED if it has more nodes or was not generated.

@@ -102,6 +102,7 @@ Status check_http_address(std::string_view text) {
 }
 
 Status check_server_url(std::string_view text) {
+  if (text.starts_with("unix:///")) return Status::ok();
   if (text.find('@') != std::string_view::npos) {
     // The URL is not quoted, because it may contain a password.
     return {Code::kInvalidConfig,
@@ -116,7 +117,8 @@ Status check_server_url(std::string_view text) {
       return Status::ok();
     }
   }
-  return refuse_endpoint("http://host:port or https://host:port, without a path", text);
+  return refuse_endpoint("http://host:port or https://host:port, without a path, or unix:///path",
+                         text);
 }
 
 Status check_allowed_host(std::string_view text) {

@@ -193,8 +193,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "How long a node may be unreachable before its replicas are rebuilt on other nodes.",
      SEGUE_FIELD(replication.replace_after)},
     {"replication.etcd.endpoints", kUrls, false, "", kNone, kNone, "",
-     "Client URL of each etcd member, as http://host:port or https://host:port. Setting this key "
-     "turns replication on, which cannot be undone. By default each shard has one copy.",
+     "Client URL of each etcd member, as http://host:port, https://host:port or unix:///path. "
+     "Setting this key turns replication on, which cannot be undone. By default each shard has one "
+     "copy.",
      SEGUE_FIELD(replication.etcd.endpoints)},
     {"replication.etcd.prefix", kText, false, "/segue", kNone, kNone, "",
      "The cluster's keys in etcd start with <prefix>/<cluster>/.",
@@ -293,8 +294,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Whether clients must log in even while the catalog has no users.",
      SEGUE_FIELD(security.require_login)},
     {"security.insecure", kBoolean, false, "false", kNone, kNone, "",
-     "Allows listening beyond loopback without keys or require_login. Anyone who can reach an "
-     "unprotected port can then take over the cluster.",
+     "Allows listening beyond loopback without keys or require_login, and sending etcd's password "
+     "unencrypted. Anyone who can reach an unprotected port can then take over the cluster.",
      SEGUE_FIELD(security.insecure)},
 
     {"http.certificate_file", kPath, false, "", kNone, kNone, "",

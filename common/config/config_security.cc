@@ -1,9 +1,10 @@
 #include "common/config/config_security.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "common/base/curve_keys.h"
 #include "common/config/config_values.h"
@@ -19,6 +20,20 @@ Status exposed_listener(std::string_view id, std::string_view listen, std::strin
               "{} would listen on {}, beyond loopback, without protection; {} (see "
               "docs/how-to/secure-a-cluster.md), or accept the risk with 'security.insecure: true'",
               id, listen, remedy)};
+}
+
+Status check_etcd_password(const EtcdConfig& etcd) {
+  constexpr std::string_view kHttp = "http://";
+  if (etcd.password.empty()) return {};
+  for (const std::string& url : etcd.endpoints) {
+    if (!url.starts_with(kHttp) || is_local_endpoint("tcp://" + url.substr(kHttp.size()))) continue;
+    return {Code::kInvalidConfig,
+            fmt::format("replication.etcd.password would be sent to {} unencrypted; use https:// "
+                        "(see docs/how-to/replicate.md), or accept the risk with "
+                        "'security.insecure: true'",
+                        url)};
+  }
+  return {};
 }
 
 }  // namespace
@@ -50,7 +65,23 @@ Status check_exposure(const ClusterConfig& config) {
     SEGUE_RETURN_IF_ERROR(
         check_listener(node, !security.cluster_key_files.empty(), "security.cluster_key_file"));
   }
-  return {};
+  return check_etcd_password(config.replication.etcd);
+}
+
+void warn_of_open_node_ports(const ClusterConfig& config, Logger& log) {
+  if (!config.security.cluster_key_files.empty()) return;
+  std::vector<std::string_view> open;
+  for (const NodeConfig& node : config.nodes) {
+    if (!node.listen.starts_with("ipc://") || node.listen.starts_with("ipc://@"))
+      open.push_back(node.listen);
+  }
+  if (open.empty()) return;
+  log.warn(
+      "node_port_open",
+      {{"listen", fmt::format("{}", fmt::join(open, " "))},
+       {"advice",
+        "the cluster has users, but any process that can connect to a node can become "
+        "administrator; set security.cluster_key_file (see docs/how-to/secure-a-cluster.md)"}});
 }
 
 Status load_cluster_keys(SecurityConfig& security) {

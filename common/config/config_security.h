@@ -2,12 +2,18 @@
 
 #include "common/base/status.h"
 #include "common/config/config.h"
+#include "common/process/logging.h"
 
 namespace segue {
 
 /// Returns INVALID_CONFIG if any router or node would listen beyond loopback without its key and
-/// required logins, unless security.insecure is set.
+/// required logins, or if etcd's password would leave the machine unencrypted. security.insecure
+/// allows both.
 Status check_exposure(const ClusterConfig& config);
+
+/// Logs a warning if neither a key nor file permissions protect the port of some node. Call it once
+/// the cluster has users, because such a port bypasses their logins.
+void warn_of_open_node_ports(const ClusterConfig& config, Logger& log);
 
 /// Fills `security.cluster_keys` from the configured files, if any.
 Status load_cluster_keys(SecurityConfig& security);

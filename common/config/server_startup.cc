@@ -38,6 +38,10 @@ Status check_server_arguments(const ServerArguments& arguments) {
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments) {
   Result<ClusterConfig> config = load_cluster_config(arguments.config, process_environment());
   if (!config) return config;
+  // The Debian package provides a key in this way, because it may not edit the operator's file.
+  const std::string default_key = process_environment()("SEGUE_CLUSTER_KEY_FILE").value_or("");
+  if (config->security.cluster_key_files.empty() && !default_key.empty())
+    config->security.cluster_key_files = {default_key};
   if (const Status closed = check_exposure(*config); !closed) {
     return Status(closed.code(), fmt::format("{}: {}", arguments.config, closed.message()));
   }

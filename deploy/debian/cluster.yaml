@@ -11,8 +11,10 @@ routers:
     metrics_listen: 127.0.0.1:15692
 
 nodes:
+  # A node trusts whoever connects to it. Only the user segue can open this socket file. For a TCP
+  # endpoint, even on loopback, set security.cluster_key_file.
   - id: n1
-    endpoint: tcp://127.0.0.1:7411
+    endpoint: ipc:///var/lib/segue/n1.sock
     metrics_listen: 127.0.0.1:15693
 
 # The services can write only to these two directories. To use others, add them to ReadWritePaths with

@@ -235,7 +235,7 @@ Status EtcdClient::log_in() {
 Result<JsonValue> EtcdClient::call(std::string_view path, const std::string& request,
                                    std::chrono::milliseconds timeout) {
   const Result<HttpClient::Response> response =
-      http_.post(config_.endpoints[endpoint_] + std::string(path), request, token_, timeout);
+      http_.post(config_.endpoints[endpoint_], path, request, token_, timeout);
   if (!response) return response.status();
   if (response->status != 200) return etcd_refusal(*response);
   Result<JsonValue> reply = parse_json(response->body);

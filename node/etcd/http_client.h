@@ -4,6 +4,7 @@
 #include <chrono>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "common/base/status.h"
 #include "common/config/config.h"
@@ -23,10 +24,11 @@ class HttpClient {
   explicit HttpClient(const EtcdConfig& config);
   ~HttpClient();
 
-  /// Posts `json`, with `token` in the Authorization header unless it is empty. Returns TIMEOUT
-  /// after `timeout`, or IO_ERROR if the connection fails or the response exceeds 4 MiB.
-  Result<Response> post(const std::string& url, const std::string& json, const std::string& token,
-                        std::chrono::milliseconds timeout);
+  /// Posts `json` to `path` at `server`, which is an http://, https:// or unix:// URL. Sends
+  /// `token` in the Authorization header unless it is empty. Returns TIMEOUT after `timeout`, or
+  /// IO_ERROR if the connection fails or the response exceeds 4 MiB.
+  Result<Response> post(const std::string& server, std::string_view path, const std::string& json,
+                        const std::string& token, std::chrono::milliseconds timeout);
 
   /// Makes the current request and all later ones fail immediately.
   void cancel();

@@ -15,8 +15,8 @@ from cluster import BIN, TIMEOUT, eventually
 class Up:
     """Runs `segue up` repeatedly on one data directory."""
 
-    def __init__(self, directory):
-        self.data = directory / "data"
+    def __init__(self, directory, name="data"):
+        self.data = directory / name
         self.output_file = directory / "output"
         self.endpoint = f"ipc://{directory}/r"
         self.command = [BIN / "segue", "up", "--data-dir", self.data, "--endpoint", self.endpoint]

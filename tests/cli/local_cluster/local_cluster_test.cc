@@ -297,6 +297,7 @@ TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   ASSERT_TRUE(config.is_ok()) << config.status().message();
   EXPECT_TRUE(config->nodes[0].endpoint.starts_with("tcp://127.0.0.1:"));
   EXPECT_EQ(config->storage.data_dir, deep);
+  EXPECT_FALSE(config->security.cluster_key_files.empty());
 }
 
 TEST(ClusterPlan, FindsTheNodesThatHaveRunAndWereNotRemoved) {

@@ -45,7 +45,7 @@ class EtcdServer {
   std::string call(const std::string& path, const std::string& json,
                    const std::string& token = "") const {
     const auto response =
-        HttpClient({}).post(url_ + "/v3/" + path, json, token, std::chrono::minutes(1));
+        HttpClient({}).post(url_, "/v3/" + path, json, token, std::chrono::minutes(1));
     EXPECT_EQ(response->status, 200) << path << ": " << response->body;
     return response->body;
   }
