@@ -154,6 +154,8 @@ void ConnectionCore::receive(TimePoint now) {
       return;
     }
     session_.on_message(message, now);
+    // The router sends heartbeats while the login waits for its turn. A new attempt would lose it.
+    if (session_.phase() == Session::Phase::kHello) attempt_->start = now;
   }
 }
 

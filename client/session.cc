@@ -25,6 +25,7 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   hello->set_producer_id(producer_id_);
   hello->set_vhost(options_.vhost);
   hello->set_accepts_window(true);
+  hello->set_accepts_login_heartbeats(true);
   hello->set_user(options_.user);
   hello->set_password(options_.password);
   hello->set_catalog_index(parts_.requests.catalog_index());
@@ -73,7 +74,7 @@ void Session::dispatch(IncomingFrame& frame, const WireMessage& message, TimePoi
   if (phase_ == Phase::kHello) {
     if (!frame.is_deliver && frame.frame.has_hello_ok()) {
       on_hello_ok(frame.frame.hello_ok(), now);
-    } else {
+    } else if (frame.is_deliver || !frame.frame.has_heartbeat()) {
       fail(ErrorCode::kFrameError, "the router sent an unexpected frame before HelloOk");
     }
     return;

@@ -4,11 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <thread>
 #include <utility>
 
 #include "common/catalog/replica_sets.h"
 #include "common/process/machine.h"
 #include "router/amqp/amqp_server.h"
+#include "router/audit/audit_log.h"
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"
 #include "router/catalog/catalog_view.h"
@@ -49,6 +51,12 @@ SessionCore::Options core_options(const ClusterConfig& config, const MemoryShare
   return options;
 }
 
+Authenticator::Options login_options(const ClusterConfig& config, const MemoryShares& shares) {
+  const std::uint64_t hashes =
+      std::min<std::uint64_t>(shares.password_hashes(), std::thread::hardware_concurrency());
+  return {config.security.require_login, std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks)};
+}
+
 ClusterReport::Self self_of(const ClusterConfig& config, const std::string& router_id,
                             TimePoint started) {
   ClusterReport::Self self;
@@ -78,6 +86,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
         // reply before its own timeout expires.
         catalog(time, config.timeouts.request / 2),
+        audit(catalog, time, log),
         leaders(catalog.state(), nodes),
         follower(nodes, catalog, time, log),
         probes(catalog.state(), time),
@@ -88,7 +97,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
-                catalog, routes, sessions, time, log),
+                catalog, routes, sessions, time, audit, log),
         delivery(config.limits, config.timeouts.request, catalog, routes, sessions, node_requests,
                  time, log),
         memory(shares, sessions, delivery, log),
@@ -103,12 +112,13 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                   topology, report),
         connections(catalog, sessions, delivery),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions, topology,
-                 queues, lists, garbage, backups, placement, connections, report, log),
+                 queues, lists, garbage, backups, placement, connections, report, audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
-        authenticator(config.security.require_login, catalog, catalog_requests, background, time,
-                      log),
-        core(core_options(config, shares), {publish, delivery, requests, exclusive, authenticator},
-             catalog, sessions, time, log),
+        authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
+                      audit),
+        core(core_options(config, shares),
+             {publish, delivery, requests, exclusive, authenticator, audit}, catalog, sessions,
+             time, log),
         server({config.limits, shares.frame_fields(), config.timeouts.heartbeat, config.cluster,
                 router_id},
                core, clients, time, log),
@@ -201,6 +211,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   NodeTable nodes;
   SessionTable sessions;
   CatalogView catalog;
+  AuditLog audit;
   ShardLeaders leaders;
   CatalogFollower follower;
   NodeProbes probes;
@@ -412,6 +423,7 @@ void Router::on_tick() {
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
   components_->usage.on_tick();
   components_->lists.on_tick();
+  components_->audit.on_tick();
   components_->authenticator.on_tick();
   components_->core.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
@@ -461,7 +473,7 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
   Components& parts = *components_;
   return std::make_unique<RouterSnapshot>(parts.publish, parts.delivery, parts.sessions,
                                           parts.memory, parts.catalog, parts.nodes,
-                                          parts.report.report());
+                                          parts.authenticator, parts.report.report());
 }
 
 std::size_t Router::session_count() const {

@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 
+#include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/process/descriptor_limit.h"
 #include "router/base/errors.h"
+#include "router/catalog/catalog_view.h"
 
 namespace segue::router {
 
@@ -65,7 +68,12 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
       poller_(std::chrono::microseconds(config.busy_poll_us)),
       clients_(context_, poller_, client_listener(config, self_), clock_, log),
       router_(config, router_id, *this, clock_, random_, log,
-              std::bind_front(&BackgroundWorker::start, &worker_)),
+              [this](Task work, Task done) {
+                background_.post([this, run = std::move(work), finish = std::move(done)] {
+                  run();
+                  mailbox_.post(finish);
+                });
+              }),
       nodes_(
           config, router_id, router_,
           [this](const std::string& endpoint) {
@@ -136,7 +144,6 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 }
 
 void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
-  poller_.add_fd(worker_.fd());
   poller_.add_fd(mailbox_.fd());
   while (true) {
     const TimePoint tick = next_tick_;
@@ -164,7 +171,6 @@ bool RouterProcess::run_iteration() {
   }
   const TimePoint now = clock_.now();
   const bool more = nodes_.poll(now) || frames == kMaxClientFramesPerIteration;
-  worker_.poll();
   mailbox_.poll();
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
@@ -172,6 +178,8 @@ bool RouterProcess::run_iteration() {
       router_.on_memory_measured(*live, gauge_.resident_bytes());
     }
     router_.on_tick();
+    if (router_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users_, true))
+      warn_of_open_node_ports(config_, log_);
     exporter_.on_tick(router_.why_not_ready());
     clients_.set_max_connections(router_.share_descriptors(
         descriptors_for_connections(reserved_descriptors(self_, nodes_.size()))));

@@ -18,7 +18,7 @@
 #include "http/server.h"
 #include "metrics/exporter.h"
 #include "router/api/management_server.h"
-#include "router/background_worker.h"
+#include "router/api/worker_pool.h"
 #include "router/node_links.h"
 #include "router/router.h"
 #include "router/zmq/client_output.h"
@@ -56,6 +56,7 @@ class RouterProcess final : private ClientOutput {
   void extend_login(std::string_view peer, Duration extra) override {
     clients_.extend_login(peer, extra);
   }
+  void renew_login(std::string_view peer) override { clients_.renew_login(peer); }
   /// Runs one loop iteration. Returns true if more work may be pending.
   bool run_iteration();
   void sleep();
@@ -74,13 +75,14 @@ class RouterProcess final : private ClientOutput {
   ZmqContext context_;
   Poller poller_;
   Listener clients_;
-  BackgroundWorker worker_;
   Router router_;
   NodeLinks nodes_;
   TimePoint next_tick_{};
+  bool has_seen_users_ = false;
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};
   http::Mailbox mailbox_;
+  api::WorkerPool background_{kMaxBackgroundTasks};
   api::ManagementServer management_;
   metrics::Exporter exporter_{
       {config_.cluster, "router", self_.id}, mailbox_, [this] { return router_.snapshot(); }};

@@ -9,13 +9,15 @@ namespace segue::router {
 RouterSnapshot::RouterSnapshot(const PublishPath& publish, const DeliveryPath& delivery,
                                const SessionTable& sessions, const MemoryGovernor& memory,
                                const CatalogView& catalog, NodeTable& nodes,
-                               const v1::ClusterStatusOk& status)
+                               const Authenticator& logins, const v1::ClusterStatusOk& status)
     : confirm_times_(publish.confirm_times()),
       publishes_(publish.counts()),
       unconfirmed_(publish.unconfirmed()),
       consumers_(delivery.consumer_count()),
       sessions_(sessions.open_count()),
       shed_sessions_(memory.shed_sessions()),
+      waiting_logins_(logins.waiting_count()),
+      failed_logins_(logins.failures()),
       memory_limit_(memory.limit()),
       memory_alarm_(memory.exhausted()),
       catalog_complete_(catalog.complete()),
@@ -43,6 +45,10 @@ void RouterSnapshot::write(metrics::Report& report) const {
   report.gauge("segue_router_consumers", "Consumers of all sessions.").add(consumers_);
   report.counter("segue_router_shed_sessions_total", "Sessions closed for lack of memory.")
       .add(shed_sessions_);
+  report.gauge("segue_router_waiting_logins", "Logins that wait for their password check.")
+      .add(waiting_logins_);
+  report.counter("segue_router_failed_logins_total", "Logins refused for their credentials.")
+      .add(failed_logins_);
   report.gauge("segue_router_alarm", "1 while a shortage restricts clients, otherwise 0.")
       .add(memory_alarm_, {{"alarm", "memory"}});
   report.gauge("segue_router_catalog_complete", "1 once the router has the leader's catalog.")

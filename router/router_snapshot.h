@@ -7,6 +7,7 @@
 #include "metrics/snapshot.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/delivery_path.h"
+#include "router/login/authenticator.h"
 #include "router/memory/memory_governor.h"
 #include "router/nodes/node_table.h"
 #include "router/publish/publish_path.h"
@@ -22,7 +23,8 @@ class RouterSnapshot final : public metrics::Snapshot {
   /// `publish` must stay valid until write() has returned.
   RouterSnapshot(const PublishPath& publish, const DeliveryPath& delivery,
                  const SessionTable& sessions, const MemoryGovernor& memory,
-                 const CatalogView& catalog, NodeTable& nodes, const v1::ClusterStatusOk& status);
+                 const CatalogView& catalog, NodeTable& nodes, const Authenticator& logins,
+                 const v1::ClusterStatusOk& status);
 
   bool collect() override { return false; }
   void write(metrics::Report& report) const override;
@@ -40,6 +42,8 @@ class RouterSnapshot final : public metrics::Snapshot {
   const std::uint64_t consumers_;
   const std::uint64_t sessions_;
   const std::uint64_t shed_sessions_;
+  const std::uint64_t waiting_logins_;
+  const std::uint64_t failed_logins_;
   const std::uint64_t memory_limit_;
   const bool memory_alarm_;
   const bool catalog_complete_;

@@ -59,6 +59,12 @@ void ConnectionGuard::extend_login(Id id, Duration extra) {
   found->second.deadline += extra;
 }
 
+void ConnectionGuard::renew_login(Id id, TimePoint now) {
+  const auto found = pending_.find(id);
+  if (found == pending_.end()) return;
+  found->second.deadline = std::max(found->second.deadline, now + limits_.login_timeout);
+}
+
 void ConnectionGuard::check(TimePoint now) {
   const bool due = now >= next_check_;
   if (due || connections_.size() > limits_.max_connections) limit_connections(now);

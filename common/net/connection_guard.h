@@ -66,6 +66,8 @@ class ConnectionGuard {
   void log_out(Id id, TimePoint now);
   /// Postpones the login deadline. Only the first call for a connection has an effect.
   void extend_login(Id id, Duration extra);
+  /// Restarts the login timeout of a connection that is only waiting for this process.
+  void renew_login(Id id, TimePoint now);
 
   /// Evicts the connections that exceed a limit. Cheap enough to call in every loop iteration.
   void check(TimePoint now);

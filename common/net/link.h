@@ -75,6 +75,9 @@ class Link {
     sampled_bytes_ = bytes;
   }
 
+  /// Restarts the expiry, after a time in which the peer had to be silent.
+  void renew(TimePoint now) { last_received_ = now; }
+
   /// Returns true if nothing has been sent for half a heartbeat interval.
   bool heartbeat_due(TimePoint now) const { return now - last_sent_ >= heartbeat_ / 2; }
   /// Returns true if the peer has been silent for two heartbeat intervals.

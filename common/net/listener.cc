@@ -278,6 +278,10 @@ void Listener::extend_login(std::string_view peer, Duration extra) {
   guard_.extend_login(id_of_peer(peer), extra);
 }
 
+void Listener::renew_login(std::string_view peer) {
+  guard_.renew_login(id_of_peer(peer), clock_.now());
+}
+
 std::uint64_t Listener::received_bytes(std::string_view peer) const {
   const auto found = connections_.find(id_of_peer(peer));
   return found == connections_.end() ? 0 : found->second.socket.received_bytes();

@@ -69,6 +69,8 @@ class Listener final : private ConnectionGuard::Host {
   void set_logged_in(std::string_view peer, bool logged_in);
   /// Postpones the peer's login deadline, at most once.
   void extend_login(std::string_view peer, Duration extra);
+  /// Restarts the login timeout of a peer that is only waiting for this process.
+  void renew_login(std::string_view peer);
 
   /// Returns the bytes received from the peer, including unfinished messages. Makes system calls.
   /// Returns 0 on a Unix socket.

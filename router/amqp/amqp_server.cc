@@ -25,13 +25,14 @@ void AmqpServer::on_event(http::StreamEvent& event) {
 }
 
 void AmqpServer::on_tick() {
-  guard_.check(services_.time.now);
   const auto due_end = timers_.upper_bound({services_.time.now, UINT64_MAX});
   for (const auto& [time, id] : std::vector(timers_.begin(), due_end)) {
     Connection& connection = *connections_.at(id).connection;
+    if (connection.awaits_verification()) guard_.renew_login(id, services_.time.now);
     connection.on_timer();
     set_timer(id, connection.next_timer());
   }
+  guard_.check(services_.time.now);
 }
 
 void AmqpServer::set_timer(Id id, TimePoint time) {

@@ -23,6 +23,9 @@ constexpr std::uint64_t kMaxQueuedBytes = 1 << 20;
 constexpr std::uint64_t kMaxOutputAfterSession = 64 << 10;
 // Limits each step of closing that waits for the client or for the catalog leader.
 constexpr Duration kCloseStepTimeout = std::chrono::seconds(5);
+// The Java client waits 5 s for connection.tune, but minutes for connection.open-ok. After this
+// time, its login therefore goes on waiting at the later step.
+constexpr Duration kMaxWaitBeforeTune = std::chrono::seconds(4);
 
 }  // namespace
 
@@ -71,7 +74,8 @@ TimePoint Connection::input_deadline() const {
 
 TimePoint Connection::next_timer() const {
   if (state_ == State::kClosed) return TimePoint::max();
-  if (state_ > State::kOpen || !context_.sleeping.empty()) return services_.time.now;
+  if (state_ > State::kOpen || !context_.sleeping.empty() || awaits_verification())
+    return services_.time.now;
   if (tuning_.heartbeat_seconds == 0) return TimePoint::max();
   return std::min(input_deadline(), heartbeat_due_at());
 }
@@ -82,6 +86,11 @@ void Connection::on_timer() {
   if (state_ > State::kOpen || !context_.sleeping.empty()) wake();
   context_.runnable.merge(context_.sleeping);
   context_.sleeping.clear();
+  if (state_ == State::kAuthenticating && context_.client.times_each_step &&
+      now - entered_at_ >= kMaxWaitBeforeTune) {
+    send_tune();
+    wake();
+  }
   if (tuning_.heartbeat_seconds == 0 || state_ > State::kDraining) return;
   // The client's heartbeats cannot arrive while the socket is not read.
   if (input_.received() >= allowed_ || state_ == State::kDraining) last_input_at_ = now;
@@ -105,6 +114,8 @@ void Connection::poll() {
     }
     context_.batches.flush();
     progress = read_input();
+    if (disconnected_ && awaits_verification() && !context_.link.has_events())
+      enter(State::kClosed);
     progress |= channels_.run();
     context_.batches.flush();
     context_.link.flush_settlements();
@@ -136,12 +147,9 @@ void Connection::on_session_event(SessionLink::Event& event) {
 }
 
 void Connection::on_session_opened() {
-  if (state_ == State::kAuthenticating) {
-    context_.link.drop({});
-    const Tuning offer;
-    context_.output.method(0, MethodId::kConnectionTune,
-                           {offer.channel_max, offer.frame_max, offer.heartbeat_seconds});
-    enter(State::kAwaitingTuneOk);
+  if (!std::exchange(authenticated_, true)) {
+    if (state_ == State::kAuthenticating) send_tune();
+    if (state_ == State::kOpening) log_in();
   } else if (state_ == State::kOpening) {
     context_.client.credentials.password.clear();
     context_.output.method(0, MethodId::kConnectionOpenOk, {""});
@@ -150,12 +158,19 @@ void Connection::on_session_opened() {
   }
 }
 
+void Connection::send_tune() {
+  const Tuning offer;
+  context_.output.method(0, MethodId::kConnectionTune,
+                         {offer.channel_max, offer.frame_max, offer.heartbeat_seconds});
+  enter(State::kAwaitingTuneOk);
+}
+
 void Connection::on_session_closed(const v1::Close& close) {
   const auto code = static_cast<Code>(close.code());
   const std::string text = rabbitmq_wording(close.text(), context_.client.vhost);
   // The last confirms precede the close.
   channels_.run();
-  if (state_ == State::kAuthenticating && code == Code::kAccessRefused) {
+  if (!authenticated_ && code == Code::kAccessRefused) {
     context_.fail(Status(code, fmt::format("Login was refused using authentication mechanism {}. "
                                            "For details see the broker logfile.",
                                            context_.client.mechanism)));
@@ -258,7 +273,7 @@ Status Connection::on_method(const Method& method) {
     enter(State::kAuthenticating);
     SEGUE_RETURN_IF_ERROR(read_start_ok(method, certificate_name_, context_.client));
     SEGUE_RETURN_IF_ERROR(services_.core.check_accepting());
-    log_in(/*only_authenticate=*/true);
+    log_in();
   } else if (is(kConnectionTuneOk, State::kAwaitingTuneOk)) {
     SEGUE_ASSIGN_OR_RETURN(tuning, read_tune_ok(method));
     tuning_ = tuning;
@@ -273,7 +288,7 @@ Status Connection::on_method(const Method& method) {
     }
     SEGUE_RETURN_IF_ERROR(services_.core.check_accepting());
     enter(State::kOpening);
-    log_in(/*only_authenticate=*/false);
+    if (authenticated_) log_in();
   } else if (is(kConnectionUpdateSecret, State::kOpen)) {
     context_.output.method(0, kConnectionUpdateSecretOk);
   } else {
@@ -283,9 +298,13 @@ Status Connection::on_method(const Method& method) {
 }
 
 // AMQP reports a wrong password before the client names its virtual host. So a first session only
-// checks the credentials, and the login cache makes the second login cheap.
-void Connection::log_in(bool only_authenticate) {
-  const Client& client = context_.client;
+// checks the credentials, and vouches for the second one.
+void Connection::log_in() {
+  const bool only_authenticate = !authenticated_;
+  Client& client = context_.client;
+  const Session* const first = context_.link.session();
+  client.credentials.verified = first != nullptr && !first->user().empty();
+  context_.link.drop({});
   const std::uint64_t frame_bytes = services_.options.limits.max_frame_bytes;
   Session::Identity identity;
   identity.protocol = "amqp";
@@ -359,7 +378,7 @@ void Connection::continue_closing() {
     if (context_.link.id() == SessionId()) {
       services_.log.info("client_refused", {{"code", error.code()}, {"reason", error.message()}});
     }
-    const bool refused = state_ == State::kAuthenticating && error.code() == Code::kAccessRefused;
+    const bool refused = !authenticated_ && error.code() == Code::kAccessRefused;
     awaits_close_ok_ = !silent && (!refused || context_.client.accepts_login_failure);
     if (awaits_close_ok_) context_.output.close(0, error, cause);
     context_.output.mute();

@@ -31,6 +31,11 @@ class Connection final : private SessionLink::Owner {
 
   /// Returns true from connection.open-ok on.
   bool has_opened() const { return has_opened_; }
+  /// Returns true while the client waits for its password check, which has its own time limit.
+  /// on_timer() then runs on each tick.
+  bool awaits_verification() const {
+    return !authenticated_ && state_ >= State::kAuthenticating && state_ < State::kOpen;
+  }
   /// Returns true if poll() must be called in every loop iteration.
   bool awaits_release() const { return state_ == State::kReleasing; }
   /// Returns true if the socket and the session are gone.
@@ -76,7 +81,8 @@ class Connection final : private SessionLink::Owner {
   bool read_protocol_header();
   void on_frame(const Frame& frame);
   Status on_method(const Method& method);
-  void log_in(bool only_authenticate);
+  void send_tune();
+  void log_in();
   void send_output();
   void allow_input();
   std::uint64_t unwritten_bytes() const {
@@ -100,6 +106,7 @@ class Connection final : private SessionLink::Owner {
 
   State state_ = State::kAwaitingHeader;
   TimePoint entered_at_;
+  bool authenticated_ = false;
   bool has_opened_ = false;
   bool disconnected_ = false;
   bool closed_by_client_ = false;

@@ -34,6 +34,8 @@ void read_client_properties(const Fields& properties, Client& client) {
   // Celery raises the prefetch of running consumers for each scheduled task, but sets `global` only
   // if the broker's product is RabbitMQ.
   client.always_global_qos = product == "py-amqp";
+  // The Java and .NET clients announce this product.
+  client.times_each_step = product == "RabbitMQ";
   const std::string name = string_of(properties, "connection_name");
   client.name = printable((name.empty() ? product : name).substr(0, kMaxShortString));
 }

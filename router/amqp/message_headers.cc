@@ -56,8 +56,11 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
   SEGUE_RETURN_IF_ERROR(read_properties(properties, *header_.mutable_properties()));
   const std::string& user = header_.properties().user_id();
   if (!user.empty() && user != sender.login) {
-    return refused_publish(fmt::format("user_id property set to {} but authenticated user was {}",
-                                       in_quotes(user), in_quotes(sender.login)));
+    const Status refusal =
+        refused_publish(fmt::format("user_id property set to {} but authenticated user was {}",
+                                    in_quotes(user), in_quotes(sender.login)));
+    core_.audit().on_refused(sender.session, "publish", header_.exchange(), refusal);
+    return refusal;
   }
   return read_extra_keys();
 }

@@ -27,11 +27,12 @@ struct ApiSession::Channel {
 
 class ApiSession::Output final : public SessionOutput {
  public:
-  Output(PostToRouter post, Opened opened) : post_(std::move(post)), opened_(std::move(opened)) {}
+  Output(const SessionCore& core, PostToRouter post, Opened opened)
+      : core_(core), post_(std::move(post)), opened_(std::move(opened)) {}
 
   void on_opened(const Session& session) override {
-    std::exchange(opened_,
-                  nullptr)(std::shared_ptr<ApiSession>(new ApiSession(session, post_, channel_)));
+    std::exchange(opened_, nullptr)(std::shared_ptr<ApiSession>(
+        new ApiSession(session, core_.is_administrator(session), post_, channel_)));
   }
   bool send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) override {
     Frame copy{std::move(frame), {}};
@@ -50,6 +51,7 @@ class ApiSession::Output final : public SessionOutput {
   }
 
  private:
+  const SessionCore& core_;
   const PostToRouter post_;
   Opened opened_;
   const std::shared_ptr<Channel> channel_ = std::make_shared<Channel>();
@@ -67,14 +69,17 @@ void ApiSession::open(SessionCore& core, PostToRouter post, Credentials credenti
   identity.client_name = "management API";
   identity.address = credentials.address;
   identity.management = true;
-  Session& session = core.create(std::move(identity), false,
-                                 std::make_unique<Output>(std::move(post), std::move(opened)));
+  Session& session =
+      core.create(std::move(identity), false,
+                  std::make_unique<Output>(core, std::move(post), std::move(opened)));
   core.log_in(session, std::move(credentials), {});
 }
 
-ApiSession::ApiSession(const Session& session, PostToRouter post, std::shared_ptr<Channel> channel)
+ApiSession::ApiSession(const Session& session, bool administrator, PostToRouter post,
+                       std::shared_ptr<Channel> channel)
     : id_(session.id()),
       user_(session.user()),
+      is_administrator_(administrator),
       post_(std::move(post)),
       channel_(std::move(channel)) {}
 
@@ -117,6 +122,11 @@ Status ApiSession::enter(const std::string& vhost) {
   SEGUE_RETURN_IF_ERROR(status_of(answer.frame.reply().error()));
   vhost_ = vhost;
   return {};
+}
+
+void ApiSession::audit_read(std::string_view action) {
+  post(
+      [action](SessionCore& core, Session& session) { core.audit().on_read(session, action, ""); });
 }
 
 Result<v1::Reply> ApiSession::request(const v1::Request& request, std::string* bodies) {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/status.h"
@@ -48,9 +49,14 @@ class ApiSession {
 
   /// Returns the user's name, or "" if the cluster has no users.
   const std::string& user() const { return user_; }
+  /// Returns true if the user was an administrator at the login, or the cluster had no users.
+  bool is_administrator() const { return is_administrator_; }
   const std::string& vhost() const { return vhost_; }
   /// Selects the virtual host of the following operations. "" selects none.
   Status enter(const std::string& vhost);
+
+  /// Writes a read to the audit log. `action` must be a constant.
+  void audit_read(std::string_view action);
 
   /// Returns the reply, or its error. Stores the reply's message bodies in `bodies`, if given.
   Result<v1::Reply> request(const v1::Request& request, std::string* bodies = nullptr);
@@ -72,7 +78,8 @@ class ApiSession {
     std::string bodies;
   };
 
-  ApiSession(const Session& session, PostToRouter post, std::shared_ptr<Channel> channel);
+  ApiSession(const Session& session, bool administrator, PostToRouter post,
+             std::shared_ptr<Channel> channel);
   /// Runs `task` on the event loop, unless the session has ended.
   void post(std::function<void(SessionCore&, Session&)> task);
   /// Waits for a frame of the given type, and skips all others.
@@ -80,6 +87,7 @@ class ApiSession {
 
   const SessionId id_;
   const std::string user_;
+  const bool is_administrator_;
   const PostToRouter post_;
   const std::shared_ptr<Channel> channel_;
   std::string vhost_;

@@ -37,6 +37,7 @@ class DefinitionsExport {
     SEGUE_RETURN_IF_ERROR(section("queues", &DefinitionsExport::queues, true));
     SEGUE_RETURN_IF_ERROR(section("exchanges", &DefinitionsExport::exchanges, true));
     SEGUE_RETURN_IF_ERROR(section("bindings", &DefinitionsExport::bindings, true));
+    session_.audit_read("export_definitions");
     return ok(json_.end_object());
   }
 

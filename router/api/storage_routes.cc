@@ -64,13 +64,13 @@ std::string shard_json(const v1::ShardDescription& shard) {
 
 Reply list_shards_if(Call& call, bool only_moving) {
   v1::Request request;
-  request.mutable_shard_status();
-  Result<v1::Reply> reply = call.session.request(request);
   // Only an administrator gets the nodes' reports.
-  if (reply.status().code() == Code::kAccessRefused) {
+  if (call.session.is_administrator()) {
+    request.mutable_shard_status();
+  } else {
     request.mutable_cluster_status();
-    reply = call.session.request(request);
   }
+  const Result<v1::Reply> reply = call.session.request(request);
   SEGUE_RETURN_IF_ERROR(reply.status());
   return list(call, [&](const AddRow& add) {
     for (const v1::ShardDescription& shard : reply->cluster_status_ok().shards()) {

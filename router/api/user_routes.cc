@@ -75,12 +75,12 @@ Reply who_am_i(Call& call) {
   json.begin_object().field("name", name).key("tags").begin_array();
   if (name.empty()) return ok(json.value(kAdministratorTag).end_array().end_object());
   // Only an administrator can read a user's record. Any other user may use this API.
-  const Status read = each_user(call.session, name, [&](const v1::UserDescription& user) {
+  if (!call.session.is_administrator())
+    return ok(json.value("management").end_array().end_object());
+  SEGUE_RETURN_IF_ERROR(each_user(call.session, name, [&](const v1::UserDescription& user) {
     for (const std::string& tag : user_tags(user.definition())) json.value(tag);
     return Status();
-  });
-  if (!read && read.code() != Code::kAccessRefused) return read;
-  if (!read) json.value("management");
+  }));
   return ok(json.end_array().end_object());
 }
 

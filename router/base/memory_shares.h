@@ -26,6 +26,8 @@ struct MemoryShares {
   std::uint64_t api_bytes() const { return limit / 4; }
   /// The request bodies that one HTTP listener buffers.
   std::uint64_t upload_bytes() const { return limit / 16; }
+  /// The password hashes that may be computed at once. Each takes 19 MiB.
+  std::uint64_t password_hashes() const { return limit / (128 << 20); }
   /// The Protobuf fields in one frame. A parsed field takes up to about 100 bytes.
   std::uint64_t frame_fields() const { return limit / 512; }
   /// The number of sessions. A connection takes 40 KiB at first, and about 85 KiB once it has been

@@ -116,6 +116,7 @@ Status SessionCore::check_session_limits(const std::string& user) const {
 void SessionCore::open(Session& session, const std::string& user) {
   session.set_user(user, user.empty() && !catalog_.complete());
   if (const Status status = check_admission(session); !status) {
+    paths_.audit.on_refused(session, "open_vhost", session.identity().vhost, status);
     return session.close(status.code(), status.message());
   }
   register_producer(session);
@@ -141,7 +142,11 @@ Status SessionCore::check_admission(const Session& session) const {
 
 Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
   SEGUE_CHECK(session.identity().management);
-  SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.user(), vhost));
+  const Status allowed = check_vhost_access(catalog_.state().users(), session.user(), vhost);
+  if (!allowed) {
+    paths_.audit.on_refused(session, "open_vhost", vhost, allowed);
+    return allowed;
+  }
   if (!vhost.empty()) SEGUE_RETURN_IF_ERROR(check_vhost(vhost));
   session.set_vhost(vhost);
   return {};

@@ -36,6 +36,7 @@ class SessionCore {
     RequestPath& request;
     ExclusiveQueues& exclusive;
     Authenticator& authenticator;
+    AuditLog& audit;
   };
 
   SessionCore(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
@@ -55,10 +56,19 @@ class SessionCore {
   /// Opens the session once the catalog has reached `index` and the credentials are verified, or
   /// else closes it. The output learns the result, possibly before this function returns.
   void log_in(Session& session, Credentials credentials, CatalogIndex index);
+  /// Returns true while the session's login waits for its password check. The protocol must not
+  /// time out meanwhile, because this wait has its own limit.
+  bool awaits_verification(SessionId id) const { return paths_.authenticator.is_waiting(id); }
 
   // ---- open sessions; each function may move from its message
 
   Session* find(SessionId id) { return sessions_.find(id); }
+  /// Returns true if the session may do everything.
+  bool is_administrator(const Session& session) const {
+    return session.user().empty() || catalog_.state().users().is_administrator(session.user());
+  }
+  /// Returns the log for reads and refusals that only a protocol knows of.
+  AuditLog& audit() const { return paths_.audit; }
   void request(Session& session, v1::Request& request) {
     paths_.request.on_request(session, request);
   }
@@ -71,7 +81,9 @@ class SessionCore {
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session,
                                          const v1::MessageHeader& header) const {
-    return paths_.publish.check_header(session, header);
+    std::optional<v1::Error> error = paths_.publish.check_header(session, header);
+    if (error) paths_.publish.audit_rejection(session, *error);
+    return error;
   }
   void settle(Session& session, const v1::Settle& settle) {
     paths_.delivery.on_settle(session, settle);

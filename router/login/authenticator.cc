@@ -15,12 +15,23 @@ namespace segue::router {
 
 namespace {
 
-constexpr Duration kMaxWaitForVerification = std::chrono::seconds(3);
+constexpr Duration kMaxWaitForVerification = std::chrono::minutes(1);
+// Slows down a client that retries an old password, without holding up anyone else.
+constexpr Duration kRepeatedFailureDelay = std::chrono::seconds(3);
+
+Status wrong_password(const Credentials& credentials) {
+  return Status(
+      Code::kAccessRefused,
+      fmt::format("login failed for user {}: there is no such user, or the password is wrong",
+                  in_quotes(credentials.user)));
+}
 
 }  // namespace
 
 /// The input and output of the work on the background thread.
 struct Authenticator::Verification {
+  LoginQueue::Turn turn;
+  TimePoint started;
   Credentials credentials;
   std::string hash;
   bool matches = false;
@@ -34,34 +45,51 @@ struct Authenticator::Verification {
   }
 };
 
-Authenticator::Authenticator(bool require_login, const CatalogView& catalog,
-                             CatalogRequests& leader, RunInBackground background,
-                             const LoopTime& time, Logger& log)
-    : require_login_(require_login),
+Authenticator::Authenticator(Options options, const CatalogView& catalog, CatalogRequests& leader,
+                             RunInBackground background, const LoopTime& time, AuditLog& audit)
+    : options_(options),
       catalog_(catalog),
       leader_(leader),
       background_(std::move(background)),
       time_(time),
-      log_(log) {}
+      audit_(audit) {}
 
 void Authenticator::log_in(SessionId id, Credentials credentials, Callback callback) {
-  if (!require_login_ && catalog_.state().users().count() == 0) return callback(std::string());
-  if (credentials.has_certificate) return callback(check_certificate_user(id, credentials));
-  if (const Status possible = check_possible(credentials); !possible) return callback(possible);
-  const bool trusted = cache_.matches_trusted(credentials, hash_of(credentials.user));
-  const bool paused = !throttle_.rank(credentials, time_.now);
-  waiting_.emplace(id, Attempt{std::move(credentials), std::move(callback),
-                               time_.now + kMaxWaitForVerification});
-  if (trusted) return accept(id);
-  if (!paused) serve_waiting();
+  if (!options_.require_login && catalog_.state().users().count() == 0)
+    return callback(std::string());
+  if (credentials.has_certificate || credentials.verified)
+    return callback(check_known_user(id, credentials));
+  if (const Status possible = check_possible(credentials); !possible) {
+    if (!credentials.user.empty() && possible.code() == Code::kAccessRefused)
+      record_other_failure(credentials);
+    return callback(possible);
+  }
+  const auto verdict = cache_.look_up_if_trusted(credentials, hash_of(credentials.user));
+  Attempt& attempt = waiting_[id] = {std::move(credentials), std::move(callback),
+                                     time_.now + kMaxWaitForVerification};
+  if (verdict == LoginCache::Verdict::kRight) return accept(id);
+  if (verdict == LoginCache::Verdict::kWrong) attempt.state = Attempt::State::kQueuedAndWrong;
+  queue_.add(id, attempt.credentials);
+  serve_waiting();
 }
 
-Result<std::string> Authenticator::check_certificate_user(SessionId id,
-                                                          const Credentials& credentials) {
-  const bool known = catalog_.state().users().find(credentials.user) != nullptr;
-  log_.audit(known ? "audit_login" : "audit_login_failed",
-             {{"user", credentials.user}, {"address", credentials.address}, {"session", id}});
-  if (known) return credentials.user;
+void Authenticator::cancel(SessionId id) {
+  const auto attempt = waiting_.extract(id);
+  if (attempt.empty()) return;
+  const Credentials& credentials = attempt.mapped().credentials;
+  queue_.remove(id, credentials);
+  // Leaving before its turn must not make a guess cheaper than one that is hashed.
+  if (attempt.mapped().state == Attempt::State::kQueuedAndWrong)
+    on_wrong_guess({id}, credentials, LoginQueue::kPauseAfterFailure);
+}
+
+Result<std::string> Authenticator::check_known_user(SessionId id, const Credentials& credentials) {
+  if (catalog_.state().users().find(credentials.user) != nullptr) {
+    if (!credentials.verified) record_login(id, credentials);
+    return credentials.user;
+  }
+  record_other_failure(credentials);
+  if (!credentials.has_certificate) return wrong_password(credentials);
   return Status(Code::kAccessRefused,
                 fmt::format("the client certificate names {}, which is not a user",
                             in_quotes(credentials.user)));
@@ -93,62 +121,74 @@ std::string Authenticator::hash_of(const std::string& user) const {
 }
 
 void Authenticator::on_tick() {
-  while (!waiting_.empty() && waiting_.begin()->second.deadline <= time_.now) {
+  std::vector<std::pair<SessionId, Status>> due;
+  for (const auto& [id, attempt] : waiting_) {
+    if (time_.now < attempt.deadline) continue;
     // Clients retry a handshake after CATALOG_UNAVAILABLE, but give up after RESOURCE_ERROR.
-    refuse(waiting_.begin()->first,
-           Status(Code::kCatalogUnavailable,
-                  "too many logins are waiting at this router; retry or use another router"));
+    due.emplace_back(
+        id,
+        attempt.state == Attempt::State::kRepeated
+            ? wrong_password(attempt.credentials)
+            : Status(Code::kCatalogUnavailable,
+                     "too many logins are waiting at this router; retry or use another router"));
   }
+  for (const auto& [id, reason] : due) refuse(id, reason);
+  queue_.on_tick(time_.now);
   serve_waiting();
 }
 
 void Authenticator::serve_waiting() {
-  if (verifying_) return;
-  std::vector<std::pair<LoginThrottle::Rank, SessionId>> order;
-  for (const auto& [id, attempt] : waiting_) {
-    if (const auto rank = throttle_.rank(attempt.credentials, time_.now))
-      order.emplace_back(*rank, id);
-  }
-  std::sort(order.begin(), order.end());
-  for (const auto& [rank, id] : order) {
-    const auto attempt = waiting_.find(id);
-    if (attempt == waiting_.end()) continue;  // an earlier callback cancelled it
-    const Credentials& credentials = attempt->second.credentials;
+  while (running_hashes_ < allowed_hashes_) {
+    const std::optional<LoginQueue::Turn> turn = queue_.take(time_.now);
+    if (!turn) return;
+    Attempt& attempt = waiting_.at(turn->id);
     // Consult the cache only when it is the attempt's turn. Otherwise the lack of an immediate
     // answer would show that a guess is wrong, at no cost to the guesser.
-    if (!cache_.matches(credentials, hash_of(credentials.user))) return verify(id, credentials);
-    accept(id);
+    switch (cache_.look_up(attempt.credentials, hash_of(attempt.credentials.user))) {
+      case LoginCache::Verdict::kRight:
+        accept(turn->id);
+        break;
+      case LoginCache::Verdict::kWrong:
+        record_other_failure(attempt.credentials);
+        attempt.state = Attempt::State::kRepeated;
+        attempt.deadline = time_.now + kRepeatedFailureDelay;
+        break;
+      case LoginCache::Verdict::kUnknown:
+        attempt.state = Attempt::State::kVerifying;
+        verify(*turn, attempt.credentials);
+        break;
+    }
   }
 }
 
-void Authenticator::verify(SessionId id, const Credentials& credentials) {
-  verifying_ = true;
-  const auto verification =
-      std::make_shared<Verification>(Verification{credentials, hash_of(credentials.user)});
+void Authenticator::verify(LoginQueue::Turn turn, const Credentials& credentials) {
+  ++running_hashes_;
+  const auto verification = std::make_shared<Verification>(
+      Verification{turn, time_.now, credentials, hash_of(credentials.user)});
   background_([verification] { verification->run(); },
-              [this, id, verification] {
-                on_verified(id, *verification);
-                verifying_ = false;
+              [this, verification] {
+                on_verified(*verification);
+                --running_hashes_;
                 serve_waiting();
               });
 }
 
-void Authenticator::on_verified(SessionId id, const Verification& verification) {
+void Authenticator::on_verified(const Verification& verification) {
+  const SessionId id = verification.turn.id;
   const Credentials& credentials = verification.credentials;
   if (!verification.matches) {
-    throttle_.on_failure(credentials, time_.now);
-    log_.audit("audit_login_failed",
-               {{"user", credentials.user}, {"address", credentials.address}});
-    return refuse(
-        id, Status(Code::kAccessRefused,
-                   fmt::format(
-                       "login failed for user {}: there is no such user, or the password is wrong",
-                       in_quotes(credentials.user))));
+    cache_.add_wrong(credentials, verification.hash);
+    on_wrong_guess(verification.turn, credentials, time_.now - verification.started);
+    return refuse(id, wrong_password(credentials));
   }
-  // If the hash has changed in the meantime, the attempt keeps waiting and is verified again.
-  if (verification.hash != hash_of(credentials.user)) return;
+  // If the hash has changed in the meantime, the attempt is verified again.
+  if (verification.hash != hash_of(credentials.user)) {
+    if (is_waiting(id)) queue_.add(id, credentials);
+    return;
+  }
+  allowed_hashes_ = std::min(allowed_hashes_ + 1, options_.max_hashes);
   // Cache the result even if the client has given up, so that its retry is cheap.
-  cache_.add(credentials, verification.hash);
+  cache_.add_right(credentials, verification.hash);
   if (!verification.new_hash.empty()) upgrade_hash(verification);
   accept(id);
 }
@@ -163,22 +203,45 @@ void Authenticator::upgrade_hash(const Verification& verification) {
                [this, user = verification.credentials.user](const v1::CatalogOutcome& outcome) {
                  // Make the next login repeat a failed upgrade.
                  if (outcome.has_error()) return cache_.forget(user);
-                 log_.audit("audit_hash_upgraded", {{"user", user}});
+                 audit_.write_unlimited("audit_hash_upgraded", {{"user", user}});
                });
+}
+
+void Authenticator::on_wrong_guess(LoginQueue::Turn turn, const Credentials& credentials,
+                                   Duration cost) {
+  ++failures_;
+  allowed_hashes_ = 1;
+  queue_.on_failure(turn, credentials, cost, time_.now);
+  audit_.write_unlimited("audit_login_failed",
+                         {{"user", credentials.user}, {"address", credentials.address}});
+}
+
+void Authenticator::record_other_failure(const Credentials& credentials) {
+  ++failures_;
+  audit_.write("audit_login_failed", "",
+               {{"user", audited_text(credentials.user)}, {"address", credentials.address}});
+}
+
+void Authenticator::record_login(SessionId id, const Credentials& credentials) {
+  audit_.write("audit_login", credentials.user,
+               {{"user", credentials.user}, {"address", credentials.address}, {"session", id}});
 }
 
 void Authenticator::accept(SessionId id) {
   const auto attempt = waiting_.extract(id);
   if (attempt.empty()) return;
   const Credentials& credentials = attempt.mapped().credentials;
-  cache_.add(credentials, hash_of(credentials.user));
-  log_.audit("audit_login",
-             {{"user", credentials.user}, {"address", credentials.address}, {"session", id}});
+  cache_.add_right(credentials, hash_of(credentials.user));
+  record_login(id, credentials);
   attempt.mapped().callback(credentials.user);
 }
 
 void Authenticator::refuse(SessionId id, const Status& reason) {
-  if (const auto attempt = waiting_.extract(id)) attempt.mapped().callback(reason);
+  const auto attempt = waiting_.find(id);
+  if (attempt == waiting_.end()) return;
+  const Callback callback = std::move(attempt->second.callback);
+  cancel(id);
+  callback(reason);
 }
 
 }  // namespace segue::router

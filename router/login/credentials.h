@@ -11,6 +11,8 @@ struct Credentials {
   std::string address;  // the client's IP address, or "local"
   /// True if a verified client certificate names the user. The password is then not used.
   bool has_certificate = false;
+  /// True if the same connection has an open session of this user. The password is then not used.
+  bool verified = false;
 };
 
 }  // namespace segue::router

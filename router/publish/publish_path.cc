@@ -101,7 +101,7 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 
 PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes,
                          Duration shard_timeout, CatalogView& catalog, ShardRoutes& routes,
-                         SessionTable& sessions, const LoopTime& time, Logger& log)
+                         SessionTable& sessions, const LoopTime& time, AuditLog& audit, Logger& log)
     : limits_(limits),
       max_fan_out_bytes_(max_fan_out_bytes),
       shard_timeout_ms_(static_cast<std::uint32_t>(
@@ -109,6 +109,7 @@ PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_b
       catalog_(catalog),
       sessions_(sessions),
       time_(time),
+      audit_(audit),
       shards_(routes, shard_timeout, time, *this, log) {}
 
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
@@ -668,6 +669,13 @@ void PublishPath::schedule_flush(const std::shared_ptr<PublishLedger>& ledger) {
   ledgers_to_flush_.push_back(ledger);
 }
 
+void PublishPath::audit_rejection(const Session& session, const v1::Error& error) const {
+  // A forged user_id is a failed precondition.
+  const Code code = code_from_number(error.code());
+  if (is_refusal(code) || code == Code::kPreconditionFailed)
+    audit_.on_refused(session, "publish", error.entity(), Status(code, error.text()));
+}
+
 void PublishPath::flush(Session& session) {
   PublishLedger& ledger = *session.ledger();
   if (!ledger.has_results()) return;
@@ -677,6 +685,7 @@ void PublishPath::flush(Session& session) {
   for (const v1::Range& seqs : frame.confirm().unroutable()) counts_.unroutable += count_of(seqs);
   for (v1::Rejected& rejected : *frame.mutable_confirm()->mutable_rejected()) {
     counts_.rejected += count_of(rejected.seqs());
+    audit_rejection(session, rejected.error());
     hide_queue_names({catalog_.state(), session.user(), session.identity().vhost}, rejected);
   }
   if (session.ended()) {

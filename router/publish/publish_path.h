@@ -13,6 +13,7 @@
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
 #include "metrics/histogram.h"
+#include "router/audit/audit_log.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
@@ -29,7 +30,7 @@ class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
               CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
-              const LoopTime& time, Logger& log);
+              const LoopTime& time, AuditLog& audit, Logger& log);
 
   void set_limits(const LimitsConfig& limits) { limits_ = limits; }
 
@@ -41,6 +42,8 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Returns the error that on_publish() is certain to reject a message with, if there is one.
   std::optional<v1::Error> check_header(const Session& session,
                                         const v1::MessageHeader& header) const;
+  /// Writes a rejection to the audit log if a permission, a quota or a precondition caused it.
+  void audit_rejection(const Session& session, const v1::Error& error) const;
   /// Handles a Publish frame. Closes the session on a protocol violation.
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
@@ -153,6 +156,7 @@ class PublishPath final : private InflightPublishes::Listener {
   CatalogView& catalog_;
   SessionTable& sessions_;
   const LoopTime& time_;
+  AuditLog& audit_;
   InflightPublishes shards_;
   Counts counts_;
   metrics::Histogram confirm_times_;

@@ -2,14 +2,13 @@
 
 #include <fmt/format.h>
 
-#include <cstddef>
 #include <optional>
+
+#include "common/protocol/reply_queue.h"
 
 namespace segue::router {
 
 namespace {
-
-constexpr std::size_t kMaxAuditedObjectBytes = 1024;
 
 std::string audited_user(const v1::UserChange& user) {
   std::string text = user.name();
@@ -19,7 +18,7 @@ std::string audited_user(const v1::UserChange& user) {
   return text;
 }
 
-/// Describes the object that `request` changes, or returns nullopt if the request is not audited.
+/// Describes the object that `request` changes, or returns nullopt if it is no audited change.
 std::optional<std::string> audited_object(const v1::Request& request) {
   switch (request.operation_case()) {
     case v1::Request::kSetUser:
@@ -79,29 +78,68 @@ std::optional<std::string> audited_object(const v1::Request& request) {
   }
 }
 
+/// Returns the name of the queue, exchange or other object that an operation refers to, or "".
+std::string named_object(const google::protobuf::Message& operation) {
+  for (const char* name : {"name", "queue", "exchange"}) {
+    const auto* field = operation.GetDescriptor()->FindFieldByName(name);
+    if (field == nullptr || field->is_repeated() || field->type() != field->TYPE_STRING) continue;
+    std::string value = operation.GetReflection()->GetString(operation, field);
+    if (!value.empty()) return value;
+  }
+  return "";
+}
+
 }  // namespace
 
 std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
-                                                   const v1::Request& request) {
+                                                   const v1::Request& request, const Users& users) {
+  const auto* operation = v1::Request::descriptor()->FindFieldByNumber(request.operation_case());
+  if (operation == nullptr) return nullptr;
   const std::optional<std::string> changed = audited_object(request);
-  if (!changed) return nullptr;
+  const std::string target =
+      changed ? *changed : named_object(request.GetReflection()->GetMessage(request, operation));
   // A permission may name a virtual host other than the session's.
   const std::string& named = request.has_set_permission() ? request.set_permission().vhost()
                                                           : request.delete_permission().vhost();
-  return std::make_shared<AuditRecord>(AuditRecord{
-      session.user(), session.identity().address,
-      named.empty() ? session.identity().vhost : named.substr(0, kMaxAuditedObjectBytes),
-      v1::Request::descriptor()->FindFieldByNumber(request.operation_case())->name(),
-      changed->substr(0, kMaxAuditedObjectBytes)});
+  return std::make_shared<AuditRecord>(
+      AuditRecord{session.user(), session.identity().address,
+                  named.empty() ? session.identity().vhost : std::string(audited_text(named)),
+                  operation->name(), std::string(audited_text(target)), changed.has_value(),
+                  session.user().empty() || users.is_administrator(session.user())});
 }
 
-void AuditRecord::write(Logger& log, Code result) const {
+void AuditRecord::write(AuditLog& log, const Session* session, const v1::Error& error) const {
+  const Code result = error.code() == 0 ? Code::kOk : code_from_number(error.code());
+  if (is_refusal(result) && session != nullptr)
+    return log.on_refused(*session, action, object, Status(result, error.text()));
+  if (!is_change) return;
   const Logger::Fields fields = {{"user", user},     {"address", address}, {"vhost", vhost},
                                  {"action", action}, {"object", object},   {"result", result}};
-  // Rate-limit refusals, because they change nothing and need no permission.
-  if (result == Code::kAccessRefused || result == Code::kResourceError)
-    return log.warn("audit_change_refused", fields);
-  log.audit("audit_change", fields);
+  if (by_administrator) return log.write_unlimited("audit_change", fields);
+  log.write("audit_change", user, fields);
+}
+
+void audit_read(AuditLog& log, Session& session, const v1::Request& request) {
+  switch (request.operation_case()) {
+    case v1::Request::kConsume:
+      if (is_reply_queue(request.consume().queue())) return;
+      return log.on_read(session, "consume", request.consume().queue());
+    case v1::Request::kGet:
+      return log.on_read(session, "get", request.get().queue());
+    case v1::Request::kBrowse:
+      return log.on_read(session, "browse", request.browse().queue());
+    case v1::Request::kListUsers:
+      return log.on_read(session, "list_users", request.list_users().name());
+    case v1::Request::kListBindings: {
+      // A client assembles an export from listings. This one is part of every export.
+      const v1::ListBindings& list = request.list_bindings();
+      if (list.exchange().empty() && list.queue().empty() && list.to_exchange().empty())
+        log.on_read(session, "list_bindings", "");
+      return;
+    }
+    default:
+      return;
+  }
 }
 
 }  // namespace segue::router

@@ -2,26 +2,32 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 
-#include "common/base/status.h"
-#include "common/process/logging.h"
+#include "router/audit/audit_log.h"
 #include "router/session/session.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
 
-/// An administrative or destructive request, kept until its result is known. It never contains a
-/// password hash.
+/// A request, kept until its result is known. It never contains a password hash.
 struct AuditRecord {
   std::string user;
   std::string address;
   std::string vhost;
-  std::string action;
+  std::string_view action;
   std::string object;
+  /// True for an administrative or destructive request. Others are recorded only if refused.
+  bool is_change = false;
+  bool by_administrator = false;
 
-  /// Returns null if `request` is not audited.
-  static std::shared_ptr<const AuditRecord> of(const Session& session, const v1::Request& request);
-  void write(Logger& log, Code result) const;
+  static std::shared_ptr<const AuditRecord> of(const Session& session, const v1::Request& request,
+                                               const Users& users);
+  /// Records the result. `session` is null if it has ended.
+  void write(AuditLog& log, const Session* session, const v1::Error& error) const;
 };
+
+/// Records a permitted request if it reads messages, password hashes or all definitions.
+void audit_read(AuditLog& log, Session& session, const v1::Request& request);
 
 }  // namespace segue::router

@@ -13,7 +13,9 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   const auto pending = in_flight_.find(session.id());
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
   const RequestPool::Reservation memory = pool_.reserve(session.id(), request);
-  const RequestContext context = begin(session, memory, request);
+  const Status allowed =
+      check_request(catalog_.state().users(), session.user(), session.identity().vhost, request);
+  const RequestContext context = begin(session, memory, request, allowed.is_ok());
   if (too_many) {
     return context.fail(make_error(
         Code::kResourceError, "",
@@ -25,25 +27,24 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
                                    "the router has no memory for more requests from this session; "
                                    "wait for replies or send smaller requests"));
   }
-  const Status allowed =
-      check_request(catalog_.state().users(), session.user(), session.identity().vhost, request);
   if (!allowed) return context.fail(make_error(allowed, ""));
+  audit_read(audit_, session, request);
   dispatch(context, session, request);
 }
 
 RequestContext RequestPath::begin(const Session& session, const RequestPool::Reservation& memory,
-                                  const v1::Request& request) {
+                                  const v1::Request& request, bool allowed) {
   ++in_flight_[session.id()];
-  // Auditing starts with the creation of the first user.
-  const bool audited = catalog_.state().users().count() > 0 || request.has_set_user();
-  const auto audit = audited ? AuditRecord::of(session, request) : nullptr;
+  // Auditing starts with the creation of the first user. A permitted Get needs no record, which
+  // would cost time for each message.
+  const bool audited =
+      (audit_.enabled() || request.has_set_user()) && !(allowed && request.has_get());
+  const auto audit =
+      audited ? AuditRecord::of(session, request, catalog_.state().users()) : nullptr;
   return RequestContext(session.id(), session.identity().vhost, session.provisional_login(),
                         [this, id = session.id(), memory, audit, request_id = request.request_id()](
                             v1::Reply& reply, const SharedBytes& body, bool with_bodies) {
-                          if (audit)
-                            audit->write(log_, reply.has_error()
-                                                   ? static_cast<Code>(reply.error().code())
-                                                   : Code::kOk);
+                          if (audit) audit->write(audit_, sessions_.find(id), reply.error());
                           send_reply(id, request_id, reply, body, with_bodies);
                         });
 }

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <unordered_map>
 
-#include "common/process/logging.h"
+#include "router/audit/audit_log.h"
 #include "router/memory/request_pool.h"
 #include "router/requests/backup_requests.h"
 #include "router/requests/cluster_report.h"
@@ -26,7 +26,7 @@ class RequestPath {
               SessionTable& sessions, TopologyRequests& topology, QueueRequestsPath& queues,
               ListRequests& lists, GarbageRequests& garbage, BackupRequests& backups,
               PlacementRequests& placement, SessionRequests& connections,
-              const ClusterReport& cluster, Logger& log)
+              const ClusterReport& cluster, AuditLog& audit)
       : max_in_flight_(max_in_flight),
         pool_(pool),
         catalog_(catalog),
@@ -39,7 +39,7 @@ class RequestPath {
         placement_(placement),
         connections_(connections),
         cluster_(cluster),
-        log_(log),
+        audit_(audit),
         replies_(topology, queues, sessions) {}
 
   void set_max_in_flight(std::uint32_t requests) { max_in_flight_ = requests; }
@@ -54,7 +54,7 @@ class RequestPath {
 
  private:
   RequestContext begin(const Session& session, const RequestPool::Reservation& memory,
-                       const v1::Request& request);
+                       const v1::Request& request, bool allowed);
   void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
                   const SharedBytes& body, bool with_bodies);
   void dispatch(const RequestContext& context, Session& session, v1::Request& request);
@@ -71,7 +71,7 @@ class RequestPath {
   PlacementRequests& placement_;
   SessionRequests& connections_;
   const ClusterReport& cluster_;
-  Logger& log_;
+  AuditLog& audit_;
   ReplyQueues replies_;
   std::unordered_map<SessionId, std::uint32_t> in_flight_;
 };

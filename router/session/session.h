@@ -3,7 +3,9 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -99,6 +101,10 @@ class Session {
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
+  /// The actions and objects of the reads that the audit log has recently recorded.
+  using Reads = std::set<std::pair<std::string_view, std::string>>;
+  Reads& audited_reads() { return audited_reads_; }
+
   /// These send output to the client. They do nothing once the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
@@ -137,6 +143,7 @@ class Session {
   const LoopTime& time_;
   EndedList& ended_list_;
   ReplyQueue reply_queue_;
+  Reads audited_reads_;
   bool open_ = false;
   TimePoint opened_at_{};
   std::int64_t opened_ms_ = 0;

@@ -18,7 +18,7 @@ class SessionOutput {
  public:
   virtual ~SessionOutput() = default;
 
-  /// Called once the client has logged in, before any other output except Close.
+  /// Called once the client has logged in, before any other output except Close and Heartbeat.
   virtual void on_opened(const Session& session) = 0;
   /// Sends a reply, confirm, return, cancellation, flow control notice or close. `body` is null
   /// unless the frame comes with message bodies. May modify `frame`. Returns false if the client is

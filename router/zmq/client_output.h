@@ -36,6 +36,8 @@ class ClientOutput {
   virtual void set_logged_in(std::string_view /*peer*/, bool /*logged_in*/) {}
   /// Postpones a connection's login deadline, at most once.
   virtual void extend_login(std::string_view /*peer*/, Duration /*extra*/) {}
+  /// Restarts the login timeout of a connection whose login waits for its turn.
+  virtual void renew_login(std::string_view /*peer*/) {}
 };
 
 }  // namespace segue::router

@@ -189,8 +189,9 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
   identity.producer_id = std::move(*hello.mutable_producer_id());
   Link session_link(link.epoch(), heartbeat, shared_.time.now);
   session_link.on_frame(link.epoch(), 1, shared_.time.now);
-  Session& session = core_.create(std::move(identity), hello.accepts_window(),
-                                  std::make_unique<ZmqSession>(shared_, peer, session_link));
+  Session& session = core_.create(
+      std::move(identity), hello.accepts_window(),
+      std::make_unique<ZmqSession>(shared_, peer, session_link, hello.accepts_login_heartbeats()));
   SEGUE_CHECK(shared_.by_peer.emplace(peer, &session).second);
   core_.log_in(session, {hello.user(), hello.password(), message.address},
                CatalogIndex(hello.catalog_index()));
@@ -199,8 +200,11 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
 void ClientServer::on_tick(bool nodes_congested) {
   shared_.nodes_congested = nodes_congested;
   for (const auto& [peer, session] : shared_.by_peer) {
-    // The handshake has its own timeouts.
-    if (session->open()) ZmqSession::of(*session).on_tick(*session);
+    if (session->open()) {
+      ZmqSession::of(*session).on_tick(*session);
+    } else if (core_.awaits_verification(session->id())) {
+      ZmqSession::of(*session).on_login_waiting(*session);
+    }
   }
 }
 

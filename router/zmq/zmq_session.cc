@@ -8,6 +8,12 @@ namespace {
 // budget covers it.
 constexpr std::uint64_t kMaxAbandonedBytes = 64 << 10;
 
+void send_heartbeat(Session& session) {
+  v1::RouterFrame frame;
+  frame.mutable_heartbeat();
+  session.send(frame);
+}
+
 }  // namespace
 
 /// Fills in the frame's link header, and returns the serialized frame.
@@ -32,6 +38,7 @@ bool ZmqSession::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) 
 
 void ZmqSession::on_opened(const Session& session) {
   shared_.output.set_logged_in(peer_, true);
+  link_.renew(shared_.time.now);
   v1::RouterFrame frame;
   v1::HelloOk& ok = *frame.mutable_hello_ok();
   ok = shared_.hello_ok;
@@ -56,10 +63,15 @@ void ZmqSession::on_tick(Session& session) {
   if (link_.expired(now)) {
     session.close(Code::kConnectionForced, "the client sent nothing for two heartbeat intervals");
   } else if (link_.heartbeat_due(now)) {
-    v1::RouterFrame frame;
-    frame.mutable_heartbeat();
-    session.send(frame);
+    send_heartbeat(session);
   }
+}
+
+void ZmqSession::on_login_waiting(Session& session) {
+  shared_.output.renew_login(peer_);
+  if (shared_.time.now < next_login_heartbeat_) return;
+  next_login_heartbeat_ = shared_.time.now + kLoginHeartbeat;
+  send_heartbeat(session);
 }
 
 }  // namespace segue::router

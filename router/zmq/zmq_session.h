@@ -25,8 +25,12 @@ class ZmqSession final : public SessionOutput {
     std::unordered_map<std::string, Session*> by_peer = {};
   };
 
-  ZmqSession(Shared& shared, std::string peer, const Link& link)
-      : shared_(shared), peer_(std::move(peer)), link_(link) {}
+  ZmqSession(Shared& shared, std::string peer, const Link& link, bool accepts_login_heartbeats)
+      : shared_(shared),
+        peer_(std::move(peer)),
+        link_(link),
+        next_login_heartbeat_(accepts_login_heartbeats ? shared.time.now + kLoginHeartbeat
+                                                       : TimePoint::max()) {}
 
   /// Requires a session that was created with a ZmqSession.
   static ZmqSession& of(Session& session) { return static_cast<ZmqSession&>(session.output()); }
@@ -34,6 +38,8 @@ class ZmqSession final : public SessionOutput {
   Link& link() { return link_; }
   /// Sends a heartbeat if one is due, or closes `session` if its client has been silent.
   void on_tick(Session& session);
+  /// Keeps both ends from timing out while the login waits for its turn. Call it on every tick.
+  void on_login_waiting(Session& session);
 
   void on_opened(const Session& session) override;
   bool send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) override;
@@ -44,12 +50,15 @@ class ZmqSession final : public SessionOutput {
   Duration heartbeat() const override { return link_.heartbeat(); }
 
  private:
+  static constexpr Duration kLoginHeartbeat = std::chrono::milliseconds(500);
+
   template <typename Frame>
   std::string stamp(Frame& frame);
 
   Shared& shared_;
   const std::string peer_;
   Link link_;
+  TimePoint next_login_heartbeat_;
 };
 
 }  // namespace segue::router

@@ -63,7 +63,7 @@ struct ConnectionOptions {
   std::chrono::milliseconds heartbeat{5'000};
   /// How long Connection::open() waits for the first session.
   std::chrono::milliseconds connect_timeout{10'000};
-  /// How long to wait for one router before trying the next. A refused connection fails
+  /// How long to wait for a silent router before trying the next. A refused connection fails
   /// immediately.
   std::chrono::milliseconds attempt_timeout{2'000};
   /// The backoff after all routers have failed. Doubles from min to max, with random jitter.

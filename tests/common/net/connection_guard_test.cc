@@ -66,6 +66,14 @@ TEST_F(ConnectionGuardTest, EvictsAtTheLoginDeadline) {
   EXPECT_THAT(evicted_after(5s), ElementsAre(member));
 }
 
+TEST_F(ConnectionGuardTest, RestartsTheTimeoutOfAWaitingLogin) {
+  const Id waiting = connect();
+  EXPECT_THAT(evicted_after(4s), IsEmpty());
+  guard_.renew_login(waiting, now_);
+  EXPECT_THAT(evicted_after(4s), IsEmpty());
+  EXPECT_THAT(evicted_after(1s), ElementsAre(waiting));
+}
+
 TEST_F(ConnectionGuardTest, LimitsInputBeforeLogin) {
   const Id chatty = connect();
   for (Id i = 0; i <= ConnectionGuard::kMaxPendingMessages; ++i) guard_.on_message(chatty, 0);

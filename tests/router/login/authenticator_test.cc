@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <deque>
+#include <functional>
 #include <map>
 #include <string>
 #include <utility>
@@ -40,8 +42,10 @@ class AuthenticatorTest : public testing::Test {
     return id;
   }
   void finish() {
-    ASSERT_TRUE(work_);
-    run_inline(std::exchange(work_, nullptr), std::exchange(done_, nullptr));
+    ASSERT_FALSE(work_.empty());
+    const auto [work, done] = work_.front();
+    work_.pop_front();
+    run_inline(work, done);
   }
   void advance_ms(int count) {
     time_.now += std::chrono::milliseconds(count);
@@ -56,14 +60,12 @@ class AuthenticatorTest : public testing::Test {
   NodeTable nodes_;
   ShardLeaders leaders_{catalog_.state(), nodes_};
   CatalogRequests leader_{nodes_, leaders_, catalog_.state(), random_, {}, {}, time_};
-  Task work_;
-  Task done_;
+  std::deque<std::pair<Task, Task>> work_;
   RunInBackground background_ = [this](Task work, Task done) {
-    EXPECT_FALSE(work_);
-    work_ = std::move(work);
-    done_ = std::move(done);
+    work_.emplace_back(std::move(work), std::move(done));
   };
-  Authenticator authenticator_{false, catalog_, leader_, background_, time_, log_.logger()};
+  AuditLog audit_{catalog_, time_, log_.logger()};
+  Authenticator authenticator_{{.max_hashes = 2}, catalog_, leader_, background_, time_, audit_};
   std::uint64_t attempts_ = 0;
   std::map<SessionId, Status> results_;
 };
@@ -87,7 +89,7 @@ TEST_F(AuthenticatorTest, AnUnknownUserIsTreatedLikeAWrongPassword) {
   finish();
   set_user("eve", hash_password("right"));
   const SessionId known = attempt("eve", "wrong");
-  EXPECT_FALSE(work_);
+  EXPECT_TRUE(work_.empty());
   advance_ms(100);
   finish();
   EXPECT_EQ(results_.at(unknown).code(), Code::kAccessRefused);
@@ -118,14 +120,85 @@ TEST_F(AuthenticatorTest, GuessingLocksNobodyOut) {
   finish();
   EXPECT_TRUE(accepted(neighbour));
   // Returning clients do not even wait for the guess that is being verified.
-  EXPECT_TRUE(work_);
+  EXPECT_FALSE(work_.empty());
   EXPECT_TRUE(accepted(attempt("ann", "right")));
   EXPECT_TRUE(accepted(attempt("bob", "right", "2001:db8::1")));
 }
 
+TEST_F(AuthenticatorTest, ALoginWaitsOneTurnForEachGuesserAtItsAddress) {
+  constexpr int kGuessers = 6;
+  int guesses = 0;
+  // Like a client that reconnects after each refusal.
+  std::function<void(bool)> guess = [&](bool same_user) {
+    const std::string number = std::to_string(++guesses);
+    authenticator_.log_in(SessionId(++attempts_), {same_user ? "ann" : number, number, "10.0.0.1"},
+                          [&, same_user](const Result<std::string>&) { guess(same_user); });
+  };
+  for (int i = 0; i < kGuessers; ++i) guess(i % 2 == 0);
+  const SessionId honest = attempt("ann", "right");
+  for (int turn = 0; turn <= kGuessers + 1 && !accepted(honest); ++turn) {
+    ASSERT_EQ(work_.size(), 1u);
+    finish();
+    if (accepted(honest)) break;
+    advance_ms(99);
+    ASSERT_TRUE(work_.empty());
+    advance_ms(901);
+  }
+  EXPECT_TRUE(accepted(honest));
+}
+
+TEST_F(AuthenticatorTest, ARetriedOldPasswordHoldsUpNobody) {
+  for (int i = 0; i < 50; ++i) attempt("ann", "old");
+  const SessionId honest = attempt("ann", "right");
+  finish();
+  advance_ms(100);
+  finish();
+  EXPECT_TRUE(accepted(honest));
+  EXPECT_EQ(authenticator_.failures(), 50u);
+  EXPECT_EQ(results_.size(), 2u);
+  advance_ms(3000);
+  EXPECT_EQ(results_.at(SessionId(50)).to_string(), results_.at(SessionId(1)).to_string());
+}
+
+TEST_F(AuthenticatorTest, AnAbandonedGuessAtTheCacheCounts) {
+  attempt("ann", "right");
+  finish();
+  attempt("eve", "guess");
+  finish();
+  authenticator_.cancel(attempt("ann", "guess"));
+  authenticator_.cancel(attempt("ann", "not tested"));
+  EXPECT_EQ(authenticator_.failures(), 2u);
+  const SessionId lucky = attempt("ann", "right");
+  advance_ms(299);
+  EXPECT_FALSE(accepted(lucky));
+  advance_ms(1);
+  EXPECT_TRUE(accepted(lucky));
+  EXPECT_EQ(authenticator_.waiting_count(), 0u);
+}
+
+TEST_F(AuthenticatorTest, OnlyCorrectPasswordsAreHashedInParallel) {
+  attempt("ann", "right");
+  for (int i = 1; i <= 5; ++i) attempt("bob", "wrong", "10.0.1." + std::to_string(i));
+  EXPECT_EQ(work_.size(), 1u);
+  finish();
+  EXPECT_EQ(work_.size(), 2u);
+  finish();
+  finish();
+  EXPECT_EQ(work_.size(), 1u);
+}
+
+TEST_F(AuthenticatorTest, AddressesTakeTurns) {
+  attempt("eve", "wrong", "10.0.0.9");
+  for (const char* user : {"ann", "eve", "bob"}) attempt(user, "right");
+  const SessionId other = attempt("ann", "right", "10.0.0.2");
+  finish();
+  finish();
+  EXPECT_TRUE(accepted(other));
+}
+
 TEST_F(AuthenticatorTest, ALoginThatWaitsTooLongCanBeRetried) {
   const SessionId id = attempt("ann", "right");
-  advance_ms(3000);
+  advance_ms(60'000);
   finish();
   EXPECT_EQ(results_.at(id).code(), Code::kCatalogUnavailable);
   EXPECT_TRUE(accepted(attempt("ann", "right")));

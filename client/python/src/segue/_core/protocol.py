@@ -43,6 +43,7 @@ class Protocol:
             password=options.password,
             heartbeat_ms=round(options.heartbeat * 1000),
             accepts_window=True,
+            accepts_login_heartbeats=True,
         )
 
     @property
@@ -125,7 +126,7 @@ class Protocol:
 
     def _dispatch(self, session: Session, frame: pb.RouterFrame, bodies: bytes) -> None:
         kind = frame.WhichOneof("body")
-        if session.open == (kind == "hello_ok"):
+        if kind != "heartbeat" and session.open == (kind == "hello_ok"):
             raise Error(ErrorCode.FRAME_ERROR, f"the router sent an unexpected {kind} frame")
         match kind:
             case "hello_ok":
