@@ -28,6 +28,14 @@ if(SEGUE_SANITIZE)
   add_link_options(-fsanitize=${SEGUE_SANITIZE})
 endif()
 
+# Hardening of the libraries and programs that are shipped. _FORTIFY_SOURCE needs optimization, and hides
+# calls from the sanitizers.
+add_link_options(LINKER:-z,relro,-z,now)
+set(SEGUE_HARDENING "")
+if(CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel)$" AND NOT SEGUE_SANITIZE)
+  set(SEGUE_HARDENING -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+endif()
+
 find_package(Threads REQUIRED)
 find_package(Protobuf REQUIRED)
 find_package(PkgConfig REQUIRED)

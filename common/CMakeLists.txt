@@ -18,6 +18,7 @@ add_library(segue_proto STATIC ${proto_sources})
 # The generated files define conflicting static names.
 set_target_properties(segue_proto PROPERTIES UNITY_BUILD OFF)
 target_include_directories(segue_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${proto_out}>)
+target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING})
 target_link_libraries(segue_proto PUBLIC protobuf::libprotobuf)
 if(SEGUE_SANITIZE MATCHES "thread")
   # Keeps class layouts compatible with the uninstrumented libprotobuf.
