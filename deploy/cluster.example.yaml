@@ -313,6 +313,10 @@ security:
   # unencrypted. Anyone who can reach an unprotected port can then take over the cluster.
   # Unit: true or false. Default: false.
   insecure: false
+  # Load balancers that may report a client's address with the PROXY protocol or X-Forwarded-For, on
+  # the AMQP and HTTP listeners. By default there are none.
+  # Unit: IP address or CIDR range. Default: see above.
+  # trusted_proxies: 10.0.8.0/24
 
 http:
   # PEM certificate chain for https_listen and amqps_listen, relative to this file. By default there
@@ -322,6 +326,10 @@ http:
   # PEM private key of that certificate, relative to this file. By default there is none.
   # Unit: path. Default: see above.
   # key_file: console.key
+  # OpenSSL names of the ciphers for https_listen and amqps_listen, best first. Listing only TLS 1.3
+  # ciphers turns TLS 1.2 off. By default TLS 1.2 uses ECDHE with AES-GCM or ChaCha20.
+  # Unit: text. Default: see above.
+  # ciphers: ECDHE+AESGCM
   # Host names by which browsers and tools may reach the management API, or '*' for any. By default
   # only IP addresses, localhost and the hosts in the router's own addresses are accepted.
   # Unit: host name. Default: see above.

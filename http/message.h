@@ -3,19 +3,34 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "common/base/status.h"
+
 namespace segue::http {
+
+/// Receives the body of a request. Both functions run on the server's thread and must not block.
+struct BodyReader {
+  /// Called with the size of each part that arrives. An error refuses the request with status 503.
+  std::function<Status(std::size_t bytes)> reserve;
+  std::function<void(std::string body)> on_complete;
+};
 
 struct Request {
   std::string method;  // a HEAD request appears as GET, and the server omits the response's body
   std::string target;  // the path and query, not yet percent-decoded
   std::map<std::string, std::string, std::less<>> headers = {};  // by lower-case name
-  std::string body = {};
-  std::string address = {};  // the client's IP address
+  std::string address = {};  // the client's IP address, also behind a trusted proxy
+  /// Signalled once no response can be sent, for example because the client has disconnected.
+  std::stop_token abandoned = {};
+  /// Declares that the client has logged in, and asks for the body. Until then, the server reads no
+  /// large body, and may close the connection to make room for another. Call it at most once and
+  /// before the response, on any thread.
+  std::function<void(BodyReader)> accept = {};
 
   /// Returns the value of a header, or "" if it is absent. `name` must be in lower case.
   std::string_view header(std::string_view name) const {
@@ -44,7 +59,8 @@ Response error_response(int status, std::string_view reason, const char* error =
 /// disconnected or the server has been destroyed.
 using Respond = std::function<void(Response)>;
 
-/// Handles a request. Runs on the server's thread and must not block.
+/// Handles a request, whose body may not have arrived yet. Runs on the server's thread and must not
+/// block.
 using Handler = std::function<void(Request, Respond)>;
 
 }  // namespace segue::http

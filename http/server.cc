@@ -3,25 +3,24 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <array>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/ssl.hpp>
 #include <boost/asio/steady_timer.hpp>
-#include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
 #include <boost/beast/http/write.hpp>
 #include <list>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <sstream>
 #include <thread>
+#include <tuple>
 
-#include "common/process/regular_file.h"
+#include "http/handshake_queue.h"
 #include "http/socket_stream.h"
 
 namespace segue::http {
@@ -31,18 +30,14 @@ namespace beast = boost::beast;
 using asio::ip::tcp;
 using boost::system::error_code;
 
-struct Certificate {
-  asio::ssl::context context{asio::ssl::context::tls_server};
-};
-
 namespace {
 
-constexpr std::size_t kMaxPemBytes = 1 << 20;
 // Bodies up to this size are bounded by the number of connections alone.
 constexpr std::size_t kSmallBodyBytes = 64 << 10;
 constexpr std::size_t kReadBytes = 16 << 10;
 constexpr std::chrono::seconds kLinger{2};
 constexpr std::chrono::milliseconds kAcceptBackoff{100};
+constexpr const char* kStrictTransportSecurity = "max-age=31536000";
 constexpr std::string_view kBusy =
     "the server is transferring other large bodies; retry later, or request a smaller page";
 
@@ -83,11 +78,42 @@ class StreamProxy final : public Stream {
   const std::weak_ptr<SocketStream> target_;
 };
 
+/// Takes the new connections of all listeners through the PROXY header and the TLS handshake.
+struct Entrance {
+  /// How the connections of one listener begin.
+  struct Options {
+    Server::Transport transport;
+    ClientCertificate client_certificate;
+  };
+
+  explicit Entrance(asio::io_context& io) : handshakes(io, certificate) {}
+
+  /// If the peer is a trusted proxy, passes the outcome of reading its header to `proxied`. Calls
+  /// `done` last, possibly inline. Both are callbacks of `socket`.
+  void open(ClientSocket& socket, Options options, std::function<void(const Status&)> proxied,
+            HandshakeQueue::Done done) {
+    const auto secure = [=, this, &socket] {
+      if (options.transport == Server::Transport::kPlain) return done(std::nullopt);
+      handshakes.add(socket, options.client_certificate, done);
+    };
+    if (!proxies.contains(socket.address())) return secure();
+    socket.read_proxy_header([=](const Status& header) {
+      proxied(header);
+      header ? secure() : done("");
+    });
+  }
+
+  const std::shared_ptr<CurrentCertificate> certificate = std::make_shared<CurrentCertificate>();
+  TrustedProxies proxies;
+  HandshakeQueue handshakes;
+};
+
 /// The state that the connections of one listener share.
 struct Site {
   Limits limits;
   Handler handler;
-  std::shared_ptr<Gate> gate;
+  std::shared_ptr<Gate> gate = {};
+  Entrance* entrance = nullptr;
   /// Ordered by the start of each connection's latest request.
   std::list<Connection*> connections = {};
   std::size_t buffered_bytes = 0;
@@ -98,56 +124,69 @@ class Connection : public std::enable_shared_from_this<Connection> {
  public:
   Connection(tcp::socket socket, std::shared_ptr<Site> site)
       : socket_(std::move(socket)),
-        timer_(socket_.get_executor()),
+        timer_(socket_.executor()),
         site_(std::move(site)),
-        position_(site_->connections.insert(site_->connections.end(), this)) {}
+        position_(site_->connections.insert(site_->connections.end(), this)),
+        address_(socket_.address().text()) {}
   ~Connection() { close(); }
 
-  void start(std::shared_ptr<Certificate> certificate) {
-    error_code error;
-    address_ = socket_.remote_endpoint(error).address().to_string();
-    socket_.set_option(tcp::no_delay(true), error);
-    if (certificate == nullptr) return begin_request();
-    certificate_ = std::move(certificate);
-    tls_.emplace(socket_, certificate_->context);
+  void start(Server::Transport transport) {
     set_deadline(site_->limits.io_timeout);
-    tls_->async_handshake(asio::ssl::stream_base::server,
-                          std::bind(then(&Connection::begin_request), std::placeholders::_1, 0));
+    site_->entrance->open(
+        socket_, {transport, ClientCertificate::kIgnored},
+        [this](const Status&) { address_ = socket_.address().text(); },
+        [self = shared_from_this()](const std::optional<std::string>& failure) {
+          failure ? self->close() : self->begin_request();
+        });
   }
 
-  bool has_request() const { return state_ == State::kHandling || state_ == State::kWriting; }
+  /// Returns the client of the latest request.
+  const std::string& address() const { return address_; }
+  /// Returns true from Request::accept until the response has been sent.
+  bool logged_in() const { return logged_in_; }
+  /// Returns true if closing the connection would discard no complete request.
+  bool awaits_client() const { return state_ != State::kHandling && state_ != State::kWriting; }
 
   void close() {
     if (std::exchange(state_, State::kClosed) == State::kClosed) return;
     site_->connections.erase(position_);
     release();
-    error_code ignored;
-    socket_.close(ignored);
+    abandon();
+    socket_.close();
     timer_.cancel();
   }
 
  private:
   enum class State { kReading, kHandling, kWriting, kLingering, kClosed };
-  using Completion = std::function<void(error_code, std::size_t)>;
 
-  /// Returns a completion handler that continues with `step`, or closes the connection on an error.
-  Completion then(void (Connection::*step)()) {
-    return [self = shared_from_this(), step](error_code error, std::size_t bytes) {
-      if (error || self->state_ == State::kClosed) return self->close();
-      self->transferred_ = bytes;
-      (self.get()->*step)();
-    };
+  void read() {
+    if (std::exchange(reading_, true)) return;
+    socket_.await_input([self = shared_from_this()] { self->on_readable(); });
   }
 
-  void read(void (Connection::*step)()) {
-    const auto space = input_.prepare(kReadBytes);
-    tls_ ? tls_->async_read_some(space, then(step)) : socket_.async_read_some(space, then(step));
+  void on_readable() {
+    reading_ = false;
+    const std::optional<std::size_t> bytes =
+        socket_.read({static_cast<char*>(input_.prepare(kReadBytes).data()), kReadBytes});
+    // The client may still read a response after it has finished sending.
+    if (!bytes) return state_ == State::kWriting ? void() : close();
+    if (state_ == State::kLingering) return read();
+    input_.commit(*bytes);
+    state_ == State::kReading ? parse() : watch_for_disconnect();
   }
 
-  void write(void (Connection::*step)()) {
-    const std::array parts = {asio::buffer(head_), asio::buffer(body_)};
-    tls_ ? asio::async_write(*tls_, parts, then(step))
-         : asio::async_write(socket_, parts, then(step));
+  void watch_for_disconnect() {
+    if (input_.size() < kReadBytes) read();
+  }
+
+  /// Writes head_ and body_, and continues with `step`.
+  void write(void (Connection::*step)(), std::size_t sent = 0) {
+    if (sent == head_.size() + body_.size()) return (this->*step)();
+    socket_.write(sent < head_.size() ? std::string_view(head_).substr(sent)
+                                      : std::string_view(body_).substr(sent - head_.size()),
+                  [self = shared_from_this(), step, sent](std::size_t bytes) {
+                    bytes == 0 ? self->close() : self->write(step, sent + bytes);
+                  });
   }
 
   void set_deadline(std::chrono::milliseconds timeout) {
@@ -159,59 +198,89 @@ class Connection : public std::enable_shared_from_this<Connection> {
     });
   }
 
-  /// Raises this connection's share of the listener's budget to `bytes`. Returns false if they do
-  /// not fit.
+  /// Takes `bytes` from the listener's budget. Returns false if they do not fit.
   bool reserve(std::size_t bytes) {
     if (bytes <= kSmallBodyBytes) return true;
-    const std::size_t others = site_->buffered_bytes - reserved_;
-    if (others > 0 && others + bytes > site_->limits.max_buffered_bytes) return false;
+    std::size_t& buffered = site_->buffered_bytes;
+    if (buffered > 0 && buffered + bytes > site_->limits.max_buffered_bytes) return false;
     reserved_ = bytes;
-    site_->buffered_bytes = others + bytes;
+    buffered += bytes;
     return true;
   }
   void release() {
     site_->buffered_bytes -= std::exchange(reserved_, 0);
     reservation_.reset();
   }
+  void abandon() {
+    unanswered_.request_stop();
+    parser_.reset();
+    reader_ = {};
+  }
 
   void begin_request() {
-    state_ = State::kReading;
     site_->connections.splice(site_->connections.end(), site_->connections, position_);
     parser_.emplace();
     parser_->header_limit(static_cast<std::uint32_t>(site_->limits.max_header_bytes));
     parser_->body_limit(site_->limits.max_body_bytes);
-    omit_body_ = false;
+    omit_body_ = continued_ = false;
+    reserved_body_bytes_ = 0;
     set_deadline(site_->limits.io_timeout);
     parse();
   }
 
-  void on_read() {
-    input_.commit(transferred_);
-    parse();
+  bool has_large_body() const {
+    return parser_->is_header_done() &&
+           parser_->content_length().value_or(parser_->get().body().size()) > kSmallBodyBytes;
   }
 
+  // A small body is read before the login, so that a refusal leaves the connection usable.
   void parse() {
-    while (!parser_->is_done() && input_.size() > 0) {
-      const bool had_header = parser_->is_header_done();
+    state_ = State::kReading;
+    while (!parser_->is_done() && input_.size() > 0 && (logged_in_ || !has_large_body())) {
       error_code error;
       input_.consume(parser_->put(input_.data(), error));
       // The parser does not limit the framing of a chunked body.
       if (error == beast::http::error::need_more && input_.size() <= site_->limits.max_header_bytes)
         break;
       if (error) return refuse(error);
-      // Count only what has arrived, so that announcing a large body blocks nobody.
-      if (!reserve(parser_->get().body().size())) return refuse(503, kBusy);
-      if (had_header || parser_->is_done()) continue;
-      if (beast::iequals(parser_->get()[beast::http::field::expect], "100-continue")) {
-        head_ = "HTTP/1.1 100 Continue\r\n\r\n";
-        return write(&Connection::parse);
-      }
     }
-    parser_->is_done() ? handle() : read(&Connection::on_read);
+    if (logged_in_) {
+      // Count only what has arrived, so that announcing a large body blocks nobody.
+      const std::size_t bytes = parser_->get().body().size();
+      const Status reserved = reader_.reserve(bytes - std::exchange(reserved_body_bytes_, bytes));
+      if (!reserved) return refuse(503, reserved.message());
+      if (parser_->is_done()) return pass_body();
+    } else if (parser_->is_done() || has_large_body()) {
+      return pass_request();
+    }
+    if (!parser_->is_header_done() || std::exchange(continued_, true) ||
+        !beast::iequals(parser_->get()[beast::http::field::expect], "100-continue")) {
+      return read();
+    }
+    state_ = State::kWriting;
+    head_ = "HTTP/1.1 100 Continue\r\n\r\n";
+    write(&Connection::parse);
   }
 
-  void handle() {
-    auto message = parser_->release();
+  void await_handler() {
+    state_ = State::kHandling;
+    set_deadline(site_->limits.handler_timeout);
+    watch_for_disconnect();
+  }
+
+  /// Returns a function for any thread, which calls `step` if the request still awaits its handler.
+  template <typename Argument>
+  std::function<void(Argument)> from_handler(void (Connection::*step)(Argument)) {
+    return [gate = site_->gate, weak = weak_from_this(), step](Argument argument) {
+      gate->post([weak, step, value = std::move(argument)]() mutable {
+        const auto self = weak.lock();
+        if (self && self->state_ == State::kHandling) (self.get()->*step)(std::move(value));
+      });
+    };
+  }
+
+  void pass_request() {
+    const auto& message = parser_->get();
     keep_alive_ = message.keep_alive() && message.version() == 11;
     omit_body_ = message.method() == beast::http::verb::head;
     Request request{omit_body_ ? "GET" : std::string(message.method_string()),
@@ -222,18 +291,31 @@ class Connection : public std::enable_shared_from_this<Connection> {
       const auto [header, first] = request.headers.try_emplace(std::move(name));
       header->second.append(first ? "" : ", ").append(field.value());
     }
-    request.body = std::move(message.body());
-    request.address = address_;
-    state_ = State::kHandling;
-    set_deadline(site_->limits.handler_timeout);
-    site_->handler(std::move(request),
-                   [gate = site_->gate, weak = weak_from_this()](Response sent) {
-                     gate->post([weak, response = std::move(sent)]() mutable {
-                       const auto self = weak.lock();
-                       if (self && self->state_ == State::kHandling)
-                         self->send(std::move(response));
-                     });
-                   });
+    const std::string_view hops = socket_.is_anonymous() ? "" : request.header("x-forwarded-for");
+    request.address = address_ = site_->entrance->proxies.client_of(socket_.address(), hops).text();
+    unanswered_ = std::stop_source();
+    request.abandoned = unanswered_.get_token();
+    request.accept = from_handler(&Connection::accept);
+    await_handler();
+    site_->handler(std::move(request), from_handler(&Connection::respond));
+  }
+
+  void accept(BodyReader reader) {
+    reader_ = std::move(reader);
+    logged_in_ = true;
+    set_deadline(site_->limits.io_timeout);
+    parse();
+  }
+
+  void pass_body() {
+    await_handler();
+    std::exchange(reader_, {}).on_complete(std::move(parser_->get().body()));
+  }
+
+  void respond(Response response) {
+    unanswered_ = std::stop_source(std::nostopstate);
+    if (!parser_->is_done()) keep_alive_ = false;
+    send(std::move(response));
   }
 
   void refuse(error_code error) {
@@ -249,14 +331,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   /// Sends an error and closes the connection.
   void refuse(int status, std::string_view reason) {
-    keep_alive_ = false;
+    keep_alive_ = logged_in_ = false;
     send(error_response(status, reason));
   }
 
   void send(Response response) {
     state_ = State::kWriting;
-    parser_.reset();
-    release();
+    abandon();
     reservation_ = std::move(response.reservation);
     if (!reservation_ && !reserve(response.body.size())) response = error_response(503, kBusy);
     beast::http::response_header<> header;
@@ -266,9 +347,11 @@ class Connection : public std::enable_shared_from_this<Connection> {
       header.set("Content-Length", std::to_string(response.body.size()));
     if (!keep_alive_) header.set("Connection", "close");
     header.set("X-Content-Type-Options", "nosniff");
+    if (socket_.tls() != nullptr) header.set("Strict-Transport-Security", kStrictTransportSecurity);
     for (const auto& [name, value] : response.headers) header.set(name, value);
     head_ = (std::ostringstream() << header).str();
     if (!omit_body_) body_ = std::move(response.body);
+    if (body_.size() <= kReadBytes) head_ += std::exchange(body_, {});  // saves a packet
     set_deadline(site_->limits.io_timeout);
     write(&Connection::on_sent);
   }
@@ -276,31 +359,29 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void on_sent() {
     std::string().swap(body_);
     release();
+    logged_in_ = false;
     if (keep_alive_) return begin_request();
     // Closing a socket with unread input resets the connection, which can discard the response.
     state_ = State::kLingering;
     set_deadline(kLinger);
-    if (tls_) {
-      return tls_->async_shutdown(std::bind(then(&Connection::close), std::placeholders::_1, 0));
-    }
-    error_code ignored;
-    socket_.shutdown(tcp::socket::shutdown_send, ignored);
-    discard_input();
+    socket_.end_output();
+    read();
   }
 
-  void discard_input() { read(&Connection::discard_input); }
-
-  tcp::socket socket_;
-  std::shared_ptr<Certificate> certificate_;
-  std::optional<asio::ssl::stream<tcp::socket&>> tls_;
+  ClientSocket socket_;
   asio::steady_timer timer_;
   const std::shared_ptr<Site> site_;
   const std::list<Connection*>::iterator position_;
   std::string address_;
   State state_ = State::kReading;
+  bool reading_ = false;
   beast::flat_buffer input_;
   std::optional<beast::http::request_parser<beast::http::string_body>> parser_;
-  std::size_t transferred_ = 0;  // by the latest read or write
+  bool continued_ = false;  // the Expect header has been handled
+  bool logged_in_ = false;
+  BodyReader reader_;
+  std::size_t reserved_body_bytes_ = 0;
+  std::stop_source unanswered_{std::nostopstate};
   std::size_t reserved_ = 0;
   std::shared_ptr<void> reservation_;
   bool keep_alive_ = false;
@@ -309,13 +390,19 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::string body_;
 };
 
-/// Closes the connection that has waited longest for a request, if the site is full. Returns false
-/// if there is still no room.
+/// Closes a connection if the site is full. Returns false if there is still no room.
 bool make_room(Site& site) {
   if (site.connections.size() < site.limits.max_connections) return true;
-  const auto waiting = std::ranges::find(site.connections, false, &Connection::has_request);
-  if (waiting == site.connections.end()) return false;
-  (*waiting)->close();
+  std::map<std::string_view, int> unauthenticated;  // by address
+  for (const Connection* connection : site.connections) {
+    unauthenticated[connection->address()] += !connection->logged_in();
+  }
+  // Of equal candidates, this finds the one whose request began first.
+  Connection& victim = **std::ranges::max_element(site.connections, {}, [&](const Connection* one) {
+    return std::tuple(one->logged_in() ? 0 : unauthenticated[one->address()], one->awaits_client());
+  });
+  if (victim.logged_in() && !victim.awaits_client()) return false;
+  victim.close();
   return true;
 }
 
@@ -343,12 +430,6 @@ class Acceptor {
   const std::function<void(tcp::socket)> serve_;
 };
 
-int verify_mode_of(Server::ClientCertificate wanted) {
-  if (wanted == Server::ClientCertificate::kIgnored) return SSL_VERIFY_NONE;
-  return SSL_VERIFY_PEER |
-         (wanted == Server::ClientCertificate::kRequired ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0);
-}
-
 /// Opens a listening socket on host:port. Throws boost::system::system_error.
 tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
   const std::size_t colon = address.rfind(':');
@@ -362,39 +443,6 @@ tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
 }
 
 }  // namespace
-
-Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certificate_file,
-                                                      const std::string& key_file,
-                                                      const std::string& client_ca_file) {
-  const auto invalid = [](const std::string& file, std::string_view problem) {
-    return Status(Code::kInvalidConfig, fmt::format("{}: {}", file, problem));
-  };
-  const Result<std::string> chain = read_regular_file(certificate_file, kMaxPemBytes);
-  if (!chain) return invalid(certificate_file, chain.status().message());
-  const Result<std::string> key = read_regular_file(key_file, kMaxPemBytes);
-  if (!key) return invalid(key_file, key.status().message());
-  auto certificate = std::make_shared<Certificate>();
-  asio::ssl::context& context = certificate->context;
-  SSL_CTX_set_min_proto_version(context.native_handle(), TLS1_2_VERSION);
-  // Without a callback, OpenSSL would ask for an encrypted key's passphrase on the terminal.
-  context.set_password_callback([](std::size_t, auto) { return std::string(); });
-  error_code error;
-  context.use_certificate_chain(asio::buffer(*chain), error);
-  if (error) return invalid(certificate_file, "not a PEM certificate chain: " + error.message());
-  context.use_private_key(asio::buffer(*key), asio::ssl::context::pem, error);
-  if (error || SSL_CTX_check_private_key(context.native_handle()) != 1) {
-    return invalid(key_file, "not the unencrypted PEM private key of " + certificate_file);
-  }
-  if (client_ca_file.empty()) return certificate;
-  const Result<std::string> authorities = read_regular_file(client_ca_file, kMaxPemBytes);
-  if (!authorities) return invalid(client_ca_file, authorities.status().message());
-  context.add_certificate_authority(asio::buffer(*authorities), error);
-  if (error) return invalid(client_ca_file, "not a list of PEM certificates: " + error.message());
-  // Without this, OpenSSL fails a client that tries to resume a verified session.
-  constexpr unsigned char kSessionContext[] = "segue";
-  SSL_CTX_set_session_id_context(context.native_handle(), kSessionContext, sizeof kSessionContext);
-  return certificate;
-}
 
 /// The server's thread, and the objects that only this thread uses.
 struct Server::Loop {
@@ -410,7 +458,7 @@ struct Server::Loop {
 
   asio::io_context io{1};
   const std::shared_ptr<Gate> gate = std::make_shared<Gate>();
-  std::shared_ptr<Certificate> certificate;
+  Entrance entrance{io};
   std::vector<std::shared_ptr<Acceptor>> acceptors;
   StreamTable streams;
   std::thread thread{[this] {
@@ -448,12 +496,11 @@ Result<std::string> Server::accept_on(const std::string& address, Serve serve) {
 
 Result<std::string> Server::listen(const std::string& address, const Limits& limits,
                                    Handler handler, Transport transport) {
-  const auto site = std::make_shared<Site>(Site{limits, std::move(handler), nullptr});
+  const auto site = std::make_shared<Site>(Site{limits, std::move(handler)});
   return accept_on(address, [site, transport](Loop& running, tcp::socket client) {
     site->gate = running.gate;
-    if (!make_room(*site)) return;
-    std::make_shared<Connection>(std::move(client), site)
-        ->start(transport == Transport::kTls ? running.certificate : nullptr);
+    site->entrance = &running.entrance;
+    if (make_room(*site)) std::make_shared<Connection>(std::move(client), site)->start(transport);
   });
 }
 
@@ -461,22 +508,41 @@ Result<std::string> Server::listen_for_streams(const std::string& address, Strea
                                                Transport transport,
                                                ClientCertificate client_certificate) {
   return accept_on(address, [=](Loop& running, tcp::socket client) {
-    error_code ignored;
-    const std::string peer = client.remote_endpoint(ignored).address().to_string();
+    using Type = StreamEvent::Type;
     const std::uint64_t id = ++running.streams.last_id;
     const auto stream = running.streams.open[id] =
         std::make_shared<SocketStream>(std::move(client), id, running.streams, handler);
-    handler({StreamEvent::Type::kOpened, id, peer, 0,
+    ClientSocket& socket = stream->socket();
+    handler({Type::kOpened, id, socket.address().text(), 0,
              std::make_shared<StreamProxy>(running.gate, stream)});
-    if (transport == Transport::kPlain) return;
-    stream->secure({running.certificate, &running.certificate->context},
-                   verify_mode_of(client_certificate));
+    running.entrance.open(
+        socket, {transport, client_certificate},
+        [&, id](const Status& header) {
+          handler(header ? StreamEvent{Type::kProxied, id, socket.address().text()}
+                         : StreamEvent{Type::kBadProxy, id, header.message()});
+        },
+        [&, id, stream](const std::optional<std::string>& failure) {
+          if (failure) return stream->fail(*failure);
+          if (const SSL* const tls = socket.tls()) {
+            handler({Type::kSecured, id, client_name_of(*tls), 0, nullptr,
+                     client_verifier_of(*tls, running.entrance.certificate)});
+          }
+          stream->start();
+        });
   });
 }
 
-void Server::set_certificate(std::shared_ptr<Certificate> certificate) {
+void Server::set_certificate(Certificate certificate, std::size_t handshake_bytes) {
   Loop& running = loop();
-  asio::post(running.io, [&running, certificate] { running.certificate = certificate; });
+  running.entrance.certificate->set(std::move(certificate));
+  asio::post(running.io, [&running, handshake_bytes] {
+    running.entrance.handshakes.set_memory_limit(handshake_bytes);
+  });
+}
+
+void Server::set_trusted_proxies(TrustedProxies proxies) {
+  Loop& running = loop();
+  asio::post(running.io, [&running, proxies] { running.entrance.proxies = proxies; });
 }
 
 }  // namespace segue::http

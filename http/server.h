@@ -6,36 +6,29 @@
 #include <string>
 
 #include "common/base/status.h"
+#include "http/certificate.h"
 #include "http/message.h"
+#include "http/proxy.h"
+#include "http/socket_io.h"
 #include "http/stream.h"
 
 namespace segue::http {
 
 /// Bounds the resources that the clients of one listener can use.
 struct Limits {
-  /// When this many connections are open, a new one replaces the one that has waited longest for a
-  /// complete request. If all have a request in progress, the new connection is closed.
+  /// When this many connections are open, a new one replaces one that has not logged in, from the
+  /// address that has the most. Failing that, it replaces an unfinished upload, or is closed.
   std::size_t max_connections = 32;
   std::size_t max_header_bytes = 16 << 10;
   std::size_t max_body_bytes = 0;
-  /// Limits the total size of the request and response bodies above 64 KiB. A request that would
-  /// exceed it gets status 503. A single response may be larger.
+  /// Limits the total size of the response bodies above 64 KiB. One that would exceed it is
+  /// replaced by status 503. A single response may be larger.
   std::size_t max_buffered_bytes = 32 << 20;
   /// How long a client may take to send a request or to read a response, and may stay idle.
   std::chrono::milliseconds io_timeout = std::chrono::seconds(30);
   /// How long the handler may take. The client then gets status 503.
   std::chrono::milliseconds handler_timeout = std::chrono::minutes(2);
 };
-
-/// A certificate chain and its private key. Immutable.
-struct Certificate;
-
-/// Loads PEM files. `client_ca_file`, unless empty, has the authorities that sign client
-/// certificates. Returns INVALID_CONFIG naming the file if one is unreadable or malformed, or if
-/// the key does not belong to the certificate.
-Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certificate_file,
-                                                      const std::string& key_file,
-                                                      const std::string& client_ca_file = {});
 
 /// An HTTP/1.1 server with any number of listeners. The first listener starts the server's thread.
 /// Malformed and oversized requests get a JSON error without reaching a handler.
@@ -44,7 +37,6 @@ Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certifi
 class Server {
  public:
   enum class Transport { kPlain, kTls };
-  enum class ClientCertificate { kIgnored, kOptional, kRequired };
 
   Server();
   /// Closes all connections. No handler runs afterwards.
@@ -61,8 +53,11 @@ class Server {
   /// handler must limit the number of connections.
   Result<std::string> listen_for_streams(const std::string& address, StreamHandler handler,
                                          Transport transport, ClientCertificate client_certificate);
-  /// Sets the certificate for new TLS connections. Open connections are not affected.
-  void set_certificate(std::shared_ptr<Certificate> certificate);
+  /// Sets the certificate for new TLS connections, and the memory for all unfinished handshakes.
+  /// Open connections are not affected.
+  void set_certificate(Certificate certificate, std::size_t handshake_bytes);
+  /// Sets the peers whose PROXY headers and X-Forwarded-For headers count. At first there are none.
+  void set_trusted_proxies(TrustedProxies proxies);
 
  private:
   struct Loop;

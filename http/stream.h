@@ -6,6 +6,8 @@
 #include <memory>
 #include <string>
 
+#include "common/base/status.h"
+
 namespace segue::http {
 
 /// Controls an accepted TCP or TLS connection that carries another protocol than HTTP. The calls
@@ -27,11 +29,13 @@ class Stream {
 
 struct StreamEvent {
   enum class Type {
-    kOpened,   // always first; `text` is the client's IP address
-    kSecured,  // `text` is the common name of the client's verified certificate, or empty
-    kData,     // `text` has arrived
-    kWritten,  // `bytes` more bytes have been written to the socket
-    kClosed,   // always last; `text` is the reason if the TLS handshake has failed
+    kOpened,    // always first; `text` is the client's IP address
+    kProxied,   // `text` is the client's IP address from a PROXY header, and replaces the first
+    kBadProxy,  // `text` is the problem with a PROXY header; kClosed follows
+    kSecured,   // `text` is the common name of the client's verified certificate, or empty
+    kData,      // `text` has arrived
+    kWritten,   // `bytes` more bytes have been written to the socket
+    kClosed,    // always last; `text` is the reason if the TLS handshake has failed
   };
 
   Type type;
@@ -39,6 +43,8 @@ struct StreamEvent {
   std::string text = {};
   std::size_t bytes = 0;
   std::shared_ptr<Stream> stream = {};  // set in kOpened
+  /// Set in kSecured if the client has a certificate. Checks that it is still valid.
+  std::function<Status()> verify_certificate = {};
 };
 
 /// Handles an event. Runs on the server's thread and must not block.

@@ -82,9 +82,7 @@ std::optional<int> parse(int argc, char** argv, ServerArguments& arguments) {
 Status check_certificate(const ClusterConfig& config, const std::string& id) {
   for (const segue::RouterConfig& router : config.routers) {
     if (!router.uses_tls() || (!id.empty() && router.id != id)) continue;
-    return segue::http::load_certificate(config.http.certificate_file, config.http.key_file,
-                                         config.amqp.client_ca_file)
-        .status();
+    return segue::http::load_certificate(config).status();
   }
   return {};
 }

@@ -8,6 +8,7 @@
 #include "common/config/config_values.h"
 #include "common/process/descriptor_limit.h"
 #include "router/base/errors.h"
+#include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
 
 namespace segue::router {
@@ -69,7 +70,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
       clients_(context_, poller_, client_listener(config, self_), clock_, log),
       router_(config, router_id, *this, clock_, random_, log,
               [this](Task work, Task done) {
-                background_.post([this, run = std::move(work), finish = std::move(done)] {
+                background_.post({}, [this, run = std::move(work), finish = std::move(done)] {
                   run();
                   mailbox_.post(finish);
                 });
@@ -94,6 +95,7 @@ Status RouterProcess::start() {
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
   SEGUE_RETURN_IF_ERROR(load_certificate(config_));
+  http_.set_trusted_proxies(http::TrustedProxies(config_.security.trusted_proxies));
   SEGUE_RETURN_IF_ERROR(
       listen_for_amqp("amqp", self_.amqp_listen, http::Server::Transport::kPlain));
   SEGUE_RETURN_IF_ERROR(
@@ -109,10 +111,8 @@ Status RouterProcess::start() {
 
 Status RouterProcess::load_certificate(const ClusterConfig& config) {
   if (!self_.uses_tls()) return {};
-  SEGUE_ASSIGN_OR_RETURN(certificate,
-                         http::load_certificate(config.http.certificate_file, config.http.key_file,
-                                                config.amqp.client_ca_file));
-  http_.set_certificate(certificate);
+  SEGUE_ASSIGN_OR_RETURN(certificate, http::load_certificate(config));
+  http_.set_certificate(certificate, MemoryShares{self_.memory_limit}.handshake_bytes());
   log_.info("certificate_loaded", {{"file", config.http.certificate_file}});
   return {};
 }
@@ -120,10 +120,8 @@ Status RouterProcess::load_certificate(const ClusterConfig& config) {
 Status RouterProcess::listen_for_amqp(const char* listener, const std::string& address,
                                       http::Server::Transport transport) {
   if (address.empty()) return {};
-  using Wanted = http::Server::ClientCertificate;
-  const Wanted wanted = config_.amqp.client_ca_file.empty()       ? Wanted::kIgnored
-                        : config_.amqp.require_client_certificate ? Wanted::kRequired
-                                                                  : Wanted::kOptional;
+  const auto wanted = config_.amqp.require_client_certificate ? http::ClientCertificate::kRequired
+                                                              : http::ClientCertificate::kOptional;
   const auto handler = [this](http::StreamEvent event) {
     mailbox_.post([this, posted = std::move(event)]() mutable { router_.on_amqp_event(posted); });
   };
@@ -192,6 +190,7 @@ bool RouterProcess::run_iteration() {
 Status RouterProcess::reload(const ClusterConfig& config) {
   // Only this step can fail, so it comes first.
   SEGUE_RETURN_IF_ERROR(load_certificate(config));
+  http_.set_trusted_proxies(http::TrustedProxies(config.security.trusted_proxies));
   management_.reload(config);
   clients_.set_keys(config.security.router_keys);
   router_.set_limits(config);

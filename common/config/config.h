@@ -151,6 +151,7 @@ struct SecurityConfig {
   std::string client_keys_file;
   bool require_login = false;
   bool insecure = false;
+  std::vector<std::string> trusted_proxies;  // addresses and CIDR ranges
 
   // load_server_config() reads these from the files above.
   CurveKeys cluster_keys;  // for both ends of a link to a node
@@ -161,6 +162,7 @@ struct SecurityConfig {
 struct HttpConfig {
   std::string certificate_file;
   std::string key_file;
+  std::vector<std::string> ciphers;
   std::vector<std::string> allowed_hosts;
 };
 

@@ -7,6 +7,7 @@
 #include "common/base/ids.h"
 #include "common/config/config_problems.h"
 #include "common/config/config_values.h"
+#include "common/text/ip_address.h"
 
 namespace segue {
 namespace {
@@ -297,6 +298,11 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Allows listening beyond loopback without keys or require_login, and sending etcd's password "
      "unencrypted. Anyone who can reach an unprotected port can then take over the cluster.",
      SEGUE_FIELD(security.insecure)},
+    {"security.trusted_proxies", kNetworks, false, "", kNone, kNone, "",
+     "Load balancers that may report a client's address with the PROXY protocol or "
+     "X-Forwarded-For, "
+     "on the AMQP and HTTP listeners. By default there are none.",
+     SEGUE_FIELD(security.trusted_proxies)},
 
     {"http.certificate_file", kPath, false, "", kNone, kNone, "",
      "PEM certificate chain for https_listen and amqps_listen, relative to this file. By default "
@@ -305,6 +311,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"http.key_file", kPath, false, "", kNone, kNone, "",
      "PEM private key of that certificate, relative to this file. By default there is none.",
      SEGUE_FIELD(http.key_file)},
+    {"http.ciphers", kTexts, false, "", kNone, kNone, "",
+     "OpenSSL names of the ciphers for https_listen and amqps_listen, best first. Listing only TLS "
+     "1.3 ciphers turns TLS 1.2 off. By default TLS 1.2 uses ECDHE with AES-GCM or ChaCha20.",
+     SEGUE_FIELD(http.ciphers)},
     {"http.allowed_hosts", kHosts, false, "", kNone, kNone, "",
      "Host names by which browsers and tools may reach the management API, or '*' for any. By "
      "default only IP addresses, localhost and the hosts in the router's own addresses are "
@@ -429,6 +439,11 @@ Status check_plain_text(std::string_view text) {
   return refuse(fmt::format("at most {} bytes without control characters", kMaxText), text);
 }
 
+Status check_network(std::string_view text) {
+  if (IpNetwork::parse(text)) return Status::ok();
+  return refuse("an IP address, or a range such as 10.0.0.0/8", text);
+}
+
 Status append_text(Status checked, std::string_view text, const ConfigField& field) {
   if (checked.is_ok()) std::get<std::vector<std::string>*>(field)->emplace_back(text);
   return checked;
@@ -452,7 +467,10 @@ std::string_view unit_of(ConfigType type) {
       return "host name";
     case kUrls:
       return "URL";
+    case kNetworks:
+      return "IP address or CIDR range";
     case kText:
+    case kTexts:
     case kSecret:
       return "text";
     case kPath:
@@ -501,6 +519,10 @@ Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConf
       return append_text(check_path(text), text, field);
     case kHosts:
       return append_text(check_allowed_host(text), text, field);
+    case kNetworks:
+      return append_text(check_network(text), text, field);
+    case kTexts:
+      return append_text(check_plain_text(text), text, field);
     case kUrls:
       return append_text(check_server_url(text), text, field);
     case kSize:

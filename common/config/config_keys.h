@@ -18,10 +18,12 @@ enum class ConfigType {
   kId,
   kEndpoint,
   kListen,
-  kAddress,  // host:port of an HTTP listener
-  kHosts,    // a host name or a list of host names
-  kUrls,     // the URL of a server, or a list of such URLs
+  kAddress,   // host:port of an HTTP listener
+  kHosts,     // a host name or a list of host names
+  kUrls,      // the URL of a server, or a list of such URLs
+  kNetworks,  // an IP address or a CIDR range, or a list of them
   kText,
+  kTexts,   // a text or a list of texts
   kSecret,  // text that no message may contain
   kPath,
   kPaths,         // a path or a list of paths

@@ -30,7 +30,8 @@ bool is_section(std::string_view schema) {
 
 bool takes_list(const ConfigKey& key) {
   return key.type == ConfigType::kPaths || key.type == ConfigType::kHosts ||
-         key.type == ConfigType::kUrls;
+         key.type == ConfigType::kUrls || key.type == ConfigType::kNetworks ||
+         key.type == ConfigType::kTexts;
 }
 
 std::string list_schema(const std::string& schema) {

@@ -33,6 +33,11 @@ void ConnectionGuard::remove(Id id) {
   pending_.erase(id);
 }
 
+void ConnectionGuard::set_address(Id id, std::string address) {
+  const auto found = connections_.find(id);
+  if (found != connections_.end()) found->second.address = std::move(address);
+}
+
 void ConnectionGuard::on_message(Id id, std::uint64_t bytes) {
   const auto found = connections_.find(id);
   if (found == connections_.end()) return;

@@ -58,6 +58,8 @@ class ConnectionGuard {
   /// Registers a new connection. All other methods ignore ids that are not registered.
   void add(Id id, std::string address, TimePoint now);
   void remove(Id id);
+  /// Replaces the address of a proxy with that of its client.
+  void set_address(Id id, std::string address);
   /// Records that a message with `bytes` of content was read. May evict the connection.
   void on_message(Id id, std::uint64_t bytes);
   /// Lifts the limits that apply before login. Returns true for the connection's first login.

@@ -21,6 +21,7 @@ void AmqpServer::on_event(http::StreamEvent& event) {
     guard_.add(id, std::move(event.text), services_.time.now);
     return guard_.check(services_.time.now);
   }
+  if (event.type == http::StreamEvent::Type::kProxied) guard_.set_address(id, event.text);
   connections_.at(id).connection->on_stream_event(event);
 }
 

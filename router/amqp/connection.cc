@@ -51,8 +51,13 @@ void Connection::on_stream_event(http::StreamEvent& event) {
   } else if (event.type == Type::kWritten) {
     if (context_.replies_backed_up()) context_.runnable.merge(context_.sleeping);
     context_.written_bytes += event.bytes;
+  } else if (event.type == Type::kProxied) {
+    context_.client.credentials.address = std::move(event.text);
   } else if (event.type == Type::kSecured) {
     certificate_name_ = std::move(event.text);
+    verify_certificate_ = std::move(event.verify_certificate);
+  } else if (event.type == Type::kBadProxy) {
+    services_.log.warn("proxy_header_refused", {{"address", address()}, {"reason", event.text}});
   } else if (event.type == Type::kClosed) {
     if (!event.text.empty()) {
       services_.log.info("tls_handshake_failed", {{"address", address()}, {"reason", event.text}});
@@ -287,6 +292,8 @@ Status Connection::on_method(const Method& method) {
                                 in_quotes(context_.client.vhost)));
     }
     SEGUE_RETURN_IF_ERROR(services_.core.check_accepting());
+    // The certificate may have expired or lost its authority since the TLS handshake.
+    if (verify_certificate_) SEGUE_RETURN_IF_ERROR(std::exchange(verify_certificate_, nullptr)());
     enter(State::kOpening);
     if (authenticated_) log_in();
   } else if (is(kConnectionUpdateSecret, State::kOpen)) {

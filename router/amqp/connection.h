@@ -102,6 +102,7 @@ class Connection final : private SessionLink::Owner {
   FrameReader input_;
   Tuning tuning_;
   std::string certificate_name_;
+  std::function<Status()> verify_certificate_;
   std::set<std::uint32_t> blocked_shards_;
 
   State state_ = State::kAwaitingHeader;

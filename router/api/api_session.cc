@@ -30,6 +30,17 @@ class ApiSession::Output final : public SessionOutput {
   Output(const SessionCore& core, PostToRouter post, Opened opened)
       : core_(core), post_(std::move(post)), opened_(std::move(opened)) {}
 
+  /// Ends the session if `abandoned` is signalled before the session opens.
+  void cancel_login_on(const std::stop_token& abandoned, SessionId id) {
+    cancellation_.emplace(abandoned, [post = post_, id] {
+      post([id](SessionCore& core) {
+        Session* const session = core.find(id);
+        if (session == nullptr || session->open()) return;
+        session->drop(Status(Code::kConnectionForced, "the connection ended during the login"));
+      });
+    });
+  }
+
   void on_opened(const Session& session) override {
     std::exchange(opened_, nullptr)(std::shared_ptr<ApiSession>(
         new ApiSession(session, core_.is_administrator(session), post_, channel_)));
@@ -54,6 +65,7 @@ class ApiSession::Output final : public SessionOutput {
   const SessionCore& core_;
   const PostToRouter post_;
   Opened opened_;
+  std::optional<std::stop_callback<std::function<void()>>> cancellation_;
   const std::shared_ptr<Channel> channel_ = std::make_shared<Channel>();
 };
 
@@ -62,16 +74,17 @@ Status status_of(const v1::Error& error) {
 }
 
 void ApiSession::open(SessionCore& core, PostToRouter post, Credentials credentials,
-                      Opened opened) {
+                      const std::stop_token& abandoned, Opened opened) {
   if (const Status accepting = core.check_accepting(); !accepting) return opened(accepting);
   Session::Identity identity;
   identity.protocol = "http";
   identity.client_name = "management API";
   identity.address = credentials.address;
   identity.management = true;
-  Session& session =
-      core.create(std::move(identity), false,
-                  std::make_unique<Output>(core, std::move(post), std::move(opened)));
+  auto owned = std::make_unique<Output>(core, std::move(post), std::move(opened));
+  Output& output = *owned;
+  Session& session = core.create(std::move(identity), false, std::move(owned));
+  output.cancel_login_on(abandoned, session.id());
   core.log_in(session, std::move(credentials), {});
 }
 

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,8 +44,10 @@ class ApiSession {
     std::uint64_t remaining = 0;  // ready messages after this one
   };
 
-  /// Logs in, and then calls `opened` once. Both happen on the event loop thread.
-  static void open(SessionCore& core, PostToRouter post, Credentials credentials, Opened opened);
+  /// Logs in, and then calls `opened` once. Both happen on the event loop thread. The login fails
+  /// early if `abandoned` is signalled.
+  static void open(SessionCore& core, PostToRouter post, Credentials credentials,
+                   const std::stop_token& abandoned, Opened opened);
   ~ApiSession();
 
   /// Returns the user's name, or "" if the cluster has no users.

@@ -26,15 +26,15 @@ Result<std::uint64_t> Call::number(std::string_view name, std::uint64_t fallback
 }
 
 Result<JsonValue> Call::body() const {
-  if (request.body.empty()) return JsonValue::object();
+  if (raw_body.empty()) return JsonValue::object();
   // A value takes this much in the parsed document and in the messages that are built from it.
   constexpr std::size_t kBytesPerValue = 256;
   const auto values = std::ranges::count_if(
-      request.body, [](char letter) { return letter == ',' || letter == '[' || letter == '{'; });
+      raw_body, [](char letter) { return letter == ',' || letter == '[' || letter == '{'; });
   SEGUE_RETURN_IF_ERROR(
-      memory.add(4 * request.body.size() + kBytesPerValue * static_cast<std::size_t>(values),
+      memory.add(3 * raw_body.size() + kBytesPerValue * static_cast<std::size_t>(values),
                  "send a smaller body (`segue definitions import` has no such limit)"));
-  SEGUE_ASSIGN_OR_RETURN(document, parse_json(request.body));
+  SEGUE_ASSIGN_OR_RETURN(document, parse_json(raw_body));
   if (!document.is_object()) return bad_request("the body must be a JSON object");
   for (const char* name : {"durable", "auto_delete", "internal", "exclusive", "tracing", "count",
                            "truncate", "priority"}) {

@@ -10,7 +10,7 @@
 #include "common/text/json_output.h"
 #include "http/message.h"
 #include "router/api/api_session.h"
-#include "router/api/memory_charge.h"
+#include "router/api/request_budget.h"
 #include "router/api/url.h"
 
 namespace segue::router::api {
@@ -20,13 +20,14 @@ struct Call {
   using Parameters = std::map<std::string, std::string, std::less<>>;
 
   const http::Request& request;
+  const std::string& raw_body;
   const Url& url;
   /// The values of the placeholders in the route's path.
   const Parameters& parameters;
   /// Starts in the virtual host that the path names as {vhost}, if any.
   ApiSession& session;
-  /// Covers whatever the handler accumulates.
-  MemoryCharge& memory;
+  /// Covers the raw body, and whatever the handler accumulates.
+  RequestBudget::Charge& memory;
 
   bool has(std::string_view parameter) const { return parameters.contains(parameter); }
   /// Returns a path parameter, or "" if the route has none by that name.

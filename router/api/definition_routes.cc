@@ -183,7 +183,7 @@ Reply import_definitions(Call& call) {
   if (call.has("vhost")) options.vhost = call["vhost"];
   // Reading can hash passwords, so first make sure that the caller is an administrator.
   SEGUE_RETURN_IF_ERROR(each_user(call.session, "", [](const auto&) { return Status(); }));
-  SEGUE_ASSIGN_OR_RETURN(read, read_definitions(call.request.body, options));
+  SEGUE_ASSIGN_OR_RETURN(read, read_definitions(call.raw_body, options));
   if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
   std::vector<DefinedObject> objects = objects_of(read.definitions, options.vhost);
   if (call.has("vhost")) {

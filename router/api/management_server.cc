@@ -74,15 +74,19 @@ struct ManagementServer::Job {
   Url url;
   RouteTable::Match match;
   http::Respond respond;
-  std::chrono::steady_clock::time_point arrival = std::chrono::steady_clock::now();
+  // Set after the login.
+  std::shared_ptr<ApiSession> session = {};
+  std::shared_ptr<RequestBudget::Charge> memory = {};
+  std::string body = {};
+  std::chrono::steady_clock::time_point dispatched_at = {};
 };
 
 ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log)
     : self_(self),
       post_(std::move(post)),
       log_(log),
-      budget_(std::make_shared<std::atomic<std::int64_t>>(
-          MemoryShares{self.memory_limit}.api_bytes())) {}
+      budget_(std::make_shared<RequestBudget>(kMaxConnections,
+                                              MemoryShares{self.memory_limit}.api_bytes())) {}
 
 Status ManagementServer::start(const ClusterConfig& config, http::Server& server) {
   server_ = &server;
@@ -111,8 +115,7 @@ Status ManagementServer::listen(const char* listener, const std::string& address
   if (address.empty()) return {};
   http::Limits limits;
   limits.max_connections = kMaxConnections;
-  limits.max_body_bytes = limits.max_buffered_bytes =
-      MemoryShares{self_.memory_limit}.upload_bytes();
+  limits.max_body_bytes = MemoryShares{self_.memory_limit}.upload_bytes();
   const auto handler = [this](http::Request request, http::Respond respond) {
     handle(std::move(request), [send = std::move(respond)](http::Response response) {
       response.headers.insert(response.headers.begin(),
@@ -163,7 +166,7 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
                           const Result<std::shared_ptr<ApiSession>>& session) {
     const Status& failure = session.status();
     if (session) {
-      dispatch(job, *session);
+      receive_body(job, *session);
     } else if (failure.code() == Code::kAccessRefused) {
       job->respond(refuse_login(
           job->request, anonymous ? "log in with Basic authentication" : failure.message()));
@@ -171,30 +174,53 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
       job->respond(response_of(failure));
     }
   };
-  post_([this, opened, login = std::move(credentials)](SessionCore& core) {
-    ApiSession::open(core, post_, login, opened);
+  post_([this, job, opened, login = std::move(credentials)](SessionCore& core) {
+    if (job->request.abandoned.stop_requested()) return;
+    ApiSession::open(core, post_, login, job->request.abandoned, opened);
   });
 }
 
-void ManagementServer::dispatch(const std::shared_ptr<Job>& job,
-                                std::shared_ptr<ApiSession> session) {
+void ManagementServer::receive_body(const std::shared_ptr<Job>& job,
+                                    std::shared_ptr<ApiSession> session) {
+  const auto admitted = budget_->admit(session->user(), session->is_administrator());
+  if (!admitted) return job->respond(response_of(admitted.status()));
+  job->session = std::move(session);
+  job->memory = *admitted;
+  job->request.accept({[job](std::size_t bytes) {
+                         return bytes == 0 ? Status()
+                                           : job->memory->add(bytes, "send less at once");
+                       },
+                       [this, job](std::string body) {
+                         job->body = std::move(body);
+                         dispatch(job);
+                       }});
+}
+
+void ManagementServer::dispatch(const std::shared_ptr<Job>& job) {
   WorkerPool& workers = job->match.route->has_messages ? message_workers_
                         : job->request.method == "GET" ? read_workers_
                                                        : change_workers_;
-  workers.post([job, held = std::move(session), memory = std::make_shared<MemoryCharge>(budget_)] {
-    http::Response response = run(*job, *held, *memory);
+  job->dispatched_at = std::chrono::steady_clock::now();
+  const auto reservation =
+      std::make_shared<std::pair<std::shared_ptr<void>, std::shared_ptr<void>>>(job->memory,
+                                                                                in_progress_);
+  workers.post(job->session->user(), [job, reservation] {
+    if (job->request.abandoned.stop_requested()) return;
+    http::Response response = run(*job);
     // The handler may have removed messages, so its response must not be refused for its size.
-    memory->set(response.body.capacity());
-    response.reservation = memory;
+    response.body.shrink_to_fit();
+    job->memory->set(response.body.capacity());
+    response.reservation = reservation;
     job->respond(std::move(response));
   });
 }
 
-http::Response ManagementServer::run(const Job& job, ApiSession& session, MemoryCharge& memory) {
-  if (std::chrono::steady_clock::now() - job.arrival > kMaxWaitForWorker) {
+http::Response ManagementServer::run(const Job& job) {
+  if (std::chrono::steady_clock::now() - job.dispatched_at > kMaxWaitForWorker) {
     return http::error_response(503, "the API is busy with other requests; retry later");
   }
-  Call call{job.request, job.url, job.match.parameters, session, memory};
+  ApiSession& session = *job.session;
+  Call call{job.request, job.body, job.url, job.match.parameters, session, *job.memory};
   if (call.has("vhost")) {
     const Status entered =
         call["vhost"].empty() ? not_found("virtual host", "") : session.enter(call["vhost"]);

@@ -9,7 +9,7 @@
 #include "common/process/logging.h"
 #include "http/server.h"
 #include "router/api/api_session.h"
-#include "router/api/memory_charge.h"
+#include "router/api/request_budget.h"
 #include "router/api/route_table.h"
 #include "router/api/worker_pool.h"
 
@@ -18,8 +18,9 @@ namespace segue::router::api {
 /// Serves the management API and the web console.
 ///
 /// A request passes through three threads. The HTTP thread checks its origin and finds its route.
-/// The router's event loop logs the user in. A worker then runs the handler, which builds the JSON,
-/// and leaves only bounded steps to the event loop.
+/// The router's event loop logs the user in, after which the HTTP thread receives the body. A
+/// worker then runs the handler, which builds the JSON, and leaves only bounded steps to the event
+/// loop.
 ///
 /// Destroy the http::Server first, and close the router's sessions before that.
 class ManagementServer {
@@ -35,8 +36,8 @@ class ManagementServer {
   Status start(const ClusterConfig& config, http::Server& server);
   /// Applies the allowed hosts.
   void reload(const ClusterConfig& config);
-  /// Returns true if every request that has logged in has sent its response.
-  bool idle() const { return budget_.use_count() == 1; }
+  /// Returns true if every complete request that has logged in has sent its response.
+  bool idle() const { return in_progress_.use_count() == 1; }
 
  private:
   struct Job;
@@ -46,16 +47,19 @@ class ManagementServer {
   void handle(http::Request request, const http::Respond& respond);
   bool accepts_host(const http::Request& request);
   void log_in(const std::shared_ptr<Job>& job, Credentials credentials);
-  void dispatch(const std::shared_ptr<Job>& job, std::shared_ptr<ApiSession> session);
-  static http::Response run(const Job& job, ApiSession& session, MemoryCharge& memory);
+  void receive_body(const std::shared_ptr<Job>& job, std::shared_ptr<ApiSession> session);
+  void dispatch(const std::shared_ptr<Job>& job);
+  static http::Response run(const Job& job);
 
   const RouterConfig& self_;
   const PostToRouter post_;
   Logger& log_;
   http::Server* server_ = nullptr;
   const RouteTable routes_;
-  const MemoryCharge::Budget budget_;  // each request in progress holds one reference
-  std::mutex hosts_mutex_;             // protects hosts_, which reload() replaces
+  const std::shared_ptr<RequestBudget> budget_;
+  // Each request holds one reference from its dispatch until its response has been sent.
+  const std::shared_ptr<bool> in_progress_ = std::make_shared<bool>();
+  std::mutex hosts_mutex_;  // protects hosts_, which reload() replaces
   std::vector<std::string> hosts_;
   // Changes and messages can wait long for a node that is down, so each kind of request has its own
   // workers. Each message worker can also hold a few copies of one message outside the budget.

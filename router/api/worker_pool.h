@@ -1,26 +1,29 @@
 #pragma once
 
+#include <algorithm>
 #include <condition_variable>
 #include <deque>
 #include <functional>
 #include <mutex>
+#include <set>
+#include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
 namespace segue::router::api {
 
-/// Runs tasks that may block, on threads that start on demand. The caller bounds the number of
-/// waiting tasks. Thread-safe.
+/// Runs tasks that may block, on threads that start on demand. A free thread serves the user who
+/// occupies the fewest. The caller bounds the number of waiting tasks. Thread-safe.
 class WorkerPool {
  public:
   explicit WorkerPool(std::size_t max_threads) : max_threads_(max_threads) {}
   /// Waits until all tasks have run.
   ~WorkerPool() = default;
 
-  void post(std::function<void()> task) {
+  void post(std::string user, std::function<void()> work) {
     const std::lock_guard lock(mutex_);
-    tasks_.push_back(std::move(task));
+    tasks_.push_back({std::move(user), std::move(work)});
     if (tasks_.size() > idle_ && threads_.size() < max_threads_) {
       threads_.emplace_back([this](const std::stop_token& stop) { run(stop); });
     }
@@ -28,24 +31,34 @@ class WorkerPool {
   }
 
  private:
+  struct Task {
+    std::string user;
+    std::function<void()> work;
+  };
+
   void run(const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
     while (true) {
       ++idle_;
       if (!changed_.wait(lock, stop, [this] { return !tasks_.empty(); })) return;
       --idle_;
-      std::function<void()> task = std::move(tasks_.front());
-      tasks_.pop_front();
+      const auto next = std::ranges::min_element(
+          tasks_, {}, [this](const Task& task) { return served_.count(task.user); });
+      const auto user = served_.insert(next->user);
+      std::function<void()> work = std::move(next->work);
+      tasks_.erase(next);
       lock.unlock();
-      std::exchange(task, nullptr)();
+      std::exchange(work, nullptr)();
       lock.lock();
+      served_.erase(user);
     }
   }
 
   const std::size_t max_threads_;
   std::mutex mutex_;  // protects the members below
   std::condition_variable_any changed_;
-  std::deque<std::function<void()>> tasks_;
+  std::deque<Task> tasks_;
+  std::multiset<std::string> served_;  // the user of each running task
   std::size_t idle_ = 0;
   std::vector<std::jthread> threads_;
 };

@@ -22,12 +22,14 @@ struct MemoryShares {
   std::uint64_t fan_out_bytes() const { return limit / 4; }
   /// The publishes of one AMQP transaction.
   std::uint64_t transaction_bytes() const { return limit / 4; }
-  /// The memory for the management API's parsed requests and its responses.
+  /// The memory for the management API's requests and responses.
   std::uint64_t api_bytes() const { return limit / 4; }
-  /// The request bodies that one HTTP listener buffers.
+  /// The body of one HTTP request.
   std::uint64_t upload_bytes() const { return limit / 16; }
   /// The password hashes that may be computed at once. Each takes 19 MiB.
   std::uint64_t password_hashes() const { return limit / (128 << 20); }
+  /// The memory for all unfinished TLS handshakes.
+  std::uint64_t handshake_bytes() const { return limit / 8; }
   /// The Protobuf fields in one frame. A parsed field takes up to about 100 bytes.
   std::uint64_t frame_fields() const { return limit / 512; }
   /// The number of sessions. A connection takes 40 KiB at first, and about 85 KiB once it has been

@@ -11,6 +11,8 @@
 #include <memory>
 #include <optional>
 
+#include "tests/fakes/eventually.h"
+
 namespace segue::http {
 namespace {
 
@@ -50,13 +52,24 @@ class Client {
   const int fd_ = ::socket(AF_INET, SOCK_STREAM, 0);
 };
 
-/// A server that answers "/" at once, and hands the first request for "/hold" to the test.
+/// A server that accepts the first request for "/hold", and hands it to the test. It leaves the
+/// first request for "/login" unanswered, and answers all others at once.
 class HttpServer : public testing::Test {
  protected:
   std::string listen(const Limits& limits) {
-    return *server_->listen("127.0.0.1:0", limits, [this](const Request& request, Respond respond) {
-      request.target == "/hold" ? held_.set_value(std::move(respond)) : respond({200, "ok"});
-    });
+    return *server_->listen("127.0.0.1:0", limits,
+                            [this](const Request& request, const Respond& respond) {
+                              if (request.target == "/login") {
+                                abandoned_ = request.abandoned;
+                                return held_.set_value(respond);
+                              }
+                              if (request.target != "/hold") return respond({200, "ok"});
+                              request.accept({[](std::size_t) { return Status(); },
+                                              [this, respond](const std::string& body) {
+                                                body_bytes_ = body.size();
+                                                held_.set_value(respond);
+                                              }});
+                            });
   }
   Respond held() {
     std::future<Respond> future = held_.get_future();
@@ -69,6 +82,9 @@ class HttpServer : public testing::Test {
   }
 
   std::promise<Respond> held_;
+  // Both are set before held_.
+  std::stop_token abandoned_;
+  std::size_t body_bytes_ = 0;
   std::optional<Server> server_{std::in_place};
 };
 
@@ -92,16 +108,36 @@ TEST_F(HttpServer, KeepsARequestInProgressWhenFull) {
   EXPECT_THAT(first.read_all(), EndsWith("first"));
 }
 
-TEST_F(HttpServer, LargeBodiesShareABudget) {
-  const std::string address =
-      listen({.max_body_bytes = kLargeBody, .max_buffered_bytes = kLargeBody});
-  Client first(address, post("/hold", kLargeBody));
-  const Respond respond = held();
-  EXPECT_THAT(Client(address, post("/", kLargeBody)).read_all(), StartsWith("HTTP/1.1 503"));
-  EXPECT_THAT(Client(address, post("/", 1000)).read_all(), EndsWith("ok"));
-  respond({200, "first"});
-  EXPECT_THAT(first.read_all(), EndsWith("first"));
-  EXPECT_THAT(Client(address, post("/", kLargeBody)).read_all(), EndsWith("ok"));
+TEST_F(HttpServer, ReplacesAWaitingLoginWhenFull) {
+  const std::string address = listen({.max_connections = 1});
+  Client first(address, post("/login"));
+  held();
+  EXPECT_THAT(Client(address, post("/")).read_all(), EndsWith("ok"));
+  EXPECT_EQ(first.read_all(), "");
+  EXPECT_TRUE(abandoned_.stop_requested());
+}
+
+TEST_F(HttpServer, AbandonsTheRequestOfAClosedConnection) {
+  {
+    const Client client(listen({}), post("/login"));
+    held();
+    EXPECT_FALSE(abandoned_.stop_requested());
+  }
+  EXPECT_TRUE(eventually([&] { return abandoned_.stop_requested(); }));
+}
+
+TEST_F(HttpServer, ReadsALargeBodyOnlyForAnAcceptedRequest) {
+  const std::string address = listen({.max_body_bytes = kLargeBody});
+  const std::string announced = "POST / HTTP/1.1\r\nContent-Length: 100000\r\n\r\n";
+  EXPECT_THAT(Client(address, announced).read_all(), EndsWith("ok"));
+  const Client accepted(address, post("/hold", kLargeBody));
+  held();
+  EXPECT_EQ(body_bytes_, kLargeBody);
+}
+
+TEST_F(HttpServer, ClosesAConnectionThatStallsInItsProxyHeader) {
+  server_->set_trusted_proxies(TrustedProxies({"127.0.0.1"}));
+  EXPECT_EQ(Client(listen({.io_timeout = milliseconds(20)}), "PROXY TCP4").read_all(), "");
 }
 
 TEST_F(HttpServer, ResponseAfterShutdownIsDropped) {

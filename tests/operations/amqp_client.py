@@ -46,12 +46,13 @@ class Closed(Exception):
 
 
 class Connection:
-    """With `open_now`, logs in and opens the virtual host. `tls` is an SSLContext."""
+    """With `open_now`, logs in and opens the virtual host. `tls` is an SSLContext, and `preamble` precedes it."""
 
-    def __init__(self, address, open_now=True, tls=None, **handshake):
+    def __init__(self, address, open_now=True, tls=None, preamble=b"", **handshake):
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), TIMEOUT)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.socket.sendall(preamble)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.input = self.socket.makefile("rb")
