@@ -115,6 +115,7 @@ expect_refusal 'exceeds shards' render --set nodes.replicas=33
 for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,networkPolicy.monitoring=null \
   amqp.plain=false \
   'image.pullSecrets={registry},secret.clientKeys=clients.pub,nodes.storage.className=fast,service.type=LoadBalancer' \
+  'service.type=NodePort,service.externalTrafficPolicy=Local,service.trustedProxies={10.0.9.0/24}' \
   'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a'; do
   render --set "$options" >"$work/rendered.yaml"
   quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml

@@ -89,6 +89,11 @@ topologySpread:
 service:
   type: ClusterIP
   annotations: {}
+  # With the type NodePort or LoadBalancer, Local preserves the addresses of external clients.
+  externalTrafficPolicy: Cluster
+  # Addresses and CIDR ranges of load balancers that send the PROXY protocol or X-Forwarded-For.
+  # See docs/how-to/use-a-load-balancer.md.
+  trustedProxies: []
 
 amqp:
   # Serves AMQP without TLS on port 5672 of the Service. Passwords then cross the network in clear.

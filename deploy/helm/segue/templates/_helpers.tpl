@@ -54,6 +54,9 @@ storage:
   backup_directory: /backup
 security:
   require_login: true
+  {{- with .Values.service.trustedProxies }}
+  trusted_proxies: {{ toJson . }}
+  {{- end }}
   cluster_key_file:
     {{- range .Values.secret.clusterKeys }}
     - /etc/segue/secrets/{{ . }}
