@@ -156,6 +156,9 @@ void Connection::on_session_opened() {
     if (state_ == State::kAuthenticating) send_tune();
     if (state_ == State::kOpening) log_in();
   } else if (state_ == State::kOpening) {
+    // The certificate may have expired or lost its authority since the TLS handshake.
+    const Status valid = verify_certificate_ ? std::exchange(verify_certificate_, {})() : Status();
+    if (!valid) return context_.fail(valid, MethodId::kConnectionOpen);
     context_.client.credentials.password.clear();
     context_.output.method(0, MethodId::kConnectionOpenOk, {""});
     has_opened_ = true;
@@ -292,8 +295,6 @@ Status Connection::on_method(const Method& method) {
                                 in_quotes(context_.client.vhost)));
     }
     SEGUE_RETURN_IF_ERROR(services_.core.check_accepting());
-    // The certificate may have expired or lost its authority since the TLS handshake.
-    if (verify_certificate_) SEGUE_RETURN_IF_ERROR(std::exchange(verify_certificate_, nullptr)());
     enter(State::kOpening);
     if (authenticated_) log_in();
   } else if (is(kConnectionUpdateSecret, State::kOpen)) {
