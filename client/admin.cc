@@ -516,6 +516,8 @@ std::future<Status> Admin::set_policy_async(const PolicyDescription& policy) {
   wire->set_pattern(policy.pattern);
   wire->set_apply_to(policy.apply_to);
   wire->set_priority(policy.priority);
+  wire->set_no_inherit(!policy.inherit);
+  wire->set_is_operator(policy.is_operator);
   to_wire(policy.definition, wire->mutable_definition());
   return send_request(core_, std::move(request));
 }
@@ -524,36 +526,44 @@ Status Admin::set_policy(const PolicyDescription& policy) {
   return wait<void>(core_, [&] { return set_policy_async(policy); });
 }
 
-std::future<Status> Admin::delete_policy_async(const std::string& name) {
+std::future<Status> Admin::delete_policy_async(const std::string& name, bool is_operator) {
   v1::Request request;
   request.mutable_delete_policy()->set_name(name);
+  request.mutable_delete_policy()->set_is_operator(is_operator);
   return send_request(core_, std::move(request));
 }
 
-Status Admin::delete_policy(const std::string& name) {
-  return wait<void>(core_, [&] { return delete_policy_async(name); });
+Status Admin::delete_policy(const std::string& name, bool is_operator) {
+  return wait<void>(core_, [&] { return delete_policy_async(name, is_operator); });
 }
 
 std::future<Result<Admin::PolicyPage>> Admin::list_policies_async(const ListOptions& options) {
   v1::Request request;
   request.mutable_list_policies()->set_after(options.after);
   request.mutable_list_policies()->set_limit(options.limit);
-  return send_request<PolicyPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
-    PolicyPage page;
-    for (const auto& policy : reply.list_policies_ok().policies()) {
-      page.policies.push_back(from_wire(policy));
-    }
-    page.more = reply.list_policies_ok().more();
-    return page;
-  });
+  request.mutable_list_policies()->set_is_operator(options.operator_policies);
+  return send_request<PolicyPage>(core_, std::move(request), true,
+                                  [options](const v1::Reply& reply) {
+                                    PolicyPage page;
+                                    for (const auto& policy : reply.list_policies_ok().policies()) {
+                                      // An older router answers a request for operator policies
+                                      // with the ordinary ones.
+                                      if (policy.is_operator() != options.operator_policies)
+                                        continue;
+                                      page.policies.push_back(from_wire(policy));
+                                    }
+                                    page.more = reply.list_policies_ok().more();
+                                    return page;
+                                  });
 }
 
 Result<Admin::PolicyPage> Admin::list_policies(const ListOptions& options) {
   return wait<PolicyPage>(core_, [&] { return list_policies_async(options); });
 }
 
-Result<std::vector<PolicyDescription>> Admin::list_all_policies() {
-  return all_pages(*this, &Admin::list_policies, &PolicyPage::policies);
+Result<std::vector<PolicyDescription>> Admin::list_all_policies(bool is_operator) {
+  return all_pages(*this, &Admin::list_policies, &PolicyPage::policies,
+                   {.after = {}, .operator_policies = is_operator});
 }
 
 // ---- users and permissions

@@ -229,8 +229,13 @@ QueueDescription from_wire(const v1::QueueDescription& wire) {
 }
 
 PolicyDescription from_wire(const v1::PolicyDefinition& wire) {
-  return {wire.name(), wire.pattern(), wire.apply_to(), wire.priority(),
-          from_wire(wire.definition())};
+  return {wire.name(),
+          wire.pattern(),
+          wire.apply_to(),
+          wire.priority(),
+          from_wire(wire.definition()),
+          !wire.no_inherit(),
+          wire.is_operator()};
 }
 
 ExchangeDescription from_wire(const v1::ExchangeDescription& wire) {

@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
 #include "node/base/status_error.h"
 #include "node/catalog/carried_log.h"
 
@@ -18,6 +20,18 @@ void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   parts_.mover.incoming().forget(peer);
   parts_.replicator.on_peer_lost(peer);
   parts_.catalog.on_peer_lost(peer, identity);
+}
+
+bool PeerDispatch::prepare(const v1::PeerFrame& frame) {
+  LocalQueues& queues = parts_.catalog.local_queues();
+  if (!queues.has_stale_queues()) return true;
+  const auto ready = [&](const auto& use) { return queues.try_catch_up(QueueId{use.queue_id()}); };
+  return std::ranges::all_of(
+             frame.publishes().publishes(),
+             [&](const auto& publish) { return std::ranges::all_of(publish.targets(), ready); }) &&
+         std::ranges::all_of(frame.consumers().commands(),
+                             [&](const auto& command) { return ready(command.subscribe()); }) &&
+         std::ranges::all_of(frame.queue_requests().requests(), ready);
 }
 
 Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) {

@@ -83,10 +83,13 @@ client::Status add_definitions(client::Connection& connection, const std::string
     definition.set_routing_key(binding.routing_key);
     client::to_wire(binding.arguments, definition.mutable_arguments());
   }
-  auto policies = connection.admin().list_all_policies();
-  if (!policies) return policies.error();
-  for (const client::PolicyDescription& policy : *policies) {
-    to.policies[{vhost, policy.name}] = policy_definition(policy, vhost);
+  for (const bool is_operator : {false, true}) {
+    auto policies = connection.admin().list_all_policies(is_operator);
+    if (!policies) return policies.error();
+    for (const client::PolicyDescription& policy : *policies) {
+      (is_operator ? to.operator_policies : to.policies)[{vhost, policy.name}] =
+          policy_definition(policy, vhost);
+    }
   }
   return {};
 }
@@ -99,6 +102,8 @@ v1::PolicyDefinition policy_definition(const client::PolicyDescription& policy,
   definition.set_pattern(policy.pattern);
   definition.set_apply_to(policy.apply_to);
   definition.set_priority(policy.priority);
+  definition.set_no_inherit(!policy.inherit);
+  definition.set_is_operator(policy.is_operator);
   client::to_wire(policy.definition, definition.mutable_definition());
   return definition;
 }

@@ -6,7 +6,8 @@ namespace segue::cli {
 
 void write_policy(JsonWriter& json, const client::PolicyDescription& policy) {
   json.begin_object().field("name", policy.name).field("pattern", policy.pattern);
-  json.field("apply_to", policy.apply_to).field("priority", policy.priority).key("definition");
+  json.field("apply_to", policy.apply_to).field("priority", policy.priority);
+  json.field("inherit", policy.inherit).key("definition");
   write_table(json, policy.definition);
   json.end_object();
 }

@@ -82,10 +82,9 @@ Alternate alternate_of(const client::ExchangeDescription& exchange, const Polici
     const auto* name = own->second.as<std::string>();
     return {name == nullptr ? "" : *name, "argument"};
   }
-  const Policies::Value setting =
-      policies.value_of(Policies::Target::kExchange, kDefaultVhost, exchange.name, key);
-  if (setting.value == nullptr) return {};
-  return {setting.value->string_value(), "policy " + std::string(setting.policy)};
+  const Policies::Alternate found = policies.alternate_of(kDefaultVhost, exchange.name);
+  return {std::string(found.exchange),
+          fmt::format("{}policy {}", found.undecided ? "undecided " : "", found.policy)};
 }
 
 class ExchangeList final : public SessionCommand {

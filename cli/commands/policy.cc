@@ -15,6 +15,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
+#include "common/catalog/policies.h"
 #include "common/config/config_problems.h"
 #include "common/text/json_output.h"
 
@@ -30,20 +31,24 @@ constexpr const char* kSetHelp =
     "expires, max-length, max-length-bytes, overflow, dead-letter-exchange, "
     "dead-letter-routing-key, delivery-limit and consumer-timeout. Exchanges support "
     "alternate-exchange.\n\n"
-    "If several policies match, each key comes from the highest-priority policy that sets it. A "
-    "queue argument overrides a policy, except for limits, where the lower value applies. `segue "
-    "queue show` prints the effective settings and their sources.\n\n"
+    "If several policies match, only the one with the highest priority applies. With --inherit, it "
+    "takes the keys that it lacks from the next one. A queue argument overrides a policy, except "
+    "for limits, where the lower value applies. An operator policy (--operator) caps the limits of "
+    "queues on top of their ordinary policy. `segue queue show` prints the effective settings and "
+    "their sources.\n\n"
     "Examples:\n"
     "  segue policy set short --pattern '^tmp\\.' message-ttl=60000 expires=3600000\n"
     "  segue policy set bounded --pattern . --apply-to queues --priority -1 max-length=1000000\n"
+    "  segue policy set cap --operator --pattern '^(?!audit)' max-length-bytes=1000000000\n"
     "  segue policy set dead --pattern '^orders' --definition "
     "'{\"dead-letter-exchange\":\"dlx\"}'\n"
     "  segue policy set caught --pattern '^events$' --apply-to exchanges alternate-exchange=lost\n";
 
 /// Returns the policy called `name`, or nullopt if it does not exist.
 client::Result<std::optional<client::PolicyDescription>> find_policy(client::Connection& connection,
-                                                                     const std::string& name) {
-  const auto policies = connection.admin().list_all_policies();
+                                                                     const std::string& name,
+                                                                     bool is_operator) {
+  const auto policies = connection.admin().list_all_policies(is_operator);
   if (!policies) return policies.error();
   for (const client::PolicyDescription& policy : *policies) {
     if (policy.name == name) return std::optional(policy);
@@ -81,27 +86,32 @@ class PolicySet final : public SessionCommand {
                        {"KEY=VALUE", "a setting; VALUE is an integer or a string", false});
     options.text(policy_.pattern,
                  {"pattern", 0, "RE", "a regular expression that selects names (required)"});
-    options.custom({"priority", 0, "N", "higher priorities override lower ones (default: 0)"},
+    options.custom({"priority", 0, "N", "the highest matching policy applies (default: 0)"},
                    [this](std::string_view text) { return set_priority(text); });
-    options.choice(policy_.apply_to,
-                   {"apply-to", 0, "WHAT", "queues, exchanges or all (default: all)"},
-                   {"queues", "exchanges", "all"});
+    options.choice(
+        policy_.apply_to,
+        {"apply-to", 0, "WHAT",
+         "queues, classic_queues, quorum_queues, streams, exchanges or all (default: all)"},
+        {std::begin(kApplyTo), std::end(kApplyTo)});
+    options.flag(policy_.inherit,
+                 {"inherit", 0, "", "take missing keys from the next lower matching policy"});
+    options.flag(policy_.is_operator, {"operator", 0, "", "set an operator policy"});
     options.custom({"definition", 0, "JSON", "the settings as a JSON object"},
                    [this](std::string_view text) { return set_definition(text); });
     options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto before = find_policy(connection, policy_.name);
+    const auto before = find_policy(connection, policy_.name, policy_.is_operator);
     if (!before)
       return report(console, fmt::format("look up policy '{}'", policy_.name), before.error());
     const auto status = connection.admin().set_policy(policy_);
     if (!status)
       return report(console, fmt::format("set policy '{}'", policy_.name), status.error());
-    const bool equal = *before && (*before)->pattern == policy_.pattern &&
-                       (*before)->apply_to == policy_.apply_to &&
-                       (*before)->priority == policy_.priority &&
-                       (*before)->definition == policy_.definition;
+    const bool equal =
+        *before && (*before)->pattern == policy_.pattern &&
+        (*before)->apply_to == policy_.apply_to && (*before)->priority == policy_.priority &&
+        (*before)->inherit == policy_.inherit && (*before)->definition == policy_.definition;
     print_outcome(console, json_, "policy", policy_.name,
                   !*before ? "created" : (equal ? "unchanged" : "replaced"));
     return kExitOk;
@@ -132,13 +142,14 @@ class PolicyDelete final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the policy's name"});
+    options.flag(is_operator_, {"operator", 0, "", "delete an operator policy"});
     options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto before = find_policy(connection, name_);
+    const auto before = find_policy(connection, name_, is_operator_);
     if (!before) return report(console, fmt::format("look up policy '{}'", name_), before.error());
-    const auto status = connection.admin().delete_policy(name_);
+    const auto status = connection.admin().delete_policy(name_, is_operator_);
     if (!status) return report(console, fmt::format("delete policy '{}'", name_), status.error());
     print_outcome(console, json_, "policy", name_, *before ? "deleted" : "absent");
     return kExitOk;
@@ -146,17 +157,19 @@ class PolicyDelete final : public SessionCommand {
 
  private:
   bool json_ = false;
+  bool is_operator_ = false;
   std::string name_;
 };
 
 class PolicyList final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
+    options.flag(is_operator_, {"operator", 0, "", "list the operator policies"});
     options.flag(json_, {"json", 0, "", "print a JSON array"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto policies = connection.admin().list_all_policies();
+    const auto policies = connection.admin().list_all_policies(is_operator_);
     if (!policies) return report(console, "list the policies", policies.error());
     if (json_) {
       JsonWriter json;
@@ -169,12 +182,13 @@ class PolicyList final : public SessionCommand {
                  {"PATTERN"},
                  {"APPLIES TO"},
                  {"PRIORITY", Table::Align::kRight},
+                 {"INHERITS"},
                  {"DEFINITION"}});
     for (const client::PolicyDescription& policy : *policies) {
       JsonWriter definition;
       write_table(definition, policy.definition);
       table.add({policy.name, policy.pattern, policy.apply_to, std::to_string(policy.priority),
-                 definition.take()});
+                 policy.inherit ? "yes" : "no", definition.take()});
     }
     console.write(table.text());
     return kExitOk;
@@ -182,6 +196,7 @@ class PolicyList final : public SessionCommand {
 
  private:
   bool json_ = false;
+  bool is_operator_ = false;
 };
 
 }  // namespace

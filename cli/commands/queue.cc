@@ -89,7 +89,10 @@ std::string policies_of(const client::QueueDescription& queue) {
   constexpr std::string_view kPolicy = "policy ";
   std::set<std::string> names;
   for (const client::EffectiveSetting& setting : queue.effective) {
-    if (setting.origin.starts_with(kPolicy)) names.insert(setting.origin.substr(kPolicy.size()));
+    if (setting.origin.starts_with(kPolicy))
+      names.insert(setting.origin.substr(kPolicy.size()));
+    else if (setting.origin.find(kPolicy) != std::string::npos)
+      names.insert(setting.origin);
   }
   std::string text;
   for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;

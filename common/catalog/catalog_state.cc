@@ -237,7 +237,8 @@ void CatalogState::apply_change(const v1::CatalogChange& change) {
       policies_.set(change.policy_set());
       break;
     case v1::CatalogChange::kPolicyDeleted:
-      policies_.erase(change.policy_deleted().vhost(), change.policy_deleted().name());
+      policies_.erase(change.policy_deleted().vhost(), change.policy_deleted().name(),
+                      change.policy_deleted().is_operator());
       break;
     case v1::CatalogChange::kVhostSet:
       set_vhost(change.vhost_set());

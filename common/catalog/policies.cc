@@ -2,50 +2,110 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 namespace segue {
+namespace {
+
+// The pattern steps times name bytes between two chances to pause. They take at most about 2 ms.
+constexpr std::size_t kWorkBetweenPauses = 100'000;
+
+/// Returns true if RabbitMQ's queues of this type accept a policy that has `key`.
+bool supports_policy_key(Policies::Target queue, std::string_view key) {
+  if (key == "queue-mode" || key == "queue-master-locator" || key.starts_with("ha-")) {
+    return queue == Policies::Target::kClassicQueue;
+  }
+  if (key == "delivery-limit" || key == "dead-letter-strategy" || key == "target-group-size" ||
+      key.starts_with("max-in-memory-")) {
+    return queue == Policies::Target::kQuorumQueue;
+  }
+  return key != "max-age" && key != "stream-max-segment-size-bytes" &&
+         key != "initial-cluster-size";
+}
+
+bool policy_applies_to(const v1::PolicyDefinition& policy, Policies::Target target) {
+  const std::string& to = policy.apply_to();
+  if (target == Policies::Target::kExchange) {
+    return !policy.is_operator() && (to == kApplyToAll || to == kApplyToExchanges);
+  }
+  const std::string_view type =
+      target == Policies::Target::kQuorumQueue ? kApplyToQuorumQueues : kApplyToClassicQueues;
+  if (to != kApplyToAll && to != kApplyToQueues && to != type) return false;
+  // As in RabbitMQ, one unsupported key makes the queue pass over the entire policy.
+  return !policy.no_inherit() || std::ranges::all_of(policy.definition(), [&](const auto& setting) {
+    return supports_policy_key(target, setting.first);
+  });
+}
+
+/// Returns true if `policy` has a key that the earlier policies of its kind lack, or is the first.
+bool adds_to(const std::vector<Policies::Shared>& earlier, const v1::PolicyDefinition& policy) {
+  if (earlier.empty() || earlier.back()->is_operator() != policy.is_operator()) return true;
+  return std::ranges::any_of(policy.definition(), [&](const auto& setting) {
+    return std::ranges::none_of(earlier, [&](const Policies::Shared& other) {
+      return other->is_operator() == policy.is_operator() &&
+             other->definition().contains(setting.first);
+    });
+  });
+}
+
+}  // namespace
 
 struct Policies::Policy {
-  v1::PolicyDefinition definition;
-  std::optional<Pattern> pattern;
+  explicit Policy(const v1::PolicyDefinition& from)
+      : definition(std::make_shared<v1::PolicyDefinition>(from)) {
+    Result<Pattern> compiled = Pattern::compile(from.pattern());
+    if (!compiled) return;
+    pattern = *std::move(compiled);
+    steps = static_cast<std::size_t>(pattern->steps());
+    for (const Target target : {Target::kClassicQueue, Target::kQuorumQueue, Target::kExchange}) {
+      if (policy_applies_to(from, target)) targets |= 1 << static_cast<int>(target);
+    }
+    const auto found = from.definition().find("alternate-exchange");
+    if (found != from.definition().end()) alternate = found->second.string_value();
+  }
 
-  std::uint64_t steps() const { return pattern ? static_cast<std::uint64_t>(pattern->steps()) : 0; }
+  bool applies_to(Target target) const { return (targets >> static_cast<int>(target) & 1) != 0; }
+
+  Shared definition;
+  std::optional<Pattern> pattern;
+  std::size_t steps = 0;
+  int targets = 0;  // one bit per Target; none without a pattern
+  std::optional<std::string> alternate;
 };
 
-bool Policies::applies_to(const v1::PolicyDefinition& definition, Target target) {
-  if (definition.apply_to() == kApplyToAll) return true;
-  return definition.apply_to() == (target == Target::kQueue ? kApplyToQueues : kApplyToExchanges);
-}
-
 void Policies::set(const v1::PolicyDefinition& definition) {
-  erase(definition.vhost(), definition.name());
-  auto policy = std::make_shared<Policy>();
-  policy->definition = definition;
-  if (Result<Pattern> pattern = Pattern::compile(definition.pattern()); pattern.is_ok()) {
-    policy->pattern = std::move(pattern).value();
-  }
-  const auto takes_precedence = [](const Shared& one, const Shared& other) {
-    const v1::PolicyDefinition& a = one->definition;
-    const v1::PolicyDefinition& b = other->definition;
+  erase(definition.vhost(), definition.name(), definition.is_operator());
+  auto policy = std::make_shared<const Policy>(definition);
+  const auto takes_precedence = [](const auto& one, const auto& other) {
+    const v1::PolicyDefinition& a = *one->definition;
+    const v1::PolicyDefinition& b = *other->definition;
+    if (a.is_operator() != b.is_operator()) return a.is_operator();
     return a.priority() != b.priority() ? a.priority() > b.priority() : a.name() < b.name();
   };
-  std::vector<Shared>& order = by_vhost_[definition.vhost()];
-  Shared shared = std::move(policy);
-  steps_ += shared->steps();
-  order.insert(std::upper_bound(order.begin(), order.end(), shared, takes_precedence), shared);
-  policies_[{definition.vhost(), definition.name()}] = std::move(shared);
-  ++generation_;
+  Vhost& host = by_vhost_[definition.vhost()];
+  host.order.insert(std::ranges::upper_bound(host.order, policy, takes_precedence), policy);
+  host.operator_policies += definition.is_operator() ? 1 : 0;
+  host.alternates += policy->alternate ? 1 : 0;
+  host.steps += policy->steps;
+  host.generation = ++generation_;
+  steps_ += policy->steps;
+  policies_[{definition.vhost(), definition.is_operator(), definition.name()}] = std::move(policy);
 }
 
-void Policies::erase(std::string_view vhost, std::string_view name) {
-  const auto found = policies_.find({std::string(vhost), std::string(name)});
+void Policies::erase(std::string_view vhost, std::string_view name, bool is_operator) {
+  const auto found = policies_.find(Key(vhost, is_operator, name));
   if (found == policies_.end()) return;
-  const auto order = by_vhost_.find(vhost);
-  std::erase(order->second, found->second);
-  steps_ -= found->second->steps();
-  if (order->second.empty()) by_vhost_.erase(order);
+  const Policy& policy = *found->second;
+  const auto at = by_vhost_.find(vhost);
+  Vhost& host = at->second;
+  std::erase(host.order, found->second);
+  host.operator_policies -= is_operator ? 1 : 0;
+  host.alternates -= policy.alternate ? 1 : 0;
+  host.steps -= policy.steps;
+  host.generation = ++generation_;
+  steps_ -= policy.steps;
+  if (host.order.empty()) by_vhost_.erase(at);
   policies_.erase(found);
-  ++generation_;
 }
 
 void Policies::clear() {
@@ -55,18 +115,21 @@ void Policies::clear() {
   ++generation_;
 }
 
-const v1::PolicyDefinition* Policies::find(std::string_view vhost, std::string_view name) const {
-  const auto found = policies_.find({std::string(vhost), std::string(name)});
-  return found == policies_.end() ? nullptr : &found->second->definition;
+const v1::PolicyDefinition* Policies::find(std::string_view vhost, std::string_view name,
+                                           bool is_operator) const {
+  const auto found = policies_.find(Key(vhost, is_operator, name));
+  return found == policies_.end() ? nullptr : found->second->definition.get();
 }
 
 std::vector<const v1::PolicyDefinition*> Policies::list(std::string_view vhost,
-                                                        std::string_view after,
-                                                        std::size_t limit) const {
+                                                        std::string_view after, std::size_t limit,
+                                                        bool is_operator) const {
   std::vector<const v1::PolicyDefinition*> listed;
-  for (auto at = policies_.upper_bound({std::string(vhost), std::string(after)});
-       at != policies_.end() && at->first.first == vhost && listed.size() < limit; ++at) {
-    listed.push_back(&at->second->definition);
+  for (auto at = policies_.upper_bound(Key(vhost, is_operator, after));
+       at != policies_.end() && listed.size() < limit; ++at) {
+    const v1::PolicyDefinition& policy = *at->second->definition;
+    if (policy.vhost() != vhost || policy.is_operator() != is_operator) break;
+    listed.push_back(&policy);
   }
   return listed;
 }
@@ -74,7 +137,7 @@ std::vector<const v1::PolicyDefinition*> Policies::list(std::string_view vhost,
 std::vector<const v1::PolicyDefinition*> Policies::all() const {
   std::vector<const v1::PolicyDefinition*> all;
   all.reserve(policies_.size());
-  for (const auto& [key, policy] : policies_) all.push_back(&policy->definition);
+  for (const auto& [key, policy] : policies_) all.push_back(policy->definition.get());
   return all;
 }
 
@@ -82,49 +145,73 @@ std::vector<Policies::Unusable> Policies::unusable() const {
   std::vector<Unusable> found;
   for (const auto& [key, policy] : policies_) {
     if (policy->pattern) continue;
-    found.push_back({&policy->definition, Pattern::compile(policy->definition.pattern()).status()});
+    found.push_back(
+        {policy->definition.get(), Pattern::compile(policy->definition->pattern()).status()});
   }
   return found;
 }
 
-std::size_t Policies::count(std::string_view vhost) const {
+Policies::Size Policies::size(std::string_view vhost) const {
   const auto found = by_vhost_.find(vhost);
-  return found == by_vhost_.end() ? 0 : found->second.size();
+  return found == by_vhost_.end() ? Size() : Size{found->second.order.size(), found->second.steps};
 }
 
-template <typename Visit>
-void Policies::each_match(Target target, std::string_view vhost, std::string_view name,
-                          const Visit& visit) const {
-  const auto order = by_vhost_.find(vhost);
-  if (order == by_vhost_.end()) return;
-  for (const Shared& policy : order->second) {
-    if (!policy->pattern || !applies_to(policy->definition, target)) continue;
-    if (policy->pattern->matches(name) && !visit(*policy)) return;
-  }
+std::uint64_t Policies::generation(std::string_view vhost) const {
+  const auto found = by_vhost_.find(vhost);
+  return found == by_vhost_.end() ? 0 : found->second.generation;
 }
 
-Policies::Values Policies::values_of(Target target, std::string_view vhost,
-                                     std::string_view name) const {
-  Values values;
-  each_match(target, vhost, name, [&](const Policy& policy) {
-    for (const auto& [key, value] : policy.definition.definition()) {
-      values.try_emplace(key, Value{&value, policy.definition.name()});
+bool Policies::match(Target target, std::string_view vhost, std::string_view name, Matches& matches,
+                     const std::function<bool()>& should_pause) const {
+  if (matches.generation != generation(vhost)) matches = {};
+  const auto found = by_vhost_.find(vhost);
+  if (found == by_vhost_.end()) return true;
+  const Vhost& host = found->second;
+  matches.generation = host.generation;
+  for (std::size_t work = 0; matches.next < host.order.size();) {
+    if (work >= kWorkBetweenPauses) {
+      if (should_pause && should_pause()) return false;
+      work = 0;
     }
-    return true;
-  });
-  return values;
+    const Policy& policy = *host.order[matches.next++];
+    if (!policy.applies_to(target)) continue;
+    const std::int64_t before = matches.work.total;
+    const Pattern::Match result = policy.pattern->match(name, matches.work);
+    work += policy.steps * name.size() + static_cast<std::size_t>(matches.work.total - before);
+    if (result == Pattern::Match::kNo) continue;
+    if (result == Pattern::Match::kUndecided) {
+      matches.undecided = policy.definition;
+    } else {
+      if (adds_to(matches.policies, *policy.definition)) {
+        matches.policies.push_back(policy.definition);
+      }
+      if (!policy.definition->no_inherit()) continue;
+    }
+    matches.next = policy.definition->is_operator() ? host.operator_policies : host.order.size();
+  }
+  return true;
 }
 
-Policies::Value Policies::value_of(Target target, std::string_view vhost, std::string_view name,
-                                   std::string_view key) const {
-  Value value;
-  each_match(target, vhost, name, [&](const Policy& policy) {
-    const auto found = policy.definition.definition().find(std::string(key));
-    if (found == policy.definition.definition().end()) return true;
-    value = {&found->second, policy.definition.name()};
-    return false;
-  });
-  return value;
+Policies::Alternate Policies::alternate_of(std::string_view vhost,
+                                           std::string_view exchange) const {
+  const auto found = by_vhost_.find(vhost);
+  if (found == by_vhost_.end()) return {};
+  Pattern::Work work{.backtracking_left = kMaxBacktracking};
+  std::size_t alternates = found->second.alternates;
+  for (auto at = found->second.order.begin(); alternates > 0; ++at) {
+    const Policy& policy = **at;
+    if (policy.alternate) --alternates;
+    if (!policy.applies_to(Target::kExchange)) continue;
+    if (!policy.alternate && !policy.definition->no_inherit()) continue;
+    work.total += static_cast<std::int64_t>(policy.steps + exchange.size());
+    const Pattern::Match result = policy.pattern->match(exchange, work);
+    if (policy.alternate && result != Pattern::Match::kNo) {
+      return {*policy.alternate, policy.definition->name(), result == Pattern::Match::kUndecided,
+              work.total};
+    }
+    if (result == Pattern::Match::kYes) break;
+  }
+  return {{}, {}, false, work.total};
 }
 
 }  // namespace segue

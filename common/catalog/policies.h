@@ -2,11 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
+#include <tuple>
 #include <vector>
 
 #include "common/base/status.h"
@@ -15,33 +16,50 @@
 
 namespace segue {
 
-/// Stores the cluster's policies and finds the settings that they give a queue or exchange. Copies
-/// of this object share the compiled regular expressions. Not thread-safe.
+/// Stores the cluster's policies and operator policies, and finds the ones that apply to a queue or
+/// exchange. Copies of this object share the compiled regular expressions. Not thread-safe.
 class Policies {
  public:
-  enum class Target : std::uint8_t { kQueue, kExchange };
+  enum class Target : std::uint8_t { kClassicQueue, kQuorumQueue, kExchange };
+  using Shared = std::shared_ptr<const v1::PolicyDefinition>;
 
-  /// A setting's value and the name of the policy that supplies it. Both are valid until any policy
-  /// changes.
-  struct Value {
-    const v1::FieldValue* value = nullptr;
-    std::string_view policy;
+  /// Maximum backtracking work for one name, over all policies. See Pattern::kMaxBacktracking.
+  static constexpr std::int64_t kMaxBacktracking = 1'000'000;
+
+  /// The policies that apply to one queue. Stays valid when the policies change.
+  struct Matches {
+    /// Operator policies first, and each kind by precedence. Omits an inherited policy that has no
+    /// further keys.
+    std::vector<Shared> policies;
+    /// A policy whose pattern reached the backtracking limit, or null. Lower policies of its kind
+    /// were not tried.
+    Shared undecided;
+    /// The value of generation(vhost) that was searched.
+    std::uint64_t generation = 0;
+    // The progress of a paused search.
+    std::size_t next = 0;
+    Pattern::Work work{.backtracking_left = kMaxBacktracking};
   };
-  /// Settings by policy key, such as "message-ttl".
-  using Values = std::map<std::string_view, Value>;
+
+  /// The number of policies, and the sum of Pattern::steps() of their patterns.
+  struct Size {
+    std::size_t policies = 0;
+    std::size_t steps = 0;
+  };
 
   /// Adds or replaces a policy. If its regular expression does not compile, the policy is stored
   /// but matches nothing.
   void set(const v1::PolicyDefinition& definition);
-  void erase(std::string_view vhost, std::string_view name);
+  void erase(std::string_view vhost, std::string_view name, bool is_operator = false);
   void clear();
 
   /// Returns the policy, or null. The pointer is valid until any policy changes.
-  const v1::PolicyDefinition* find(std::string_view vhost, std::string_view name) const;
-  /// Returns up to `limit` policies whose names sort after `after`, in name order.
+  const v1::PolicyDefinition* find(std::string_view vhost, std::string_view name,
+                                   bool is_operator = false) const;
+  /// Returns up to `limit` policies of one kind whose names sort after `after`, in name order.
   std::vector<const v1::PolicyDefinition*> list(std::string_view vhost, std::string_view after,
-                                                std::size_t limit) const;
-  /// Returns the policies of all virtual hosts.
+                                                std::size_t limit, bool is_operator = false) const;
+  /// Returns the policies of both kinds in all virtual hosts.
   std::vector<const v1::PolicyDefinition*> all() const;
   struct Unusable {
     const v1::PolicyDefinition* policy = nullptr;
@@ -49,47 +67,67 @@ class Policies {
   };
   /// Returns the policies whose patterns failed to compile.
   std::vector<Unusable> unusable() const;
-  std::size_t count() const { return policies_.size(); }
-  std::size_t count(std::string_view vhost) const;
-  /// Returns the total compiled size of all policies' regular expressions, which bounds the cost of
-  /// matching a name against them.
-  std::uint64_t steps() const { return steps_; }
+  Size size() const { return {policies_.size(), steps_}; }
+  Size size(std::string_view vhost) const;
 
-  /// Merges all policies that match `name`. For each key the highest priority wins, and ties go to
-  /// the policy whose name sorts first.
-  Values values_of(Target target, std::string_view vhost, std::string_view name) const;
-  /// Resolves a single key like values_of(). The result's `value` is null if no policy sets the
-  /// key.
-  Value value_of(Target target, std::string_view vhost, std::string_view name,
-                 std::string_view key) const;
+  /// Finds the policies of a queue: of each kind the highest one that matches, followed by the ones
+  /// that it inherits from. Ties go to the name that sorts first.
+  ///
+  /// Calls `should_pause`, if given, after every few milliseconds of work at most. Returns false if
+  /// it paused. A further call with the same `matches` then continues the search.
+  bool match(Target target, std::string_view vhost, std::string_view name, Matches& matches,
+             const std::function<bool()>& should_pause = {}) const;
+
+  struct Alternate {
+    std::string_view exchange;  // empty if there is none
+    std::string_view policy;
+    /// True if the policy's pattern reached the backtracking limit.
+    bool undecided = false;
+    /// The cost of the search, in the units of Pattern::Work.
+    std::int64_t work = 0;
+  };
+  /// Returns the alternate exchange that policies give an exchange, valid until any policy changes.
+  /// A pattern that reaches the backtracking limit counts as matching only if its policy names an
+  /// alternate exchange, so that no message becomes unroutable.
+  Alternate alternate_of(std::string_view vhost, std::string_view exchange) const;
 
   /// Returns a counter that increases whenever a policy changes, so that callers can detect stale
   /// caches.
   std::uint64_t generation() const { return generation_; }
-
-  /// Returns true if the policy's `apply_to` covers `target`. An unknown `apply_to` covers nothing.
-  static bool applies_to(const v1::PolicyDefinition& definition, Target target);
+  /// Returns generation() as of the virtual host's last change, or 0 if it has no policies.
+  std::uint64_t generation(std::string_view vhost) const;
 
  private:
   struct Policy;
-  using Shared = std::shared_ptr<const Policy>;
-  using Key = std::pair<std::string, std::string>;  // vhost, name
+  using Key = std::tuple<std::string, bool, std::string>;  // vhost, is_operator, name
+  struct Vhost {
+    /// Operator policies first, and each kind by precedence.
+    std::vector<std::shared_ptr<const Policy>> order;
+    std::size_t operator_policies = 0;
+    std::size_t alternates = 0;  // policies that name an alternate exchange
+    std::size_t steps = 0;
+    std::uint64_t generation = 0;
+  };
 
-  /// Calls visit(policy) for each policy that matches `name`, highest priority first, until `visit`
-  /// returns false.
-  template <typename Visit>
-  void each_match(Target target, std::string_view vhost, std::string_view name,
-                  const Visit& visit) const;
-
-  std::map<Key, Shared> policies_;
-  // Each virtual host's policies, highest precedence first.
-  std::map<std::string, std::vector<Shared>, std::less<>> by_vhost_;
+  std::map<Key, std::shared_ptr<const Policy>> policies_;
+  std::map<std::string, Vhost, std::less<>> by_vhost_;
   std::uint64_t generation_ = 0;
-  std::uint64_t steps_ = 0;
+  std::size_t steps_ = 0;
 };
 
-inline constexpr std::string_view kApplyToQueues = "queues";
-inline constexpr std::string_view kApplyToExchanges = "exchanges";
 inline constexpr std::string_view kApplyToAll = "all";
+inline constexpr std::string_view kApplyToQueues = "queues";
+inline constexpr std::string_view kApplyToClassicQueues = "classic_queues";
+inline constexpr std::string_view kApplyToQuorumQueues = "quorum_queues";
+inline constexpr std::string_view kApplyToExchanges = "exchanges";
+/// The values of `apply_to`. Segue has no streams, so a policy for them applies to nothing.
+inline constexpr std::string_view kApplyTo[] = {
+    kApplyToAll,          kApplyToQueues, kApplyToClassicQueues,
+    kApplyToQuorumQueues, "streams",      kApplyToExchanges};
+
+/// Returns "policy" or "operator policy".
+inline const char* policy_kind(bool is_operator) {
+  return is_operator ? "operator policy" : "policy";
+}
 
 }  // namespace segue

@@ -7,6 +7,9 @@ namespace segue {
 
 namespace {
 
+// A client can send longer names, but no queue or exchange has this many bytes.
+constexpr std::size_t kMatchedNameBytes = 256;
+
 std::optional<Pattern> compiled(const std::string& expression) {
   if (expression.empty()) return std::nullopt;
   auto pattern = Pattern::compile(expression);
@@ -96,15 +99,19 @@ bool Users::may_enter(std::string_view user, std::string_view vhost) const {
   return is_administrator(user) || permission(user, vhost) != nullptr;
 }
 
-bool Users::may(std::string_view user, std::string_view vhost, Right right,
-                std::string_view name) const {
-  if (is_administrator(user)) return true;
+Pattern::Match Users::match(std::string_view user, std::string_view vhost, Right right,
+                            std::string_view name) const {
+  if (is_administrator(user)) return Pattern::Match::kYes;
   const Permission* const found = permission(user, vhost);
-  if (found == nullptr) return false;
+  if (found == nullptr) return Pattern::Match::kNo;
   const std::optional<Pattern>& pattern = right == Right::kConfigure ? found->configure
                                           : right == Right::kWrite   ? found->write
                                                                      : found->read;
-  return pattern && pattern->matches(name);
+  if (!pattern) return Pattern::Match::kNo;
+  Pattern::Work work;
+  const Pattern::Match result = pattern->match(name.substr(0, kMatchedNameBytes), work);
+  work_ += work.total;
+  return result;
 }
 
 }  // namespace segue

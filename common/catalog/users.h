@@ -41,7 +41,17 @@ class Users {
   /// Returns true if the user may open a session in the virtual host.
   bool may_enter(std::string_view user, std::string_view vhost) const;
   /// Returns true if the user has `right` on the queue or exchange `name`.
-  bool may(std::string_view user, std::string_view vhost, Right right, std::string_view name) const;
+  bool may(std::string_view user, std::string_view vhost, Right right,
+           std::string_view name) const {
+    return match(user, vhost, right, name) == Pattern::Match::kYes;
+  }
+  /// Like may(), but also reports a pattern that reached the backtracking limit, which grants
+  /// nothing.
+  Pattern::Match match(std::string_view user, std::string_view vhost, Right right,
+                       std::string_view name) const;
+  /// Returns the Pattern::Work::total of all permission checks so far. A caller that checks many
+  /// names watches its growth, and continues in a later loop iteration if it is large.
+  std::int64_t work() const { return work_; }
 
  private:
   struct Permission {
@@ -58,6 +68,7 @@ class Users {
   const Permission* permission(std::string_view user, std::string_view vhost) const;
 
   std::map<std::string, User, std::less<>> users_;
+  mutable std::int64_t work_ = 0;
 };
 
 }  // namespace segue

@@ -97,6 +97,7 @@ std::string difference(const v1::PolicyDefinition& wanted, const v1::PolicyDefin
   differences.add("apply_to", wanted.apply_to(), current.apply_to());
   differences.add("priority", std::to_string(wanted.priority()),
                   std::to_string(current.priority()));
+  differences.add("inherit", !wanted.no_inherit(), !current.no_inherit());
   differences.add(wanted.definition(), current.definition());
   return differences.take();
 }
@@ -203,8 +204,19 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     *add(key.first, "queue " + in_quotes(key.second)).mutable_declare_queue()->mutable_queue() =
         queue;
   }
-  for (const auto& [key, policy] : definitions.policies) {
-    *add(key.first, "policy " + in_quotes(key.second)).mutable_set_policy() = policy;
+  // Create the highest policies first, so that a lower one never applies to an exempted queue. An
+  // operator policy comes last, because it may rely on a policy's dead-letter exchange.
+  for (const auto* policies : {&definitions.policies, &definitions.operator_policies}) {
+    std::vector<const v1::PolicyDefinition*> order;
+    for (const auto& [key, policy] : *policies) order.push_back(&policy);
+    std::ranges::stable_sort(order, [](const auto* a, const auto* b) {
+      return a->vhost() != b->vhost() ? a->vhost() < b->vhost() : a->priority() > b->priority();
+    });
+    for (const v1::PolicyDefinition* policy : order) {
+      *add(policy->vhost(),
+           fmt::format("{} {}", policy_kind(policy->is_operator()), in_quotes(policy->name())))
+           .mutable_set_policy() = *policy;
+    }
   }
   std::set<std::string> seen;
   for (const v1::BindingDefinition& binding : definitions.bindings) {
@@ -248,7 +260,8 @@ Compared compare(const DefinedObject& object, const CatalogState& current) {
     }
     case v1::CatalogOperation::kSetPolicy: {
       const v1::PolicyDefinition& policy = wanted.set_policy();
-      return compared(policy, current.policies().find(policy.vhost(), policy.name()));
+      return compared(policy,
+                      current.policies().find(policy.vhost(), policy.name(), policy.is_operator()));
     }
     case v1::CatalogOperation::kSetUser:
       return compared_user(wanted.set_user(), object.password, current);
@@ -281,8 +294,8 @@ CatalogState catalog_of(const Definitions& definitions) {
     created.set_id(++number);
     created.set_default_delivery_limit(is_quorum(queue));
   }
-  for (const auto& [key, policy] : definitions.policies) {
-    *entry.add_changes()->mutable_policy_set() = policy;
+  for (const auto* policies : {&definitions.policies, &definitions.operator_policies}) {
+    for (const auto& [key, policy] : *policies) *entry.add_changes()->mutable_policy_set() = policy;
   }
   for (const v1::BindingDefinition& binding : definitions.bindings) {
     v1::BindingDefinition& created = *entry.add_changes()->mutable_binding_created();

@@ -24,6 +24,7 @@ struct Definitions {
   std::map<Key, v1::ExchangeDefinition> exchanges{};
   std::map<Key, v1::QueueDefinition> queues{};
   std::map<Key, v1::PolicyDefinition> policies{};
+  std::map<Key, v1::PolicyDefinition> operator_policies{};
   std::vector<v1::BindingDefinition> bindings{};
   /// Empty if the definitions file lists no users.
   std::map<std::string, v1::UserDefinition> users{};

@@ -25,18 +25,20 @@ class NativeReader {
 
   Status read() {
     const JsonValue* format = find_member(document_, "segue_definitions");
-    if (as_integer(*format) == nullptr || *as_integer(*format) != 1) {
+    if (as_integer(*format) == nullptr || *as_integer(*format) < 1 || *as_integer(*format) > 2) {
       return invalid_definitions(
-          "segue_definitions is not 1: the document requires a newer version of Segue");
+          "segue_definitions is not 1 or 2: the document requires a newer version of Segue");
     }
+    policies_inherit_ = *as_integer(*format) == 1;
     Members top(document_, "the document");
-    top.only({"segue_definitions", "vhosts", "exchanges", "queues", "bindings", "policies", "users",
-              "permissions"});
+    top.only({"segue_definitions", "vhosts", "exchanges", "queues", "bindings", "policies",
+              "operator_policies", "users", "permissions"});
     SEGUE_RETURN_IF_ERROR(top.status());
     SEGUE_RETURN_IF_ERROR(each("vhosts", &NativeReader::vhost));
     SEGUE_RETURN_IF_ERROR(each("exchanges", &NativeReader::exchange));
     SEGUE_RETURN_IF_ERROR(each("queues", &NativeReader::queue));
-    SEGUE_RETURN_IF_ERROR(each("policies", &NativeReader::policy));
+    SEGUE_RETURN_IF_ERROR(each("policies", &NativeReader::policy<false>));
+    SEGUE_RETURN_IF_ERROR(each("operator_policies", &NativeReader::policy<true>));
     SEGUE_RETURN_IF_ERROR(each("bindings", &NativeReader::binding));
     SEGUE_RETURN_IF_ERROR(each("users", &NativeReader::user));
     return each("permissions", &NativeReader::permission);
@@ -100,19 +102,22 @@ class NativeReader {
     if (to_.queues.emplace(Definitions::Key(queue.vhost(), queue.name()), queue).second) return {};
     return twice(path, "queue", queue.name());
   }
+  template <bool kOperator>
   Status policy(Members& members, const std::string& path) {
-    members.only({"name", "vhost", "pattern", "apply_to", "priority", "definition"});
+    members.only({"name", "vhost", "pattern", "apply_to", "priority", "inherit", "definition"});
     v1::PolicyDefinition policy;
     policy.set_vhost(members.text("vhost", vhost_));
     policy.set_name(members.text("name"));
     policy.set_pattern(members.text("pattern"));
     policy.set_apply_to(members.text("apply_to", "all"));
     policy.set_priority(members.number("priority"));
+    policy.set_no_inherit(!members.boolean("inherit", policies_inherit_ && !kOperator));
+    policy.set_is_operator(kOperator);
     *policy.mutable_definition() = members.fields("definition");
     SEGUE_RETURN_IF_ERROR(members.status());
     const Definitions::Key key(policy.vhost(), policy.name());
-    if (to_.policies.emplace(key, policy).second) return {};
-    return twice(path, "policy", policy.name());
+    if ((kOperator ? to_.operator_policies : to_.policies).emplace(key, policy).second) return {};
+    return twice(path, policy_kind(kOperator), policy.name());
   }
   Status binding(Members& members, const std::string& path) {
     members.only({"exchange", "vhost", "queue", "to_exchange", "routing_key", "arguments"});
@@ -164,6 +169,7 @@ class NativeReader {
   const JsonValue& document_;
   const std::string& vhost_;
   Definitions& to_;
+  bool policies_inherit_ = false;  // the default of `inherit`
 };
 
 Result<ReadDefinitions> read_document(const JsonValue& document,

@@ -98,12 +98,13 @@ void write_bindings(const Definitions& definitions, Lines& lines) {
   }
 }
 
-void write_policies(const Definitions& definitions, Lines& lines) {
-  for (const auto& [key, policy] : definitions.policies) {
+void write_policies(const std::map<Definitions::Key, v1::PolicyDefinition>& policies,
+                    Lines& lines) {
+  for (const auto& [key, policy] : policies) {
     JsonWriter& json = lines.begin().field("name", policy.name());
     lines.vhost(policy.vhost());
     json.field("pattern", policy.pattern()).field("apply_to", policy.apply_to());
-    json.field("priority", policy.priority());
+    json.field("priority", policy.priority()).field("inherit", !policy.no_inherit());
     lines.arguments("definition", policy.definition());
     lines.end();
   }
@@ -144,7 +145,9 @@ std::string definitions_yaml(const Definitions& definitions) {
 std::string definitions_json(const Definitions& definitions) {
   const bool with_vhosts = !definitions.vhosts.empty();
   Lines lines(with_vhosts);
-  std::string out = "{\n\"segue_definitions\": 1";
+  // Only policies differ between the versions, and older programs read only version 1.
+  const int version = definitions.policies.empty() && definitions.operator_policies.empty() ? 1 : 2;
+  std::string out = fmt::format("{{\n\"segue_definitions\": {}", version);
   if (with_vhosts) {
     write_vhosts(definitions, lines);
     out += lines.section("vhosts");
@@ -155,8 +158,12 @@ std::string definitions_json(const Definitions& definitions) {
   out += lines.section("queues");
   write_bindings(definitions, lines);
   out += lines.section("bindings");
-  write_policies(definitions, lines);
+  write_policies(definitions.policies, lines);
   out += lines.section("policies");
+  if (!definitions.operator_policies.empty()) {
+    write_policies(definitions.operator_policies, lines);
+    out += lines.section("operator_policies");
+  }
   if (!definitions.users.empty()) {
     write_users(definitions, lines);
     out += lines.section("users");

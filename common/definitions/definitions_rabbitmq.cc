@@ -2,7 +2,6 @@
 #include <fmt/core.h>
 #include <algorithm>
 #include <array>
-#include <limits>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -74,11 +73,11 @@ class RabbitReader {
   Status read() {
     if (!options_.from_vhost) {
       SEGUE_RETURN_IF_ERROR(each("vhosts", &RabbitReader::vhost));
-      SEGUE_RETURN_IF_ERROR(each("parameters", &RabbitReader::parameter));
     } else {
       SEGUE_RETURN_IF_ERROR(each("vhosts", &RabbitReader::skipped_vhost));
     }
     note_default_queue_type(document_);
+    SEGUE_RETURN_IF_ERROR(each("parameters", &RabbitReader::parameter));
     SEGUE_RETURN_IF_ERROR(each("exchanges", &RabbitReader::exchange));
     SEGUE_RETURN_IF_ERROR(each("queues", &RabbitReader::queue));
     SEGUE_RETURN_IF_ERROR(each("bindings", &RabbitReader::binding));
@@ -88,7 +87,6 @@ class RabbitReader {
       SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
     }
     SEGUE_RETURN_IF_ERROR(each("global_parameters", &RabbitReader::global_parameter));
-    note_merged_policies();
     other_sections();
     return other_vhosts();
   }
@@ -167,15 +165,16 @@ class RabbitReader {
     return take_limits(name, *limits, path + ".limits");
   }
   Status parameter(const JsonValue& item, const std::string& path) {
-    const JsonValue* component = find_member(item, "component");
     const JsonValue* value = find_member(item, "value");
-    const bool limits = component != nullptr && as_string(*component) != nullptr &&
-                        *as_string(*component) == "vhost-limits" && value != nullptr;
-    if (!limits) {
+    Members members(item, path);
+    const std::string component = value == nullptr ? "" : members.text("component", "");
+    if (component == "operator_policy") {
+      return take_policy(members, Members(*value, path + ".value"), true);
+    }
+    if (component != "vhost-limits" || options_.from_vhost) {
       ++other_parameters_;
       return {};
     }
-    Members members(item, path);
     const std::string vhost = members.text("vhost", options_.vhost);
     SEGUE_RETURN_IF_ERROR(members.status());
     return take_limits(vhost, *value, path + ".value");
@@ -320,47 +319,42 @@ class RabbitReader {
     return {};
   }
 
-  /// Imports a policy, dropping unsupported keys.
   Status policy(const JsonValue& item, const std::string& path) {
     Members members(item, path);
+    return take_policy(members, members, false);
+  }
+  /// Imports a policy, dropping unsupported keys. A policy with no keys left is kept, because it
+  /// still exempts its queues from lower policies.
+  Status take_policy(Members& names, Members value, bool is_operator) {
     v1::PolicyDefinition policy;
-    policy.set_name(members.text("name"));
-    policy.set_pattern(members.text("pattern"));
-    policy.set_apply_to(members.text("apply-to", "all"));
-    policy.set_priority(members.number("priority"));
-    const FieldMap definition = members.fields("definition");
-    const std::optional<std::string> vhost = destination(members);
-    if (!members.status() || !vhost) return members.status();
-    const std::string label = object("policy", *vhost, policy.name());
+    policy.set_name(names.text("name"));
+    policy.set_is_operator(is_operator);
+    policy.set_pattern(value.text("pattern"));
+    policy.set_apply_to(value.text("apply-to", "all"));
+    policy.set_priority(value.number("priority"));
+    policy.set_no_inherit(!value.boolean("inherit", is_from_merging_segue()));
+    const FieldMap definition = value.fields("definition");
+    const std::optional<std::string> vhost = destination(names);
+    SEGUE_RETURN_IF_ERROR(names.status());
+    if (!value.status() || !vhost) return value.status();
     policy.set_vhost(*vhost);
-    if (policy.apply_to() == "classic_queues" || policy.apply_to() == "quorum_queues") {
-      note(false, label,
-           fmt::format("applies to {} in RabbitMQ, but to all queues in Segue", policy.apply_to()));
-      policy.set_apply_to("queues");
-    } else if (policy.apply_to() == "streams") {
-      note(true, label, "is for streams: Segue supports only queues");
-      return {};
-    }
-    v1::PolicyDefinition original = policy;
-    original.mutable_definition()->insert(definition.begin(), definition.end());
-    rabbitmq_policies_.set(original);
-    for (const std::string& key : members.field_names("definition")) {
-      if (key == "delivery-limit" && is_no_limit(definition.at(key))) {
-        (*policy.mutable_definition())[key].set_int_value(kNoDeliveryLimit);
-      } else if (is_policy_key(key)) {
+    for (const std::string& key : value.field_names("definition")) {
+      if (is_policy_key(key, is_operator)) {
         (*policy.mutable_definition())[key] = definition.at(key);
       } else {
-        const bool storage_only = key.starts_with("ha-") || contains(kIgnoredArguments, "x-" + key);
-        note(!storage_only, label,
+        note(true, object(policy_kind(is_operator), *vhost, policy.name()),
              fmt::format("its key '{}' is not supported and is ignored", printable(key)));
       }
     }
-    if (policy.definition().empty()) {
-      note(true, label, "sets no supported keys");
-      return {};
-    }
-    to_.definitions.policies[{*vhost, policy.name()}] = std::move(policy);
+    auto& policies = is_operator ? to_.definitions.operator_policies : to_.definitions.policies;
+    policies[{*vhost, policy.name()}] = policy;
     return {};
+  }
+  /// Returns true for an HTTP export of a Segue version in which all policies inherited. Later
+  /// versions always write `parameters`.
+  bool is_from_merging_segue() const {
+    Members top(document_, "the document");
+    return top.text("product_name", "") == "Segue" && !top.has("parameters");
   }
 
   /// Imports a user who has a plain password or a compatible hash.
@@ -416,49 +410,6 @@ class RabbitReader {
     return {};
   }
 
-  /// Warns about policies that take effect only in Segue. RabbitMQ applies just the
-  /// highest-priority matching policy, whereas Segue merges all matching policies key by key.
-  void note_merged_policies() {
-    struct Joins {
-      std::string first;  // one queue or exchange that the policy affects, shown as an example
-      std::set<std::string> keys;
-    };
-    std::map<Definitions::Key, Joins> joining;
-    const auto check_object = [&](Policies::Target target, const Definitions::Key& key,
-                                  const char* kind) {
-      const Policies::Values values = rabbitmq_policies_.values_of(target, key.first, key.second);
-      const auto priority_of = [&](const Policies::Value& setting) {
-        return rabbitmq_policies_.find(key.first, setting.policy)->priority();
-      };
-      std::int32_t top_priority = std::numeric_limits<std::int32_t>::min();
-      for (const auto& [name, setting] : values)
-        top_priority = std::max(top_priority, priority_of(setting));
-      for (const auto& [name, setting] : values) {
-        if (priority_of(setting) == top_priority || !is_policy_key(name)) continue;
-        Joins& joins = joining[{key.first, std::string(setting.policy)}];
-        joins.keys.emplace(name);
-        if (joins.first.empty()) joins.first = object(kind, key.first, key.second);
-      }
-    };
-    for (const auto& [key, queue] : to_.definitions.queues) {
-      check_object(Policies::Target::kQueue, key, "queue");
-    }
-    for (const auto& [key, exchange] : to_.definitions.exchanges) {
-      check_object(Policies::Target::kExchange, key, "exchange");
-    }
-    for (const auto& [policy, joins] : joining) {
-      std::string keys;
-      for (const std::string& key : joins.keys) {
-        keys += fmt::format("{}{}'", keys.empty() ? "'" : ", '", key);
-      }
-      note(false, object("policy", policy.first, policy.second),
-           fmt::format(
-               "sets {} on {} because Segue merges matching policies, whereas RabbitMQ applies "
-               "only the one with the highest priority; change its pattern to avoid this",
-               keys, joins.first));
-    }
-  }
-
   void other_sections() {
     constexpr std::array kRead = {
         std::string_view("exchanges"), std::string_view("queues"),
@@ -473,7 +424,7 @@ class RabbitReader {
         }
         continue;
       }
-      if (name == "parameters" && !options_.from_vhost) number = other_parameters_;
+      if (name == "parameters") number = other_parameters_;
       if (number == 0) continue;
       const std::string how_many = fmt::format(" ({} in the document)", number);
       note(true, printable(name),
@@ -509,7 +460,6 @@ class RabbitReader {
   std::set<std::string> left_out_users_;
   std::map<std::string, std::uint64_t> objects_of_;  // object count per virtual host
   std::size_t other_parameters_ = 0;
-  Policies rabbitmq_policies_;
 };
 
 }  // namespace

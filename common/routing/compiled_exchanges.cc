@@ -1,6 +1,7 @@
 #include "common/routing/compiled_exchanges.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/protocol/reply_queue.h"
 
@@ -110,10 +111,12 @@ void CompiledExchanges::compile(Exchange& exchange) {
 void CompiledExchanges::refresh_alternate(Exchange& exchange) {
   const Policies& policies = state_.policies();
   if (exchange.own_alternate || exchange.policies_at == policies.generation()) return;
-  exchange.policies_at = policies.generation();
-  const auto setting = policies.value_of(Policies::Target::kExchange, exchange.key.first,
-                                         exchange.key.second, kAlternateExchange);
-  exchange.alternate = setting.value == nullptr ? "" : setting.value->string_value();
+  const std::uint64_t checked_at = std::exchange(exchange.policies_at, policies.generation());
+  const auto& [vhost, name] = exchange.key;
+  const std::uint64_t changed_at = policies.generation(vhost);
+  if (changed_at == 0 || changed_at > checked_at) {
+    exchange.alternate = policies.alternate_of(vhost, name).exchange;
+  }
 }
 
 void CompiledExchanges::bind(Exchange& exchange, const v1::BindingDefinition& binding) {

@@ -1,6 +1,7 @@
 #include "common/rules/policy_rules.h"
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -12,11 +13,39 @@ namespace {
 
 bool is_same(const v1::PolicyDefinition& a, const v1::PolicyDefinition& b) {
   return a.pattern() == b.pattern() && a.apply_to() == b.apply_to() &&
-         a.priority() == b.priority() &&
+         a.priority() == b.priority() && a.no_inherit() == b.no_inherit() &&
          canonical_arguments(a.definition()) == canonical_arguments(b.definition());
 }
 
+std::size_t pattern_steps(const v1::PolicyDefinition& policy) {
+  const Result<Pattern> pattern = Pattern::compile(policy.pattern());
+  return pattern ? static_cast<std::size_t>(pattern->steps()) : 0;
+}
+
+/// Checks that the policies of `owner`, which have `size`, can grow by `added`.
+Status check_room_for_policy(const std::string& owner, Policies::Size size, Policies::Size added,
+                             Policies::Size limit) {
+  if (added.policies > 0 && size.policies >= limit.policies) {
+    return Status(Code::kResourceError,
+                  fmt::format("{} has {} policies, which is the maximum; delete some first", owner,
+                              limit.policies));
+  }
+  if (added.steps == 0 || size.steps + added.steps <= limit.steps) return {};
+  return Status(Code::kResourceError,
+                fmt::format("the policy patterns of {} would compile to {} steps, but the limit is "
+                            "{}; use shorter patterns or smaller repetition counts",
+                            owner, size.steps + added.steps, limit.steps));
+}
+
 }  // namespace
+
+v1::PolicyKey policy_key(const v1::PolicyDefinition& policy) {
+  v1::PolicyKey key;
+  key.set_vhost(policy.vhost());
+  key.set_name(policy.name());
+  key.set_is_operator(policy.is_operator());
+  return key;
+}
 
 void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
                        CatalogDecision& decision) {
@@ -28,15 +57,21 @@ void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
     return;
   }
   if (!(decision.status = check_policy(policy)).is_ok()) return;
-  const v1::PolicyDefinition* current = state.policies().find(policy.vhost(), policy.name());
+  const Policies& policies = state.policies();
+  const v1::PolicyDefinition* current =
+      policies.find(policy.vhost(), policy.name(), policy.is_operator());
   if (current != nullptr && is_same(*current, policy)) return;
-  if (current == nullptr && state.policies().count() >= kMaxPolicies) {
+  const std::size_t steps = pattern_steps(policy);
+  const Policies::Size added{
+      current == nullptr ? 1U : 0U,
+      current == nullptr ? steps : steps - std::min(steps, pattern_steps(*current))};
+  decision.status = check_room_for_policy("virtual host " + quoted_name(policy.vhost()),
+                                          policies.size(policy.vhost()), added, kMaxVhostPolicies);
+  if (decision.status) {
     decision.status =
-        Status(Code::kResourceError,
-               fmt::format("the cluster has {} policies, which is the maximum; delete some first",
-                           kMaxPolicies));
-    return;
+        check_room_for_policy("the cluster", policies.size(), added, kMaxClusterPolicies);
   }
+  if (!decision.status) return;
   decision.created = current == nullptr;
   decision.updated = current != nullptr;
   *decision.changes.emplace_back().mutable_policy_set() = std::move(policy);
@@ -45,7 +80,7 @@ void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
 void decide_delete_policy(const CatalogState& state, v1::PolicyKey key, CatalogDecision& decision) {
   if (key.vhost().empty()) key.set_vhost(std::string(kDefaultVhost));
   decision.entity = key.name();
-  if (state.policies().find(key.vhost(), key.name()) == nullptr) return;
+  if (state.policies().find(key.vhost(), key.name(), key.is_operator()) == nullptr) return;
   *decision.changes.emplace_back().mutable_policy_deleted() = std::move(key);
 }
 

@@ -1,8 +1,9 @@
 #include "common/rules/queue_policies.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <array>
+#include <limits>
 #include <map>
 
 #include "common/base/bytes.h"
@@ -13,13 +14,41 @@
 namespace segue {
 namespace {
 
-using Target = Policies::Target;
-
 constexpr std::string_view kArgumentPrefix = "x-";
 
 /// Arguments that are limits. If both the queue and a policy set one, the lower value wins.
 constexpr std::array kLimits = {&kConsumerTimeout, &kDeliveryLimit,  &kExpires,
                                 &kMaxLength,       &kMaxLengthBytes, &kMessageTtl};
+
+constexpr QueueArgument hint_number(std::string_view key) {
+  return {key, QueueArgument::Kind::kNumber, 0, std::numeric_limits<std::int64_t>::max()};
+}
+
+constexpr QueueArgument hint_text(std::string_view key) {
+  return {key, QueueArgument::Kind::kName};
+}
+
+/// Policy keys that tune RabbitMQ's storage. Segue stores and shows them, but they have no effect.
+/// The "ha-" keys of RabbitMQ 3 are accepted too, with any value.
+constexpr std::array kStorageHints = {hint_text("dead-letter-strategy"),
+                                      hint_number("initial-cluster-size"),
+                                      hint_text("max-age"),
+                                      hint_number("max-in-memory-bytes"),
+                                      hint_number("max-in-memory-length"),
+                                      hint_text("queue-leader-locator"),
+                                      hint_text("queue-master-locator"),
+                                      hint_text("queue-mode"),
+                                      hint_number("queue-version"),
+                                      hint_number("stream-filter-size-bytes"),
+                                      hint_number("stream-max-segment-size-bytes"),
+                                      hint_number("target-group-size")};
+constexpr std::string_view kMirroringPrefix = "ha-";
+constexpr QueueArgument kAlternateExchangeKey{kAlternateExchange, QueueArgument::Kind::kName};
+
+constexpr std::string_view kOperatorKeys[] = {
+    "delivery-limit",       "expires",          "max-in-memory-bytes", "max-in-memory-length",
+    "max-length",           "max-length-bytes", "message-ttl",         "overflow",
+    "queue-master-locator", "queue-version",    "target-group-size"};
 
 Status refused(std::string text) {
   return Status(Code::kPreconditionFailed, std::move(text));
@@ -29,8 +58,9 @@ std::string argument_of(std::string_view key) {
   return std::string(kArgumentPrefix) + std::string(key);
 }
 
-/// Returns the comma-separated policy keys for queues.
-std::string queue_keys() {
+/// Returns the comma-separated valid keys, for error messages.
+std::string valid_policy_keys(bool is_operator) {
+  if (is_operator) return fmt::format("{}", fmt::join(kOperatorKeys, ", "));
   std::string keys;
   const std::string names = changeable_argument_names();
   std::string_view rest = names;
@@ -39,112 +69,113 @@ std::string queue_keys() {
     keys += (keys.empty() ? "" : ", ") + std::string(name.substr(kArgumentPrefix.size()));
     rest.remove_prefix(std::min(rest.size(), name.size() + 2));
   }
-  return keys;
+  return fmt::format("{} and RabbitMQ's storage hints for queues, and {} for exchanges", keys,
+                     kAlternateExchange);
 }
 
-Status check_queue_key(const std::string& object, const std::string& key,
-                       const v1::FieldValue& value) {
+/// Returns the queue argument that a policy key sets, or null.
+const QueueArgument* argument_for_key(std::string_view key) {
   const QueueArgument* argument = find_queue_argument(argument_of(key));
-  if (argument == nullptr || !argument->changeable) {
+  return argument != nullptr && argument->changeable ? argument : nullptr;
+}
+
+/// Returns the allowed values of a policy key, or null.
+const QueueArgument* rule_for_key(std::string_view key) {
+  if (key == kAlternateExchange) return &kAlternateExchangeKey;
+  const auto hint = std::ranges::find(kStorageHints, key, &QueueArgument::name);
+  return hint != kStorageHints.end() ? &*hint : argument_for_key(key);
+}
+
+/// Like unmet_requirement(), but also accepts a negative delivery limit, which means unlimited.
+std::string unmet_by_setting(const QueueArgument& rule, const v1::FieldValue& value) {
+  return &rule == &kDeliveryLimit && value.int_value() < 0 ? "" : unmet_requirement(rule, value);
+}
+
+Status check_setting(const std::string& object, bool is_operator, const std::string& key,
+                     const v1::FieldValue& value) {
+  if (!is_policy_key(key, is_operator)) {
     std::string why = "is not known";
-    if (argument != nullptr)
+    if (is_policy_key(key, false)) {
+      why = "is only for ordinary policies";
+    } else if (find_queue_argument(argument_of(key)) != nullptr) {
       why = fmt::format("can only be set as an argument when the queue is declared ('x-{}')", key);
+    }
     if (key.starts_with(kArgumentPrefix)) why += " (policy keys have no 'x-' prefix)";
-    return refused(fmt::format("{}: the key {} {}; valid keys: {} for queues and {} for exchanges",
-                               object, quoted_name(key), why, queue_keys(), kAlternateExchange));
+    return refused(fmt::format("{}: the key {} {}; valid keys: {}", object, quoted_name(key), why,
+                               valid_policy_keys(is_operator)));
   }
-  const std::string wanted = unmet_requirement(*argument, value);
+  const QueueArgument* rule = rule_for_key(key);
+  const std::string wanted = rule == nullptr ? "" : unmet_by_setting(*rule, value);
   if (wanted.empty()) return {};
   return refused(
       fmt::format("the key '{}' of {} is {}; it must be {}", key, object, describe(value), wanted));
 }
 
-Status check_exchange_key(const std::string& object, const v1::FieldValue& value) {
-  const bool text = value.kind_case() == v1::FieldValue::kStringValue;
-  if (text && !value.string_value().empty() && value.string_value().size() <= kMaxNameBytes) {
-    return {};
-  }
-  return refused(
-      fmt::format("the key 'alternate-exchange' of {} is {}; it must be the name of an exchange, "
-                  "other than the default exchange",
-                  object, describe(value)));
+bool is_limit(const QueueArgument* argument) {
+  return std::ranges::find(kLimits, argument) != kLimits.end();
 }
 
-bool is_limit(std::string_view argument) {
-  return std::any_of(kLimits.begin(), kLimits.end(),
-                     [&](const QueueArgument* limit) { return limit->name == argument; });
+/// Compares two limits. A negative limit means unlimited.
+bool is_lower_limit(const v1::FieldValue& one, const v1::FieldValue& other) {
+  return one.int_value() >= 0 && (other.int_value() < 0 || one.int_value() < other.int_value());
 }
 
-/// Returns true if the policy's value overrides the queue's own argument.
-bool overrules(const v1::QueueDefinition& queue, std::string_view argument,
-               const v1::FieldValue& policy, const v1::FieldValue& own) {
-  if (argument == kDeliveryLimit.name) {
-    if (policy.int_value() == kNoDeliveryLimit) return false;
-    // Only in a new quorum queue does a policy override "no limit", as it does in RabbitMQ.
-    if (!delivery_limit_of(queue)) return queue.default_delivery_limit();
+/// A value, and the policy that supplies it.
+struct PolicySetting {
+  const v1::FieldValue* value = nullptr;
+  const v1::PolicyDefinition* policy = nullptr;
+};
+
+/// Returns the settings of the matching policies, by key. An operator policy wins, unless the
+/// ordinary policy has a lower limit.
+std::map<std::string_view, PolicySetting> combined_settings(const Policies::Matches& matches) {
+  std::map<std::string_view, PolicySetting> ordinary;
+  std::map<std::string_view, PolicySetting> combined;
+  for (const Policies::Shared& policy : matches.policies) {
+    for (const auto& [key, value] : policy->definition()) {
+      (policy->is_operator() ? combined : ordinary)
+          .emplace(key, PolicySetting{&value, policy.get()});
+    }
   }
-  return is_limit(argument) && policy.int_value() < own.int_value();
+  for (const auto& [key, setting] : ordinary) {
+    const auto [at, added] = combined.emplace(key, setting);
+    if (!added && is_limit(argument_for_key(key)) &&
+        is_lower_limit(*setting.value, *at->second.value)) {
+      at->second = setting;
+    }
+  }
+  return combined;
 }
 
-/// Returns the policy values that apply to `queue`, keyed by argument name.
-std::map<std::string, Policies::Value> applicable_values(const v1::QueueDefinition& queue,
-                                                         const Policies::Values& values) {
-  std::map<std::string, Policies::Value> counting;
-  for (const auto& [key, match] : values) {
-    const std::string name = argument_of(key);
-    const QueueArgument* argument = find_queue_argument(name);
-    // Skip policy keys that do not configure a queue: alternate-exchange, and keys that only a
-    // newer Segue version knows.
-    if (argument == nullptr || !argument->changeable) continue;
-    if (!unmet_requirement(*argument, *match.value).empty()) continue;
-    const auto own = queue.arguments().find(name);
-    if (own != queue.arguments().end() && !overrules(queue, name, *match.value, own->second))
-      continue;
-    counting.emplace(name, match);
+/// Returns true if a policy's setting overrides the argument that the queue was declared with.
+bool overrules(const PolicySetting& setting, const v1::QueueDefinition& queue,
+               const QueueArgument& argument) {
+  const v1::FieldValue* own = value_of(queue, argument);
+  if (own == nullptr) return true;
+  // An older policy could not override "unlimited" in an older queue.
+  if (own->int_value() < 0 && !setting.policy->no_inherit() && !queue.default_delivery_limit()) {
+    return false;
   }
-  return counting;
+  if (is_limit(&argument)) return is_lower_limit(*setting.value, *own);
+  return &argument == &kOverflow && setting.policy->no_inherit() && is_quorum(queue);
 }
 
-}  // namespace
-
-bool is_policy_key(std::string_view key) {
-  const QueueArgument* argument = find_queue_argument(argument_of(key));
-  return key == kAlternateExchange || (argument != nullptr && argument->changeable);
+/// Returns the settings that take effect on `queue`, by argument name.
+std::map<std::string, PolicySetting> applicable_settings(const v1::QueueDefinition& queue,
+                                                         const Policies::Matches& matches) {
+  std::map<std::string, PolicySetting> applicable;
+  for (const auto& [key, setting] : combined_settings(matches)) {
+    // Skip alternate-exchange, storage hints, and whatever only a newer Segue version knows.
+    const QueueArgument* argument = argument_for_key(key);
+    if (argument == nullptr || !unmet_by_setting(*argument, *setting.value).empty()) continue;
+    if (overrules(setting, queue, *argument)) applicable.emplace(argument->name, setting);
+  }
+  return applicable;
 }
 
-Status check_policy(const v1::PolicyDefinition& policy) {
-  SEGUE_RETURN_IF_ERROR(check_name("policy", policy.name()));
-  const std::string object = "policy " + quoted_name(policy.name());
-  const bool queues = Policies::applies_to(policy, Target::kQueue);
-  const bool exchanges = Policies::applies_to(policy, Target::kExchange);
-  if (!queues && !exchanges) {
-    return refused(fmt::format("{} is for {}; it must be for 'queues', 'exchanges' or 'all'",
-                               object, quoted_name(policy.apply_to())));
-  }
-  const auto pattern = Pattern::compile(policy.pattern());
-  if (!pattern.is_ok()) {
-    return refused(fmt::format("the pattern {} of {}: {}", quoted_name(policy.pattern()), object,
-                               pattern.status().message()));
-  }
-  if (policy.definition().empty()) {
-    return refused(fmt::format("{} sets nothing; valid keys: {} for queues and {} for exchanges",
-                               object, queue_keys(), kAlternateExchange));
-  }
-  SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, policy.definition()));
-  const std::map<std::string, v1::FieldValue> definition(policy.definition().begin(),
-                                                         policy.definition().end());
-  for (const auto& [key, value] : definition) {
-    const bool of_exchanges = key == kAlternateExchange;
-    SEGUE_RETURN_IF_ERROR(of_exchanges ? check_exchange_key(object, value)
-                                       : check_queue_key(object, key, value));
-    if (of_exchanges ? exchanges : queues) continue;
-    return refused(fmt::format("{} is for {}, but its key '{}' applies to {}", object,
-                               policy.apply_to(), key, of_exchanges ? "exchanges" : "queues"));
-  }
-  return {};
+std::string label_of(const v1::PolicyDefinition& policy) {
+  return fmt::format("{} {}", policy_kind(policy.is_operator()), policy.name());
 }
-
-namespace {
 
 /// Removes arguments from `definition` that came from a policy but cannot take effect. An example
 /// is a dead-letter routing key without a dead-letter exchange. Never removes an argument that
@@ -168,45 +199,99 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
 
 }  // namespace
 
-v1::QueueDefinition with_policy(const v1::QueueDefinition& queue, const Policies::Values& values) {
+bool is_policy_key(std::string_view key, bool is_operator) {
+  if (key.starts_with(kMirroringPrefix)) return true;
+  if (is_operator) return std::ranges::find(kOperatorKeys, key) != std::end(kOperatorKeys);
+  return rule_for_key(key) != nullptr;
+}
+
+Status check_policy(const v1::PolicyDefinition& policy) {
+  const char* const kind = policy_kind(policy.is_operator());
+  SEGUE_RETURN_IF_ERROR(check_name(kind, policy.name()));
+  const std::string object = fmt::format("{} {}", kind, quoted_name(policy.name()));
+  if (std::ranges::find(kApplyTo, policy.apply_to()) == std::end(kApplyTo)) {
+    return refused(fmt::format("{} is for {}; it must be for one of: {}", object,
+                               quoted_name(policy.apply_to()), fmt::join(kApplyTo, ", ")));
+  }
+  const auto pattern = Pattern::compile(policy.pattern());
+  if (!pattern.is_ok()) {
+    return refused(fmt::format("the pattern {} of {}: {}", quoted_name(policy.pattern()), object,
+                               pattern.status().message()));
+  }
+  SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, policy.definition()));
+  const std::map<std::string, v1::FieldValue> definition(policy.definition().begin(),
+                                                         policy.definition().end());
+  for (const auto& [key, value] : definition) {
+    SEGUE_RETURN_IF_ERROR(check_setting(object, policy.is_operator(), key, value));
+  }
+  return {};
+}
+
+Policies::Target policy_target(const v1::QueueDefinition& queue) {
+  return is_quorum(queue) ? Policies::Target::kQuorumQueue : Policies::Target::kClassicQueue;
+}
+
+v1::QueueDefinition with_policies(const v1::QueueDefinition& queue,
+                                  const Policies::Matches& matches) {
   v1::QueueDefinition definition = queue;
-  for (const auto& [name, match] : applicable_values(queue, values)) {
-    (*definition.mutable_arguments())[name] = *match.value;
+  auto& arguments = *definition.mutable_arguments();
+  for (const auto& [name, setting] : applicable_settings(queue, matches)) {
+    arguments[name] = *setting.value;
   }
   remove_ineffective(queue, definition);
+  if (matches.undecided != nullptr) {
+    arguments.erase(std::string(kMessageTtl.name));
+    arguments.erase(std::string(kExpires.name));
+    arguments[std::string(kDeliveryLimit.name)].set_int_value(kNoDeliveryLimit);
+    arguments[std::string(kOverflow.name)].set_string_value(std::string(kRejectPublish));
+  }
   return definition;
 }
 
-EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& policies) {
-  const Policies::Values values = policies.values_of(Target::kQueue, queue.vhost(), queue.name());
-  const auto by_policy = applicable_values(queue, values);
-  EffectiveQueue effective;
-  effective.definition = with_policy(queue, values);
-  std::map<std::string, v1::FieldValue> all(effective.definition.arguments().begin(),
-                                            effective.definition.arguments().end());
-  if (const auto limit = delivery_limit_of(effective.definition)) {
+void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches& matches,
+                       v1::QueueDescription& to) {
+  const auto by_policy = applicable_settings(queue, matches);
+  const v1::QueueDefinition effective = with_policies(queue, matches);
+  std::map<std::string, v1::FieldValue> all(effective.arguments().begin(),
+                                            effective.arguments().end());
+  if (const auto limit = delivery_limit_of(effective)) {
     all[std::string(kDeliveryLimit.name)].set_int_value(*limit);
   }
   for (const auto& [name, value] : all) {
-    v1::EffectiveSetting& setting = effective.settings.emplace_back();
+    v1::EffectiveSetting& setting = *to.add_effective();
     setting.set_name(name);
     *setting.mutable_value() = value;
     const auto match = by_policy.find(name);
-    setting.set_origin(match == by_policy.end()
-                           ? (queue.arguments().contains(name) ? "argument" : "default")
-                           : "policy " + std::string(match->second.policy));
+    if (matches.undecided != nullptr && (name == kDeliveryLimit.name || name == kOverflow.name)) {
+      setting.set_origin("undecided " + label_of(*matches.undecided));
+    } else if (match != by_policy.end()) {
+      setting.set_origin(label_of(*match->second.policy));
+    } else {
+      setting.set_origin(queue.arguments().contains(name) ? "argument" : "default");
+    }
   }
-  return effective;
+  if (matches.policies.empty()) return;
+  v1::QueuePolicies& applied = *to.mutable_policies();
+  for (const Policies::Shared& policy : matches.policies) {
+    std::string& highest =
+        policy->is_operator() ? *applied.mutable_operator_policy() : *applied.mutable_policy();
+    if (highest.empty()) highest = policy->name();
+  }
+  for (const auto& [key, setting] : combined_settings(matches)) {
+    (*applied.mutable_definition())[std::string(key)] = *setting.value;
+  }
 }
 
-std::string identity_of(const Policies::Values& values) {
-  std::string identity;
-  for (const auto& [key, match] : values) {
-    const std::string value = match.value->SerializeAsString();
+std::string identity_of(const Policies::Matches& matches) {
+  std::string identity = matches.undecided != nullptr ? "undecided" : "";
+  for (const auto& [key, setting] : combined_settings(matches)) {
+    if (argument_for_key(key) == nullptr) continue;
+    const std::string value = setting.value->SerializeAsString();
     append_le(identity, static_cast<std::uint32_t>(key.size()));
     identity += key;
     append_le(identity, static_cast<std::uint32_t>(value.size()));
     identity += value;
+    identity += setting.policy->no_inherit() ? '1' : '0';
   }
   return identity;
 }

@@ -6,6 +6,7 @@
 
 #include "common/protocol/field_json.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/policy_rules.h"
 #include "common/text/number_format.h"
 
 namespace segue {
@@ -165,10 +166,10 @@ bool deletion_step(const CatalogState& state, const std::string& vhost, std::siz
     return false;
   }
   if (binding_step(state, vhost, max, changes)) return false;
-  for (const v1::PolicyDefinition* policy : state.policies().list(vhost, "", max)) {
-    v1::PolicyKey& key = *changes.emplace_back().mutable_policy_deleted();
-    key.set_vhost(policy->vhost());
-    key.set_name(policy->name());
+  for (const bool is_operator : {false, true}) {
+    for (const auto* policy : state.policies().list(vhost, "", max - changes.size(), is_operator)) {
+      *changes.emplace_back().mutable_policy_deleted() = policy_key(*policy);
+    }
   }
   for (const v1::UserDefinition* user : state.users().list("", state.users().count())) {
     if (changes.size() >= max) break;

@@ -1,20 +1,19 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
-#include <string>
 #include <string_view>
+#include <utility>
 
 #include "common/base/status.h"
 
-namespace re2 {
-class RE2;
-}
-
 namespace segue {
 
-/// A compiled RE2 regular expression. Matching takes linear time, so untrusted patterns are safe.
-/// Copies share the compiled program. Thread-safe.
+/// A compiled regular expression with bounded matching work, so untrusted patterns are safe.
+///
+/// RE2 runs every expression that it supports, in linear time. PCRE2 runs the others, such as
+/// lookahead, by backtracking with a limit. Copies share the compiled program. Thread-safe.
 class Pattern {
  public:
   /// Maximum length of an expression.
@@ -22,22 +21,41 @@ class Pattern {
   /// Maximum number of instructions in a compiled expression, which bounds the matching cost per
   /// input byte. A short policy pattern such as (.?){999} could otherwise stall a node for seconds.
   static constexpr int kMaxSteps = 3000;
+  /// Maximum work of one backtracking match, in items tried plus bytes passed.
+  static constexpr std::int64_t kMaxBacktracking = 100'000;
 
-  /// Compiles RE2 syntax, which has no backreferences or lookaround. Returns PRECONDITION_FAILED if
-  /// the expression is invalid or too large.
+  enum class Match : std::uint8_t {
+    kNo,
+    kYes,
+    /// Backtracking reached its limit. The limit counts work, not time, so every process agrees.
+    kUndecided,
+  };
+
+  /// Returns PRECONDITION_FAILED if the expression is invalid or too large.
   static Result<Pattern> compile(std::string_view expression);
 
-  /// Returns the number of instructions in the compiled expression, a measure of the matching cost
-  /// per input byte.
+  /// Returns the number of compiled instructions or the expression's length, whichever is larger.
+  /// It measures both the memory of the pattern and its matching cost per input byte.
   int steps() const;
 
-  /// Returns true if the pattern matches anywhere in `text`. Use ^ and $ to anchor it.
-  bool matches(std::string_view text) const;
+  /// The work of a series of matches, in units of about 10 ns.
+  struct Work {
+    /// Includes backtracking, and an upper bound for the large programs that repetition counts
+    /// produce. Other matches take about a microsecond, and add nothing.
+    std::int64_t total = 0;
+    /// The backtracking that further matches may do together.
+    std::int64_t backtracking_left = kMaxBacktracking;
+  };
+
+  /// Searches for the pattern anywhere in `text`, and updates `work`. Use ^ and $ to anchor it.
+  Match match(std::string_view text, Work& work) const;
+  Match match(std::string_view text) const;
 
  private:
-  explicit Pattern(std::shared_ptr<const re2::RE2> compiled) : compiled_(std::move(compiled)) {}
+  struct Program;
+  explicit Pattern(std::shared_ptr<const Program> program) : program_(std::move(program)) {}
 
-  std::shared_ptr<const re2::RE2> compiled_;
+  std::shared_ptr<const Program> program_;
 };
 
 }  // namespace segue

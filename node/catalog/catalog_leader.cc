@@ -7,6 +7,7 @@
 
 #include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/policy_rules.h"
 #include "common/rules/vhost_rules.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
@@ -62,17 +63,16 @@ v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& ch
       break;
     case v1::CatalogChange::kPolicySet: {
       const v1::PolicyDefinition& set = change.policy_set();
-      if (const auto* policy = state.policies().find(set.vhost(), set.name())) {
+      if (const auto* policy = state.policies().find(set.vhost(), set.name(), set.is_operator())) {
         *back.mutable_policy_set() = *policy;
       } else {
-        back.mutable_policy_deleted()->set_vhost(set.vhost());
-        back.mutable_policy_deleted()->set_name(set.name());
+        *back.mutable_policy_deleted() = policy_key(set);
       }
       break;
     }
     case v1::CatalogChange::kPolicyDeleted: {
       const v1::PolicyKey& key = change.policy_deleted();
-      if (const auto* policy = state.policies().find(key.vhost(), key.name())) {
+      if (const auto* policy = state.policies().find(key.vhost(), key.name(), key.is_operator())) {
         *back.mutable_policy_set() = *policy;
       }
       break;

@@ -1,6 +1,5 @@
 #include "node/catalog/local_queues.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "common/rules/queue_policies.h"
@@ -9,16 +8,16 @@ namespace segue::node {
 namespace {
 
 // The maximum number of queues that one step() call checks for policy changes. Each queue takes a
-// few microseconds.
-constexpr std::uint64_t kQueuesPerStep = 200;
-// Limits the work that one step() call spends matching queue names against policy patterns. A
-// typical pattern needs about twenty matcher operations, each taking up to a microsecond.
-constexpr std::uint64_t kPatternStepsPerStep = 40'000;
+// few microseconds, plus the matching.
+constexpr int kQueuesPerStep = 200;
+// The time that a loop iteration may spend on matching: in step(), and in total.
+constexpr Duration kStepMatchingBudget = std::chrono::milliseconds(2);
+constexpr Duration kMatchingBudget = std::chrono::milliseconds(20);
 
 }  // namespace
 
-LocalQueues::LocalQueues(CatalogState& state, Add add, Remove remove)
-    : state_(state), add_(std::move(add)), remove_(std::move(remove)) {
+LocalQueues::LocalQueues(CatalogState& state, Parts parts)
+    : state_(state), parts_(std::move(parts)) {
   state_.set_listener(this);
 }
 
@@ -32,28 +31,29 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
       const v1::QueueDefinition& queue = change.queue_created();
       const ShardId shard(static_cast<std::uint16_t>(queue.shard()));
       by_shard_[shard].emplace_back(queue.id());
-      if (!shards_.contains(shard)) break;
-      const auto [at, added] = queues_.try_emplace(QueueId(queue.id()));
-      if (added) add(queue, at->second);
-      // If a policy change is still being applied, step() has one more queue to visit.
-      if (added && remaining_ > 0) ++remaining_;
-      break;
-    }
-    case v1::CatalogChange::kQueueUpdated: {
-      const auto entry = queues_.find(QueueId(change.queue_updated().id()));
-      if (entry != queues_.end()) add(change.queue_updated(), entry->second);
-      break;
-    }
-    case v1::CatalogChange::kQueueDeleted:
-      if (queues_.erase(QueueId(change.queue_deleted())) > 0) {
-        remove_(QueueId(change.queue_deleted()));
+      if (shards_.contains(shard)) {
+        add(queue);
+      } else if (state_.policies().generation(queue.vhost()) != 0) {
+        pending_[queue.vhost()].queues.emplace_back(queue.id());
       }
+      break;
+    }
+    case v1::CatalogChange::kQueueUpdated:
+      if (queues_.contains(QueueId(change.queue_updated().id()))) add(change.queue_updated());
+      break;
+    case v1::CatalogChange::kQueueDeleted: {
+      const QueueId id(change.queue_deleted());
+      matches_.erase(id);
+      paused_.erase(id);
+      if (queues_.erase(id) > 0) parts_.remove(id);
       if (++deleted_ > state_.queue_count()) index_queues();
       break;
+    }
     case v1::CatalogChange::kPolicySet:
+      pending_[change.policy_set().vhost()].then_all = true;
+      break;
     case v1::CatalogChange::kPolicyDeleted:
-      // Make step() revisit every queue, starting from its current position and wrapping around.
-      remaining_ = queues_.size();
+      pending_[change.policy_deleted().vhost()].then_all = true;
       break;
     default:
       break;
@@ -62,10 +62,17 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
 
 void LocalQueues::on_reset() {
   index_queues();
-  for (const auto& [id, entry] : std::exchange(queues_, {})) {
-    if (state_.find_queue(id) == nullptr) remove_(id);
+  const auto is_gone = [&](const auto& entry) { return state_.find_queue(entry.first) == nullptr; };
+  for (const auto& entry : queues_) {
+    if (is_gone(entry)) parts_.remove(entry.first);
   }
-  remaining_ = 0;
+  std::erase_if(queues_, is_gone);
+  std::erase_if(matches_, is_gone);
+  paused_.clear();
+  pending_.clear();
+  for (const v1::PolicyDefinition* policy : state_.policies().all()) {
+    pending_[policy->vhost()].then_all = true;
+  }
   // Add known queues again too, because the new catalog may have changed their settings.
   for (const ShardId shard : shards_) add_shard(shard);
 }
@@ -81,9 +88,8 @@ void LocalQueues::index_queues() {
 void LocalQueues::add_shard(ShardId shard) {
   shards_.insert(shard);
   for (const QueueId id : by_shard_[shard]) {
-    if (const v1::QueueDefinition* queue = state_.find_queue(id)) add(*queue, queues_[id]);
+    if (const v1::QueueDefinition* queue = state_.find_queue(id)) add(*queue);
   }
-  if (remaining_ > 0) remaining_ = queues_.size();
 }
 
 void LocalQueues::remove_shard(ShardId shard) {
@@ -91,39 +97,86 @@ void LocalQueues::remove_shard(ShardId shard) {
   for (const QueueId id : by_shard_[shard]) queues_.erase(id);
 }
 
-void LocalQueues::add(const v1::QueueDefinition& queue, PolicyState& entry) {
-  const Policies& policies = state_.policies();
-  entry.generation = policies.generation();
-  const Policies::Values values =
-      policies.values_of(Policies::Target::kQueue, queue.vhost(), queue.name());
-  entry.fingerprint = identity_of(values);
-  add_(values.empty() ? queue : with_policy(queue, values));
+bool LocalQueues::match(const v1::QueueDefinition& queue, Duration budget) {
+  const QueueId id(queue.id());
+  const std::uint64_t generation = state_.policies().generation(queue.vhost());
+  if (generation == 0) {
+    matches_.erase(id);
+    paused_.erase(id);
+  }
+  if (matches_of(id).generation == generation) return true;
+  if (spent_ >= budget) return false;
+  const TimePoint start = parts_.clock.now();
+  const auto spent = [&] { return spent_ + (parts_.clock.now() - start); };
+  Policies::Matches& search = paused_[id];
+  const bool finished = state_.policies().match(policy_target(queue), queue.vhost(), queue.name(),
+                                                search, [&] { return spent() >= budget; });
+  spent_ = spent();
+  if (!finished) return false;
+  matches_[id] = std::move(search);
+  paused_.erase(id);
+  return true;
 }
 
-void LocalQueues::apply_policies(QueueId queue, PolicyState& entry) {
-  const Policies& policies = state_.policies();
-  if (std::exchange(entry.generation, policies.generation()) == policies.generation()) return;
-  const v1::QueueDefinition* definition = state_.find_queue(queue);
-  if (definition == nullptr) return;
-  const Policies::Values values =
-      policies.values_of(Policies::Target::kQueue, definition->vhost(), definition->name());
-  if (std::string fingerprint = identity_of(values); fingerprint != entry.fingerprint) {
-    entry.fingerprint = std::move(fingerprint);
-    add_(with_policy(*definition, values));
+const Policies::Matches& LocalQueues::matches_of(QueueId queue) const {
+  static const Policies::Matches kNone;
+  const auto found = matches_.find(queue);
+  return found == matches_.end() ? kNone : found->second;
+}
+
+void LocalQueues::add(const v1::QueueDefinition& queue) {
+  const QueueId id(queue.id());
+  const bool was_added = queues_[id].has_value();
+  if (!match(queue, kMatchingBudget)) {
+    // The queue keeps its earlier policies until then. It must not run without any, because they
+    // may name its dead-letter exchange.
+    pending_[queue.vhost()].queues.push_back(id);
+    if (!was_added && !matches_.contains(id)) {
+      if (!parts_.has_state(id)) return;
+      match(queue, Duration::max());
+    }
   }
+  define(queue);
+}
+
+void LocalQueues::define(const v1::QueueDefinition& queue) {
+  const Policies::Matches& matches = matches_of(QueueId(queue.id()));
+  queues_[QueueId(queue.id())] = identity_of(matches);
+  if (matches.undecided != nullptr) {
+    parts_.log.warn("policy_undecided",
+                    {{"vhost", queue.vhost()},
+                     {"queue", queue.name()},
+                     {"policy", matches.undecided->name()},
+                     {"reason", "its pattern reached the backtracking limit; simplify it"},
+                     {"effect", "the queue's TTL, expiry and delivery limit are suspended"}});
+  }
+  if (matches.generation == 0) return parts_.add(queue);
+  parts_.add(with_policies(queue, matches));
+}
+
+bool LocalQueues::refresh(QueueId queue, Duration budget) {
+  const v1::QueueDefinition* definition = state_.find_queue(queue);
+  if (definition == nullptr) return true;
+  const std::uint64_t before = matches_of(queue).generation;
+  if (!match(*definition, budget)) return false;
+  const Policies::Matches& matches = matches_of(queue);
+  const auto served = queues_.find(queue);
+  if (served == queues_.end() || (served->second && matches.generation == before)) return true;
+  if (served->second != identity_of(matches)) define(*definition);
+  return true;
 }
 
 void LocalQueues::catch_up(QueueId queue) {
-  const auto entry = queues_.find(queue);
-  if (entry != queues_.end()) apply_policies(entry->first, entry->second);
+  if (queues_.contains(queue)) refresh(queue, Duration::max());
+}
+
+bool LocalQueues::try_catch_up(QueueId queue) {
+  return !queues_.contains(queue) || refresh(queue, kMatchingBudget);
 }
 
 void LocalQueues::describe(QueueId queue, v1::QueueDescription& to) const {
-  const v1::QueueDefinition* definition = state_.find_queue(queue);
-  if (definition == nullptr) return;
-  EffectiveQueue effective = effective_of(*definition, state_.policies());
-  for (v1::EffectiveSetting& setting : effective.settings) {
-    *to.add_effective() = std::move(setting);
+  if (const v1::QueueDefinition* definition = state_.find_queue(queue)) {
+    describe_policies(*definition, matches_of(queue), to);
   }
 }
 
@@ -136,18 +189,25 @@ std::vector<QueueId> LocalQueues::list(QueueId after, std::size_t limit) const {
 }
 
 void LocalQueues::step() {
-  if (remaining_ == 0) return;
-  std::size_t queues = std::clamp<std::uint64_t>(
-      kPatternStepsPerStep / std::max<std::uint64_t>(1, state_.policies().steps()), 1,
-      kQueuesPerStep);
-  for (queues = std::min(queues, remaining_); queues > 0 && !queues_.empty(); --queues) {
-    auto at = queues_.lower_bound(next_);
-    if (at == queues_.end()) at = queues_.begin();
-    next_ = QueueId(at->first.value + 1);
-    --remaining_;
-    apply_policies(at->first, at->second);
+  spent_ = {};
+  for (int i = 0; i < kQueuesPerStep && !pending_.empty(); ++i) {
+    auto at = pending_.upper_bound(last_vhost_);
+    if (at == pending_.end()) at = pending_.begin();
+    last_vhost_ = at->first;
+    Pending& pending = at->second;
+    if (pending.queues.empty() && std::exchange(pending.then_all, false)) {
+      for (const auto* queue : state_.list_queues(at->first, "", state_.queue_count(at->first))) {
+        pending.queues.emplace_back(queue->id());
+      }
+    }
+    if (!pending.queues.empty()) {
+      if (!refresh(pending.queues.front(), kStepMatchingBudget)) return;
+      pending.queues.pop_front();
+    }
+    if (pending.queues.empty() && !pending.then_all) pending_.erase(at);
+    // Stop here, so that the next virtual host gets its turn with a fresh budget.
+    if (spent_ >= kStepMatchingBudget) return;
   }
-  if (queues_.empty()) remaining_ = 0;
 }
 
 }  // namespace segue::node

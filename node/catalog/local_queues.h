@@ -1,29 +1,42 @@
 #pragma once
 
-#include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/catalog/catalog_state.h"
+#include "common/process/logging.h"
 #include "node/queue/policy_source.h"
 
 namespace segue::node {
 
 /// Adds and removes the queues of the serving shards as the catalog changes, merging policies into
-/// their arguments. A policy change is applied to a few queues per loop iteration, so that
-/// thousands of queues cannot stall the reactor. Does no I/O. Reactor thread only.
+/// their arguments. Does no I/O. Reactor thread only.
+///
+/// Matching names against policies has a time budget per loop iteration, and the rest waits for
+/// step(). The results are cached for all queues of the cluster, so that a failover needs no
+/// matching. The budget decides only when a queue gets its policies, never which ones.
 class LocalQueues final : public CatalogState::Listener, public PolicySource {
  public:
-  /// Adds or updates a queue. The definition's arguments include the values set by policies.
-  using Add = std::function<void(const v1::QueueDefinition&)>;
-  using Remove = std::function<void(QueueId)>;
+  struct Parts {
+    /// Adds or updates a queue. The definition's arguments include the values set by policies.
+    std::function<void(const v1::QueueDefinition&)> add;
+    std::function<void(QueueId)> remove;
+    /// Returns true if the node has state of the queue. Adding such a queue cannot be postponed.
+    std::function<bool(QueueId)> has_state;
+    const Clock& clock;
+    Logger& log;
+  };
 
   /// Listens to `state`, which must outlive this object.
-  LocalQueues(CatalogState& state, Add add, Remove remove);
+  LocalQueues(CatalogState& state, Parts parts);
   ~LocalQueues() override;
   LocalQueues(const LocalQueues&) = delete;
   LocalQueues& operator=(const LocalQueues&) = delete;
@@ -34,40 +47,50 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
 
   void add_shard(ShardId shard) override;
   void remove_shard(ShardId shard) override;
-  bool has_stale_queues() const override { return remaining_ > 0; }
+  bool has_stale_queues() const override { return !pending_.empty(); }
   void catch_up(QueueId queue) override;
+  /// Like catch_up(), but gives up and returns false once this loop iteration's budget is used.
+  bool try_catch_up(QueueId queue);
   void describe(QueueId queue, v1::QueueDescription& to) const override;
-  /// Continues applying a policy change, a few queues at a time. Call once per loop iteration.
+  /// Renews the budget and applies policies to a few more queues, taking turns among the virtual
+  /// hosts. Call once per loop iteration.
   void step();
   /// Returns the ids of up to `limit` queues above `after`, in ascending order.
   std::vector<QueueId> list(QueueId after, std::size_t limit) const;
 
  private:
-  CatalogState& state_;
-  Add add_;
-  Remove remove_;
-  struct PolicyState {
-    /// The value of Policies::generation() when this queue was last checked for policy changes.
-    std::uint64_t generation = 0;
-    /// A fingerprint of the settings that policies gave this queue. Used to skip the update when a
-    /// policy change does not affect the queue.
-    std::string fingerprint;
+  /// The queues of one virtual host whose policies may be out of date.
+  struct Pending {
+    std::deque<QueueId> queues;
+    bool then_all = false;  // all of its queues follow
   };
 
-  void add(const v1::QueueDefinition& queue, PolicyState& entry);
-  void apply_policies(QueueId queue, PolicyState& entry);
-
+  /// Updates the queue's entry in `matches_`. Returns false if `spent_` reaches `budget` first.
+  bool match(const v1::QueueDefinition& queue, Duration budget);
+  const Policies::Matches& matches_of(QueueId queue) const;
+  /// Like match(), but also passes any new settings of a served queue to Parts::add.
+  bool refresh(QueueId queue, Duration budget);
+  /// Adds or updates a queue of a serving shard.
+  void add(const v1::QueueDefinition& queue);
+  void define(const v1::QueueDefinition& queue);
   void index_queues();
 
+  CatalogState& state_;
+  Parts parts_;
   std::set<ShardId> shards_;
   /// The queues of the entire cluster, so that a shard can start serving without a catalog scan.
   /// Also lists `deleted_` queues that no longer exist.
   std::map<ShardId, std::vector<QueueId>> by_shard_;
   std::size_t deleted_ = 0;
-  std::map<QueueId, PolicyState> queues_;
-  // Progress of applying a policy change: the next queue to update, and how many remain.
-  QueueId next_{0};
-  std::size_t remaining_ = 0;
+  /// The queues of the serving shards, each with the identity_of() its last policy settings, or
+  /// nullopt if it has not been added yet.
+  std::map<QueueId, std::optional<std::string>> queues_;
+  /// The last finished search and any paused one, for queues whose virtual host has policies.
+  std::unordered_map<QueueId, Policies::Matches> matches_;
+  std::map<QueueId, Policies::Matches> paused_;
+  std::map<std::string, Pending> pending_;  // by virtual host
+  std::string last_vhost_;
+  Duration spent_{0};  // on matching since the last step() began
 };
 
 }  // namespace segue::node

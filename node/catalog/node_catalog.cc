@@ -53,8 +53,11 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   }
 
   queues_.emplace(
-      state_, [this](const v1::QueueDefinition& queue) { parts_.memory.add_queue(queue); },
-      [this](QueueId queue) { parts_.memory.remove_queue(queue); });
+      state_, LocalQueues::Parts{
+                  [this](const v1::QueueDefinition& queue) { parts_.memory.add_queue(queue); },
+                  [this](QueueId queue) { parts_.memory.remove_queue(queue); },
+                  [this](QueueId queue) { return parts_.memory.has_queue(queue); }, parts_.clock,
+                  parts_.log});
   queues_->on_reset();
   parts_.memory.follow_policies(*queues_);
   const bool is_leader = leader_id() == options_.node_id && !is_carried();

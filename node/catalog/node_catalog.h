@@ -82,6 +82,7 @@ class NodeCatalog {
   }
   const CatalogState& state() const { return state_; }
   const LocalQueues& local_queues() const { return *queues_; }
+  LocalQueues& local_queues() { return *queues_; }
   CatalogPosition position() const { return state_.position(); }
   /// Returns the queue's name, or an empty string if the queue does not exist.
   std::string queue_name(QueueId queue) const;

@@ -291,6 +291,15 @@ void MemoryDataCenter::remove_queue(QueueId id) {
   parts.open().shards.of(*lane).leader.delete_lane(*lane);
 }
 
+bool MemoryDataCenter::has_queue(QueueId queue) const {
+  // A replica that has never served the queue may have only one of its priority or delay lanes.
+  for (std::uint64_t priority = 0; priority <= kDelayLane; ++priority) {
+    if (parts_->queues.find_any(QueueId{queue.value | priority << kLaneShift}) != nullptr)
+      return true;
+  }
+  return false;
+}
+
 void MemoryDataCenter::follow_policies(PolicySource& policies) {
   parts_->policies = &policies;
   parts_->open().requests.follow_policies(policies);

@@ -99,6 +99,8 @@ class MemoryDataCenter {
   /// Adds a queue or updates its definition. Requires that the queue's shard is serving.
   void add_queue(const v1::QueueDefinition& definition);
   void remove_queue(QueueId queue);
+  /// Returns true if the queue has been added, or a shard has state of it.
+  bool has_queue(QueueId queue) const;
   /// Sets the object that applies pending policy changes to a queue before the queue is used.
   /// `policies` must outlive the event loop.
   void follow_policies(PolicySource& policies);

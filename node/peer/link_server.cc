@@ -266,7 +266,13 @@ bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
         Notify::kPeer);
     return false;
   }
-  return frame.catalog_index() > applied_.index.value || !peer.held.empty();
+  return frame.catalog_index() > applied_.index.value || !peer.held.empty() || !prepare(frame);
+}
+
+bool LinkServer::prepare(const v1::PeerFrame& frame) {
+  if (handler_->prepare(frame)) return true;
+  awaits_handler_ = true;
+  return false;
 }
 
 bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
@@ -300,7 +306,7 @@ void LinkServer::dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies) 
 }
 
 bool LinkServer::set_catalog(const CatalogPosition& applied, TimePoint now) {
-  if (applied.index == applied_.index) return false;
+  if (!std::exchange(awaits_handler_, false) && applied.index == applied_.index) return false;
   applied_ = applied;
   now_ = now;
   for (const auto& [id, peer] : peers_) release_held(*peer);
@@ -314,6 +320,7 @@ void LinkServer::release_held(Peer& peer) {
     v1::PeerFrame* frame = parse(message);
     SEGUE_CHECK(frame != nullptr);  // the frame already parsed once, when it arrived
     if (refuse_other_catalog(peer, *frame) || frame->catalog_index() > applied_.index.value) return;
+    if (!prepare(*frame)) return;
     peer.held_bytes -= message.header.size() + message.bodies.size() + kHeldFrameBytes;
     SharedBytes bodies = std::move(message.bodies);
     dispatch(peer, *frame, std::move(bodies));

@@ -70,8 +70,8 @@ class LinkServer final : public PeerOutput {
   /// Sends heartbeats and closes timed-out links. Call on every tick and at next_timer().
   void on_timers(TimePoint now);
   TimePoint next_timer() const;
-  /// Call when this node's catalog advances to version `applied`. Dispatches the received frames
-  /// that were waiting for that version. Returns false if the version has not changed.
+  /// Call in every loop iteration with the version of this node's catalog. Dispatches the frames
+  /// that were waiting for it, or for PeerHandler::prepare(). Returns false if nothing has changed.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
   /// publishes, or one of the node's roles, has changed.
@@ -111,6 +111,7 @@ class LinkServer final : public PeerOutput {
   Status check_hello(const v1::PeerFrame& frame) const;
   void on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame);
   bool must_wait(Peer& peer, const v1::PeerFrame& frame);
+  bool prepare(const v1::PeerFrame& frame);
   /// Fails the link and returns true if the peer uses an unrelated catalog, such as one from before
   /// the cluster was recreated.
   bool refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame);
@@ -133,6 +134,7 @@ class LinkServer final : public PeerOutput {
   Logger& log_;
   TimePoint now_{};
   CatalogPosition applied_;
+  bool awaits_handler_ = false;  // a held frame waits for PeerHandler::prepare()
   v1::NodeState state_;
   std::uint64_t last_peer_ = 0;
   std::map<PeerId, std::unique_ptr<Peer>> peers_;

@@ -37,6 +37,9 @@ class PeerHandler {
   /// Called once when an established link closes or fails. If the peer reconnects, this call comes
   /// before on_peer_up() for the new link.
   virtual void on_peer_lost(PeerId peer, const PeerIdentity& identity) = 0;
+  /// Prepares for on_peer_frame(). Returns false if that needs more time. The frame and the peer's
+  /// later frames then wait, and the call is repeated in the next loop iteration.
+  virtual bool prepare(const v1::PeerFrame& /*frame*/) { return true; }
   /// Handles any frame except hello, heartbeat and close. The frame may be modified and is valid
   /// only during the call. Returning an error closes the link.
   virtual Status on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) = 0;

@@ -33,6 +33,7 @@ class DefinitionsExport {
       SEGUE_RETURN_IF_ERROR(section("vhosts", &DefinitionsExport::vhosts, false));
       SEGUE_RETURN_IF_ERROR(section("permissions", &DefinitionsExport::permissions, false));
     }
+    SEGUE_RETURN_IF_ERROR(section("parameters", &DefinitionsExport::operator_policies, true));
     SEGUE_RETURN_IF_ERROR(section("policies", &DefinitionsExport::policies, true));
     SEGUE_RETURN_IF_ERROR(section("queues", &DefinitionsExport::queues, true));
     SEGUE_RETURN_IF_ERROR(section("exchanges", &DefinitionsExport::exchanges, true));
@@ -69,7 +70,13 @@ class DefinitionsExport {
     });
   }
   Status policies() {
-    return each_policy(session_, {}, [&](const auto& policy) { return add(policy_json(policy)); });
+    return each_policy(session_, false, {},
+                       [&](const auto& policy) { return add(policy_json(policy)); });
+  }
+  Status operator_policies() {
+    return each_policy(session_, true, {}, [&](const auto& policy) {
+      return add(operator_policy_parameter_json(policy));
+    });
   }
   Status queues() {
     return each_queue(session_, queue_definitions(), [&](const v1::QueueDescription& queue) {

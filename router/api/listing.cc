@@ -13,6 +13,8 @@ namespace {
 constexpr std::uint64_t kMaxPageSize = 500;
 constexpr std::uint64_t kMaxPageNumber = 1'000'000'000;
 constexpr std::size_t kMaxColumns = 100;
+// Limits how long a filter occupies a worker thread. An ordinary one takes 1 us per name.
+constexpr std::chrono::seconds kMaxMatchingTime{2};
 
 /// Returns the member at a dotted path, or null.
 const JsonValue* find_path(const JsonValue& object, std::string_view path) {
@@ -66,9 +68,20 @@ Result<ListOptions> ListOptions::of(const Call& call) {
   return options;
 }
 
-bool ListOptions::matches(std::string_view name) const {
-  if (pattern_) return pattern_->matches(name);
-  return name_.empty() || lower_case(name).find(name_) != std::string::npos;
+Result<bool> ListOptions::matches(std::string_view name) {
+  if (!pattern_) return name_.empty() || lower_case(name).find(name_) != std::string::npos;
+  const SystemClock clock;
+  const TimePoint start = clock.now();
+  const Pattern::Match match = pattern_->match(name);
+  matching_time_ += clock.now() - start;
+  if (match == Pattern::Match::kUndecided) {
+    return bad_request("the name pattern reached the backtracking limit; simplify it");
+  }
+  if (matching_time_ > kMaxMatchingTime) {
+    return bad_request(fmt::format("the name pattern takes more than {} s; simplify it",
+                                   kMaxMatchingTime.count()));
+  }
+  return match == Pattern::Match::kYes;
 }
 
 std::string ListOptions::project(std::string row) const {
@@ -110,7 +123,8 @@ Reply list(Call& call, const std::function<Status(const AddRow&)>& fill) {
   std::size_t matching = 0;
   const AddRow add = [&](std::string_view name, std::string row) {
     ++total;
-    if (!options.matches(name)) return Status();
+    const Result<bool> matches = options.matches(name);
+    if (!matches || !*matches) return matches.status();
     const std::size_t position = matching++;
     if (!reordered && (position < options.first() || position >= options.end())) return Status();
     SortKey key = sort_key(row, options.sort());

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/text/pattern.h"
 #include "router/api/call.h"
 
@@ -17,8 +18,9 @@ class ListOptions {
  public:
   static Result<ListOptions> of(const Call& call);
 
-  /// Returns true if `name` passes the filter, which ignores case.
-  bool matches(std::string_view name) const;
+  /// Returns true if `name` passes the filter, which ignores case. Fails if a regular expression
+  /// reaches the backtracking limit, or has taken too long over all names.
+  Result<bool> matches(std::string_view name);
   /// Returns the field to sort by, with dots between nested names, or "".
   const std::string& sort() const { return sort_; }
   bool reversed() const { return reversed_; }
@@ -38,6 +40,7 @@ class ListOptions {
  private:
   std::string name_;
   std::optional<Pattern> pattern_;
+  Duration matching_time_{0};
   std::string sort_;
   bool reversed_ = false;
   std::vector<std::string> columns_;

@@ -21,19 +21,21 @@ JsonWriter begin_queue(const v1::QueueDescription& queue) {
   return json;
 }
 
-/// Writes the settings that come from policies. `policy` names the first of those policies.
-void write_policy_settings(JsonWriter& json, const v1::QueueDescription& queue) {
-  constexpr std::string_view kOrigin = "policy ";
-  std::string policy;
-  json.key("effective_policy_definition").begin_object();
-  for (const v1::EffectiveSetting& setting : queue.effective()) {
-    if (!setting.origin().starts_with(kOrigin)) continue;
-    if (policy.empty()) policy = setting.origin().substr(kOrigin.size());
-    write_field(json.key(setting.name().substr(setting.name().starts_with("x-") ? 2 : 0)),
-                setting.value());
-  }
-  json.end_object().key("policy");
-  policy.empty() ? json.null() : json.value(policy);
+void write_queue_policies(JsonWriter& json, const v1::QueuePolicies& policies) {
+  const auto name = [&](const char* key, const std::string& policy) {
+    policy.empty() ? json.key(key).null() : json.field(key, policy);
+  };
+  name("policy", policies.policy());
+  name("operator_policy", policies.operator_policy());
+  write_fields(json.key("effective_policy_definition"), policies.definition());
+}
+
+/// Writes a policy's members, except for its virtual host and name.
+JsonWriter& write_policy_value(JsonWriter& json, const v1::PolicyDefinition& policy) {
+  json.field("pattern", policy.pattern()).field("apply-to", policy.apply_to());
+  write_fields(json.key("definition"), policy.definition());
+  if (!policy.no_inherit()) json.field("inherit", true);
+  return json.field("priority", policy.priority());
 }
 
 const char* hashing_algorithm(const std::string& hash) {
@@ -78,7 +80,7 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   json.field("node", queue.node()).field("shard", queue.shard());
   if (queried) json.field("state", queue.available() ? "running" : "down");
   if (!queue.available()) return json.end_object().take();
-  write_policy_settings(json, queue);
+  write_queue_policies(json, queue.policies());
   write_message_counts(json, queue.ready(), queue.unacked());
   json.field("messages_delayed", queue.delayed()).field("consumers", queue.consumers());
   json.field("message_bytes", queue.bytes()).field("disk_bytes", queue.disk_bytes());
@@ -116,9 +118,14 @@ std::string binding_json(const std::string& vhost, const v1::BindingDescription&
 std::string policy_json(const v1::PolicyDefinition& policy) {
   JsonWriter json;
   json.begin_object().field("vhost", policy.vhost()).field("name", policy.name());
-  json.field("pattern", policy.pattern()).field("apply-to", policy.apply_to());
-  write_fields(json.key("definition"), policy.definition());
-  return json.field("priority", policy.priority()).end_object().take();
+  return write_policy_value(json, policy).end_object().take();
+}
+
+std::string operator_policy_parameter_json(const v1::PolicyDefinition& policy) {
+  JsonWriter json;
+  json.begin_object().field("vhost", policy.vhost()).field("name", policy.name());
+  json.field("component", "operator_policy").key("value").begin_object();
+  return write_policy_value(json, policy).end_object().end_object().take();
 }
 
 std::string vhost_json(const v1::VhostDescription& vhost) {

@@ -21,6 +21,8 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried);
 std::string exchange_json(const std::string& vhost, const v1::ExchangeDescription& exchange);
 std::string binding_json(const std::string& vhost, const v1::BindingDescription& binding);
 std::string policy_json(const v1::PolicyDefinition& policy);
+/// Returns an operator policy as an entry of `parameters` in a definitions document.
+std::string operator_policy_parameter_json(const v1::PolicyDefinition& policy);
 std::string vhost_json(const v1::VhostDescription& vhost);
 std::string user_json(const v1::UserDefinition& user);
 std::string permission_json(const v1::PermissionDefinition& permission);

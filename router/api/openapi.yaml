@@ -597,6 +597,43 @@ paths:
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
+  /operator-policies:
+    get:
+      summary: List the operator policies of all virtual hosts
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PolicyList"}
+        default: {$ref: "#/components/responses/Error"}
+  /operator-policies/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the operator policies of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PolicyList"}
+        default: {$ref: "#/components/responses/Error"}
+  /operator-policies/{vhost}/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get an operator policy
+      responses:
+        "200": {$ref: "#/components/responses/Policy"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Set an operator policy
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Policy"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete an operator policy
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
   /definitions:
     get:
       summary: Export all definitions in RabbitMQ's format
@@ -719,7 +756,7 @@ components:
       name: use_regex
       in: query
       schema: {type: boolean}
-      description: Treats `name` as an RE2 regular expression.
+      description: Treats `name` as a regular expression.
     sort:
       name: sort
       in: query
@@ -1098,7 +1135,8 @@ components:
         exclusive: {type: boolean}
         arguments: {$ref: "#/components/schemas/Table"}
         state: {enum: [running, down]}
-        policy: {type: [string, "null"], description: "One of the policies that apply."}
+        policy: {type: [string, "null"], description: "The highest policy that applies."}
+        operator_policy: {type: [string, "null"], description: "The highest operator policy that applies."}
         effective_policy_definition: {$ref: "#/components/schemas/Table"}
         messages: {type: integer}
         messages_ready: {type: integer}
@@ -1360,8 +1398,9 @@ components:
         name: {type: string}
         vhost: {type: string}
         pattern: {type: string}
-        apply-to: {enum: [queues, exchanges, all]}
+        apply-to: {enum: [all, queues, classic_queues, quorum_queues, streams, exchanges]}
         priority: {type: integer}
+        inherit: {type: boolean, description: "Takes missing keys from the next lower policy. Omitted if false."}
         definition: {$ref: "#/components/schemas/Table"}
     Definitions:
       type: object
@@ -1373,6 +1412,15 @@ components:
         users: {type: array, items: {$ref: "#/components/schemas/User"}}
         vhosts: {type: array, items: {$ref: "#/components/schemas/Vhost"}}
         permissions: {type: array, items: {$ref: "#/components/schemas/Permission"}}
+        parameters:
+          type: array
+          items:
+            type: object
+            properties:
+              component: {enum: [operator_policy]}
+              vhost: {type: string}
+              name: {type: string}
+              value: {$ref: "#/components/schemas/Policy"}
         policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
         queues: {type: array, items: {$ref: "#/components/schemas/Queue"}}
         exchanges: {type: array, items: {$ref: "#/components/schemas/Exchange"}}

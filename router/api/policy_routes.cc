@@ -8,52 +8,66 @@ namespace segue::router::api {
 
 namespace {
 
-Status add_policies(Call& call, const AddRow& add) {
-  return each_policy(call.session, name_in_path(call), [&](const v1::PolicyDefinition& policy) {
-    return add(policy.name(), policy_json(policy));
-  });
+Status add_policies(Call& call, bool is_operator, const AddRow& add) {
+  return each_policy(
+      call.session, is_operator, name_in_path(call),
+      [&](const v1::PolicyDefinition& policy) { return add(policy.name(), policy_json(policy)); });
 }
 
+template <bool kOperator>
 Reply list_policies(Call& call) {
   return list(call, [&](const AddRow& add) {
-    return in_each_vhost(call, [&] { return add_policies(call, add); });
+    return in_each_vhost(call, [&] { return add_policies(call, kOperator, add); });
   });
 }
 
+template <bool kOperator>
 Reply get_policy(Call& call) {
-  return single(call, not_found("policy", call["name"]),
-                [&](const AddRow& add) { return add_policies(call, add); });
+  return single(call, not_found(policy_kind(kOperator), call["name"]),
+                [&](const AddRow& add) { return add_policies(call, kOperator, add); });
 }
 
+template <bool kOperator>
 Reply put_policy(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(body, call.body());
   Members members(body, "body");
   v1::Request request;
   v1::PolicyDefinition& policy = *request.mutable_set_policy();
   policy.set_name(call["name"]);
+  policy.set_is_operator(kOperator);
+  policy.set_no_inherit(!members.boolean("inherit", false));
   policy.set_pattern(members.text("pattern"));
   policy.set_apply_to(members.text("apply-to", "all"));
   policy.set_priority(members.number("priority"));
   *policy.mutable_definition() = members.fields("definition");
   SEGUE_RETURN_IF_ERROR(members.status());
+  if (policy.definition().empty())
+    return bad_request("body.definition sets nothing; add a key such as max-length");
   return change(call, request);
 }
 
+template <bool kOperator>
 Reply delete_policy(Call& call) {
-  SEGUE_RETURN_IF_ERROR(get_policy(call).status());
+  SEGUE_RETURN_IF_ERROR(get_policy<kOperator>(call).status());
   v1::Request request;
   request.mutable_delete_policy()->set_name(call["name"]);
+  request.mutable_delete_policy()->set_is_operator(kOperator);
   return change(call, request);
 }
 
 }  // namespace
 
 Routes policy_routes() {
-  return {{"GET", "policies", list_policies},
-          {"GET", "policies/{vhost}", list_policies},
-          {"GET", "policies/{vhost}/{name}", get_policy},
-          {"PUT", "policies/{vhost}/{name}", put_policy},
-          {"DELETE", "policies/{vhost}/{name}", delete_policy}};
+  return {{"GET", "policies", list_policies<false>},
+          {"GET", "policies/{vhost}", list_policies<false>},
+          {"GET", "policies/{vhost}/{name}", get_policy<false>},
+          {"PUT", "policies/{vhost}/{name}", put_policy<false>},
+          {"DELETE", "policies/{vhost}/{name}", delete_policy<false>},
+          {"GET", "operator-policies", list_policies<true>},
+          {"GET", "operator-policies/{vhost}", list_policies<true>},
+          {"GET", "operator-policies/{vhost}/{name}", get_policy<true>},
+          {"PUT", "operator-policies/{vhost}/{name}", put_policy<true>},
+          {"DELETE", "operator-policies/{vhost}/{name}", delete_policy<true>}};
 }
 
 }  // namespace segue::router::api

@@ -121,7 +121,8 @@ Reply list_queues(Call& call) {
   std::size_t total = 0;
   const Visit<Queue> collect = [&](const Queue& queue) {
     ++total;
-    if (!options.matches(queue.name())) return Status();
+    const Result<bool> matches = options.matches(queue.name());
+    if (!matches || !*matches) return matches.status();
     if (!filter.names_only()) SEGUE_RETURN_IF_ERROR(check_available(call, queue));
     entries.push_back({by_text ? 0 : *numeric_field(queue, sort),
                        sort == "name"   ? queue.name()

@@ -105,10 +105,11 @@ Status each_binding(ApiSession& session, v1::ListBindings filter,
               [&](const auto& last) { next.set_after_number(last.number()); });
 }
 
-Status each_policy(ApiSession& session, const OnlyName& name,
+Status each_policy(ApiSession& session, bool is_operator, const OnlyName& name,
                    const Visit<v1::PolicyDefinition>& visit) {
   v1::Request request;
   v1::ListPolicies& next = *request.mutable_list_policies();
+  next.set_is_operator(is_operator);
   if (name) next.set_name(*name);
   return scan(session, request, &v1::Reply::list_policies_ok, &v1::ListPoliciesOk::policies, visit,
               [&](const auto& last) { next.set_after(last.name()); });

@@ -40,7 +40,7 @@ Status each_exchange(ApiSession& session, const OnlyName& name,
                      const Visit<v1::ExchangeDescription>& visit);
 Status each_binding(ApiSession& session, v1::ListBindings filter,
                     const Visit<v1::BindingDescription>& visit);
-Status each_policy(ApiSession& session, const OnlyName& name,
+Status each_policy(ApiSession& session, bool is_operator, const OnlyName& name,
                    const Visit<v1::PolicyDefinition>& visit);
 
 /// Returns a filter for the definitions of all queues, or of one, without their statistics.

@@ -23,6 +23,9 @@ using Right = Users::Right;
 /// is empty.
 constexpr const char* kDefaultExchange = "amq.default";
 
+// Limits the permission checks for the extra routing keys of one message to about 20 ms.
+constexpr std::int64_t kMaxExtraKeysWork = 2'000'000;
+
 Status refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
 }
@@ -86,16 +89,25 @@ class PermissionCheck {
 
  private:
   PermissionCheck& check(Right right, const char* kind, const std::string& name) {
-    if (!status_.is_ok() || users_.may(user_, vhost_, right, name)) return *this;
+    if (!status_.is_ok()) return *this;
+    const Pattern::Match match = users_.match(user_, vhost_, right, name);
+    if (match == Pattern::Match::kYes) return *this;
     const char* const permission = right == Right::kConfigure ? "configure"
                                    : right == Right::kWrite   ? "write"
                                                               : "read";
-    status_ = missing(permission, kind, name);
+    status_ = match == Pattern::Match::kNo ? missing(permission, kind, name)
+                                           : undecided(permission, kind, name);
     return *this;
   }
   Status inspect(const char* kind, const std::string& name) const {
     if (has_right_on(users_, user_, vhost_, name)) return {};
     return missing("configure, write or read", kind, name);
+  }
+  Status undecided(const char* permission, const char* kind, const std::string& name) const {
+    return refused(fmt::format(
+        "the {} pattern of user {} in virtual host {} reached the backtracking limit on "
+        "{} {}; an administrator can simplify it (segue permission set)",
+        permission, in_quotes(user_), in_quotes(vhost_), kind, in_quotes(name)));
   }
   Status missing(const char* permission, const char* kind, const std::string& name) const {
     return refused(
@@ -170,8 +182,19 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
     }
   };
   check_key(header.routing_key());
-  for (const std::string& key : header.extra_routing_keys()) check_key(key);
+  // Only in the default exchange does the key decide which permission is needed.
+  const int keys = header.exchange().empty() ? header.extra_routing_keys_size() : 0;
+  const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;
+  int checked = 0;
+  while (checked < keys && users.work() <= work_limit)
+    check_key(header.extra_routing_keys(checked++));
   Status status = rights.status();
+  if (status.is_ok() && checked < keys) {
+    status =
+        refused(fmt::format("the write pattern of user {} is too expensive for {} extra routing "
+                            "keys; send fewer, or simplify it",
+                            in_quotes(user), keys));
+  }
   const std::string& claimed_user = header.properties().user_id();
   if (status.is_ok() && !claimed_user.empty() && claimed_user != user &&
       !users.is_administrator(user)) {

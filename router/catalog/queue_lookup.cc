@@ -67,6 +67,7 @@ void QueueLookup::add_counts(const v1::QueueDescription& counts, v1::QueueDescri
   to.set_dedupe_bytes(counts.dedupe_bytes());
   to.set_groups(counts.groups());
   *to.mutable_effective() = counts.effective();
+  if (counts.has_policies()) *to.mutable_policies() = counts.policies();
   to.set_delayed(counts.delayed());
   *to.mutable_traffic() = counts.traffic();
   to.set_head_age_ms(counts.head_age_ms());

@@ -10,6 +10,11 @@ namespace segue::router {
 
 namespace {
 
+template <typename Policy>
+std::string audited_policy(const Policy& policy) {
+  return policy.name() + (policy.is_operator() ? ", operator policy" : "");
+}
+
 std::string audited_user(const v1::UserChange& user) {
   std::string text = user.name();
   if (!user.password_hash().empty()) text += ", new password";
@@ -33,9 +38,9 @@ std::optional<std::string> audited_object(const v1::Request& request) {
     case v1::Request::kDeletePermission:
       return request.delete_permission().user();
     case v1::Request::kSetPolicy:
-      return request.set_policy().name();
+      return audited_policy(request.set_policy());
     case v1::Request::kDeletePolicy:
-      return request.delete_policy().name();
+      return audited_policy(request.delete_policy());
     case v1::Request::kVhostDeclare:
       return request.vhost_declare().vhost().name();
     case v1::Request::kVhostDelete:

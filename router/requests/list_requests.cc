@@ -18,14 +18,25 @@ constexpr std::size_t kMaxConcurrentPages = 4;
 // The number of objects examined in one step. The extra one shows whether a full page is the last.
 constexpr std::size_t kSearchStep = kMaxPage + 1;
 constexpr int kSearchStepsPerTick = 16;
+// A step also ends once its permission checks have taken this much Users::work(), about 3 ms.
+constexpr std::int64_t kSearchStepWork = 300'000;
+constexpr std::int64_t kSearchTickWork = 5 * kSearchStepWork;
 
 /// Calls `add`, which returns the entry's size, for the objects that are `shown` until the page is
-/// full. Returns true if more objects may follow.
+/// full. Returns true if more objects may follow. If `shown` becomes too expensive, removes the
+/// unexamined objects from `found`.
 template <typename Object, typename Shown, typename Add>
-bool fill_page(const std::vector<const Object*>& found, std::uint32_t limit, Shown shown, Add add) {
+bool fill_page(const Users& users, std::vector<const Object*>& found, std::uint32_t limit,
+               Shown shown, Add add) {
   std::size_t room = limit == 0 ? kMaxPage : std::min<std::size_t>(limit, kMaxPage);
   std::size_t bytes = 0;
-  for (const Object* object : found) {
+  const std::int64_t work_limit = users.work() + kSearchStepWork;
+  for (std::size_t i = 0; i < found.size(); ++i) {
+    if (users.work() > work_limit) {
+      found.resize(i);
+      return true;
+    }
+    const Object* object = found[i];
     if (!shown(*object)) continue;
     if (room == 0 || bytes > kMaxPageBytes) return true;
     bytes += add(*object);
@@ -98,7 +109,11 @@ void ListRequests::on_tick() {
   const auto abandoned = [&](const auto& step) { return !sessions_.contains(step.first); };
   std::erase_if(searches_.steps, abandoned);
   std::erase_if(waiting_.steps, abandoned);
-  for (int i = 0; i < kSearchStepsPerTick && !searches_.steps.empty(); ++i) run_next(searches_);
+  const Users& users = lookup_.catalog().state().users();
+  const std::int64_t work_limit = users.work() + kSearchTickWork;
+  for (int i = 0; i < kSearchStepsPerTick && !searches_.steps.empty(); ++i) {
+    if (users.work() <= work_limit) run_next(searches_);
+  }
 }
 
 void ListRequests::end_iteration() {
@@ -124,21 +139,24 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
     });
     return;
   }
-  const auto found =
-      candidate_queues(lookup_.catalog().state(), context.vhost(), request, position);
+  auto found = candidate_queues(lookup_.catalog().state(), context.vhost(), request, position);
   auto page = std::make_shared<PendingPage>(PendingPage{context, {}, 0});
   const auto shown = [&](const v1::QueueDefinition& queue) {
     return (!request.names().empty() || queue.name() > request.after()) &&
            shows_queue(context, queue.name());
   };
-  page->list.set_more(fill_page(found, request.limit(), shown, [&](const auto& queue) {
-    return (*page->list.add_queues() = lookup_.describe(queue)).ByteSizeLong();
-  }));
+  page->list.set_more(fill_page(
+      lookup_.catalog().state().users(), found, request.limit(), shown, [&](const auto& queue) {
+        return (*page->list.add_queues() = lookup_.describe(queue)).ByteSizeLong();
+      }));
   if (page->list.more() && page->list.queues().empty()) {
-    searches_.steps.emplace(context.session(),
-                            [this, context, request, last = found.back()->name()] {
-                              search_queues(context, request, last);
-                            });
+    v1::ListQueues rest = request;
+    auto& names = *rest.mutable_names();
+    const auto examined = std::find(names.begin(), names.end(), found.back()->name());
+    if (examined != names.end()) names.erase(names.begin(), examined + 1);
+    searches_.steps.emplace(context.session(), [this, context, rest, last = found.back()->name()] {
+      search_queues(context, rest, last);
+    });
     return;
   }
   if (request.names_only() || page->list.queues().empty()) {
@@ -181,25 +199,26 @@ void ListRequests::finish_one(const std::shared_ptr<PendingPage>& page) {
 
 void ListRequests::exchanges(const RequestContext& context, const v1::ListExchanges& request) {
   const CatalogState& state = lookup_.catalog().state();
-  const auto found = request.has_name()
-                         ? listed(state.find_exchange(context.vhost(), request.name()))
-                         : state.list_exchanges(context.vhost(), request.after(), kSearchStep);
+  auto found = request.has_name()
+                   ? listed(state.find_exchange(context.vhost(), request.name()))
+                   : state.list_exchanges(context.vhost(), request.after(), kSearchStep);
   const auto shown = [visible = visibility(context)](const auto& exchange) {
     return visible.exchange(exchange.name());
   };
   v1::Reply reply;
   v1::ListExchangesOk& list = *reply.mutable_list_exchanges_ok();
-  list.set_more(fill_page(found, request.limit(), shown, [&](const auto& exchange) {
-    v1::ExchangeDescription& description = *list.add_exchanges();
-    description.set_name(exchange.name());
-    description.set_type(exchange.type());
-    description.set_durable(exchange.durable());
-    description.set_auto_delete(exchange.auto_delete());
-    description.set_internal(exchange.internal());
-    description.set_bindings(state.bindings_from(exchange.vhost(), exchange.name()).size());
-    *description.mutable_arguments() = exchange.arguments();
-    return description.ByteSizeLong();
-  }));
+  list.set_more(fill_page(
+      lookup_.catalog().state().users(), found, request.limit(), shown, [&](const auto& exchange) {
+        v1::ExchangeDescription& description = *list.add_exchanges();
+        description.set_name(exchange.name());
+        description.set_type(exchange.type());
+        description.set_durable(exchange.durable());
+        description.set_auto_delete(exchange.auto_delete());
+        description.set_internal(exchange.internal());
+        description.set_bindings(state.bindings_from(exchange.vhost(), exchange.name()).size());
+        *description.mutable_arguments() = exchange.arguments();
+        return description.ByteSizeLong();
+      }));
   if (!list.more() || !list.exchanges().empty()) return context.reply(std::move(reply));
   v1::ListExchanges rest = request;
   rest.set_after(found.back()->name());
@@ -207,7 +226,7 @@ void ListRequests::exchanges(const RequestContext& context, const v1::ListExchan
 }
 
 void ListRequests::bindings(const RequestContext& context, const v1::ListBindings& request) {
-  const auto found = candidate_bindings(lookup_.catalog().state(), context.vhost(), request);
+  auto found = candidate_bindings(lookup_.catalog().state(), context.vhost(), request);
   const Visibility visible = visibility(context);
   const auto shown = [&](const v1::BindingDefinition& binding) {
     return binding.vhost() == context.vhost() &&
@@ -219,16 +238,17 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
   };
   v1::Reply reply;
   v1::ListBindingsOk& list = *reply.mutable_list_bindings_ok();
-  list.set_more(fill_page(found, request.limit(), shown, [&](const auto& binding) {
-    v1::BindingDescription& description = *list.add_bindings();
-    description.set_exchange(binding.exchange());
-    description.set_queue(binding.queue());
-    description.set_to_exchange(binding.to_exchange());
-    description.set_routing_key(binding.routing_key());
-    description.set_number(binding.number());
-    *description.mutable_arguments() = binding.arguments();
-    return description.ByteSizeLong();
-  }));
+  list.set_more(fill_page(lookup_.catalog().state().users(), found, request.limit(), shown,
+                          [&](const auto& binding) {
+                            v1::BindingDescription& description = *list.add_bindings();
+                            description.set_exchange(binding.exchange());
+                            description.set_queue(binding.queue());
+                            description.set_to_exchange(binding.to_exchange());
+                            description.set_routing_key(binding.routing_key());
+                            description.set_number(binding.number());
+                            *description.mutable_arguments() = binding.arguments();
+                            return description.ByteSizeLong();
+                          }));
   if (!list.more() || !list.bindings().empty()) return context.reply(std::move(reply));
   v1::ListBindings rest = request;
   rest.set_after_number(found.back()->number());
@@ -240,33 +260,35 @@ void ListRequests::policies(const RequestContext& context, const v1::ListPolicie
   v1::ListPoliciesOk& list = *reply.mutable_list_policies_ok();
   if (!visibility(context).policies()) return context.reply(std::move(reply));
   const Policies& policies = lookup_.catalog().state().policies();
-  const auto found = request.has_name()
-                         ? listed(policies.find(context.vhost(), request.name()))
-                         : policies.list(context.vhost(), request.after(), kSearchStep);
+  auto found =
+      request.has_name()
+          ? listed(policies.find(context.vhost(), request.name(), request.is_operator()))
+          : policies.list(context.vhost(), request.after(), kSearchStep, request.is_operator());
   const auto all = [](const auto&) { return true; };
-  list.set_more(fill_page(found, request.limit(), all, [&](const auto& policy) {
-    return (*list.add_policies() = policy).ByteSizeLong();
-  }));
+  list.set_more(fill_page(
+      lookup_.catalog().state().users(), found, request.limit(), all,
+      [&](const auto& policy) { return (*list.add_policies() = policy).ByteSizeLong(); }));
   context.reply(std::move(reply));
 }
 
 void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& request) {
   const CatalogState& state = lookup_.catalog().state();
-  const auto found = request.has_name() ? listed(state.find_vhost(request.name()))
-                                        : state.list_vhosts(request.after(), kSearchStep);
+  auto found = request.has_name() ? listed(state.find_vhost(request.name()))
+                                  : state.list_vhosts(request.after(), kSearchStep);
   const auto shown = [visible = visibility(context)](const auto& vhost) {
     return visible.vhost(vhost.name());
   };
   auto list = std::make_shared<v1::ListVhostsOk>();
   std::vector<std::string> names;
-  list->set_more(fill_page(found, request.limit(), shown, [&](const auto& vhost) {
-    v1::VhostDescription& description = *list->add_vhosts();
-    *description.mutable_definition() = vhost;
-    description.set_queues(state.queue_count(vhost.name()));
-    description.set_sessions(sessions_.size(vhost.name()));
-    names.push_back(vhost.name());
-    return description.ByteSizeLong();
-  }));
+  list->set_more(fill_page(lookup_.catalog().state().users(), found, request.limit(), shown,
+                           [&](const auto& vhost) {
+                             v1::VhostDescription& description = *list->add_vhosts();
+                             *description.mutable_definition() = vhost;
+                             description.set_queues(state.queue_count(vhost.name()));
+                             description.set_sessions(sessions_.size(vhost.name()));
+                             names.push_back(vhost.name());
+                             return description.ByteSizeLong();
+                           }));
   if (list->more() && names.empty()) {
     v1::ListVhosts rest = request;
     rest.set_after(found.back()->name());
@@ -286,19 +308,20 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
 
 void ListRequests::users(const RequestContext& context, const v1::ListUsers& request) {
   const Users& users = lookup_.catalog().state().users();
-  const auto found = request.has_name() ? listed(users.find(request.name()))
-                                        : users.list(request.after(), kSearchStep);
+  auto found = request.has_name() ? listed(users.find(request.name()))
+                                  : users.list(request.after(), kSearchStep);
   const auto all = [](const auto&) { return true; };
   v1::Reply reply;
   v1::ListUsersOk& list = *reply.mutable_list_users_ok();
-  list.set_more(fill_page(found, request.limit(), all, [&](const auto& user) {
-    v1::UserDescription& description = *list.add_users();
-    *description.mutable_definition() = user;
-    for (const v1::PermissionDefinition* permission : users.permissions_of(user.name())) {
-      *description.add_permissions() = *permission;
-    }
-    return description.ByteSizeLong();
-  }));
+  list.set_more(fill_page(
+      lookup_.catalog().state().users(), found, request.limit(), all, [&](const auto& user) {
+        v1::UserDescription& description = *list.add_users();
+        *description.mutable_definition() = user;
+        for (const v1::PermissionDefinition* permission : users.permissions_of(user.name())) {
+          *description.add_permissions() = *permission;
+        }
+        return description.ByteSizeLong();
+      }));
   context.reply(std::move(reply));
 }
 

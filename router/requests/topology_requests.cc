@@ -217,6 +217,7 @@ void TopologyRequests::delete_policy(const RequestContext& context,
   v1::CatalogOperation operation;
   operation.mutable_delete_policy()->set_vhost(context.vhost());
   operation.mutable_delete_policy()->set_name(request.name());
+  operation.mutable_delete_policy()->set_is_operator(request.is_operator());
   change(context, std::move(operation));
 }
 

@@ -68,7 +68,7 @@ class SqliteCatalogDb final : public CatalogDb {
   /// Applies the schema changes of all versions after `from`.
   Status upgrade(std::uint64_t from);
   Status load_layout(v1::CatalogEntry& entry);
-  Status load_policies(v1::CatalogEntry& entry);
+  Status load_policies(v1::CatalogEntry& entry, bool is_operator);
   Status load_vhosts(v1::CatalogEntry& entry);
   Status load_users(v1::CatalogEntry& entry);
   Status load_user_tags(std::map<std::string, v1::UserTags>& by_user);
@@ -111,6 +111,8 @@ Status SqliteCatalogDb::prepare() {
 
 Status SqliteCatalogDb::prepare_for_writing() {
   SEGUE_RETURN_IF_ERROR(prepare());
+  SEGUE_RETURN_IF_ERROR(
+      database_->execute(kCatalogSchemaOfOperatorPolicies, "creating the tables"));
   if (version_ == kCatalogSchemaVersion && has_user_tags_) return {};
   SEGUE_RETURN_IF_ERROR(transaction([this] { return upgrade(version_); }));
   version_ = kCatalogSchemaVersion;
@@ -244,6 +246,7 @@ Status SqliteCatalogDb::replace_all(std::span<const v1::CatalogEntry> snapshot,
     SEGUE_RETURN_IF_ERROR(database_->execute(
         "DELETE FROM shards; DELETE FROM exchanges; DELETE FROM queues; DELETE FROM bindings; "
         "DELETE FROM policies; DELETE FROM vhosts; DELETE FROM users; DELETE FROM permissions; "
+        "DELETE FROM operator_policies; "
         "DELETE FROM epochs; DELETE FROM awaited_nodes; DELETE FROM layout",
         "emptying the tables"));
     head_ = {};
@@ -406,13 +409,16 @@ Status SqliteCatalogDb::insert(const v1::BindingDefinition& binding) {
 
 Status SqliteCatalogDb::insert(const v1::PolicyDefinition& policy) {
   auto into = database_->statement(
-      "INSERT OR REPLACE INTO policies (vhost, name, pattern, apply_to, priority, definition, "
-      "checksum) VALUES (?, ?, ?, ?, ?, ?, ?)");
+      policy.is_operator() ? "INSERT OR REPLACE INTO operator_policies VALUES (?, ?, ?, ?, ?, ?, ?)"
+                           : "INSERT OR REPLACE INTO policies VALUES (?, ?, ?, ?, ?, ?, ?)");
   if (!into.is_ok()) return into.status();
+  v1::StoredPolicy stored;
+  *stored.mutable_definition() = policy.definition();
+  stored.set_no_inherit(policy.no_inherit());
   CatalogRowWriter row(*into);
   row << policy.vhost() << policy.name() << policy.pattern() << policy.apply_to()
       << static_cast<std::uint64_t>(std::int64_t{policy.priority()});
-  row.blob(arguments_bytes(policy.definition())).end();
+  row.blob(stored.SerializeAsString()).end();
   return database_->run(*into, "writing table policies");
 }
 
@@ -476,7 +482,9 @@ Status SqliteCatalogDb::erase(const v1::ExchangeKey& key) {
 }
 
 Status SqliteCatalogDb::erase(const v1::PolicyKey& key) {
-  auto from = database_->statement("DELETE FROM policies WHERE vhost = ? AND name = ?");
+  auto from = database_->statement(
+      key.is_operator() ? "DELETE FROM operator_policies WHERE vhost = ? AND name = ?"
+                        : "DELETE FROM policies WHERE vhost = ? AND name = ?");
   if (!from.is_ok()) return from.status();
   CatalogRowWriter row(*from);
   row << key.vhost() << key.name();
@@ -508,18 +516,25 @@ Status SqliteCatalogDb::load_layout(v1::CatalogEntry& entry) {
                              });
 }
 
-Status SqliteCatalogDb::load_policies(v1::CatalogEntry& entry) {
+Status SqliteCatalogDb::load_policies(v1::CatalogEntry& entry, bool is_operator) {
   return database_->each_row(
-      "SELECT vhost, name, pattern, apply_to, priority, definition, checksum FROM policies "
-      "ORDER BY vhost, name",
-      "policies", [&](CatalogRowReader& row) {
+      is_operator ? "SELECT vhost, name, pattern, apply_to, priority, definition, checksum "
+                    "FROM operator_policies ORDER BY vhost, name"
+                  : "SELECT vhost, name, pattern, apply_to, priority, definition, checksum "
+                    "FROM policies ORDER BY vhost, name",
+      is_operator ? "operator_policies" : "policies", [&](CatalogRowReader& row) {
         v1::PolicyDefinition& policy = *entry.add_changes()->mutable_policy_set();
+        policy.set_is_operator(is_operator);
         policy.set_vhost(row.text());
         policy.set_name(row.text());
         policy.set_pattern(row.text());
         policy.set_apply_to(row.text());
         policy.set_priority(static_cast<std::int32_t>(static_cast<std::int64_t>(row.number())));
-        return read_arguments(row, *policy.mutable_definition());
+        v1::StoredPolicy stored;
+        if (!row.parse(stored)) return false;
+        *policy.mutable_definition() = stored.definition();
+        policy.set_no_inherit(stored.no_inherit());
+        return true;
       });
 }
 
@@ -653,7 +668,12 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
         binding.set_routing_key(row.text());
         return read_arguments(row, *binding.mutable_arguments());
       }));
-  if (has_policies) SEGUE_RETURN_IF_ERROR(load_policies(entry));
+  if (has_policies) SEGUE_RETURN_IF_ERROR(load_policies(entry, false));
+  // A file that only older programs have written lacks this table.
+  const auto operator_tables =
+      database_->number("SELECT count(*) FROM sqlite_schema WHERE name = 'operator_policies'");
+  if (!operator_tables.is_ok()) return operator_tables.status();
+  if (*operator_tables > 0) SEGUE_RETURN_IF_ERROR(load_policies(entry, true));
   if (version_ >= kVersionOfUsers) SEGUE_RETURN_IF_ERROR(load_users(entry));
   if (version_ >= kVersionOfEpochs) SEGUE_RETURN_IF_ERROR(load_epochs_and_nodes(entry));
   if (head_.last_queue_id > 0 || head_.last_binding_number > 0) {

@@ -145,4 +145,18 @@ CREATE TRIGGER delete_user_tags AFTER DELETE ON users BEGIN
 END;
 )sql";
 
+/// Another optional addition to version 6, with the columns of the table `policies`.
+inline constexpr char kCatalogSchemaOfOperatorPolicies[] = R"sql(
+CREATE TABLE IF NOT EXISTS operator_policies (
+  vhost TEXT NOT NULL,
+  name TEXT NOT NULL,
+  pattern TEXT NOT NULL,
+  apply_to TEXT NOT NULL,
+  priority INTEGER NOT NULL,
+  definition BLOB NOT NULL,
+  checksum INTEGER NOT NULL,
+  PRIMARY KEY (vhost, name)
+) WITHOUT ROWID;
+)sql";
+
 }  // namespace segue::storage

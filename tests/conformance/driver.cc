@@ -299,9 +299,9 @@ std::string Driver::compare_policies() {
   if (!policies) return "cannot list policies\n";
   for (const auto& policy : *policies) {
     if (!policy.name.starts_with(names_.prefix())) continue;
-    observed.insert(to_text(Operation(
-        SetPolicy{0, names_.unqualify(policy.name), names_.unqualify_pattern(policy.pattern),
-                  policy.apply_to, policy.priority, names_.unqualify(policy.definition)})));
+    observed.insert(to_text(Operation(SetPolicy{
+        0, names_.unqualify(policy.name), names_.unqualify_pattern(policy.pattern), policy.apply_to,
+        policy.priority, names_.unqualify(policy.definition), policy.inherit})));
   }
   for (const auto& [name, queue] : model_.queues()) {
     for (const auto& [argument, value] : queue.effective) {

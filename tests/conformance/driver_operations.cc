@@ -223,6 +223,7 @@ Outcome Driver::perform(const SetPolicy& op) {
   policy.pattern = names_.qualify_pattern(op.pattern);
   policy.apply_to = op.apply_to;
   policy.priority = op.priority;
+  policy.inherit = op.inherit;
   policy.definition = names_.qualify(op.definition);
   return success_of(admin(op.session).set_policy(policy));
 }

@@ -215,6 +215,7 @@ Operation Generator::set_policy() {
   op.pattern = any_of<const char*>({"q", "q[01]", "q2$", "[qe]0", "e", ""});
   op.apply_to = any_of<const char*>({"queues", "queues", "exchanges", "all"});
   op.priority = number(0, 2);
+  op.inherit = one_in(2);
   const Table arguments = queue_arguments();
   for (const char* const key :
        {"max-length", "max-length-bytes", "overflow", "dead-letter-exchange",

@@ -16,11 +16,9 @@ const std::set<std::string>& limits() {
 }
 
 bool is_valid(const SetPolicy& policy) {
-  if (policy.definition.empty()) return false;
   for (const auto& [key, value] : policy.definition) {
     if (key == "alternate-exchange") {
-      const auto* text = value.as<std::string>();
-      if (policy.apply_to == "queues" || text == nullptr || text->empty()) return false;
+      if (value.as<std::string>() == nullptr) return false;
       continue;
     }
     // Validate each setting separately. Supply any setting that it depends on, because another
@@ -28,10 +26,7 @@ bool is_valid(const SetPolicy& policy) {
     Table alone = {{"x-" + key, value}};
     if (key == "dead-letter-routing-key") alone["x-dead-letter-exchange"] = "";
     if (key == "deduplication-max") alone["x-deduplication-window"] = 1;
-    if (policy.apply_to == "exchanges" || !valid_queue_arguments(alone) ||
-        !can_change("x-" + key)) {
-      return false;
-    }
+    if (!valid_queue_arguments(alone) || !can_change("x-" + key)) return false;
   }
   return true;
 }
@@ -61,7 +56,11 @@ Table Model::policy_settings(const std::string& name, const std::string& kind) c
   });
   Table settings;
   for (const SetPolicy* policy : all) {
+    // The model has only classic queues, which pass over a policy with a key of quorum queues.
+    if (kind == "queues" && !policy->inherit && policy->definition.contains("delivery-limit"))
+      continue;
     for (const auto& [key, value] : policy->definition) settings.try_emplace(key, value);
+    if (!policy->inherit) break;
   }
   return settings;
 }
@@ -87,7 +86,8 @@ void Model::apply_policies() {
   for (const auto& [name, exchange] : topology_.exchanges()) {
     const Table settings = policy_settings(name, "exchanges");
     const auto found = settings.find("alternate-exchange");
-    if (found != settings.end()) alternates[name] = *found->second.as<std::string>();
+    if (found == settings.end() || found->second.as<std::string>()->empty()) continue;
+    alternates[name] = *found->second.as<std::string>();
   }
   alternates_changed_ = topology_.set_alternates(std::move(alternates));
 }

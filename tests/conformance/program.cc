@@ -113,6 +113,7 @@ struct Printer {
   std::string operator()(const SetPolicy& op) const {
     return Line("set policy " + op.name + " for " + op.apply_to + " like " + in_quotes(op.pattern))
         .number("priority", op.priority, 0)
+        .number("inherit", op.inherit ? 1 : 0, 0)
         .table("", op.definition)
         .text(op.session);
   }

@@ -141,6 +141,7 @@ struct SetPolicy {
   std::string apply_to = "all";
   int priority = 0;
   Table definition{};
+  bool inherit = false;
 };
 
 struct DeletePolicy {

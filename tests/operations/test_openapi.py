@@ -41,6 +41,8 @@ def test_responses_match_their_schemas(make_cluster, replicas):
         "users": [{"name": "x", "password": "x", "tags": "administrator"}],
         "permissions": [{"user": "x", "vhost": "x", "configure": "", "write": "", "read": ""}],
         "policies": [{"name": "x", "vhost": "x", "pattern": "", "definition": {"max-length": 9}}],
+        "parameters": [{"component": "operator_policy", "name": "x", "vhost": "x",
+                        "value": {"pattern": "", "definition": {"max-length": 9}}}],
         "queues": [{"name": name, "vhost": "x"} for name in ("x", "consumed")],
         "exchanges": [{"name": "x", "vhost": "x", "type": "direct"}],
         "bindings": [{"source": "x", "vhost": "x", "destination": "x", "routing_key": "x",

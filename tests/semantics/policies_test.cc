@@ -10,8 +10,8 @@ namespace {
 class QueuePolicies : public Semantics {
  protected:
   void policy(const std::string& name, const std::string& pattern, const Table& definition,
-              int priority = 0, const std::string& apply_to = "all") {
-    const Status set = admin().set_policy({name, pattern, apply_to, priority, definition});
+              int priority = 0, const std::string& apply_to = "all", bool inherit = false) {
+    const Status set = admin().set_policy({name, pattern, apply_to, priority, definition, inherit});
     ASSERT_TRUE(set) << set.error().to_string();
   }
   void delete_policy(const std::string& name) {
@@ -54,16 +54,16 @@ TEST_F(QueuePolicies, Line34ApplyImmediatelyToExistingAndNewQueues) {
   EXPECT_EQ(take("q.durable"), (Bodies{"1", "2", "3"}));
 }
 
-TEST_F(QueuePolicies, Line34MergeByKeyAndTheHighestPriorityWins) {
+TEST_F(QueuePolicies, Line34TheHighestPolicyAppliesAndMayInherit) {
   queue("q");
   policy("b", ".", {{"max-length", 10}, {"expires", 600000}}, 1);
-  policy("a", "q", {{"max-length", 20}}, 1);
-  policy("low", "q", {{"max-length", 5}, {"delivery-limit", 3}}, -1);
+  policy("a", "q", {{"max-length", 20}}, 1, "all", true);
+  policy("low", "q", {{"max-length", 5}, {"message-ttl", 600000}}, -1);
   policy("elsewhere", "^x", {{"max-length", 1}}, 100);
   // Policies "a" and "b" have equal priority, so the alphabetically first one wins.
   EXPECT_EQ(effective("q", "x-max-length"), "20 (policy a)");
   EXPECT_EQ(effective("q", "x-expires"), "600000 (policy b)");
-  EXPECT_EQ(effective("q", "x-delivery-limit"), "3 (policy low)");
+  EXPECT_EQ(effective("q", "x-message-ttl"), "");
   delete_policy("a");
   EXPECT_EQ(effective("q", "x-max-length"), "10 (policy b)");
 }
@@ -143,7 +143,6 @@ TEST_F(QueuePolicies, Line34InvalidPoliciesAreRefused) {
   refused({"p", ".", "all", 0, {{"max-lenght", 1}}}, "'max-lenght'");
   refused({"p", ".", "all", 0, {{"max-length", "a lot"}}}, "'max-length'");
   refused({"p", ".", "all", 0, {{"durable", true}}}, "'durable'");
-  refused({"p", ".", "all", 0, {}}, "sets nothing");
   refused({"p", std::string(2000, 'a'), "all", 0, {{"max-length", 1}}}, "2000 bytes");
   EXPECT_TRUE(admin().list_all_policies()->empty());
 }

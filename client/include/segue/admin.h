@@ -142,6 +142,8 @@ class Admin {
     std::uint32_t limit = 0;
     /// Omits queue statistics such as message counts, so that no node has to be queried.
     bool names_only = false;
+    /// Makes list_policies() return operator policies instead of ordinary ones.
+    bool operator_policies = false;
   };
   Result<QueuePage> list_queues(const ListOptions& options);
   std::future<Result<QueuePage>> list_queues_async(const ListOptions& options);
@@ -179,15 +181,15 @@ class Admin {
   /// exchanges.
   Status set_policy(const PolicyDescription& policy);
   std::future<Status> set_policy_async(const PolicyDescription& policy);
-  Status delete_policy(const std::string& name);
-  std::future<Status> delete_policy_async(const std::string& name);
+  Status delete_policy(const std::string& name, bool is_operator = false);
+  std::future<Status> delete_policy_async(const std::string& name, bool is_operator = false);
   struct PolicyPage {
     std::vector<PolicyDescription> policies;
     bool more = false;
   };
   Result<PolicyPage> list_policies(const ListOptions& options);
   std::future<Result<PolicyPage>> list_policies_async(const ListOptions& options);
-  Result<std::vector<PolicyDescription>> list_all_policies();
+  Result<std::vector<PolicyDescription>> list_all_policies(bool is_operator = false);
 
   /// Creates a virtual host. May be called from a session in any virtual host.
   Status declare_vhost(const std::string& name, const VhostOptions& options = {});

@@ -15,7 +15,8 @@ namespace segue::client {
 struct EffectiveSetting {
   std::string name;  // e.g. "x-message-ttl"
   Value value;
-  std::string origin;  // where the value comes from: "argument" or "policy NAME"
+  std::string
+      origin;  // where the value comes from: "argument", "policy NAME" or "operator policy NAME"
 };
 
 /// The message flow through a queue or a node. The counters can restart at 0 when a node restarts
@@ -84,14 +85,19 @@ struct QueueDescription {
 /// A policy applies settings to all queues or exchanges whose names match a pattern.
 struct PolicyDescription {
   std::string name;
-  /// An RE2 regular expression that may match any part of the name.
+  /// A regular expression that may match any part of the name.
   std::string pattern;
-  /// "queues", "exchanges" or "all".
+  /// "all", "queues", "classic_queues", "quorum_queues", "streams" or "exchanges".
   std::string apply_to = "all";
-  /// If several policies set the same key, the highest priority wins, then the first by name.
+  /// Of the matching policies, the one with the highest priority applies, then the first by name.
   std::int32_t priority = 0;
   /// The settings to apply, for example {{"message-ttl", 60000}}.
   Table definition{};
+  /// If true, the keys that `definition` lacks come from the next lower matching policy.
+  bool inherit = false;
+  /// An operator policy caps the limits of queues, whatever their arguments and ordinary policies
+  /// specify. Operator policies have their own names.
+  bool is_operator = false;
 };
 
 /// The limits of a virtual host, which is a separate namespace for queues and exchanges.
@@ -135,7 +141,7 @@ struct UserOptions {
   std::optional<std::vector<std::string>> tags{};
 };
 
-/// A user's permissions in one virtual host. Each is an RE2 regular expression that may match any
+/// A user's permissions in one virtual host. Each is a regular expression that may match any
 /// part of a queue or exchange name; an empty one matches nothing. See docs/reference/semantics/
 /// for the permission each operation needs.
 struct Permission {

@@ -22,18 +22,34 @@ v1::PolicyDefinition policy(const std::string& name, const std::string& pattern,
   return created;
 }
 
-TEST(Policies, HighestPriorityWinsPerKey) {
+v1::PolicyDefinition alone(v1::PolicyDefinition definition) {
+  definition.set_no_inherit(true);
+  return definition;
+}
+
+std::string names_in(const Policies::Matches& matches) {
+  std::string names;
+  for (const auto& match : matches.policies) names += (names.empty() ? "" : " ") + match->name();
+  return matches.undecided == nullptr ? names : names + "?" + matches.undecided->name();
+}
+
+/// Returns the names of the queue's policies, followed by "?" and any undecided one.
+std::string matching(const Policies& policies, const std::string& queue,
+                     Target target = Target::kClassicQueue, const std::string& vhost = "/") {
+  Policies::Matches matches;
+  EXPECT_TRUE(policies.match(target, vhost, queue, matches));
+  return names_in(matches);
+}
+
+TEST(Policies, TheHighestAppliesWithThoseThatItInheritsFrom) {
   Policies policies;
-  policies.set(policy("low", ".", 1, "a", 1));
-  policies.set(policy("high", "^q", 2, "a", 2));
-  policies.set(policy("other", "^q", -5, "b", 3));
-  auto values = policies.values_of(Target::kQueue, "/", "q1");
-  ASSERT_EQ(values.size(), 2u);
-  EXPECT_EQ(values["a"].value->int_value(), 2);
-  EXPECT_EQ(values["a"].policy, "high");
-  EXPECT_EQ(values["b"].policy, "other");
-  EXPECT_EQ(policies.value_of(Target::kQueue, "/", "x", "a").policy, "low");
-  EXPECT_EQ(policies.value_of(Target::kQueue, "/", "x", "b").value, nullptr);
+  policies.set(policy("heir", "^qq", 3, "a", 1));
+  policies.set(policy("overridden", "^qq", 2, "a", 1));
+  policies.set(alone(policy("high", "^q", 1, "b", 1)));
+  policies.set(alone(policy("low", ".", -5, "c", 1)));
+  EXPECT_EQ(matching(policies, "x"), "low");
+  EXPECT_EQ(matching(policies, "q"), "high");
+  EXPECT_EQ(matching(policies, "qq"), "heir high");
 }
 
 TEST(Policies, NameBreaksPriorityTies) {
@@ -41,19 +57,61 @@ TEST(Policies, NameBreaksPriorityTies) {
     Policies policies;
     policies.set(policy(forwards ? "a" : "b", ".", 0, "k", 1));
     policies.set(policy(forwards ? "b" : "a", ".", 0, "k", 2));
-    EXPECT_EQ(policies.value_of(Target::kQueue, "/", "q", "k").policy, "a");
+    EXPECT_EQ(matching(policies, "q"), "a");
   }
 }
 
 TEST(Policies, MatchOnlyTheirTargetTypeAndVirtualHost) {
   Policies policies;
-  policies.set(policy("q", ".", 0, "k", 1, kApplyToQueues));
-  policies.set(policy("e", ".", 0, "k", 2, kApplyToExchanges));
-  EXPECT_EQ(policies.value_of(Target::kQueue, "/", "x", "k").policy, "q");
-  EXPECT_EQ(policies.value_of(Target::kExchange, "/", "x", "k").policy, "e");
-  EXPECT_EQ(policies.value_of(Target::kQueue, "other", "x", "k").value, nullptr);
-  EXPECT_EQ(policies.count("/"), 2u);
-  EXPECT_EQ(policies.count("other"), 0u);
+  for (const std::string_view to : kApplyTo) {
+    policies.set(policy(std::string(to), ".", 0, std::string(to), 1, to));
+  }
+  EXPECT_EQ(matching(policies, "q"), "all classic_queues queues");
+  EXPECT_EQ(matching(policies, "q", Target::kQuorumQueue), "all queues quorum_queues");
+  EXPECT_EQ(matching(policies, "q", Target::kClassicQueue, "other"), "");
+  EXPECT_EQ(policies.size("/").policies, 6u);
+  EXPECT_EQ(policies.size("other").policies, 0u);
+}
+
+TEST(Policies, AQueuePassesOverAPolicyWithAKeyForAnotherTypeUnlessItInherits) {
+  Policies policies;
+  policies.set(alone(policy("poison", ".", 1, "delivery-limit", 1)));
+  policies.set(alone(policy("low", ".", 0, "k", 1)));
+  EXPECT_EQ(matching(policies, "q"), "low");
+  EXPECT_EQ(matching(policies, "q", Target::kQuorumQueue), "poison");
+  policies.set(policy("poison", ".", 1, "delivery-limit", 1));
+  EXPECT_EQ(matching(policies, "q"), "poison low");
+}
+
+TEST(Policies, AnUndecidedPolicyHidesOnlyLowerOnesOfItsKind) {
+  Policies policies;
+  v1::PolicyDefinition cap = alone(policy("cap", ".", -1, "k", 1));
+  cap.set_is_operator(true);
+  policies.set(cap);
+  policies.set(alone(policy("slow", "^(?!x)(a+)+$", 1, "k", 1)));
+  policies.set(alone(policy("low", ".", 0, "alternate-exchange", 1)));
+  const std::string hard = std::string(60, 'a') + "!";
+  EXPECT_EQ(matching(policies, "a!"), "cap low");
+  EXPECT_EQ(matching(policies, hard), "cap?slow");
+  EXPECT_EQ(policies.alternate_of("/", "a").policy, "");
+  EXPECT_EQ(policies.alternate_of("/", hard).policy, "low");
+}
+
+TEST(Policies, APausedSearchContinuesUnlessThePoliciesChange) {
+  Policies policies;
+  for (int i = 0; i < 5; ++i) policies.set(policy(std::to_string(i), "(.?){200}x", 1, "k", 1));
+  policies.set(policy("last", ".", 0, "k", 1));
+  Policies::Matches matches;
+  const auto search = [&] {
+    return policies.match(Target::kClassicQueue, "/", std::string(255, 'a'), matches,
+                          [] { return true; });
+  };
+  EXPECT_FALSE(search());
+  policies.set(policy("first", ".", 2, "other", 1));
+  int pauses = 0;
+  while (!search()) ++pauses;
+  EXPECT_EQ(pauses, 5);
+  EXPECT_EQ(names_in(matches), "first last");
 }
 
 TEST(Policies, ReplacesAndErasesByName) {
@@ -61,28 +119,30 @@ TEST(Policies, ReplacesAndErasesByName) {
   policies.set(policy("p", "^a", 5, "k", 1));
   const std::uint64_t before = policies.generation();
   policies.set(policy("p", "^b", 1, "k", 2));
-  EXPECT_GT(policies.generation(), before);
-  EXPECT_EQ(policies.count(), 1u);
-  EXPECT_EQ(policies.value_of(Target::kQueue, "/", "a", "k").value, nullptr);
-  EXPECT_EQ(policies.value_of(Target::kQueue, "/", "b", "k").value->int_value(), 2);
+  EXPECT_GT(policies.generation("/"), before);
+  EXPECT_EQ(policies.size().policies, 1u);
+  EXPECT_EQ(matching(policies, "a"), "");
+  EXPECT_EQ(matching(policies, "b"), "p");
   const Policies copy = policies;
-  policies.erase("/", "p");
+  policies.erase("/", "p", true);
+  EXPECT_NE(policies.find("/", "p"), nullptr);
   policies.erase("/", "p");
   EXPECT_EQ(policies.find("/", "p"), nullptr);
-  EXPECT_TRUE(policies.values_of(Target::kQueue, "/", "b").empty());
-  EXPECT_EQ(copy.value_of(Target::kQueue, "/", "b", "k").value->int_value(), 2);
+  EXPECT_EQ(policies.size().steps, 0u);
+  EXPECT_EQ(matching(policies, "b"), "");
+  EXPECT_EQ(matching(copy, "b"), "p");
 }
 
 TEST(Policies, APatternThatCannotBeCompiledMatchesNothing) {
   Policies policies;
   policies.set(policy("p", "(", 0, "k", 1));
-  EXPECT_TRUE(policies.values_of(Target::kQueue, "/", "(").empty());
+  EXPECT_EQ(matching(policies, "("), "");
   EXPECT_NE(policies.find("/", "p"), nullptr);
   policies.set(policy("q", ".", 0, "k", 1));
   const auto unusable = policies.unusable();
   ASSERT_EQ(unusable.size(), 1u);
   EXPECT_EQ(unusable[0].policy->name(), "p");
-  EXPECT_NE(unusable[0].why.message().find("missing )"), std::string::npos);
+  EXPECT_NE(unusable[0].why.message().find("missing closing"), std::string::npos);
 }
 
 TEST(Policies, ListsByName) {

@@ -137,13 +137,13 @@ TEST(Definitions, ErrorsLocateTheInvalidMember) {
   EXPECT_NE(error_of("").find("byte"), std::string::npos) << error_of("");
   EXPECT_NE(error_of("[]").find("an array"), std::string::npos) << error_of("[]");
   EXPECT_NE(error_of("{}").find("segue_definitions"), std::string::npos);
-  EXPECT_NE(error_of(R"({"segue_definitions": 2})").find("newer"), std::string::npos);
+  EXPECT_NE(error_of(R"({"segue_definitions": 3})").find("newer"), std::string::npos);
   const auto with = [](const std::string& rest) {
     return error_of(R"({"segue_definitions": 1, )" + rest + "}");
   };
   EXPECT_EQ(with(R"("queue": [])"),
             "the document has an unknown member 'queue'; valid members: segue_definitions, "
-            "vhosts, exchanges, queues, bindings, policies, users, permissions");
+            "vhosts, exchanges, queues, bindings, policies, operator_policies, users, permissions");
   EXPECT_EQ(with(R"("queues": {})"), "queues is an object; it must be a list");
   EXPECT_EQ(with(R"("queues": [7])"), "queues[0] is a number; it must be an object");
   EXPECT_EQ(with(R"("queues": [{"name": "a"}, {"durable": true}])"),
@@ -250,12 +250,12 @@ TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
   EXPECT_EQ(taken.bindings[0].routing_key(), "order.#");
   EXPECT_EQ(taken.bindings[1].to_exchange(), "events");
   EXPECT_EQ(taken.bindings[2].exchange(), "later");
-  ASSERT_EQ(taken.policies.size(), 1u);
+  ASSERT_EQ(taken.policies.size(), 2u);
   const v1::PolicyDefinition& policy = taken.policies.at({"/", "p"});
   EXPECT_EQ(policy.pattern(), "^a");
   EXPECT_EQ(policy.priority(), 2);
-  EXPECT_EQ(policy.apply_to(), "queues");
-  EXPECT_EQ(json_of(policy.definition()), "{\"max-length\":5}");
+  EXPECT_EQ(policy.apply_to(), "quorum_queues");
+  EXPECT_EQ(json_of(policy.definition()), R"({"ha-mode":"all","max-length":5})");
   std::map<std::string, bool> notes;
   for (const DefinitionNote& note : read->notes) notes[note.object] = note.left_out;
   const std::map<std::string, bool> expected = {
@@ -265,8 +265,6 @@ TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
       {"exchange 'events'", true},
       {"exchange 'odd'", true},
       {"users", true},
-      {"policy 'p'", false},
-      {"policy 'mirrors'", true},
       {"binding of exchange 'odd' to queue 'orders' with key 'k'", true},
       {"binding of exchange 'events' to queue 'log' with key 'k'", true}};
   EXPECT_EQ(notes, expected);
@@ -278,24 +276,6 @@ TEST(Definitions, SkipAndReportInvalidRabbitMqSettings) {
   ASSERT_TRUE(read) << read.status().message();
   EXPECT_EQ(json_of(read->definitions.queues.at({"/", "q"}).arguments()), "{\"x-max-length\":5}");
   EXPECT_EQ(read->notes.size(), 2u);
-}
-
-TEST(Definitions, ReportPoliciesThatApplyOnlyInSegue) {
-  const auto read = read_one(R"({"rabbit_version": "3",
-    "queues": [{"name": "orders", "vhost": "/"}, {"name": "mails", "vhost": "/"}],
-    "policies": [
-      {"name": "all", "vhost": "/", "pattern": ".*", "apply-to": "queues", "priority": 0,
-       "definition": {"message-ttl": 60000, "max-length": 5}},
-      {"name": "orders", "vhost": "/", "pattern": "^orders$", "apply-to": "queues", "priority": 1,
-       "definition": {"max-length": 7}},
-      {"name": "mails", "vhost": "/", "pattern": "^mails$", "apply-to": "queues", "priority": -1,
-       "definition": {"max-length": 7}}]})");
-  ASSERT_TRUE(read) << read.status().message();
-  ASSERT_EQ(read->notes.size(), 1u);
-  EXPECT_EQ(read->notes[0].object, "policy 'all'");
-  EXPECT_NE(read->notes[0].text.find("sets 'message-ttl' on queue 'orders' because"),
-            std::string::npos)
-      << read->notes[0].text;
 }
 
 TEST(Definitions, ImportASelectedVirtualHost) {

@@ -7,16 +7,19 @@
 namespace segue {
 namespace {
 
+using Match = Pattern::Match;
+
 TEST(Pattern, MatchesAnywhereUnlessAnchored) {
-  EXPECT_TRUE(Pattern::compile("b.")->matches("abc"));
-  EXPECT_FALSE(Pattern::compile("^b")->matches("abc"));
-  EXPECT_TRUE(Pattern::compile("^a.*c$")->matches("abc"));
-  EXPECT_TRUE(Pattern::compile("")->matches("anything"));
-  EXPECT_TRUE(Pattern::compile("^.$")->matches("\xC3\xA4"));  // "." matches a two-byte character
+  EXPECT_EQ(Pattern::compile("b.")->match("abc"), Match::kYes);
+  EXPECT_EQ(Pattern::compile("^b")->match("abc"), Match::kNo);
+  EXPECT_EQ(Pattern::compile("^a.*c$")->match("abc"), Match::kYes);
+  EXPECT_EQ(Pattern::compile("")->match("anything"), Match::kYes);
+  EXPECT_EQ(Pattern::compile("^.$")->match("\xC3\xA4"),
+            Match::kYes);  // "." matches a two-byte character
 }
 
 TEST(Pattern, ReportsSyntaxErrors) {
-  for (const char* expression : {"(", "a**", "[", "(?=x)", "(a)\\1", "\xff"}) {
+  for (const char* expression : {"(", "a**", "[", "(?=x", "(a)\\2", "\xff"}) {
     const auto pattern = Pattern::compile(expression);
     ASSERT_FALSE(pattern.is_ok()) << expression;
     EXPECT_EQ(pattern.status().code(), Code::kPreconditionFailed);
@@ -39,7 +42,29 @@ TEST(Pattern, IsBoundedInSize) {
 TEST(Pattern, AvoidsCatastrophicBacktracking) {
   const auto pattern = Pattern::compile("^(a+)+(a|aa)*$");
   ASSERT_TRUE(pattern.is_ok());
-  EXPECT_FALSE(pattern->matches(std::string(254, 'a') + "b"));
+  EXPECT_EQ(pattern->match(std::string(254, 'a') + "b"), Match::kNo);
+}
+
+TEST(Pattern, SupportsLookaround) {
+  const auto others = Pattern::compile(R"(^(?!amq\.).*(?<!\.dead)$)");
+  ASSERT_TRUE(others.is_ok());
+  EXPECT_EQ(others->match(std::string(255, 'a')), Match::kYes);
+  EXPECT_EQ(others->match({}), Match::kYes);
+  EXPECT_EQ(others->match("amq.gen-1"), Match::kNo);
+  EXPECT_EQ(others->match("orders.dead"), Match::kNo);
+}
+
+TEST(Pattern, KeepsTheMeaningOfRe2Syntax) {
+  EXPECT_EQ(Pattern::compile("^a$")->match("a\n"), Match::kNo);
+}
+
+TEST(Pattern, LimitsBacktrackingOverAllPositions) {
+  const std::string name = std::string(254, 'a') + "!";
+  for (const char* expression : {"^(?!x)(a+)+$", "(?!x)a*.*.*[bc]", "(?!x)(a|aa){0,12}[bc]"}) {
+    Pattern::Work work;
+    EXPECT_EQ(Pattern::compile(expression)->match(name, work), Match::kUndecided) << expression;
+    EXPECT_GE(work.backtracking_left, -256) << expression;
+  }
 }
 
 }  // namespace

@@ -342,7 +342,7 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
   EXPECT_EQ(committed_.queue_count("v"), 0u);
   EXPECT_EQ(committed_.find_exchange("v", "amq.topic"), nullptr);
   EXPECT_TRUE(committed_.list_bindings(0, 10).empty());
-  EXPECT_EQ(committed_.policies().count(), 0u);
+  EXPECT_EQ(committed_.policies().size().policies, 0u);
   EXPECT_EQ(committed_.queue_count(), 1u);
 }
 

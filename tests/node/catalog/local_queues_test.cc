@@ -5,8 +5,19 @@
 #include <map>
 #include <string>
 
+#include "tests/fakes/capture_logger.h"
+
 namespace segue::node {
 namespace {
+
+/// Advances by `cost` whenever it is read, so that each search takes this long.
+struct TickingClock final : Clock {
+  TimePoint now() const override { return time += cost; }
+  std::int64_t wall_ms() const override { return 0; }
+
+  Duration cost{0};
+  mutable TimePoint time{};
+};
 
 class LocalQueuesTest : public testing::Test {
  protected:
@@ -56,14 +67,18 @@ class LocalQueuesTest : public testing::Test {
   CatalogState state_;
   std::map<std::uint64_t, std::int64_t> held_;  // x-max-length by queue id; -1 if unset
   int added_ = 0;
+  std::uint64_t stored_ = 0;  // a queue that has messages
+  TickingClock clock_;
+  NullLogger log_;
   LocalQueues queues_{state_,
-                      [this](const v1::QueueDefinition& queue) {
-                        ++added_;
-                        const auto limit = queue.arguments().find("x-max-length");
-                        held_[queue.id()] =
-                            limit == queue.arguments().end() ? -1 : limit->second.int_value();
-                      },
-                      [this](QueueId queue) { held_.erase(queue.value); }};
+                      {[this](const v1::QueueDefinition& queue) {
+                         ++added_;
+                         const auto limit = queue.arguments().find("x-max-length");
+                         held_[queue.id()] =
+                             limit == queue.arguments().end() ? -1 : limit->second.int_value();
+                       },
+                       [this](QueueId queue) { held_.erase(queue.value); },
+                       [this](QueueId queue) { return queue.value == stored_; }, clock_, log_}};
 };
 
 TEST_F(LocalQueuesTest, HoldsTheQueuesOfItsShards) {
@@ -120,21 +135,44 @@ TEST_F(LocalQueuesTest, ManyQueuesTakeManySteps) {
   policy(".", 5);
   queues_.step();
   EXPECT_EQ(held_[1], 5);
-  EXPECT_EQ(held_[1000], -1);
+  EXPECT_EQ(held_[999], -1);
   // catch_up() applies the policy to one queue immediately, before step() reaches that queue.
-  queues_.catch_up(QueueId(1000));
-  EXPECT_EQ(held_[1000], 5);
+  queues_.catch_up(QueueId(999));
+  EXPECT_EQ(held_[999], 5);
   EXPECT_EQ(steps_until_done(), 4);
 }
 
-TEST_F(LocalQueuesTest, ACostlyPatternTakesMoreSteps) {
-  for (std::uint64_t id = 1; id <= 1000; ++id) queue(id);
-  policy("(.?){250}", 5);
-  EXPECT_GT(steps_until_done(), 50);
-  EXPECT_EQ(held_[1000], 5);
-  policy(".", 6);
-  EXPECT_EQ(steps_until_done(), 5) << "the replaced pattern must no longer slow the sweep";
-  EXPECT_EQ(held_[1000], 6);
+TEST_F(LocalQueuesTest, CostlyMatchingTakesMoreSteps) {
+  for (std::uint64_t id = 1; id <= 100; ++id) queue(id);
+  clock_.cost = std::chrono::milliseconds(10);
+  policy(".", 5);
+  EXPECT_EQ(steps_until_done(), 100);
+  EXPECT_EQ(held_[99], 5);
+}
+
+TEST_F(LocalQueuesTest, OverBudgetOnlyAQueueWithMessagesIsAddedAtOnce) {
+  policy(".", 5);
+  clock_.cost = std::chrono::seconds(1);
+  stored_ = 3;
+  for (std::uint64_t id = 1; id <= 4; ++id) queue(id);
+  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {3, 5}}));
+  EXPECT_TRUE(queues_.try_catch_up(QueueId(1)));
+  EXPECT_FALSE(queues_.try_catch_up(QueueId(2)));
+  queues_.catch_up(QueueId(2));
+  EXPECT_EQ(held_[2], 5);
+  no_policy();
+  steps_until_done();
+  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, -1}, {3, -1}, {4, -1}}));
+}
+
+TEST_F(LocalQueuesTest, AFailoverNeedsNoMatching) {
+  policy(".", 5);
+  for (std::uint64_t id = 1; id <= 3; ++id) queue(id, 1);
+  steps_until_done();
+  clock_.cost = std::chrono::seconds(1);
+  queues_.add_shard(ShardId{1});
+  EXPECT_EQ(clock_.time, TimePoint());
+  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}}));
 }
 
 TEST_F(LocalQueuesTest, AChangeDuringTheSweepReachesAll) {
@@ -155,6 +193,7 @@ TEST_F(LocalQueuesTest, AChangeDuringTheSweepReachesAll) {
 TEST_F(LocalQueuesTest, DescribesEffectiveSettings) {
   queue(1);
   policy(".", 5);
+  queues_.catch_up(QueueId(1));
   v1::QueueDescription description;
   queues_.describe(QueueId(1), description);
   ASSERT_EQ(description.effective_size(), 1);
@@ -169,7 +208,7 @@ TEST_F(LocalQueuesTest, AppliesPoliciesAfterSnapshot) {
   queue(2);
   state_.reset(copy.snapshot(), CatalogIndex(50));
   EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}}));
-  EXPECT_FALSE(queues_.has_stale_queues());
+  EXPECT_EQ(steps_until_done(), 1);
 }
 
 }  // namespace

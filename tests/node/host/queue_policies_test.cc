@@ -52,6 +52,20 @@ bool has(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
+struct EffectiveQueue {
+  v1::QueueDefinition definition;
+  std::vector<v1::EffectiveSetting> settings;
+};
+
+EffectiveQueue effective_of(const v1::QueueDefinition& own, const Policies& policies) {
+  Policies::Matches matches;
+  policies.match(policy_target(own), own.vhost(), own.name(), matches);
+  v1::QueueDescription description;
+  describe_policies(own, matches, description);
+  return {with_policies(own, matches),
+          {description.effective().begin(), description.effective().end()}};
+}
+
 TEST(QueuePolicies, OmitsInapplicableSettings) {
   Policies policies;
   policies.set(with(with(with(policy("p", "^a"), "retry-delay", 3000), "retry-factor", 2),
@@ -90,18 +104,15 @@ TEST(QueuePolicies, ErrorNamesInvalidSetting) {
   EXPECT_TRUE(has(message(with(policy("p", "."), "max-length", -1)), "'max-length'"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "max-length", "many")), "an integer"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "overflow", "burst")), "drop-head"));
-  EXPECT_TRUE(has(message(with(policy("p", "."), "alternate-exchange", "")), "alternate-exchange"));
+  EXPECT_TRUE(has(message(with(policy("p", "."), "alternate-exchange", 5)), "alternate-exchange"));
   EXPECT_TRUE(has(message(with(policy("p", "("), "max-length", 5)), "pattern '('"));
-  EXPECT_TRUE(has(message(policy("p", ".")), "sets nothing"));
   EXPECT_TRUE(has(message(with(policy("", "."), "max-length", 5)), "policy name"));
   v1::PolicyDefinition odd = with(policy("p", "."), "max-length", 5);
-  odd.set_apply_to("streams");
-  EXPECT_TRUE(has(message(odd), "'streams'"));
-  odd.set_apply_to("exchanges");
-  EXPECT_TRUE(has(message(odd), "applies to queues"));
-  odd = with(policy("p", "."), "alternate-exchange", "e");
-  odd.set_apply_to("queues");
-  EXPECT_TRUE(has(message(odd), "applies to exchanges"));
+  odd.set_apply_to("topics");
+  EXPECT_TRUE(has(message(odd), "'topics'"));
+  odd = with(policy("p", "."), "dead-letter-exchange", "e");
+  odd.set_is_operator(true);
+  EXPECT_TRUE(has(message(odd), "only for ordinary policies"));
 }
 
 TEST(QueuePolicies, LowerLimitWinsOtherwiseArgumentWins) {
@@ -140,6 +151,7 @@ struct ModelPolicy {
   std::string name;
   std::string prefix;
   int priority = 0;
+  bool inherits = false;
   std::map<std::string, std::int64_t> values;
 };
 
@@ -161,6 +173,8 @@ RC_GTEST_PROP(QueuePolicies, MergeMatchesReferenceModel, ()) {
     rule.priority = *rc::gen::inRange(-2, 3);
     v1::PolicyDefinition definition = policy(rule.name, "^" + rule.prefix);
     definition.set_priority(rule.priority);
+    rule.inherits = *rc::gen::arbitrary<bool>();
+    definition.set_no_inherit(!rule.inherits);
     for (const std::string& key : keys) {
       if (!*rc::gen::arbitrary<bool>()) continue;
       rule.values[key] = *rc::gen::inRange(1, 9);
@@ -174,11 +188,12 @@ RC_GTEST_PROP(QueuePolicies, MergeMatchesReferenceModel, ()) {
   for (const std::string& key : keys) {
     const ModelPolicy* winner = nullptr;
     for (const auto& [name, rule] : model) {
-      if (!own.name().starts_with(rule.prefix) || !rule.values.contains(key)) continue;
+      if (!own.name().starts_with(rule.prefix) || (rule.inherits && !rule.values.contains(key)))
+        continue;
       if (winner == nullptr || rule.priority > winner->priority) winner = &rule;
     }
     std::optional<std::int64_t> value;
-    if (winner != nullptr) value = winner->values.at(key);
+    if (winner != nullptr && winner->values.contains(key)) value = winner->values.at(key);
     if (*rc::gen::arbitrary<bool>()) {
       const std::int64_t argument = *rc::gen::inRange(1, 9);
       (*own.mutable_arguments())["x-" + key].set_int_value(argument);

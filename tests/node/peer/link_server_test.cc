@@ -25,6 +25,7 @@ class Handler final : public PeerHandler {
   std::vector<v1::PeerFrame> frames;
   std::vector<std::string> bodies;
   PeerId last;
+  bool prepared = true;
   std::function<Status()> on_frame = [] { return Status::ok(); };
 
   void on_peer_up(PeerId peer, const PeerIdentity& identity) override {
@@ -34,6 +35,7 @@ class Handler final : public PeerHandler {
   void on_peer_lost(PeerId, const PeerIdentity& identity) override {
     events.push_back("lost " + identity.id);
   }
+  bool prepare(const v1::PeerFrame&) override { return prepared; }
   Status on_peer_frame(PeerId, v1::PeerFrame& frame, SharedBytes body) override {
     frames.push_back(frame);
     bodies.emplace_back(body.view());
@@ -327,6 +329,23 @@ TEST_F(LinkServerTest, FramesWaitInOrderForTheCatalog) {
   server_->set_catalog({0, CatalogIndex(6)}, clock_.now());
   EXPECT_EQ(handler_.frames.size(), 4u);
   EXPECT_TRUE(router.link.is_up());
+}
+
+TEST_F(LinkServerTest, FramesWaitInOrderUntilTheHandlerIsPrepared) {
+  Router router(network_, hello(), 1);
+  bring_up(router);
+  handler_.prepared = false;
+  router.link.send(publishes(1, 0), {}, clock_.now());
+  run(router);
+  EXPECT_TRUE(server_->set_catalog({}, clock_.now()));
+  handler_.prepared = true;
+  router.link.send(publishes(2, 0), {}, clock_.now());
+  run(router);
+  EXPECT_TRUE(handler_.frames.empty());
+  EXPECT_TRUE(server_->set_catalog({}, clock_.now()));
+  ASSERT_EQ(handler_.frames.size(), 2u);
+  EXPECT_EQ(handler_.frames[0].publishes().publishes(0).batch_id(), 1u);
+  EXPECT_FALSE(server_->set_catalog({}, clock_.now()));
 }
 
 TEST_F(LinkServerTest, LimitsFramesWaitingForCatalog) {

@@ -1,5 +1,6 @@
 #include "storage/catalog/catalog_db.h"
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <sqlite3.h>
 #include <unistd.h>
@@ -166,7 +167,7 @@ TEST_F(CatalogDbTest, PoliciesAndVirtualHostsAreReplacedAndDeleted) {
   ASSERT_TRUE(open()->apply(std::span(entries).last(1)).is_ok());
   CatalogState after;
   after.apply(*open()->load());
-  EXPECT_EQ(after.policies().count(), 0u);
+  EXPECT_EQ(after.policies().size().policies, 0u);
   EXPECT_EQ(after.find_vhost("shop"), nullptr);
 }
 
@@ -266,6 +267,28 @@ void make_older(const std::string& path, int version) {
   }
   sql += "; PRAGMA user_version=" + std::to_string(version) + "; PRAGMA wal_checkpoint(TRUNCATE);";
   run_sql(path, sql);
+}
+
+TEST_F(CatalogDbTest, AnOlderPolicyInheritsAndOperatorPoliciesHaveTheirOwnNames) {
+  std::vector<v1::CatalogEntry> entries{everything(), entry_of(6)};
+  ASSERT_TRUE(open()->apply(std::span(entries).first(1)).is_ok());
+  // Older programs wrote the definition as a FieldTable. The row's checksum proves the same bytes.
+  v1::FieldTable table;
+  (*table.mutable_fields())["max-length"].set_int_value(5);
+  const std::string bytes = table.SerializeAsString();
+  run_sql(path(),
+          fmt::format("DROP TABLE operator_policies; UPDATE policies SET definition = x'{:02x}'",
+                      fmt::join(bytes, "")));
+  v1::PolicyDefinition& cap = *entries[1].add_changes()->mutable_policy_set();
+  cap.set_vhost("/");
+  cap.set_name("p';");
+  cap.set_is_operator(true);
+  cap.set_no_inherit(true);
+  ASSERT_TRUE(open()->apply(entries).is_ok());
+  CatalogState state;
+  state.apply(*open()->load());
+  EXPECT_FALSE(state.policies().find("/", "p';")->no_inherit());
+  EXPECT_TRUE(state.policies().find("/", "p';", true)->no_inherit());
 }
 
 class OlderCatalogDbTest : public CatalogDbTest, public ::testing::WithParamInterface<int> {};
