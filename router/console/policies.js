@@ -1,16 +1,36 @@
-// Policies.
+// Policies and operator policies.
 
 import {create, path, put, remove} from './api.js';
-import {confirmDelete, input, openForm, pairs, select, vhostField} from './dialog.js';
+import {checkbox, confirmDelete, input, openForm, pairs, select, vhostField} from './dialog.js';
 import {h} from './dom.js';
 import {POLICY_KEYS} from './queues.js';
 import {session} from './session.js';
 import {buttons, list, number, text, vhostColumn} from './table.js';
-import {button, chips, header, rowButton} from './widgets.js';
+import {button, card, chips, header, rowButton} from './widgets.js';
 
-/** Adds a policy, or edits `policy`. */
-const editPolicy = (policy) => openForm({
-  title: policy ? 'Edit a policy' : 'Add a policy',
+const ORDINARY = {
+  url: 'policies',
+  noun: 'policy',
+  plural: 'policies',
+  hint: 'Add a policy to set limits or dead-lettering for many queues at once.',
+  targets: ['queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges', 'all'],
+  keys: [...POLICY_KEYS, 'alternate-exchange'],
+};
+
+const OPERATOR = {
+  ...ORDINARY,
+  url: 'operator-policies',
+  noun: 'operator policy',
+  plural: 'operator policies',
+  hint: 'Add an operator policy to cap the limits that arguments and policies can set.',
+  keys: ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'delivery-limit'],
+};
+
+const address = (kind, vhost, name) => kind.url + path`/${vhost}/${name}`;
+
+/** Adds a policy of this kind, or edits `policy`. */
+const editPolicy = (kind, policy) => openForm({
+  title: `${policy ? 'Edit' : 'Add'} ${kind === OPERATOR ? 'an' : 'a'} ${kind.noun}`,
   text: [
     policy && h('p.subject', policy.name),
     h('p', 'It applies to existing queues at once. A TTL or length limit can delete messages.'),
@@ -19,47 +39,54 @@ const editPolicy = (policy) => openForm({
     ...(policy ? [] : [input('name', 'Name', {required: true}), vhostField()]),
     input('pattern', 'Pattern',
       {required: true, placeholder: '^orders\\.', value: policy?.pattern}),
-    select('apply-to', 'Applies to', ['queues', 'exchanges', 'all'], policy?.['apply-to']),
+    select('apply-to', 'Applies to', kind.targets, policy?.['apply-to']),
     input('priority', 'Priority', {type: 'number', required: true, value: policy?.priority ?? 0}),
-    pairs('definition', 'Definition', [...POLICY_KEYS, 'alternate-exchange'], policy?.definition),
+    pairs('definition', 'Definition', kind.keys, policy?.definition),
+    checkbox('inherit', 'Inherit missing keys from the next lower policy', policy?.inherit),
   ],
-  action: policy ? 'Save' : 'Add policy',
+  action: policy ? 'Save' : `Add ${kind.noun}`,
   submit: async ({name = policy.name, vhost = policy.vhost, ...settings}) => {
-    await (policy ? put : create)(path`policies/${vhost}/${name}`, settings);
-    return `${policy ? 'Saved' : 'Added'} policy ${name}.`;
+    await (policy ? put : create)(address(kind, vhost, name), settings);
+    return `${policy ? 'Saved' : 'Added'} ${kind.noun} ${name}.`;
   },
 });
 
-const deletePolicy = ({vhost, name}) => confirmDelete('policy', name,
+const deletePolicy = (kind, {vhost, name}) => confirmDelete(kind.noun, name,
   'The matching queues and exchanges lose its settings.',
-  () => remove(path`policies/${vhost}/${name}`));
+  () => remove(address(kind, vhost, name)));
+
+const policyList = (scope, kind) => list(scope, {
+  url: kind.url,
+  seconds: () => 30,
+  noun: kind.plural,
+  hint: kind.hint,
+  columns: () => [
+    text('Name', ({name}) => h('strong', name), 'name'),
+    vhostColumn(undefined, 'vhost'),
+    text('Pattern', ({pattern}) => h('code', pattern)),
+    text('Applies to', (policy) => policy['apply-to']),
+    text('Definition', ({definition}) => chips(definition)),
+    text('Inherits', ({inherit}) => inherit ? 'yes' : 'no'),
+    number('Priority', ({priority}) => priority, 'priority'),
+    session.admin && buttons((policy) => [
+      rowButton('Edit', policy.name, () => editPolicy(kind, policy)),
+      rowButton('Delete', policy.name, () => deletePolicy(kind, policy)),
+    ]),
+  ],
+  key: (policy) => [policy.vhost, policy.name],
+  main: kind === ORDINARY,
+  search: kind === ORDINARY,
+  byVhost: kind === ORDINARY,
+});
 
 export function policiesPage(scope) {
-  const policies = list(scope, {
-    url: 'policies',
-    seconds: () => 30,
-    noun: 'policies',
-    hint: 'Add a policy to set limits or dead-lettering for many queues at once.',
-    columns: () => [
-      text('Name', ({name}) => h('strong', name), 'name'),
-      vhostColumn(undefined, 'vhost'),
-      text('Pattern', ({pattern}) => h('code', pattern)),
-      text('Applies to', (policy) => policy['apply-to']),
-      text('Definition', ({definition}) => chips(definition)),
-      number('Priority', ({priority}) => priority, 'priority'),
-      session.admin && buttons((policy) => [
-        rowButton('Edit', policy.name, () => editPolicy(policy)),
-        rowButton('Delete', policy.name, () => deletePolicy(policy)),
-      ]),
-    ],
-    key: (policy) => [policy.vhost, policy.name],
-    main: true,
-    search: true,
-    byVhost: true,
-  });
+  const policies = policyList(scope, ORDINARY);
+  const operatorPolicies = policyList(scope, OPERATOR);
   return () => [
     header('Policies', 'Settings for all queues or exchanges whose names match a pattern.',
-      session.admin && button('Add policy', () => editPolicy(), 'primary')),
+      session.admin && button('Add policy', () => editPolicy(ORDINARY), 'primary'),
+      session.admin && button('Add operator policy', () => editPolicy(OPERATOR))),
     h('section.card', policies()),
+    card('Operator policies', null, operatorPolicies()),
   ];
 }

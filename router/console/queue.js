@@ -78,7 +78,8 @@ const tiles = (queue) => h('dl.tiles',
 const settings = (queue) => card('Settings', null, h('div.body', facts(
   ['Durable', queue.durable ? 'yes' : 'no'],
   ['Arguments', chips(queue.arguments)],
-  ['Policy', queue.policy ? h('a', {href: '#/policies'}, queue.policy) : muted('none')],
+  ...[['Policy', queue.policy], ['Operator policy', queue.operator_policy]].map(([label, name]) =>
+    [label, name ? h('a', {href: '#/policies'}, name) : muted('none')]),
   ['Set by policies', chips(queue.effective_policy_definition)])));
 
 export function queuePage(scope, vhost, name) {

@@ -272,6 +272,9 @@ def test_vhosts_and_policies(cluster, console):
     console.click("Delete")
     console.submit()
     assert cluster.get("policies") == []
+    console.click("Add operator policy")
+    console.submit(name="cap", vhost="shop", pattern=".", definition="max-length=5")
+    assert cluster.get("operator-policies/shop/cap")["definition"] == {"max-length": 5}
     console.click("Virtual hosts")
     console.find("h1", "Virtual hosts")
     console.click("Delete", console.find("tr", "shop"))
