@@ -34,7 +34,7 @@ class NoDisk final : public storage::DiskDataCenter {
     done(Status(Code::kNotFound, "this store discards all messages"));
   }
   std::uint64_t settle(QueueId, Sequence, Sequence) override { return 0; }
-  bool has_expired(QueueId, const storage::ExpiryScan&) const override { return false; }
+  std::int64_t next_expiry_ms(QueueId, const storage::ExpiryScan&) const override { return kNever; }
   void find_expired(QueueId, const storage::ExpiryScan&,
                     std::function<void(Result<storage::ExpiredMessages>)> done) override {
     done(storage::ExpiredMessages());

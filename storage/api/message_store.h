@@ -45,6 +45,8 @@ struct ExpiryScan {
   Sequence rescan_first{1};
   Sequence rescan_last;
   std::size_t max_ranges = 8192;  // approximate limit on the ranges returned by one call
+  /// Stops at the first message from `from` on that has not expired, and ignores the rescan range.
+  bool head_only = false;
 };
 
 struct ExpiredMessages {
@@ -52,6 +54,8 @@ struct ExpiredMessages {
   Sequence scanned_through;         // last sequence number that the search covered
   bool more = false;                // more expired messages may follow `scanned_through`
   std::uint64_t scanned = 0;        // number of messages scanned
+  /// The result of a `head_only` search: when to repeat it. May be too early, but not too late.
+  std::int64_t next_ms = kNever;
 };
 
 /// A delayed message and its due time, in milliseconds since the Unix epoch. Ordered by due time,
@@ -107,8 +111,9 @@ class MessageStore {
   /// size. Skips messages that are already settled or not stored. A segment is deleted in the
   /// background once all its messages are settled.
   virtual std::uint64_t settle(QueueId queue, Sequence first, Sequence last) = 0;
-  /// Returns true if find_expired() might find a message. Does no I/O.
-  virtual bool has_expired(QueueId queue, const ExpiryScan& scan) const = 0;
+  /// Returns the earliest time at which find_expired() might find a message, or kNever. Any time up
+  /// to `scan.now_ms` stands for now. Does no I/O.
+  virtual std::int64_t next_expiry_ms(QueueId queue, const ExpiryScan& scan) const = 0;
   /// Finds expired messages. Each call searches the index of one segment. Skips messages that
   /// store() has not written yet.
   virtual void find_expired(QueueId queue, const ExpiryScan& scan,

@@ -257,9 +257,9 @@ std::uint64_t FileDiskDataCenter::settle(QueueId queue, Sequence first, Sequence
   return segments_.settle(queue, first, last);
 }
 
-bool FileDiskDataCenter::has_expired(QueueId queue, const ExpiryScan& scan) const {
+std::int64_t FileDiskDataCenter::next_expiry_ms(QueueId queue, const ExpiryScan& scan) const {
   const SegmentTable* const table = segments_.table(queue);
-  return table != nullptr && table->any_expired(scan);
+  return table == nullptr ? kNever : table->next_expiry_ms(scan);
 }
 
 void FileDiskDataCenter::find_expired(QueueId queue, const ExpiryScan& scan,

@@ -46,7 +46,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
             std::function<void(Result<LoadedMessages>)> done) override;
   std::uint64_t settle(QueueId queue, Sequence first, Sequence last) override;
   void find_due(QueueId queue, const DueScan& scan, std::function<void(FoundDue)> done) override;
-  bool has_expired(QueueId queue, const ExpiryScan& scan) const override;
+  std::int64_t next_expiry_ms(QueueId queue, const ExpiryScan& scan) const override;
   void find_expired(QueueId queue, const ExpiryScan& scan,
                     std::function<void(Result<ExpiredMessages>)> done) override;
   void drop_queue(QueueId queue) override;

@@ -35,24 +35,29 @@ std::int64_t Segment::expires_ms(const ExpiryRule& rule) const {
   return std::min(expiry.due(rule), expiry_before.due(rule));
 }
 
-SegmentTable::Iterator SegmentTable::next_expired(const ExpiryScan& scan) const {
+SegmentTable::Iterator SegmentTable::next_expired(const ExpiryScan& scan,
+                                                  std::int64_t& earliest_ms) const {
   auto at = seek(scan.from);
   for (; at != segments_.end(); ++at) {
     const Segment& segment = **at;
     if (segment.written == 0 || segment.validity.valid() == 0) continue;
     if (segment.sequences.at(segment.written - 1) < scan.from) continue;
     const bool again = segment.first <= scan.rescan_last && segment.last() >= scan.rescan_first;
-    if (again || segment.expiry.due(scan.rule) <= scan.now_ms) return at;
+    const std::int64_t due_ms = segment.expires_ms(scan.rule);
+    if (again || scan.head_only || due_ms <= scan.now_ms) return at;
+    earliest_ms = std::min(earliest_ms, due_ms);
   }
   return at;
 }
 
-bool SegmentTable::any_expired(const ExpiryScan& scan) const {
-  return next_expired(scan) != segments_.end();
+std::int64_t SegmentTable::next_expiry_ms(const ExpiryScan& scan) const {
+  std::int64_t earliest_ms = kNever;
+  return next_expired(scan, earliest_ms) == segments_.end() ? earliest_ms : scan.now_ms;
 }
 
 std::optional<ExpiryPlan> SegmentTable::plan_expiry(const ExpiryScan& scan) {
-  const auto at = next_expired(scan);
+  std::int64_t earliest_ms = kNever;
+  const auto at = next_expired(scan, earliest_ms);
   if (at == segments_.end()) return {};
   Segment& segment = **at;
   ExpiryPlan plan;
@@ -64,7 +69,7 @@ std::optional<ExpiryPlan> SegmentTable::plan_expiry(const ExpiryScan& scan) {
   plan.valid = segment.validity.bits(0, plan.end);
   // A scan from the start of the segment recomputes its earliest expiry time, so clear the old
   // value. Messages appended during the scan still update the new value.
-  if (plan.first == 0) segment.expiry_before = std::exchange(segment.expiry, {});
+  if (plan.first == 0 && !scan.head_only) segment.expiry_before = std::exchange(segment.expiry, {});
   return plan;
 }
 
@@ -74,14 +79,18 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
   if (segment == nullptr) {
     // The segment was compacted or deleted during the scan.
     found.more = any_expired(scan);
+    found.next_ms = scan.now_ms;
     return;
   }
-  segment->expiry_before = {};
-  segment->expiry.add(findings.remaining);
-  // If the scan covered only part of the segment, the rest may hold expired messages. Set the
-  // earliest expiry time to now at the latest, so that the segment is scanned again.
-  const bool all = findings.scanned_end == plan.end && plan.end == segment->messages();
-  if (!all) segment->expiry.own = std::min(segment->expiry.own, scan.now_ms);
+  if (!scan.head_only) {
+    segment->expiry_before = {};
+    segment->expiry.add(findings.remaining);
+    // If the scan covered only part of the segment, the rest may hold expired messages. Set the
+    // earliest expiry time to now at the latest, so that the segment is scanned again.
+    const bool all = findings.scanned_end == plan.end && plan.end == segment->messages();
+    if (!all) segment->expiry.own = std::min(segment->expiry.own, scan.now_ms);
+  }
+  found.next_ms = findings.head_ms.value_or(findings.expired.empty() ? kNever : scan.now_ms);
   for (const auto& [first, end] : findings.expired) {
     for (std::uint32_t at = segment->validity.next_valid(first, end); at < end;
          at = segment->validity.next_valid(at, end)) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "common/protocol/expiry.h"
@@ -45,6 +46,7 @@ struct ExpiryFindings {
   SegmentExpiry remaining;        // when the next of the remaining messages expires
   std::uint32_t scanned_end = 0;  // position of the first message that was not scanned
   std::uint64_t examined = 0;
+  std::optional<std::int64_t> head_ms;  // when the message expires that ended a `head_only` scan
 };
 
 }  // namespace segue::storage

@@ -196,7 +196,9 @@ class SegmentTable {
   // ---- expiry and delay scans (segment_expiry.cc)
 
   /// Returns true if any segment may hold expired messages.
-  bool any_expired(const ExpiryScan& scan) const;
+  bool any_expired(const ExpiryScan& scan) const { return next_expiry_ms(scan) <= scan.now_ms; }
+  /// Implements MessageStore::next_expiry_ms().
+  std::int64_t next_expiry_ms(const ExpiryScan& scan) const;
   /// Plans a scan for expired messages, starting at sequence `scan.from`. The plan covers only the
   /// first segment that may hold any.
   ///
@@ -267,7 +269,9 @@ class SegmentTable {
   /// Returns the position of the first segment that can hold sequences at or above `sequence`.
   Iterator seek(Sequence sequence) const;
   Segment& begin_segment(Sequence first, bool timed);
-  Iterator next_expired(const ExpiryScan& scan) const;
+  /// Returns the first segment to scan. Lowers `earliest_ms` to the expiry times of those before
+  /// it.
+  Iterator next_expired(const ExpiryScan& scan, std::int64_t& earliest_ms) const;
   Iterator next_due(const DueScan& scan) const;
   /// Appends as many messages from `run` as fit in the segment, and returns their count.
   static std::uint32_t take(Segment& segment, const MessageRun& run, std::uint64_t segment_bytes);

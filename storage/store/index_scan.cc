@@ -8,7 +8,9 @@ namespace segue::storage {
 bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
   constexpr std::uint32_t kEntriesPerStep = 1u << 16;  // limits each step to about 1-2 ms
   const std::uint32_t first = plan.first + scanned;
-  const std::uint32_t count = std::min(plan.end - first, kEntriesPerStep);
+  // The steps start small, because a scan may end after a few entries.
+  const std::uint32_t count =
+      std::min(plan.end - first, std::clamp(scanned, 512u, kEntriesPerStep));
   const auto entries = [&]() -> Result<std::vector<IndexEntry>> {
     if (!needs_index()) return std::vector<IndexEntry>(count);
     auto opened = open_files.open(*files, plan.segment);
@@ -29,9 +31,11 @@ bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
 
 bool ExpiredIndexScan::visit(std::uint32_t ordinal, const IndexEntry& entry) {
   ++findings.examined;
-  if (request.rule.due(entry.arrived_ms, entry.expiration_ms) > request.now_ms) {
+  const std::int64_t due_ms = request.rule.due(entry.arrived_ms, entry.expiration_ms);
+  if (due_ms > request.now_ms) {
     findings.remaining.add(entry.arrived_ms, entry.expiration_ms);
-    return true;
+    if (request.head_only) findings.head_ms = due_ms;
+    return !request.head_only;
   }
   auto& expired = findings.expired;
   if (!expired.empty() && expired.back().second == ordinal) {

@@ -223,8 +223,9 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
     return bytes;
   }
 
-  bool has_expired(QueueId id, const ExpiryScan& scan) const override {
-    return !expired(id, scan).ranges.empty();
+  std::int64_t next_expiry_ms(QueueId id, const ExpiryScan& scan) const override {
+    const ExpiredMessages found = expired(id, scan);
+    return found.ranges.empty() ? found.next_ms : scan.now_ms;
   }
   void find_expired(QueueId id, const ExpiryScan& scan,
                     std::function<void(Result<ExpiredMessages>)> done) override {
@@ -489,7 +490,12 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
       // Ignore the TTL of a message that has no arrival time, as the real storage engine does.
       const std::int64_t own =
           entry.arrived_ms == 0 ? kNoExpiration : entry.batch->expiration(entry.message);
-      if (scan.rule.due(entry.arrived_ms, own) > scan.now_ms) continue;
+      const std::int64_t due_ms = scan.rule.due(entry.arrived_ms, own);
+      if (due_ms > scan.now_ms) {
+        found.next_ms = std::min(found.next_ms, due_ms);
+        if (scan.head_only) return found;
+        continue;
+      }
       if (found.ranges.size() == scan.max_ranges) {
         found.scanned_through = Sequence{sequence.value - 1};
         found.more = true;
@@ -497,6 +503,7 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
       }
       found.ranges.push_back({sequence.value, sequence.value});
     }
+    if (!found.ranges.empty()) found.next_ms = scan.now_ms;
     return found;
   }
 

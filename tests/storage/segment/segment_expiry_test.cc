@@ -86,6 +86,25 @@ std::size_t segments(StoreHarness& harness) {
   return harness.store().table(kQueue)->segments().size();
 }
 
+TEST(SegmentExpiry, AHeadScanStopsAtTheFirstMessageThatHasNotExpired) {
+  FaultyFileSystem files;
+  StoreHarness harness(files);
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {10, 20, 90, 30, -1})}).is_ok());
+  const SegmentTable& table = *harness.store().table(kQueue);
+  EXPECT_EQ(table.next_expiry_ms(scan_at(505)), 510);
+  ExpiryScan scan = scan_at(540);
+  scan.head_only = true;
+  std::optional<ExpiredMessages> found;
+  harness.store().find_expired(kQueue, scan,
+                               [&](const Result<ExpiredMessages>& result) { found = *result; });
+  harness.poll_until([&] { return found.has_value(); });
+  EXPECT_EQ(found->ranges, (std::vector<NumberRange>{{1, 2}}));
+  EXPECT_EQ(found->scanned, 3u);
+  EXPECT_EQ(found->next_ms, 590);
+  EXPECT_EQ(expired(harness, scan_at(540)), (std::vector<std::uint64_t>{1, 2, 4}));
+  EXPECT_EQ(table.next_expiry_ms(scan_at(540)), 590);
+}
+
 TEST(SegmentExpiry, ArrivalTimesSurviveARestart) {
   FaultyFileSystem files;
   const std::map<std::uint64_t, std::int64_t> expected{{1, 500}, {2, 500}, {3, 700}, {4, 0}};
