@@ -28,6 +28,7 @@ void Reactor::finish() {
 
 bool Reactor::run_iteration() {
   now_ = parts_.clock.now();
+  parts_.memory.begin_iteration(now_, parts_.clock.wall_ms());
   bool more = false;
   if (stopping_ && !draining_ && parts_.replicator.has_left()) drain();
   if (!draining_) {

@@ -13,7 +13,8 @@ namespace segue::node {
 class IncrementalTaskQueue {
  public:
   /// Continues a task, decrementing `budget` for each message range and stopping at 0. Returns true
-  /// when the task is complete.
+  /// when the task is complete. A task that returns false with budget left waits for an event, such
+  /// as a commit, and does not keep the loop from sleeping.
   using Task = std::function<bool(std::size_t& budget)>;
 
   /// Starts `task` immediately, so a small task completes before this call returns.
@@ -31,10 +32,14 @@ class IncrementalTaskQueue {
   }
   /// Runs all tasks to completion now.
   void finish_all() {
-    while (has_pending_work()) end_iteration();
+    may_wait_ = false;
+    while (!pending_.empty()) end_iteration();
+    may_wait_ = true;
   }
-  /// Returns true if any task is incomplete.
-  bool has_pending_work() const { return !pending_.empty(); }
+  /// Returns false during finish_all(), when no event can arrive.
+  bool may_wait() const { return may_wait_; }
+  /// Returns true if a task can continue without waiting.
+  bool has_pending_work() const { return !pending_.empty() && budget_ == 0; }
 
   /// How many message ranges the tasks may process per loop iteration. This is a few milliseconds
   /// of work.
@@ -43,6 +48,7 @@ class IncrementalTaskQueue {
  private:
   std::deque<Task> pending_;
   std::size_t budget_ = kRangesPerIteration;
+  bool may_wait_ = true;
 };
 
 }  // namespace segue::node

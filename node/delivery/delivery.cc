@@ -53,7 +53,10 @@ bool Delivery::serve(HostedQueue& hosted) {
   }
   send_frames();
   Lane& lane = hosted.front_lane();
-  if (queue_messages_ > 0) shards_.of(lane).leader.propose_mark(lane);
+  if (queue_messages_ > 0) {
+    shards_.of(lane).leader.propose_mark(lane);
+    queues_.note_new_head(lane);
+  }
   if (hosted.has_waiting_readers()) read_ahead_.consider(lane);
   iteration_messages_ += queue_messages_;
   iteration_bytes_ += queue_bytes_;

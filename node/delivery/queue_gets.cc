@@ -38,7 +38,7 @@ bool QueueGets::serve(HostedQueue& hosted) {
       if (next.wait == Queue::Wait::kEmpty && &lane != &hosted.front_lane()) continue;
       if (next.wait == Queue::Wait::kDisk) read_ahead_.consider(lane);
       if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
-      if (next.wait == Queue::Wait::kDisk || next.wait == Queue::Wait::kMark) return false;
+      if (next.wait != Queue::Wait::kNothing && next.wait != Queue::Wait::kEmpty) return false;
       hosted.count_turn(lane, next.run.count);
       deliver(get, *consumer, lane, next.run);
     }
@@ -67,6 +67,7 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
     queue.take(run);
+    queues_.note_new_head(lane);
     queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
     if (!get.no_ack && lane.groups) group_reader_.on_delivered(*lane.parent, consumer, run);
     if (!get.no_ack) subscriptions_.lease(consumer, lane, {number, number});

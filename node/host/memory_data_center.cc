@@ -27,6 +27,7 @@
 #include "node/lifecycle/dedupe_memory.h"
 #include "node/lifecycle/delay_scheduler.h"
 #include "node/lifecycle/expiry_sweep.h"
+#include "node/lifecycle/head_expiry.h"
 #include "node/lifecycle/max_length_enforcer.h"
 #include "node/lifecycle/producer_memory.h"
 #include "node/paging/checkpointer.h"
@@ -71,7 +72,8 @@ struct DiskBackedParts {
         delivery(queues, shards, subscriptions, output, read_ahead, gets, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
-        expiry(disk, queues, shards, clock),
+        heads(disk, queues, shards, clock),
+        expiry(disk, queues, shards, heads, clock),
         delays({options.dead_letter_batch_bytes}, disk, damage, queues, shards, memory, gate, clock,
                log),
         length(disk, queues, shards),
@@ -98,6 +100,7 @@ struct DiskBackedParts {
   Delivery delivery;
   DeadLetterForwarder dead_letters;
   ProducerMemory producers;
+  HeadExpiry heads;
   ExpirySweep expiry;
   DelayScheduler delays;
   MaxLengthEnforcer length;
@@ -134,7 +137,6 @@ struct MemoryDataCenter::Parts {
   PolicySource* policies = nullptr;
   bool catalog_loaded = false;
   bool gate_was_closed = false;
-  bool retry_task_queued = false;
 
   DiskBackedParts& open() {
     SEGUE_CHECK(with_disk != nullptr);
@@ -157,22 +159,21 @@ struct MemoryDataCenter::Parts {
     return gate.out_of_space() && !with_disk->shards.logs().may_hand_over;
   }
   void release_due_retries() {
-    if (retry_task_queued || queues.in_backoff().empty()) return;
-    retry_task_queued = true;
-    open().tasks.add([this](std::size_t& budget) {
-      release_due_retries(budget);
-      retry_task_queued = budget == 0;
-      return !retry_task_queued;
-    });
-  }
-  void release_due_retries(std::size_t& budget) {
-    std::vector<Lane*> finished;
-    for (std::size_t i = 0; i < queues.in_backoff().size() && budget > 0; ++i) {
-      Lane& lane = queues.in_backoff()[i];
-      open().shards.of(lane).settler.end_backoff(lane, budget);
-      if (lane.queue.in_backoff() == 0) finished.push_back(&lane);
+    for (std::size_t budget = IncrementalTaskQueue::kRangesPerIteration; budget > 1;) {
+      Lane* const lane = queues.backoff_timers().take_due(clock.wall_ms);
+      if (lane == nullptr) return;
+      open().shards.of(*lane).settler.end_backoff(*lane, --budget);
     }
-    for (Lane* lane : finished) queues.in_backoff().remove(*lane);
+  }
+  // Returns the time until the next timer that concerns queues or their messages.
+  Duration next_timer_in() {
+    const std::int64_t next_ms =
+        std::min({open().delays.next_ms(), queues.backoff_timers().next_ms(),
+                  catalog_loaded ? queues.head_timers().next_ms() : kNever});
+    if (next_ms == kNever) return unused.next_in();
+    const std::chrono::milliseconds left(
+        std::clamp<std::int64_t>(next_ms - clock.wall_ms, 0, kMaxExpirationMs));
+    return std::min<Duration>(left, unused.next_in());
   }
   // Logs when publishing becomes blocked or unblocked, but not when only the reason changes.
   void log_gate() {
@@ -424,6 +425,10 @@ bool MemoryDataCenter::awaits_routers() const {
 
 // ---- Event loop
 
+void MemoryDataCenter::begin_iteration(TimePoint now, std::int64_t wall_ms) {
+  parts_->set_time(now, wall_ms);
+}
+
 void MemoryDataCenter::on_committed(ShardId shard, LogIndex up_to) {
   parts_->open().roles.on_committed(shard, up_to);
 }
@@ -436,7 +441,6 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.gate.check_disk(open.disk.stats(), now);
   parts.log_gate();
   parts.auto_delete.on_tick();
-  parts.unused.on_tick();
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
   open.read_ahead.on_tick();
@@ -445,7 +449,6 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   if (parts.catalog_loaded) open.expiry.on_tick();
   open.checkpointer.on_tick();
   open.dead_letters.on_tick();
-  parts.release_due_retries();
   for (const auto& [id, shard] : open.shards.all()) {
     shard->leader.on_tick();
     shard->settler.on_tick();
@@ -457,12 +460,15 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   parts_->set_time(now, wall_ms);
   open.subscriptions.begin_deliveries();
   open.read_ahead.end_iteration();
+  parts_->unused.end_iteration();
+  parts_->release_due_retries();
   open.delays.end_iteration();
   open.tasks.end_iteration();
   open.delivery.end_iteration();
   // Enforce TTLs and length limits only once the catalog is up to date. Stale settings could drop
   // messages that should be kept.
   if (parts_->catalog_loaded) {
+    open.heads.end_iteration();
     open.expiry.end_iteration();
     open.length.end_iteration();
   }
@@ -485,14 +491,13 @@ bool MemoryDataCenter::has_pending_work() const {
   return drops || !parts_->queues.ready().empty() || !open.unflushed.empty() ||
          open.checkpointer.has_pending_work() || open.subscriptions.has_pending_work() ||
          open.tasks.has_pending_work() || open.delays.has_pending_work() ||
-         open.dead_letters.has_pending_work();
+         open.dead_letters.has_pending_work() || parts_->next_timer_in() == Duration::zero();
 }
 
 std::optional<Duration> MemoryDataCenter::next_timer_in() const {
-  const auto ms = parts_->open().delays.next_in_ms();
-  const std::optional<Duration> spill = parts_->open().spiller.next_pass_in();
-  if (!ms) return spill;
-  return std::min<Duration>(std::chrono::milliseconds(*ms), spill.value_or(Duration::max()));
+  const Duration left = std::min(parts_->next_timer_in(),
+                                 parts_->open().spiller.next_pass_in().value_or(Duration::max()));
+  return left == Duration::max() ? std::nullopt : std::optional(left);
 }
 
 void MemoryDataCenter::begin_shutdown(std::function<void()> done) {

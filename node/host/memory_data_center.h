@@ -139,6 +139,9 @@ class MemoryDataCenter {
 
   // ---- Event loop
 
+  /// Sets the time of the events that follow. Call after every sleep. Otherwise the TTLs and delays
+  /// of new messages would count from before the sleep.
+  void begin_iteration(TimePoint now, std::int64_t wall_ms);
   /// Applies the shard's log records through index `up_to`. Call when DiskDataCenter::poll()
   /// reports that they are committed.
   void on_committed(ShardId shard, LogIndex up_to);
@@ -151,7 +154,8 @@ class MemoryDataCenter {
   /// Returns true if end_iteration() has pending work, so the loop must not sleep.
   bool has_pending_work() const;
   /// Returns how long the loop may sleep, counted from the last end_iteration(). The loop must wake
-  /// up for delayed messages and postponed spills to disk. Returns nullopt if there are none.
+  /// up for TTLs, delays, retry backoffs, x-expires and postponed spills to disk. Returns nullopt
+  /// if there are none.
   std::optional<Duration> next_timer_in() const;
   /// Checkpoints every shard, then calls `done`. The event loop must keep running until that call.
   /// `done` runs even if a checkpoint fails. Such a failure loses nothing, because the log is

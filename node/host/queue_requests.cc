@@ -19,6 +19,9 @@ namespace segue::node {
 namespace {
 
 constexpr std::size_t kMaxSegmentsPerPage = 1000;
+/// The number of messages in memory that a purge removes with one commit. Applying the commit frees
+/// them all in one loop iteration.
+constexpr std::uint64_t kPurgedPerCommit = 32'768;
 
 /// Fails if the target is outside the allowed backup directory once symbolic links are resolved.
 Status check_backup_target(const storage::BackupOptions& options) {
@@ -134,6 +137,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       return cancel_delayed(peer, request, *hosted);
     case v1::QueueRequest::kStatus:
       if (request.status().declared()) unused_.touch(*hosted);
+      reply.set_deleting(hosted->deleting);
       describe(*hosted, *reply.mutable_queue());
       if (policies_ != nullptr) policies_->describe(hosted->queue.id(), *reply.mutable_queue());
       break;
@@ -165,6 +169,8 @@ struct QueueRequests::Purge {
   struct LaneRanges {
     QueueId id;
     RangeSet leaving;
+    NumberRange awaited{};  // must leave the memory before the purge continues
+    std::uint64_t room = kPurgedPerCommit;
   };
   PeerId peer;
   QueueId queue;
@@ -195,11 +201,23 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& ho
 bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
   for (Purge::LaneRanges& part : purge.lanes) {
     Lane* lane = queues_.find(part.id);
-    for (; !part.leaving.empty(); --budget) {
+    for (; lane != nullptr && !part.leaving.empty(); --budget) {
       if (budget == 0) return false;
-      const NumberRange range = part.leaving.front();
+      const MessageWindow& window = lane->queue.window();
+      if (tasks_.may_wait() && window.find_in_memory(part.awaited)) return false;
+      NumberRange range = part.leaving.front();
+      if (const auto run =
+              window.messages().first_run(Sequence{range.first}, Sequence{range.last})) {
+        range.last = std::min(range.last, run->first.value + part.room - 1);
+        part.room -= range.last - run->first.value + 1;
+        if (part.room == 0) {
+          part.awaited = {run->first.value, run->first.value};
+          part.room = kPurgedPerCommit;
+          budget = 1;
+        }
+      }
       part.leaving.remove(range);
-      if (lane != nullptr) shards_.of(*lane).settler.remove(*lane, range, RemovalReason::kPurged);
+      shards_.of(*lane).settler.remove(*lane, range, RemovalReason::kPurged);
     }
   }
   HostedQueue* hosted = queues_.find_queue(purge.queue);
@@ -238,20 +256,20 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, HostedQueue&
                                  v1::QueueReply& reply) {
   const std::string name = hosted.display_name();
   const std::uint64_t ready = hosted.ready();
-  const std::uint64_t unacked = hosted.unacked();
-  const std::uint64_t dead = hosted.dead();
+  std::uint64_t dead = hosted.dead();
+  hosted.each_lane([&](const Lane& lane) { dead += lane.queue.dying(); });
   const std::uint64_t delayed = hosted.delayed();
   if (conditions.if_unused() && hosted.consumer_count() > 0) {
     *reply.mutable_error() = status_error(
         Code::kPreconditionFailed, name,
         fmt::format("queue {} is in use: it has {}; cancel them, or delete it without if_unused",
                     name, counted(hosted.consumer_count(), "consumer")));
-  } else if (conditions.if_empty() && ready + unacked + dead + delayed > 0) {
+  } else if (conditions.if_empty() && ready + dead + delayed > 0) {
     *reply.mutable_error() = status_error(
         Code::kPreconditionFailed, name,
-        fmt::format("queue {} is not empty: it has {} ready and {} unacked messages{}{}; purge "
+        fmt::format("queue {} is not empty: it has {}{}{}; purge "
                     "it{}, or delete it without if_empty",
-                    name, ready, unacked,
+                    name, counted(ready, "ready message"),
                     dead == 0 ? "" : fmt::format(", and {} dead letters to forward", dead),
                     delayed == 0 ? "" : fmt::format(", and {} delayed messages", delayed),
                     delayed == 0 ? "" : " and cancel the delayed messages"));

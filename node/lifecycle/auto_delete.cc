@@ -39,6 +39,7 @@ void AutoDelete::on_tick() {
   std::vector<QueueId> expired;
   for (const auto& [queue, until] : grace_) {
     if (absence_.now() >= until) expired.push_back(queue);
+    if (std::ssize(expired) == kMaxDeletionsAtOnce) break;
   }
   for (const QueueId queue : expired) {
     grace_.erase(queue);
@@ -46,12 +47,14 @@ void AutoDelete::on_tick() {
     if (hosted == nullptr || hosted->has_consumers()) continue;
     request_deletion(*hosted, "no consumer returned after a router or node failure");
   }
-  for (auto at = retry_at_.begin(); at != retry_at_.end();) {
+  int retries = 0;
+  for (auto at = retry_at_.begin(); at != retry_at_.end() && retries < kMaxDeletionsAtOnce;) {
     if (queues_.find_queue(at->first) == nullptr) {
       at = retry_at_.erase(at);
       continue;
     }
     if (clock_.now >= at->second) {
+      ++retries;
       at->second = clock_.now + kDeleteRetryDelay;
       if (request_) request_(at->first);
     }

@@ -17,6 +17,8 @@ namespace segue::node {
 class AutoDelete {
  public:
   using Request = std::function<void(QueueId)>;
+  /// Limits the deletions that timers request in one loop iteration.
+  static constexpr int kMaxDeletionsAtOnce = 256;
 
   /// The references must outlive this object.
   AutoDelete(QueueTable& queues, const LoopTime& clock, const AbsenceClock& absence, Logger& log,

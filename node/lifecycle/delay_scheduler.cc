@@ -12,6 +12,9 @@ namespace {
 
 /// The maximum number of delayed messages that one log record enqueues when they become due.
 constexpr std::size_t kMaxDuePerRecord = 1000;
+/// The work limits per loop iteration. Lanes beyond them wait with a timer that is due.
+constexpr std::size_t kDelayLanesPerIteration = 512;
+constexpr std::size_t kDuePerIteration = 16'384;
 /// How long before its due time a message is prefetched.
 constexpr std::int64_t kAheadMs = 1000;
 constexpr std::size_t kMaxPrefetchedDue = 4096;
@@ -28,18 +31,23 @@ constexpr std::int64_t kRetryMs = 100;
 }  // namespace
 
 void DelayScheduler::end_iteration() {
-  more_ = false;
+  enqueued_ = 0;
   std::vector<QueueId> lanes;
-  for (Lane* lane : queues_.delays().take_all()) lanes.push_back(lane->queue.id());
-  for (auto at = timers_.begin(); at != timers_.end() && at->first <= clock_.wall_ms; ++at) {
-    lanes.push_back(at->second);
+  for (const auto& [wake_ms, id] : timers_) {
+    if (wake_ms > clock_.wall_ms || lanes.size() == kDelayLanesPerIteration) break;
+    lanes.push_back(id);
   }
+  for (Lane* lane : queues_.delays().take_all()) lanes.push_back(lane->queue.id());
+  std::size_t steps = 0;
   for (const QueueId id : lanes) {
     Lane* const lane = queues_.find(id);
     if (lane == nullptr) {
       forget(id);
-    } else {
+    } else if (++steps <= kDelayLanesPerIteration && enqueued_ < kDuePerIteration) {
       step(*lane, lanes_[id]);
+    } else if (LaneState& state = lanes_[id];
+               state.wake_ms == 0 || state.wake_ms > clock_.wall_ms) {
+      set_timer(id, state, clock_.wall_ms);
     }
   }
 }
@@ -49,11 +57,6 @@ void DelayScheduler::forget(QueueId id) {
   if (state == lanes_.end()) return;
   timers_.erase({state->second.wake_ms, id});
   lanes_.erase(state);
-}
-
-std::optional<std::int64_t> DelayScheduler::next_in_ms() const {
-  if (timers_.empty()) return std::nullopt;
-  return std::max<std::int64_t>(timers_.begin()->first - clock_.wall_ms, 0);
 }
 
 void DelayScheduler::step(Lane& lane, LaneState& state) {
@@ -71,9 +74,7 @@ void DelayScheduler::step(Lane& lane, LaneState& state) {
   const bool idle = schedule.first() == nullptr && !schedule.scanning() && state.loading.empty() &&
                     lane.queue.ready() == 0;
   if (idle) return forget(id);
-  const std::int64_t next = next_step(lane, state);
-  set_timer(id, state, next);
-  more_ = more_ || (next > 0 && next <= clock_.wall_ms);
+  set_timer(id, state, next_step(lane, state));
 }
 
 void DelayScheduler::set_timer(QueueId id, LaneState& state, std::int64_t wake_ms) {
@@ -122,6 +123,7 @@ void DelayScheduler::fire(Lane& lane, LaneState& state) {
   std::vector<Sequence> sequences;
   for (const Due& message : gathered->messages) sequences.push_back(message.sequence);
   const std::size_t taken = shards_.of(lane).publisher.end_delay(lane, gathered->batch, sequences);
+  enqueued_ += sequences.size();
   if (taken < sequences.size()) state.paused_ms = clock_.wall_ms + kRetryMs;
   for (std::size_t i = 0; i < taken; ++i) {
     lane.schedule->remove(gathered->messages[i]);

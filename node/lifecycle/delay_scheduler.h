@@ -47,9 +47,9 @@ class DelayScheduler {
   /// Enqueues the messages that are due. Call once per loop iteration, before deliveries.
   void end_iteration();
   /// Returns true if end_iteration() can make progress without waiting.
-  bool has_pending_work() const { return more_ || !queues_.delays().empty(); }
-  /// Returns the milliseconds until the next timer, or nullopt if none is set.
-  std::optional<std::int64_t> next_in_ms() const;
+  bool has_pending_work() const { return next_ms() <= clock_.wall_ms || !queues_.delays().empty(); }
+  /// Returns the wall-clock time of the next timer, or kNever.
+  std::int64_t next_ms() const { return timers_.empty() ? kNever : timers_.begin()->first; }
   /// Discards the timer, the scan and the prefetched messages of the sub-queue `id`, if any.
   void forget(QueueId id);
 
@@ -105,7 +105,7 @@ class DelayScheduler {
   std::set<std::pair<std::int64_t, QueueId>> timers_;
   std::size_t loads_ = 0;
   std::uint64_t scans_ = 0;
-  bool more_ = false;
+  std::size_t enqueued_ = 0;  // messages in this loop iteration
 };
 
 }  // namespace segue::node

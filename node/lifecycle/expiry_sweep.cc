@@ -12,7 +12,7 @@ constexpr Duration kInterval = std::chrono::milliseconds(500);
 /// Limits CPU use: the pause after a sweep is at least kPauseFactor times the sweep's CPU time.
 constexpr std::int64_t kPauseFactor = 20;
 // Rough measured costs of scanning one queue, one message in memory and one index entry.
-constexpr std::uint64_t kQueueNs = 100;
+constexpr std::uint64_t kQueueNs = 300;
 constexpr std::uint64_t kMemoryScanNs = 15;
 constexpr std::uint64_t kDiskScanNs = 40;
 /// Approximate work limits per loop iteration.
@@ -27,25 +27,28 @@ constexpr std::size_t kMaxUncommittedExpired = 50'000;
 }  // namespace
 
 void ExpirySweep::on_tick() {
-  if (!sweeping_ && clock_.now >= next_) begin();
-}
-
-void ExpirySweep::begin() {
+  if (sweeping_ || clock_.now < next_) return;
   sweeping_ = true;
   cost_ns_ = 0;
-  std::vector<Lane*> idle;
-  for (std::size_t i = 0; i < queues_.expiring().size(); ++i) {
-    Lane& lane = queues_.expiring()[i];
-    if (!lane.defined) continue;  // the queue's TTL has not been loaded from the catalog yet
-    if (lane.queue.ready() == 0) {
-      idle.push_back(&lane);
-    } else {
-      cursors_.push_back({lane.queue.id()});
-    }
-  }
-  cost_ns_ += queues_.expiring().size() * kQueueNs;
-  for (Lane* lane : idle) queues_.expiring().remove(*lane);
-  end_if_done();
+  began_ms_ = clock_.wall_ms;
+}
+
+void ExpirySweep::begin_lane(Lane& lane) {
+  cost_ns_ += kQueueNs;
+  // A lane gets a new timer when its TTL is loaded from the catalog, and when it gains messages.
+  if (!lane.defined || lane.queue.ready() == 0) return;
+  // Overtaking HeadExpiry would reorder the dead letters.
+  if (heads_.is_behind(lane)) return visit_again(lane);
+  cursors_.push_back({lane.queue.id()});
+}
+
+void ExpirySweep::visit_again(Lane& lane, std::int64_t due_ms) {
+  queues_.sweep_timers().fire_by(lane, std::max(due_ms, began_ms_ + 1));
+}
+
+void ExpirySweep::expire(Lane& lane, const std::vector<NumberRange>& found) {
+  shards_.of(lane).settler.expire(lane, found);
+  iteration_ranges_ += found.size();
 }
 
 bool ExpirySweep::waits_for_disk() const {
@@ -53,14 +56,14 @@ bool ExpirySweep::waits_for_disk() const {
 }
 
 void ExpirySweep::end_iteration() {
-  for (Lane* lane : queues_.zero_ttl().take_all()) {
-    lane->queue.expiry().end_zero_ttl_grace(lane->queue.window().end());
-    cursors_.push_back({lane->queue.id()});
-  }
-  if (cursors_.empty()) return;
   const std::uint64_t before = cost_ns_;
-  while (!cursors_.empty() && cost_ns_ - before < kSweepNsPerIteration) {
-    if (waits_for_disk()) break;
+  iteration_ranges_ = 0;
+  while (has_pending_work() && cost_ns_ - before < kSweepNsPerIteration &&
+         iteration_ranges_ < kMaxExpiredRanges) {
+    if (cursors_.empty()) {
+      begin_lane(*queues_.sweep_timers().take_due(began_ms_));
+      continue;
+    }
     const Cursor cursor = cursors_.front();
     cursors_.pop_front();
     Lane* lane = queues_.find(cursor.queue);
@@ -78,11 +81,13 @@ void ExpirySweep::scan_memory(Cursor cursor, Lane& lane) {
   const auto found = lane.queue.window().messages().find_expired(cursor.from, lane.queue.expiry(),
                                                                  clock_.wall_ms, kMaxExpiredRanges);
   cost_ns_ += kQueueNs + found.examined * kMemoryScanNs;
-  shards_.of(lane).settler.expire(lane, found.ranges);
+  expire(lane, found.ranges);
+  cursor.next_ms = std::min(cursor.next_ms, found.next_ms);
   if (found.more) {
     cursor.from = found.scanned_through.next();
   } else {
-    cursor = {cursor.queue, Sequence{1}, true, lane.queue.expiry().take_rescan_range()};
+    cursor = {cursor.queue, Sequence{1}, true, lane.queue.expiry().take_rescan_range(),
+              cursor.next_ms};
   }
   cursors_.push_front(cursor);
 }
@@ -100,15 +105,11 @@ storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const Lane& lane)
 
 void ExpirySweep::scan_disk(Cursor cursor, Lane& lane) {
   const storage::ExpiryScan scan = scan_of(cursor, lane);
-  const bool full = lane.queue.pending_removal_ranges() >= kMaxUncommittedExpired;
-  if (full || !disk_.has_expired(cursor.queue, scan)) {
-    if (full) {
-      lane.queue.expiry().schedule_rescan(cursor.rescan);
-    } else {
-      forget_if_idle(lane);
-    }
-    return;
+  if (lane.queue.pending_removal_ranges() >= kMaxUncommittedExpired) {
+    lane.queue.expiry().schedule_rescan(cursor.rescan);
+    return visit_again(lane);
   }
+  if (disk_.next_expiry_ms(cursor.queue, scan) > scan.now_ms) return end_lane(cursor, lane);
   ++scans_;
   disk_.find_expired(cursor.queue, scan,
                      [this, cursor](const Result<storage::ExpiredMessages>& result) {
@@ -119,31 +120,37 @@ void ExpirySweep::scan_disk(Cursor cursor, Lane& lane) {
 void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMessages>& result) {
   --scans_;
   Lane* lane = queues_.find(cursor.queue);
-  if (lane != nullptr && !result.is_ok()) lane->queue.expiry().schedule_rescan(cursor.rescan);
+  if (lane != nullptr && !result.is_ok()) {
+    lane->queue.expiry().schedule_rescan(cursor.rescan);
+    visit_again(*lane);
+  }
   if (lane != nullptr && result.is_ok()) {
     cost_ns_ += result->scanned * kDiskScanNs;
-    shards_.of(*lane).settler.expire(*lane, result->ranges);
+    expire(*lane, result->ranges);
     if (result->more) {
       cursor.from = result->scanned_through.next();
       cursors_.push_front(cursor);
+    } else {
+      end_lane(cursor, *lane);
     }
   }
   end_if_done();
 }
 
-void ExpirySweep::forget_if_idle(Lane& lane) {
-  // Keep sweeping a queue that has a TTL, or unacknowledged messages that may be requeued and then
-  // expire.
-  if (lane.queue.expiry().rule().ttl_ms >= 0 || lane.queue.unacked() > 0) return;
-  storage::ExpiryScan ever = scan_of({lane.queue.id()}, lane);
-  ever.now_ms = kNever - 1;
-  if (disk_.has_expired(lane.queue.id(), ever)) return;
-  lane.queue.expiry().set_has_message_ttl(lane.queue.window().messages().has_message_ttl());
-  if (!lane.queue.expiry().may_expire()) queues_.expiring().remove(lane);
+void ExpirySweep::end_lane(const Cursor& cursor, Lane& lane) {
+  Queue& queue = lane.queue;
+  const std::int64_t next_ms =
+      std::min(cursor.next_ms, disk_.next_expiry_ms(cursor.queue, scan_of({cursor.queue}, lane)));
+  visit_again(lane, next_ms);
+  queues_.head_timers().fire_by(lane, next_ms);
+  // Messages that are unacknowledged or in retry backoff may expire when they return.
+  if (queues_.sweep_timers().due_ms(lane) == kNever && queue.unacked() + queue.in_backoff() == 0) {
+    queue.expiry().set_has_message_ttl(false);
+  }
 }
 
 void ExpirySweep::end_if_done() {
-  if (!sweeping_ || !cursors_.empty() || scans_ > 0) return;
+  if (!sweeping_ || !cursors_.empty() || has_due_lanes() || scans_ > 0) return;
   sweeping_ = false;
   next_ = clock_.now +
           std::max<Duration>(kInterval, kPauseFactor * std::chrono::duration_cast<Duration>(

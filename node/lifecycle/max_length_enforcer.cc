@@ -29,20 +29,15 @@ void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& budget) {
   constexpr std::uint64_t kAny = std::numeric_limits<std::uint64_t>::max();
   const QueueLimits& limits = hosted.settings.limits;
   for (; budget > 0 && hosted.is_over_length(); --budget) {
-    // Drop from the lowest priority first.
-    Lane* lane = &hosted;
-    for (auto at = hosted.lanes.rbegin(); lane->queue.ready() == 0; ++at) {
-      if (at == hosted.lanes.rend()) return;
-      lane = *at;
-    }
+    Lane& lane = hosted.front_lane();
     // Enforce the message limit first, then the byte limit.
     const std::uint64_t ready = hosted.ready();
     const bool over_count = ready > limits.messages;
     const auto dropped =
-        lane->queue.take_head(over_count ? ready - limits.messages : kAny,
-                              over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
+        lane.queue.take_head(over_count ? ready - limits.messages : kAny,
+                             over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
     if (!dropped) return;
-    shards_.of(*lane).settler.remove(*lane, *dropped, RemovalReason::kMaxlen);
+    shards_.of(lane).settler.remove(lane, *dropped, RemovalReason::kMaxlen);
   }
 }
 

@@ -8,7 +8,7 @@
 
 namespace segue::node {
 
-/// Drops the oldest ready messages from queues that exceed their length limits. Runs after each
+/// Drops the next messages to deliver from queues that exceed their length limits. Runs after each
 /// loop iteration's deliveries, so that consumers can take the messages first. The work per
 /// iteration is limited, so trimming a queue may take several iterations. Reactor thread only.
 class MaxLengthEnforcer {

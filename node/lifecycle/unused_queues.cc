@@ -1,5 +1,7 @@
 #include "node/lifecycle/unused_queues.h"
 
+#include <algorithm>
+
 namespace segue::node {
 
 void UnusedQueues::touch(const HostedQueue& hosted) {
@@ -23,17 +25,20 @@ void UnusedQueues::forget(QueueId queue) {
   until_.erase(found);
 }
 
-void UnusedQueues::on_tick() {
-  while (!order_.empty() && order_.begin()->first <= clock_.now()) {
+Duration UnusedQueues::next_in() const {
+  if (order_.empty()) return Duration::max();
+  const Duration left = std::max(order_.begin()->first - clock_.now(), Duration::zero());
+  return clock_.stopped() && left > Duration::zero() ? Duration::max() : left;
+}
+
+void UnusedQueues::end_iteration() {
+  for (int i = 0; i < AutoDelete::kMaxDeletionsAtOnce && next_in() == Duration::zero(); ++i) {
     const QueueId id = order_.begin()->second;
     forget(id);
     HostedQueue* hosted = queues_.find_queue(id);
-    if (hosted == nullptr || hosted->deleting) continue;
-    if (hosted->has_consumers()) {
-      touch(*hosted);  // the queue is in use, so restart its expiry timer
-    } else {
-      auto_delete_.request_deletion(*hosted, "unused for longer than x-expires");
-    }
+    // The timer of a queue with consumers restarts when the last one leaves.
+    if (hosted == nullptr || hosted->deleting || hosted->has_consumers()) continue;
+    auto_delete_.request_deletion(*hosted, "unused for longer than x-expires");
   }
 }
 

@@ -22,7 +22,10 @@ class UnusedQueues {
 
   /// Restarts the queue's x-expires timer. Call when the queue is used or its settings change.
   void touch(const HostedQueue& hosted);
-  void on_tick();
+  /// Handles a bounded number of due timers. Call once per loop iteration.
+  void end_iteration();
+  /// Returns the time until the next timer, or Duration::max() if none is running.
+  Duration next_in() const;
 
  private:
   void set(QueueId queue, TimePoint until);

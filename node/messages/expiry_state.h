@@ -38,10 +38,10 @@ class ExpiryState {
 
   void on_enqueued(const MessageBatch& batch) {
     has_message_ttl_ = has_message_ttl_ || batch.can_expire();
-    has_zero_ttl_ = has_zero_ttl_ || rule_.ttl_ms == 0 || batch.min_expiration() == 0;
   }
   /// Records whether the queue may contain messages with a per-message TTL.
   void set_has_message_ttl(bool value) { has_message_ttl_ = value; }
+  bool has_message_ttl() const { return has_message_ttl_; }
 
   /// Returns false if none of the queue's messages can expire.
   bool may_expire() const { return !delay_lane_ && (rule_.ttl_ms >= 0 || has_message_ttl_); }
@@ -54,20 +54,19 @@ class ExpiryState {
     if (rule_.due(arrived_ms, message_ttl_ms) > now_ms) return false;
     return sequence < grace_from_ || (message_ttl_ms != 0 && rule_.ttl_ms != 0);
   }
+  /// Returns when the first message of `run` expires, or kNever.
+  std::int64_t due_ms(const MessageRun& run) const {
+    return rule_.due(run.arrived_ms, run.batch->expiration(run.begin));
+  }
   /// Shortens `run` so that either all or none of its messages have expired. Returns true if all
   /// have.
   bool trim_at_boundary(MessageRun& run, std::int64_t now_ms) const;
   std::vector<MessageRun> without_expired(const std::vector<MessageRun>& runs,
                                           std::int64_t now_ms) const;
 
-  /// Returns true if messages with a TTL of 0 arrived since the last end_zero_ttl_grace().
-  bool has_zero_ttl_messages() const { return has_zero_ttl_; }
   /// Allows messages with a TTL of 0 to expire. Applies to sequence numbers below `end`. Call after
   /// trying once to deliver those messages.
-  void end_zero_ttl_grace(Sequence end) {
-    grace_from_ = end;
-    has_zero_ttl_ = false;
-  }
+  void end_zero_ttl_grace(Sequence end) { grace_from_ = end; }
 
   /// Schedules `range` for another expiry scan. Requeued messages need one, because an earlier scan
   /// could not remove them while they were unacknowledged.
@@ -82,7 +81,6 @@ class ExpiryState {
   NumberRange rescan_;
   const bool delay_lane_;
   bool has_message_ttl_ = false;
-  bool has_zero_ttl_ = false;
   bool knows_ttl_ = false;
 };
 

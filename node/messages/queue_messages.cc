@@ -294,9 +294,13 @@ QueueMessages::Expired QueueMessages::find_expired(Sequence from, const ExpirySt
     }
     ++expired.examined;
     if (!block.batch) continue;
-    const std::int64_t due =
-        std::min(expiry.rule().due(block.arrived_ms, kNoExpiration), block.next_expiry_ms);
-    if (due <= now_ms) scan_block(block, from, expiry, now_ms, expired);
+    const std::int64_t queue_due_ms = expiry.rule().due(block.arrived_ms, kNoExpiration);
+    if (std::min(queue_due_ms, block.next_expiry_ms) <= now_ms) {
+      scan_block(block, from, expiry, now_ms, expired);
+    }
+    if (queue_due_ms > now_ms) {
+      expired.next_ms = std::min({expired.next_ms, queue_due_ms, block.next_expiry_ms});
+    }
   }
   return expired;
 }
@@ -306,11 +310,6 @@ void QueueMessages::schedule_expiry_rescan(NumberRange range) {
     if (blocks_[i].first.value > range.last) return;
     blocks_[i].next_expiry_ms = 0;
   }
-}
-
-bool QueueMessages::has_message_ttl() const {
-  return std::any_of(blocks_.begin(), blocks_.end(),
-                     [](const Block& block) { return block.batch && block.batch->can_expire(); });
 }
 
 }  // namespace segue::node

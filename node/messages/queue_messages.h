@@ -56,6 +56,7 @@ class QueueMessages {
     Sequence scanned_through;         // sequence number of the last message scanned
     bool more = false;                // true if the scan hit its work limit and must be continued
     std::uint64_t examined = 0;       // cost of the scan: number of blocks and messages visited
+    std::int64_t next_ms = kNever;    // when the next of the other scanned messages may expire
   };
   /// Finds expired messages, including unacked ones, starting at sequence number `from`. Stops
   /// after finding about `max_ranges` ranges. Skips blocks whose earliest expiry time is still in
@@ -64,8 +65,6 @@ class QueueMessages {
                        std::size_t max_ranges) const;
   /// Makes find_expired() report expired messages in `range` again.
   void schedule_expiry_rescan(NumberRange range);
-  /// Returns true if any message in memory may have a per-message TTL.
-  bool has_message_ttl() const;
 
   /// Skips about `bytes` of messages, starting at sequence number `from`. Returns the first
   /// sequence number of the next block. If no block is left, returns the sequence number after the

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/range_set.h"
+#include "common/protocol/expiry.h"
 
 namespace segue::node {
 
@@ -25,6 +26,8 @@ class RetrySchedule {
   bool empty() const { return spans_.empty(); }
   /// Returns the number of messages in backoff.
   std::uint64_t count() const { return count_; }
+  /// Returns the earliest retry time, or kNever.
+  std::int64_t next_ms() const { return empty() ? kNever : by_time_.begin()->first; }
   /// Sets the retry time of `range`, replacing any earlier setting.
   void add(NumberRange range, std::int64_t until_ms);
   void erase(NumberRange range);

@@ -36,8 +36,8 @@ struct Lane {
   std::unique_ptr<DelaySchedule> schedule;  // null unless this sub-queue is for delayed messages
   std::uint32_t shard_slot = kNoSlot;
   std::uint32_t memory_slot = kNoSlot;
-  std::uint32_t expiring_slot = kNoSlot;
-  std::uint32_t zero_ttl_slot = kNoSlot;
+  std::uint32_t head_slot = kNoSlot;
+  std::uint32_t sweep_slot = kNoSlot;
   std::uint32_t unstored_slot = kNoSlot;
   std::uint32_t dead_slot = kNoSlot;
   std::uint32_t delay_slot = kNoSlot;

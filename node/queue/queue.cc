@@ -123,6 +123,7 @@ void Queue::apply_dead(const DeadLetters::Range& range) {
   sets_.edit().dead.add(range);
   history_.erase(range.sequences);
   sets_.edit().removing.remove(range.sequences);
+  sets_.edit().dying.remove(range.sequences);
   sets_.edit().backoff.erase(range.sequences);
   proposed_.next_dead_number = std::max(proposed_.next_dead_number, range.last_number() + 1);
 }
@@ -214,7 +215,7 @@ void Queue::hand_over(v1::LaneHandover& saved) {
   if (expiry_.rule().ttl_ms >= 0) saved.set_unknown_arrival_ms(expiry_.rule().unknown_arrival_ms);
 
   end_unacked(unacked_);
-  if (sets_.allocated()) sets_.edit().requeued = sets_.edit().removing = {};
+  if (sets_.allocated()) sets_.edit().requeued = sets_.edit().removing = sets_.edit().dying = {};
   track_ready_bytes(nullptr);
   expiry_.forget_ttl(0);
   // The result of an expiry scan that is in progress will be ignored.
@@ -470,6 +471,25 @@ std::optional<NumberRange> Queue::undelivered_head(const storage::MessageStore& 
   return {};
 }
 
+void Queue::skip_to(Sequence sequence) {
+  cursor_ = sequence;
+  // Do not prefetch the skipped messages. If a read of them is already in progress, finish_load()
+  // discards its result.
+  if (window_.has_gap() && cursor_ > window_.gap_begin()) {
+    window_.reset_read_ahead();
+    window_.shrink_gap(cursor_);
+  }
+}
+
+std::optional<NumberRange> Queue::seek_head(const storage::MessageStore& disk) {
+  if (ready_ == 0) return {};
+  if (!sets_->requeued.empty()) return sets_->requeued.front();
+  const std::optional<NumberRange> head = undelivered_head(disk);
+  // If every expiry discarded the read in progress, a consumer would never get a message.
+  if (head && !window_.loading()) skip_to(Sequence{head->first});
+  return head;
+}
+
 std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
                                             const storage::MessageStore& disk) {
   if (ready_ == 0 || max_count == 0) return {};
@@ -495,14 +515,8 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   if (requeued) {
     sets_.edit().requeued.remove(*head);
   } else {
-    cursor_ = Sequence{head->last + 1};
     window_.consume_read_ahead(bytes);
-    // Do not prefetch the messages that were just taken. If a read of them is already in progress,
-    // finish_load() discards its result.
-    if (window_.has_gap() && cursor_ > window_.gap_begin()) {
-      window_.reset_read_ahead();
-      window_.shrink_gap(cursor_);
-    }
+    skip_to(Sequence{head->last + 1});
   }
   subtract_ready_bytes(bytes);
   set_ready(ready_ - head->count());

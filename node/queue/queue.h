@@ -69,6 +69,11 @@ class Queue {
   std::uint64_t unacked() const { return unacked_; }
   bool has_requeued() const { return !sets_->requeued.empty(); }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
+  /// Returns when the earliest retry backoff ends, or kNever.
+  std::int64_t next_retry_ms() const { return sets_->backoff.next_ms(); }
+  /// Returns the number of messages that become dead letters once the log has committed that.
+  std::uint64_t dying() const { return sets_->dying.count(); }
+  void add_dying(NumberRange range) { sets_.edit().dying.add(range); }
   /// Returns the number of message ranges that are being removed without delivery, such as expired
   /// messages. A range counts until the log commits its removal.
   std::size_t pending_removal_ranges() const { return sets_->removing.ranges().size(); }
@@ -171,6 +176,9 @@ class Queue {
     std::uint64_t count = 0;
   };
   ReadyRanges take_all_ready();
+  /// Returns the first range of ready messages, even if they are only on disk. Moves the cursor
+  /// past the unavailable messages before them, so that the next call need not skip those again.
+  std::optional<NumberRange> seek_head(const storage::MessageStore& disk);
   /// Takes consecutive ready messages from the head of the queue, even if they are only on disk.
   /// Stops after `max_count` messages, or once their bodies total `enough_bytes`. Returns nullopt
   /// if no message is ready.
@@ -215,6 +223,7 @@ class Queue {
   struct Sets {
     RangeSet requeued;  // requeued or skipped messages that are waiting for delivery
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
+    RangeSet dying;
     DeadLetters dead;
     RetrySchedule backoff;
     /// The sequence number of a requeued message that next_at() did not find in memory. It tells
@@ -222,7 +231,8 @@ class Queue {
     Sequence wanted{0};
 
     bool empty() const {
-      return requeued.empty() && removing.empty() && dead.empty() && backoff.empty();
+      return requeued.empty() && removing.empty() && dying.empty() && dead.empty() &&
+             backoff.empty();
     }
   };
 
@@ -240,6 +250,8 @@ class Queue {
   /// backoff or being removed. Returns false if there is none.
   bool find_unavailable(std::uint64_t sequence, NumberRange* found) const;
   void skip_dead_gap();
+  /// Moves `cursor_` past messages that will not be delivered.
+  void skip_to(Sequence sequence);
   void advance_cursor(const MessageRun& run);
   void take_ready(const MessageRun& run);
   /// Returns the first run of unsettled messages within `range`, whether in memory or on disk.

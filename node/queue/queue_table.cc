@@ -17,10 +17,10 @@ void QueueTable::hide(Lane& lane) {
   if (std::exchange(lane.hidden, true)) return;
   lane.queue.attach_totals(hidden_, 0);
   dead_.remove(lane);
-  expiring_.remove(lane);
-  zero_ttl_.remove(lane);
+  head_timers_.remove(lane);
+  sweep_timers_.remove(lane);
   delays_.remove(lane);
-  in_backoff_.remove(lane);
+  backoff_timers_.remove(lane);
   if (HostedQueue* queue = lane.as_queue()) {
     ready_.remove(*queue);
     over_length_.remove(*queue);
@@ -95,10 +95,17 @@ std::vector<Lane*> QueueTable::all_lanes() const {
   return all;
 }
 
-void QueueTable::note_expiring(Lane& lane) {
+void QueueTable::note_expiring(Lane& lane, std::int64_t due_ms) {
   if (lane.hidden || !lane.queue.expiry().may_expire()) return;
-  expiring_.add(lane);
-  if (lane.queue.expiry().has_zero_ttl_messages()) zero_ttl_.add(lane);
+  head_timers_.fire_by(lane, due_ms);
+  sweep_timers_.fire_by(lane, due_ms);
+}
+
+void QueueTable::note_new_head(Lane& lane) {
+  const Queue& queue = lane.queue;
+  if (!queue.expiry().has_message_ttl() || queue.ready() == 0) return;
+  const auto run = queue.window().messages().first_run(queue.cursor(), queue.window().end());
+  if (run) head_timers_.fire_by(lane, queue.expiry().due_ms(*run));
 }
 
 void QueueTable::note_length(Lane& lane) {
@@ -106,8 +113,8 @@ void QueueTable::note_length(Lane& lane) {
   if (lane.parent != nullptr && lane.parent->is_over_length()) over_length_.add(*lane.parent);
 }
 
-void QueueTable::note_ready(Lane& lane) {
-  note_expiring(lane);
+void QueueTable::note_ready(Lane& lane, std::int64_t due_ms) {
+  note_expiring(lane, due_ms);
   note_length(lane);
   wake(lane);
 }

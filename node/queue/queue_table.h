@@ -12,6 +12,7 @@
 
 #include "common/base/ids.h"
 #include "node/queue/hosted_queue.h"
+#include "node/queue/lane_timers.h"
 #include "node/queue/node_activity.h"
 
 namespace segue::node {
@@ -111,12 +112,18 @@ class QueueTable {
   void wake(Lane& lane) {
     if (!lane.hidden && lane.has_waiting_readers()) ready_.add(*lane.parent);
   }
-  /// Schedules expiry scans of `lane` if its messages can expire.
-  void note_expiring(Lane& lane);
+  /// Makes sure that `lane` is checked for expired messages at `due_ms`, if its messages can
+  /// expire.
+  void note_expiring(Lane& lane, std::int64_t due_ms);
+  /// Call after a delivery from `lane`. The next message may have a shorter TTL of its own.
+  void note_new_head(Lane& lane);
   /// Schedules dropping the oldest messages if the queue that owns `lane` exceeds a length limit.
   void note_length(Lane& lane);
-  /// Schedules delivery, expiry scans and length limit checks after `lane` gains ready messages.
-  void note_ready(Lane& lane);
+  /// Schedules delivery, expiry and length limit checks after `lane` gains ready messages. None of
+  /// them expires before `due_ms`.
+  void note_ready(Lane& lane, std::int64_t due_ms);
+  /// Sets the timer for the lane's earliest retry backoff, if it has any.
+  void note_backoff(Lane& lane) { backoff_timers_.fire_by(lane, lane.queue.next_retry_ms()); }
   void note_memory(Lane& lane) { in_memory_.add(lane); }
   void note_dead(Lane& lane) {
     if (!lane.hidden) dead_.add(lane);
@@ -130,10 +137,10 @@ class QueueTable {
   auto& dedupes() { return dedupes_; }
   auto& in_memory() { return in_memory_; }
   auto& dead() { return dead_; }
-  auto& expiring() { return expiring_; }
-  auto& zero_ttl() { return zero_ttl_; }
   auto& delays() { return delays_; }
-  auto& in_backoff() { return in_backoff_; }
+  auto& head_timers() { return head_timers_; }
+  auto& sweep_timers() { return sweep_timers_; }
+  auto& backoff_timers() { return backoff_timers_; }
 
  private:
   NodeActivity activity_;
@@ -154,11 +161,13 @@ class QueueTable {
 
   /// Sub-queues that hold data in memory. They are the candidates for spilling to disk.
   QueueList<Lane, &Lane::memory_slot> in_memory_;
-  QueueList<Lane, &Lane::dead_slot> dead_;           // sub-queues with new dead letters to forward
-  QueueList<Lane, &Lane::expiring_slot> expiring_;   // sub-queues whose messages can expire
-  QueueList<Lane, &Lane::zero_ttl_slot> zero_ttl_;   // sub-queues with new messages whose TTL is 0
-  QueueList<Lane, &Lane::delay_slot> delays_;        // sub-queues whose delayed messages changed
-  QueueList<Lane, &Lane::backoff_slot> in_backoff_;  // sub-queues with messages in retry backoff
+  QueueList<Lane, &Lane::dead_slot> dead_;     // sub-queues with new dead letters to forward
+  QueueList<Lane, &Lane::delay_slot> delays_;  // sub-queues whose delayed messages changed
+
+  // A timer may fire too early, because it is not postponed when messages leave the queue.
+  LaneTimers<&Lane::head_slot> head_timers_;        // when the first ready message expires
+  LaneTimers<&Lane::sweep_slot> sweep_timers_;      // when any ready message expires
+  LaneTimers<&Lane::backoff_slot> backoff_timers_;  // when a retry backoff ends
 };
 
 }  // namespace segue::node

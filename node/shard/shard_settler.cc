@@ -11,9 +11,10 @@ namespace {
 constexpr std::size_t kMaxRangesPerCommand = 50'000;
 
 /// Retry times are rounded up to a multiple of this value. Adjacent messages then often get the
-/// same retry time and can be stored as one range. Little precision is lost, because retries are
-/// checked only every 100 ms.
-constexpr std::int64_t kBackoffStepMs = 20;
+/// same retry time and can be stored as one range.
+constexpr std::int64_t kBackoffStepMs = 5;
+/// The maximum number of expired message ranges that one search for a deliverable message removes.
+constexpr int kMaxExpiredPerDelivery = 1000;
 
 std::int64_t round_up(std::int64_t until_ms) {
   return (until_ms + kBackoffStepMs - 1) / kBackoffStepMs * kBackoffStepMs;
@@ -92,6 +93,7 @@ void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason
     context_.queues.note_dead(lane);
     return;
   }
+  lane.queue.add_dying(sequences);
   auto dead = std::find_if(dead_.begin(), dead_.end(),
                            [&](const DeadBatch& batch) { return batch.reason == reason; });
   if (dead == dead_.end()) dead = dead_.insert(dead_.end(), {reason, {}});
@@ -102,7 +104,11 @@ void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason
 Queue::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
   const std::int64_t now_ms = context_.clock.wall_ms;
   Queue::Next next = lane.queue.next(max_count, now_ms);
-  while (next.wait == Queue::Wait::kExpired) {
+  for (int removed = 0; next.wait == Queue::Wait::kExpired; ++removed) {
+    if (removed == kMaxExpiredPerDelivery) {
+      wake(lane);
+      break;
+    }
     lane.queue.take_expired(next.run);
     remove(lane, {next.run.first.value, next.run.last().value}, RemovalReason::kExpired);
     next = lane.queue.next(max_count, now_ms);
@@ -162,7 +168,7 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
   if (backoff_ms > 0) {
     until_ms = round_up(context_.clock.wall_ms + backoff_ms);
     lane.queue.schedule_retry(sequences, until_ms);
-    context_.queues.in_backoff().add(lane);
+    context_.queues.note_backoff(lane);
   } else {
     lane.queue.make_ready(sequences);
     on_requeued(lane, {&sequences, 1});
@@ -180,13 +186,14 @@ void ShardSettler::release(Lane& lane, NumberRange sequences) {
 void ShardSettler::end_backoff(Lane& lane, std::size_t& budget) {
   const std::vector<NumberRange> ended = lane.queue.end_backoff(context_.clock.wall_ms, budget);
   if (!ended.empty()) on_requeued(lane, ended);
+  context_.queues.note_backoff(lane);
 }
 
 void ShardSettler::on_requeued(Lane& lane, std::span<const NumberRange> ranges) {
   if (lane.groups) {
     for (const NumberRange& range : ranges) lane.groups->on_requeued(range);
   }
-  context_.queues.note_ready(lane);
+  context_.queues.note_ready(lane, context_.clock.wall_ms);
 }
 
 void ShardSettler::propose_dead(DeadBatch& dead) {

@@ -37,6 +37,7 @@ class ShardSettler {
   /// do after a rejection, on expiry, and when the length or delivery limit is exceeded.
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
+  /// If there are very many of those, returns kExpired and schedules another delivery.
   Queue::Next next(Lane& lane, std::uint32_t max_count);
   /// Returns the messages to deliver starting at `sequence`. Used for messages that were requeued,
   /// or skipped because their message group was busy. If they have expired, removes them and
@@ -55,7 +56,7 @@ class ShardSettler {
   /// log record.
   void release(Lane& lane, NumberRange sequences);
   /// Makes requeued messages ready again once their backoff has elapsed. Handles at most `budget`
-  /// ranges of messages, and subtracts the number handled from `budget`.
+  /// ranges of messages, and subtracts the number handled from `budget`. Sets the next timer.
   void end_backoff(Lane& lane, std::size_t& budget);
   /// Schedules delivery from the queue that owns `lane`, if a consumer or a get is waiting.
   void wake(Lane& lane) { context_.queues.wake(lane); }

@@ -204,9 +204,9 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
     }
   }
   for (Lane* lane : lanes_) {
-    if (lane->queue.in_backoff() > 0) context_.queues.in_backoff().add(*lane);
+    context_.queues.note_backoff(*lane);
     if (!lane->queue.dead().empty()) context_.queues.note_dead(*lane);
-    context_.queues.note_expiring(*lane);
+    context_.queues.note_expiring(*lane, context_.clock.wall_ms);
     if (!lane->schedule) continue;
     lane->schedule->abandon_scan();
     lane->schedule->clear();
@@ -330,7 +330,7 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   if (!first_time || !settings.gc.empty()) context_.disk.set_gc(queue.id(), settings.gc);
   if (lane.schedule) return context_.queues.note_delay(lane);
   queue.expiry().set_ttl(settings.ttl_ms, context_.clock.wall_ms, queue.window().end());
-  if (queue.ready() > 0) context_.queues.note_expiring(lane);
+  if (queue.ready() > 0) context_.queues.note_expiring(lane, context_.clock.wall_ms);
   queue.track_ready_bytes(settings.limits.counts_bytes() ? &context_.disk : nullptr);
 }
 
@@ -398,7 +398,8 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
   }
   lane.queue.apply_enqueue(target.first, batch, target.positions, time_ms);
   lane.queue.apply_mark(target.mark);
-  context_.queues.note_ready(lane);
+  context_.queues.note_ready(lane,
+                             lane.queue.expiry().rule().due(time_ms, batch->min_expiration()));
   if (following_ || !lane.schedule) return;
   for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];

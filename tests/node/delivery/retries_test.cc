@@ -247,6 +247,20 @@ TEST_F(Retries, PurgeRemovesMessagesInBackoff) {
   }
 }
 
+TEST_F(Retries, ABackoffEndsWithoutATick) {
+  declare_with(1, {{"x-retry-delay", 30}});
+  publish({"m"}, {1});
+  subscribe(1, 1);
+  requeue(1, wait_for_next(1).second);
+  run_until_idle();
+  const Duration left = center->next_timer_in().value_or(Duration::max());
+  ASSERT_LT(left, milliseconds(35));
+  clock.advance(left);
+  run_iteration();
+  EXPECT_EQ(take(1).size(), 1u);
+  EXPECT_EQ(center->next_timer_in(), std::nullopt);
+}
+
 TEST_F(Retries, QueueDeletionRemovesMessagesInBackoff) {
   declare_with(1, {{"x-retry-delay", 500}});
   publish({"m"}, {1});

@@ -98,8 +98,11 @@ TEST_F(QueueSemantics, S14_UnusedQueueExpires) {
   tick(std::chrono::milliseconds(900));
   status(1);  // does not restart the expiry timer
   EXPECT_TRUE(deletions.empty());
-  tick(std::chrono::milliseconds(200));
+  EXPECT_EQ(center->next_timer_in(), std::chrono::milliseconds(100));
+  clock.advance(std::chrono::milliseconds(100));
+  run_iteration();
   EXPECT_EQ(deletions, (std::vector<QueueId>{QueueId{1}}));
+  EXPECT_TRUE(request(again).reply.deleting());
   output->events.clear();
   subscribe(7, 1);  // fails, because the queue is being deleted
   ASSERT_EQ(output->events.size(), 1u);
@@ -281,6 +284,40 @@ TEST_F(QueueSemantics, S15_PurgeRemovesRequeuedMessages) {
   EXPECT_EQ(status(1).unacked(), 1u);
 }
 
+TEST_F(QueueSemantics, S15_IfEmptyCountsADeadLetterBeforeItCommits) {
+  define(1);
+  (*definitions.back().mutable_arguments())["x-dead-letter-exchange"].set_string_value("dead");
+  center->add_queue(definitions.back());
+  publish({"a"}, {1});
+  subscribe(1, 1);
+  run_until_idle();
+  settle(1, 1, 1, v1::OUTCOME_REJECT);
+  v1::QueueRequest message;
+  message.set_queue_id(1);
+  message.mutable_check_delete()->set_if_empty(true);
+  EXPECT_EQ(request(message).reply.error().code(), 406u);
+}
+
+TEST_F(QueueSemantics, S15_ALargePurgeWaitsForEachOfItsCommits) {
+  declare(1);
+  for (int i = 0; i < 10; ++i) publish(std::vector<std::string>(10'000, "m"), {1});
+  run_until_idle();
+  disk.commit_on_flush = false;
+  v1::QueueRequest message;
+  message.set_queue_id(1);
+  message.set_request_id(++last_request);
+  message.mutable_purge();
+  center->on_queue_request(kRouter, message);
+  run_until_idle();
+  EXPECT_FALSE(center->has_pending_work());
+  disk.commit_on_flush = true;
+  const std::uint64_t purge_request = last_request;
+  run_iteration();
+  EXPECT_GT(status(1).bytes(), 0u);
+  EXPECT_EQ(reply_of(purge_request).reply.purged(), 100'000u);
+  EXPECT_EQ(status(1).bytes(), 0u);
+}
+
 TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyErrorsIncludeCounts) {
   declare(1);
   v1::QueueRequest message;
@@ -298,7 +335,9 @@ TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyErrorsIncludeCounts) {
   unsubscribe(1, false);
   refused = request(message).reply;
   EXPECT_EQ(refused.error().code(), 406u);
-  EXPECT_NE(refused.error().text().find("2 ready and 1 unacked"), std::string::npos);
+  EXPECT_NE(refused.error().text().find("2 ready messages"), std::string::npos);
+  purge(1);
+  EXPECT_FALSE(request(message).reply.has_error()) << "an unacked message does not count";
   message.mutable_check_delete()->set_if_empty(false);
   EXPECT_FALSE(request(message).reply.has_error());
   message.set_queue_id(99);

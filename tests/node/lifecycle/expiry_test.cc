@@ -58,6 +58,14 @@ class Expiry : public MemoryDataCenterTest {
     clock.advance(time);
     center->on_tick(clock.now() - time, clock.wall_ms());
   }
+  /// Expects that the loop may sleep for exactly `time`, and does so without a tick.
+  void sleep_until_timer(milliseconds time) {
+    run_until_idle();
+    EXPECT_FALSE(center->has_pending_work());
+    EXPECT_EQ(center->next_timer_in(), time);
+    clock.advance(time);
+    run_until_idle();
+  }
   Bodies browse(std::uint64_t queue = 1) {
     Bodies bodies;
     v1::QueueRequest message;
@@ -124,6 +132,48 @@ TEST_F(Expiry, RemovesMessagesOnDiskWithoutLoadingThem) {
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(disk.loads(), 0u);
   EXPECT_EQ(drain(), (Bodies{"a", "d"}));
+}
+
+TEST_F(Expiry, TheFirstMessageIsRemovedOnTimeInMemoryAndOnDisk) {
+  for (const bool on_disk : {false, true}) {
+    const std::uint64_t queue = on_disk ? 2 : 1;
+    declare_with_ttl(queue, 70);
+    publish_timed({{"a", 20}, {"b", 45}, {"c", -1}}, queue);
+    if (on_disk) reopen();
+    std::uint64_t ready = 3;
+    for (const int ms : {20, 25, 25}) {
+      sleep_until_timer(milliseconds(ms));
+      EXPECT_EQ(status(queue).ready(), --ready);
+    }
+    EXPECT_EQ(center->next_timer_in(), std::nullopt);
+  }
+  EXPECT_EQ(disk.loads(), 0u);
+}
+
+TEST_F(Expiry, ADeliverySetsTheTimerForTheNextMessage) {
+  declare_with_ttl(1, -1);
+  publish_timed({{"a", -1}, {"b", 10}, {"c", 40}});
+  sleep_until_timer(milliseconds(10));
+  subscribe(1, 1, {.prefetch = 1});
+  sleep_until_timer(milliseconds(30));
+  EXPECT_EQ(status(1).expired_total(), 2u);
+}
+
+TEST_F(Expiry, WaitingMessagesCostNothingUntilTheyExpireInSteps) {
+  constexpr std::uint64_t kQueues = 3000;
+  for (std::uint64_t queue = 1; queue <= kQueues; ++queue) {
+    declare_with_ttl(queue, 60'000, false);
+    publish({"a"}, {queue});
+  }
+  wait(seconds(2));
+  EXPECT_FALSE(center->has_pending_work());
+  EXPECT_EQ(center->next_timer_in(), seconds(58));
+  clock.advance(seconds(58));
+  run_iteration();
+  EXPECT_GT(center->state().ready(), 0u);
+  EXPECT_TRUE(center->has_pending_work());
+  run_until_idle();
+  EXPECT_EQ(center->state().ready(), 0u);
 }
 
 TEST_F(Expiry, TtlElapsesWhileNodeIsDown) {

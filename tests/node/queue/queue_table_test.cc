@@ -29,6 +29,27 @@ TEST(QueueTable, ListsHoldEachQueueOnceAndDropErasedQueues) {
   EXPECT_EQ(table.find(QueueId{1}), nullptr);
 }
 
+TEST(QueueTable, TimersFireInOrderOfTheirEarliestTime) {
+  QueueTable table;
+  auto& timers = table.head_timers();
+  std::map<Lane*, std::int64_t> expected;
+  for (std::uint64_t step = 1; step <= 1000; ++step) {
+    Lane& lane = table.find_or_add(QueueId{1 + step % 211}, ShardId{0});
+    const auto due_ms = static_cast<std::int64_t>(step * 7919 % 1009);
+    timers.fire_by(lane, due_ms);
+    std::int64_t& earliest_ms = expected.try_emplace(&lane, due_ms).first->second;
+    earliest_ms = std::min(earliest_ms, due_ms);
+    if (step % 5 != 0) continue;
+    expected.erase(&lane);
+    table.erase(lane);
+  }
+  for (std::int64_t now_ms = 0; now_ms < 1009; ++now_ms) {
+    while (Lane* lane = timers.take_due(now_ms)) EXPECT_EQ(expected.extract(lane).mapped(), now_ms);
+  }
+  EXPECT_TRUE(expected.empty());
+  EXPECT_EQ(timers.next_ms(), segue::kNever);
+}
+
 TEST(QueueTable, WakesOnlyQueuesWithWaitingReaders) {
   QueueTable table;
   HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
@@ -46,7 +67,7 @@ TEST(QueueTable, RecoveredLanesHaveNoParentUntilAttached) {
   Lane& low = table.find_or_add(lane_id(QueueId{1}, 1), ShardId{0});
   Lane& high = table.find_or_add(lane_id(QueueId{1}, 5), ShardId{0});
   Lane& delayed = table.find_or_add(delay_lane_id(QueueId{1}), ShardId{0});
-  table.note_ready(low);
+  table.note_ready(low, 0);
   EXPECT_EQ(low.parent, nullptr);
   EXPECT_EQ(table.find_queue(low.queue.id()), nullptr);
 
