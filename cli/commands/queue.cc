@@ -316,7 +316,7 @@ class QueueDelete final : public SessionCommand {
   void declare_options(OptionTable& options) override {
     options.positional(names_, {"NAME", "the queue names", true, OptionTable::Names::kQueues});
     options.flag(settings_.if_unused, {"if-unused", 0, "", "fail if the queue has consumers"});
-    options.flag(settings_.if_empty, {"if-empty", 0, "", "fail if the queue has messages"});
+    options.flag(settings_.if_empty, {"if-empty", 0, "", "fail if messages are waiting"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {

@@ -40,6 +40,7 @@ void Consumer::subscribe(HostedQueue& queue, const v1::Subscribe& request) {
   no_ack_ = request.no_ack();
   exclusive_ = request.exclusive();
   counts_headers_ = request.counts_headers();
+  pauses_on_timeout_ = request.pauses_on_timeout();
   priority_ = request.priority();
   window_bytes_ = request.window_bytes();
   ack_timeout_ = std::chrono::milliseconds(std::min<std::uint64_t>(
@@ -59,10 +60,12 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_prefetch_bytes(prefetch_bytes_);
   terms.set_paused(paused_);
   terms.set_counts_headers(counts_headers_);
+  terms.set_pauses_on_timeout(pauses_on_timeout_);
   terms.set_session(session_);
   moved.set_number(number_);
   moved.set_for_gets(for_gets());
   moved.set_stopped(stopped_);
+  moved.set_handed_over(stopped_ && in_line_of_ == nullptr);
   moved.set_delivered(next_number_ - 1);
   moved.set_received(last_received_);
   for (const auto& [first_number, run] : unacked_.by_number()) {

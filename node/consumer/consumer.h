@@ -57,6 +57,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     prefetch_count_ = count;
     prefetch_bytes_ = bytes;
   }
+  void pause() { paused_ = true; }
   /// Returns the subscribed queue. Returns null after stop(). Also returns null if this Consumer
   /// only tracks messages fetched with Get.
   HostedQueue* queue() const { return queue_; }
@@ -71,13 +72,14 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void on_queue_deleted();
   bool queue_gone() const { return queue_gone_; }
   /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
-  /// null if there is none. After a cancel, still returns the queue until the consumer has settled
-  /// all its deliveries.
+  /// null if there is none. After a cancel without a handover, still returns the queue until the
+  /// consumer has settled all its deliveries.
   HostedQueue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
   std::int32_t priority() const { return priority_; }
   bool exclusive() const { return exclusive_; }
+  bool pauses_on_timeout() const { return pauses_on_timeout_; }
 
   /// Returns true if the prefetch limits and byte budgets allow another delivery.
   bool has_credit() const;
@@ -144,13 +146,14 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   const QueueId queue_id_;
   const ShardId shard_;
   bool suspended_ = false;
-  bool paused_ = false;  // by the client
+  bool paused_ = false;  // by the client or by a timeout
   HostedQueue* queue_ = nullptr;
   bool stopped_ = false;
   bool queue_gone_ = false;
   bool no_ack_ = false;
   bool exclusive_ = false;
   bool counts_headers_ = false;
+  bool pauses_on_timeout_ = false;
   std::int32_t priority_ = 0;
   std::uint32_t prefetch_count_ = 0;
   std::uint64_t prefetch_bytes_ = 0;

@@ -51,6 +51,8 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
     restore_unacked(consumer, moved, restored);
     if (moved.for_gets() || !moved.stopped()) continue;
     hosted->readers->remove(consumer);
+    if (moved.handed_over() && consumer.in_line_of() != nullptr)
+      hosted->readers->leave_line(consumer);
     consumer.stop();
     hosted->drop_readers_if_unused();
   }

@@ -137,9 +137,12 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
                               hosted->display_name()));
   }
   Consumer& consumer = add(peer, number, *hosted, terms);
-  QueueReaders& readers = *hosted->readers;
   if (hosted->auto_delete) shards_.of(*hosted).leader.note_consumer(*hosted);
-  if (readers.serves(consumer)) readers.ring.offer(consumer);
+  if (consumer.in_line_of() != nullptr) {
+    offer_active(*hosted);
+  } else {
+    hosted->readers->ring.offer(consumer);
+  }
   v1::ConsumerEvent event;
   event.set_consumer(number);
   event.mutable_subscribed();
@@ -158,18 +161,35 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, HostedQueue& hos
   return *consumer;
 }
 
+void Subscriptions::offer(HostedQueue& hosted, Consumer& consumer) {
+  if (consumer.has_credit()) {
+    consumer.end_wait();
+    hosted.readers->ring.offer(consumer);
+    if (hosted.groups) hosted.groups->on_credit(consumer);
+    queues_.wake(hosted);
+  } else {
+    hosted.readers->ring.withdraw(consumer);
+    consumer.wait_for_room();
+  }
+}
+
+void Subscriptions::offer_active(HostedQueue& hosted) {
+  QueueReaders& readers = *hosted.readers;
+  if (readers.active == nullptr) return;
+  Consumer* const first = readers.line.begin()->second;
+  if (hosted.settings.preempts_by_priority && readers.active != first) {
+    readers.ring.withdraw(*readers.active);
+    readers.active->end_wait();
+    if (hosted.groups) hosted.groups->on_stopped(*readers.active);
+    if (!readers.active->unacked().empty()) return;
+    readers.active = first;
+  }
+  if (!readers.active->stopped()) offer(hosted, *readers.active);
+}
+
 void Subscriptions::after_change(Consumer& consumer) {
   if (HostedQueue* hosted = consumer.queue()) {
-    if (!hosted->readers->serves(consumer)) return;
-    if (consumer.has_credit()) {
-      consumer.end_wait();
-      hosted->readers->ring.offer(consumer);
-      if (hosted->groups) hosted->groups->on_credit(consumer);
-      queues_.wake(*hosted);
-    } else {
-      hosted->readers->ring.withdraw(consumer);
-      consumer.wait_for_room();
-    }
+    consumer.in_line_of() != nullptr ? offer_active(*hosted) : offer(*hosted, consumer);
   } else if (consumer.stopped() && !consumer.queue_gone() && consumer.unacked().empty()) {
     forget(consumer);
   }
@@ -256,6 +276,21 @@ void Subscriptions::on_tick() {
   }
 }
 
+void Subscriptions::report_timeout(Consumer& consumer, NumberRange numbers) {
+  const std::vector<Unacked::Numbered> unsettled = consumer.unacked().find(numbers, 1);
+  if (unsettled.empty()) return;
+  const Lane* lane = queues_.find(unsettled.front().queue);
+  if (lane == nullptr || (!consumer.pauses_on_timeout() && !consumer.for_gets())) return;
+  consumer.pause();
+  v1::ConsumerEvent event;
+  event.set_consumer(consumer.number());
+  event.mutable_timed_out()->set_number(unsettled.front().numbers.first);
+  event.mutable_timed_out()->set_timeout_ms(
+      static_cast<std::uint64_t>(consumer.ack_timeout(lane->queue_settings().consumer_timeout) /
+                                 std::chrono::milliseconds(1)));
+  output_.consumer_event(consumer.peer(), std::move(event));
+}
+
 void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages) {
   const Lane* lane = queues_.find(queue);
   log_.warn("consumer_timeout",
@@ -291,8 +326,8 @@ void Subscriptions::leave_queue(Consumer& consumer, bool interrupted) {
 void Subscriptions::leave_line(Consumer& consumer) {
   HostedQueue* hosted = consumer.in_line_of();
   if (hosted == nullptr) return;
-  Consumer* const next = hosted->readers->leave_line(consumer);
-  if (next != nullptr) after_change(*next);
+  hosted->readers->leave_line(consumer);
+  offer_active(*hosted);
   hosted->drop_readers_if_unused();
 }
 
@@ -302,6 +337,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
   consumer.stop();
   if (terms.requeue())
     requeue_all(consumer, terms.interrupted() ? 0 : consumer.last_possibly_seen());
+  if (terms.hand_over()) leave_line(consumer);
   if (terms.requeue() || consumer.unacked().empty()) forget(consumer);
 }
 
@@ -346,9 +382,12 @@ std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
       peer.consumers.erase(number);
     }
   }
-  std::stable_sort(all.begin(), all.end(), [](const auto& a, const auto& b) {
-    return a->line_position() < b->line_position();
-  });
+  const auto precedence = [](const std::shared_ptr<Consumer>& consumer) {
+    const HostedQueue* hosted = consumer->in_line_of();
+    const bool active = hosted != nullptr && hosted->readers->active == consumer.get();
+    return active ? 0 : consumer->line_position();
+  };
+  std::ranges::stable_sort(all, {}, precedence);
   return all;
 }
 
@@ -420,6 +459,7 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
   add_task(consumer, [this, &consumer, all, timed_out, last_counted](std::size_t& budget) {
     for (; all->next < all->numbers.size(); ++all->next) {
       if (budget == 0) return false;
+      if (timed_out && all->messages == 0) report_timeout(consumer, all->numbers[all->next]);
       std::vector<Unacked::Run> runs;
       all->messages += take(consumer, all->numbers[all->next], budget, runs);
       if (all->numbers[all->next].first <= last_counted) {

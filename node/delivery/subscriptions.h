@@ -153,6 +153,11 @@ class Subscriptions {
   /// Removes the consumer from the single-active-consumer list, promoting the next one if it was
   /// active.
   void leave_line(Consumer& consumer);
+  /// Adds the consumer to its queue's round-robin if it has credit, and otherwise removes it.
+  void offer(HostedQueue& hosted, Consumer& consumer);
+  /// Offers the single active consumer. If a consumer of higher priority is to replace it,
+  /// withholds deliveries until it has settled the earlier ones, and then replaces it.
+  void offer_active(HostedQueue& hosted);
   /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
   /// warning if `timed_out` is set. Ranges after `last_counted` keep their delivery counts. May
   /// destroy `consumer`.
@@ -168,6 +173,9 @@ class Subscriptions {
   static std::string refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms);
   void forget(Consumer& consumer);
   void restart_deadlines(Consumer& consumer);
+  /// Sends TimedOut if any of the deliveries `numbers` is unsettled, and the peer expects that
+  /// event.
+  void report_timeout(Consumer& consumer, NumberRange numbers);
   void log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages);
   void refuse(PeerId peer, std::uint64_t number, Code code, std::string entity, std::string text);
 

@@ -29,12 +29,16 @@ void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& budget) {
   constexpr std::uint64_t kAny = std::numeric_limits<std::uint64_t>::max();
   const QueueLimits& limits = hosted.settings.limits;
   for (; budget > 0 && hosted.is_over_length(); --budget) {
-    Lane& lane = hosted.front_lane();
+    // Drop in delivery order. While the priorities of a quorum queue take turns, drop one at a
+    // time.
+    const auto [lane, turn] = hosted.next_turn();
+    hosted.count_turn(lane, 1);
     // Enforce the message limit first, then the byte limit.
     const std::uint64_t ready = hosted.ready();
     const bool over_count = ready > limits.messages;
+    const std::uint64_t excess = over_count ? ready - limits.messages : kAny;
     const auto dropped =
-        lane.queue.take_head(over_count ? ready - limits.messages : kAny,
+        lane.queue.take_head(turn == UINT32_MAX ? excess : 1,
                              over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
     if (!dropped) return;
     shards_.of(lane).settler.remove(lane, *dropped, RemovalReason::kMaxlen);

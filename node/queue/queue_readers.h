@@ -30,11 +30,13 @@ struct QueueReaders {
 
   ConsumerRing ring;
   std::map<std::pair<PeerId, std::uint64_t>, Consumer*> consumers;
-  /// The consumers of a single-active-consumer queue, in subscription order. The first is active.
+  /// The consumers of a single-active-consumer queue, by descending priority and then in
+  /// subscription order.
   ///
-  /// If the active consumer is cancelled, it stays first until it has settled its deliveries. The
-  /// next consumer thus receives any requeued messages before newer ones.
-  std::map<std::uint64_t, Consumer*> line;
+  /// A cancelled consumer may stay until it has settled its deliveries. Its successor then receives
+  /// any requeued messages before newer ones.
+  std::map<std::pair<std::int64_t, std::uint64_t>, Consumer*> line;
+  Consumer* active = nullptr;  // a member of `line`, unless that is empty
   std::deque<WaitingGet> gets;
 
   void add(Consumer& consumer, bool single_active) {
@@ -43,35 +45,35 @@ struct QueueReaders {
     }
     if (!single_active) return;
     consumer.in_line_of_ = consumer.queue();
-    consumer.line_position_ = line.empty() ? 1 : line.rbegin()->first + 1;
-    line[consumer.line_position_] = &consumer;
+    consumer.line_position_ = ++last_position_;
+    line[key_of(consumer)] = &consumer;
+    if (active == nullptr) active = &consumer;
   }
   /// Unsubscribes `consumer`. In a single-active-consumer queue, it keeps its position until
   /// leave_line() is called.
   void remove(const Consumer& consumer) {
     node_consumers_ -= consumers.erase({consumer.peer(), consumer.number()});
   }
-  /// Removes `consumer` from the list of active and standby consumers. Returns the standby consumer
-  /// that becomes active as a result, or null.
-  Consumer* leave_line(Consumer& consumer) {
-    const bool was_active = serves(consumer);
-    line.erase(consumer.line_position_);
+  /// Removes `consumer` from `line`. If it was active, the first of the others becomes active.
+  void leave_line(Consumer& consumer) {
+    line.erase(key_of(consumer));
     consumer.in_line_of_ = nullptr;
-    return was_active && !line.empty() ? line.begin()->second : nullptr;
+    if (active == &consumer) active = line.empty() ? nullptr : line.begin()->second;
   }
   /// Detaches the active and standby consumers from this queue. They can outlive a deleted queue,
   /// so they must not keep a pointer to it.
   void end_line() {
     for (const auto& [position, consumer] : line) consumer->in_line_of_ = nullptr;
     line.clear();
-  }
-  /// Returns true if `consumer` may receive messages. In a single-active-consumer queue, only the
-  /// active consumer may.
-  bool serves(const Consumer& consumer) const {
-    return consumer.in_line_of_ == nullptr || line.begin()->second == &consumer;
+    active = nullptr;
   }
 
  private:
+  static std::pair<std::int64_t, std::uint64_t> key_of(const Consumer& consumer) {
+    return {-std::int64_t{consumer.priority()}, consumer.line_position_};
+  }
+
+  std::uint64_t last_position_ = 0;
   std::uint64_t& node_consumers_;
 };
 

@@ -34,6 +34,7 @@ std::int64_t RetryBackoff::backoff_ms(std::uint32_t earlier) const {
 QueueSettings settings_of(const v1::QueueDefinition& definition) {
   QueueSettings settings;
   settings.single_active_consumer = is_set(definition, kSingleActiveConsumer);
+  settings.preempts_by_priority = is_quorum(definition);
   settings.message_groups = is_set(definition, kMessageGroups);
   settings.max_priority =
       static_cast<std::uint8_t>(number_of(definition, kMaxPriority).value_or(0));

@@ -48,6 +48,7 @@ struct RetryBackoff {
 /// A queue's arguments, parsed when the queue is defined or its definition changes.
 struct QueueSettings {
   bool single_active_consumer = false;
+  bool preempts_by_priority = false;  // a consumer of higher priority replaces the active one
   bool message_groups = false;
   std::uint8_t max_priority = 0;  // 0 disables priorities
   /// True if the queue has a normal and a high priority, which share the deliveries.

@@ -1,5 +1,7 @@
 #include "router/amqp/channel_table.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 namespace segue::router::amqp {
@@ -14,6 +16,23 @@ Consumers* ChannelTable::consumers_of(std::uint64_t consumer) {
   const auto found = context_.consumer_channels.find(consumer);
   if (found == context_.consumer_channels.end()) return nullptr;
   return &channels_.at(found->second).open().consumers();
+}
+
+void ChannelTable::on_timed_out(const v1::ConsumerCancelled& notice) {
+  // The node has paused a running consumer, so its channel closes even if the ack has just arrived.
+  const auto running = context_.consumer_channels.find(notice.consumer());
+  const auto found =
+      running != context_.consumer_channels.end()
+          ? channels_.find(running->second)
+          : std::ranges::find_if(channels_, [&](const auto& entry) {
+              return entry.second.is_open() &&
+                     entry.second.open().tags().contains(notice.consumer(), notice.timed_out_tag());
+            });
+  if (found == channels_.end()) return;
+  found->second.fail(Status(Code::kPreconditionFailed,
+                            fmt::format("delivery acknowledgement on channel {} timed out. {}",
+                                        found->first, notice.reason().text())),
+                     MethodId::kNone);
 }
 
 void ChannelTable::on_event(SessionLink::Event& event) {
@@ -38,6 +57,8 @@ void ChannelTable::on_event(SessionLink::Event& event) {
     channel.open().publisher().on_return(frame.return_message(), event.bodies.view());
   } else if (frame.has_settle_ok()) {
     context_.link.on_settle_ok(frame.settle_ok().confirm_id());
+  } else if (frame.consumer_cancelled().timed_out_tag() != 0) {
+    on_timed_out(frame.consumer_cancelled());
   } else if (frame.has_consumer_cancelled()) {
     const std::uint64_t consumer = frame.consumer_cancelled().consumer();
     if (Consumers* consumers = consumers_of(consumer)) consumers->on_cancelled(consumer);
@@ -62,6 +83,7 @@ void ChannelTable::stop_consuming(bool input_ended) {
 void ChannelTable::clear() {
   channels_.clear();
   context_.consumer_channels.clear();
+  context_.auto_delete_consumers.clear();
   context_.queued_bytes = 0;
 }
 

@@ -34,6 +34,8 @@ class ChannelTable {
  private:
   /// Returns null if the consumer has ended.
   Consumers* consumers_of(std::uint64_t consumer);
+  /// Closes the channel of a delivery that was not acknowledged in time.
+  void on_timed_out(const v1::ConsumerCancelled& notice);
 
   Context& context_;
   std::map<ChannelNumber, Channel> channels_;

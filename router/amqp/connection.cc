@@ -401,8 +401,10 @@ void Connection::continue_closing() {
     if (state_ != State::kClosed && (!awaits_close_ok_ || disconnected_ || overdue()))
       enter(State::kClosed);
   }
+  // Cancelling the last consumer of an auto-delete queue takes until the queue is deleted.
   if (state_ == State::kDraining && channels_.idle() &&
-      (unwritten_bytes() <= kMaxOutputAfterSession || disconnected_ || overdue())) {
+      ((unwritten_bytes() <= kMaxOutputAfterSession && context_.auto_delete_consumers.empty()) ||
+       disconnected_ || overdue())) {
     enter(State::kReleasing);
     end_session(closed_by_client_ ? Status(Code::kOk, "closed by the client")
                                   : Status(Code::kConnectionForced, "the connection ended"));

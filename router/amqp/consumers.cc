@@ -74,6 +74,10 @@ const std::string& Consumers::on_started(const Method& consume, const std::strin
                             reports_delivery_count(context_, queue), own_limit_};
   numbers_[consumer.tag] = number;
   context_.consumer_channels[number] = channel_;
+  const auto* definition =
+      context_.services.catalog.state().find_queue(context_.client.vhost, queue);
+  if (definition != nullptr && definition->auto_delete())
+    context_.auto_delete_consumers.insert(number);
   if (is_reply_queue(queue)) {
     reply_consumer_ = number;
     reply_address_ = std::string(kReplyAddressPrefix) + started.queue();
@@ -87,12 +91,13 @@ bool Consumers::can_request() {
   return false;
 }
 
-void Consumers::start_cancel(std::uint64_t number) {
+void Consumers::start_cancel(std::uint64_t number, bool hand_over) {
   Consumer& consumer = consumers_.at(number);
   if (consumer.cancelling || !can_request()) return;
   consumer.cancelling = true;
   v1::Request request;
   request.mutable_cancel()->set_consumer(number);
+  request.mutable_cancel()->set_hand_over(hand_over);
   ++requests_;
   // An error means that the consumer has already ended.
   context_.link.request(request, [this, number](v1::Reply&, const SharedBytes&) {
@@ -106,12 +111,12 @@ bool Consumers::cancel(std::string_view tag) {
   const auto found = numbers_.find(tag);
   if (found == numbers_.end()) return true;
   context_.link.flush_settlements();
-  start_cancel(found->second);
+  start_cancel(found->second, /*hand_over=*/true);
   return false;
 }
 
 bool Consumers::cancel_all() {
-  for (const auto& [number, consumer] : consumers_) start_cancel(number);
+  for (const auto& [number, consumer] : consumers_) start_cancel(number, /*hand_over=*/false);
   return consumers_.empty() && requests_ == 0;
 }
 
@@ -134,6 +139,7 @@ void Consumers::remove(std::uint64_t number) {
   paused_.erase(number);
   outdated_.erase(number);
   context_.consumer_channels.erase(number);
+  context_.auto_delete_consumers.erase(number);
   if (number != reply_consumer_) return;
   reply_consumer_ = 0;
   reply_address_.clear();

@@ -36,6 +36,9 @@ class Consumers {
 
   /// These cancel consumers. They return true once that is complete. Otherwise the channel becomes
   /// runnable later, and must call again.
+  ///
+  /// After cancel(), the successor of a single active consumer starts at once. After cancel_all(),
+  /// it waits for the requeued deliveries.
   bool cancel(std::string_view tag);
   bool cancel_all();
   /// Handles a cancellation by the broker.
@@ -84,7 +87,7 @@ class Consumers {
   void write_waiting();
   void release(const Delivery& delivery);
   void update_limits();
-  void start_cancel(std::uint64_t number);
+  void start_cancel(std::uint64_t number, bool hand_over);
   void remove(std::uint64_t number);
 
   Context& context_;

@@ -88,6 +88,7 @@ struct Context {
   /// False once the connection has begun to close.
   bool delivering = true;
   std::map<std::uint64_t, ChannelNumber> consumer_channels;  // by consumer number
+  std::set<std::uint64_t> auto_delete_consumers;             // the consumers of auto-delete queues
   /// The channels to run in this loop iteration, and those to run at the next tick.
   std::set<ChannelNumber> runnable;
   std::set<ChannelNumber> sleeping;

@@ -1,5 +1,6 @@
 #include "router/amqp/delivery_tags.h"
 
+#include <algorithm>
 #include <optional>
 
 namespace segue::router::amqp {
@@ -36,6 +37,14 @@ bool DeliveryTags::mark(std::uint64_t tag, bool multiple, v1::Outcome outcome) {
   }
   if (head) marked_.push_back(*head);
   return true;
+}
+
+bool DeliveryTags::contains(std::uint64_t consumer, std::uint64_t tag) const {
+  const auto matches = [&](const Run& run) {
+    return run.consumer == consumer && run.tags.first <= tag && tag <= run.tags.last;
+  };
+  return std::ranges::any_of(marked_, matches) ||
+         std::ranges::any_of(open_, [&](const auto& entry) { return matches(entry.second); });
 }
 
 void DeliveryTags::unmark() {

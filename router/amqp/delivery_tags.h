@@ -34,6 +34,8 @@ class DeliveryTags {
   /// Removes and returns the deliveries that are not marked.
   std::vector<Run> take_unmarked();
 
+  /// Returns true if the delivery with the consumer's own `tag` has not been taken.
+  bool contains(std::uint64_t consumer, std::uint64_t tag) const;
   /// Returns the number of deliveries to consumers that have not been taken.
   std::uint64_t prefetched() const { return prefetched_; }
   std::uint64_t memory_bytes() const { return 2 * sizeof(Run) * (open_.size() + marked_.size()); }

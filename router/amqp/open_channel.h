@@ -40,6 +40,7 @@ class OpenChannel {
 
   Publisher& publisher() { return publisher_; }
   Consumers& consumers() { return consumers_; }
+  const DeliveryTags& tags() const { return tags_; }
   bool has_unanswered_publishes() const { return !publisher_.idle(); }
   std::uint64_t memory_bytes() const;
   v1::ChannelDescription describe() const;

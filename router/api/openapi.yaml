@@ -793,7 +793,7 @@ components:
       name: if-empty
       in: query
       schema: {type: boolean}
-      description: Fails if the queue has messages.
+      description: Fails if the queue has messages other than unacknowledged ones.
     if-unused:
       name: if-unused
       in: query

@@ -46,7 +46,7 @@ struct Consumer {
   RangeSet settled;
   /// Reports the success or failure of the client's Consume request. Empty once it has been called.
   Callback on_subscribed;
-  TimePoint deadline{};
+  TimePoint deadline{};  // for the reply to Consume or Cancel
   /// Replies to the client's Cancel request once the subscription has ended.
   Callback on_cancelled;
 

@@ -21,6 +21,8 @@ constexpr std::size_t kMaxUnsettledGets = 65536;
 constexpr std::size_t kMaxSettleConfirms = 65536;
 constexpr std::size_t kMaxTagBytes = 255;
 constexpr std::size_t kMaxListedArgumentBytes = 1024;
+// The longest wait of a Cancel request for the catalog leader to delete an auto-delete queue.
+constexpr Duration kAutoDeleteTimeout = std::chrono::seconds(5);
 
 v1::Error stale_error() {
   return make_error(Code::kShardUnavailable, "",
@@ -34,11 +36,11 @@ v1::Error invalid_tags_error(const std::string& text) {
 
 /// Copies the consumer arguments into `subscription`. Returns PRECONDITION_FAILED for an unknown
 /// argument or an invalid value.
-Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
+Status read_arguments(const v1::Consume& consume, bool is_amqp, v1::Subscribe& subscription) {
   for (const auto& [name, value] : consume.arguments()) {
     const std::int64_t number = value.int_value();
-    if (name == "x-consumer-timeout") {
-      if (number <= 0 && consume.ignore_unknown_arguments()) continue;
+    // RabbitMQ knows this argument only for queues.
+    if (name == "x-consumer-timeout" && !is_amqp) {
       if (number <= 0) {
         return Status(
             Code::kPreconditionFailed,
@@ -166,7 +168,8 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
     return callback(&error);
   }
   v1::Subscribe subscription;
-  if (const Status status = read_arguments(consume, subscription); !status) {
+  if (const Status status = read_arguments(consume, session.identity().is_amqp, subscription);
+      !status) {
     const v1::Error error = make_error(status.code(), queue.name(), status.message());
     return callback(&error);
   }
@@ -192,6 +195,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   subscription.set_window_bytes(next_window_bytes(session));
   subscription.set_session(session.id().value);
   subscription.set_counts_headers(session.identity().is_amqp);
+  subscription.set_pauses_on_timeout(session.identity().is_amqp);
   consumer->subscribe = std::move(subscription);
   consumer->on_subscribed = std::move(callback);
   consumer->deadline = time_.now + subscribe_timeout_;
@@ -233,7 +237,8 @@ void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId consumer, boo
   routes_.send(route, std::move(command));
 }
 
-void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callback) {
+void DeliveryPath::cancel(Session& session, const v1::Cancel& cancel, Callback callback) {
+  const std::uint64_t number = cancel.consumer();
   Consumer* consumer = find(session, number);
   if (consumer == nullptr || consumer->state == Consumer::State::kCancelling ||
       consumer->state == Consumer::State::kCancelled) {
@@ -252,19 +257,37 @@ void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callb
   }
   consumer->on_cancelled = std::move(callback);
   consumer->state = Consumer::State::kCancelling;
-  unsubscribe(*consumer->route, consumer->id, false);
-  after_deliveries(*consumer, [this, id = consumer->id] { cancelled(id); });
+  consumer->deadline = TimePoint::max();
+  v1::ConsumerCommand command;
+  command.set_consumer(consumer->id.value);
+  command.mutable_unsubscribe()->set_hand_over(cancel.hand_over());
+  routes_.send(*consumer->route, std::move(command));
+  after_deliveries(*consumer, std::bind_front(&DeliveryPath::on_unsubscribed, this, consumer->id));
+}
+
+void DeliveryPath::on_unsubscribed(ConsumerId id, const v1::QueueReply& status) {
+  Consumer* consumer = find(id);
+  if (consumer == nullptr) return;
+  const v1::QueueDefinition* queue = catalog_.state().find_queue(consumer->queue);
+  const bool deleted = status.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
+  if (queue == nullptr || !queue->auto_delete() || !(status.deleting() || deleted)) {
+    return cancelled(id);
+  }
+  // on_queue_deleted() or on_tick() sends the reply.
+  consumer->deadline = time_.now + kAutoDeleteTimeout;
 }
 
 // Sends the node a status request as a barrier: its reply arrives after all earlier deliveries.
-void DeliveryPath::after_deliveries(const Consumer& consumer, std::function<void()> done) {
+void DeliveryPath::after_deliveries(const Consumer& consumer,
+                                    std::function<void(const v1::QueueReply&)> done) {
   v1::QueueRequest request;
   request.set_queue_id(consumer.queue.value);
   request.mutable_status();
   NodeRequests::Options options;
   options.no_timeout = true;
-  requests_.send(*consumer.route, std::move(request), {}, options,
-                 [done = std::move(done)](v1::QueueReply&, const SharedBytes&) { done(); });
+  requests_.send(
+      *consumer.route, std::move(request), {}, options,
+      [done = std::move(done)](v1::QueueReply& reply, const SharedBytes&) { done(reply); });
 }
 
 void DeliveryPath::cancelled(ConsumerId id) {
@@ -348,7 +371,8 @@ void DeliveryPath::qos(Session& session, const v1::Qos& qos, const Callback& cal
     command.mutable_set_prefetch()->set_prefetch_bytes(qos.prefetch_bytes());
     command.mutable_set_prefetch()->set_paused(qos.paused());
     routes_.send(*consumer->route, std::move(command));
-    if (qos.paused()) return after_deliveries(*consumer, [callback] { callback(nullptr); });
+    if (qos.paused())
+      return after_deliveries(*consumer, [callback](const v1::QueueReply&) { callback(nullptr); });
   }
   callback(nullptr);
 }
@@ -370,6 +394,7 @@ void DeliveryPath::end_session(Session& session) {
   for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : state->gets.subscriptions()) {
     unsubscribe(*subscription.route, subscription.id, true, session.interrupted());
+    amqp_gets_.erase(subscription.id);
   }
   sessions_consumers_.erase(session.id());
 }
@@ -417,10 +442,14 @@ void DeliveryPath::on_catalog_replaced() {
 
 void DeliveryPath::on_tick() {
   std::vector<ConsumerId> expired;
+  std::vector<ConsumerId> cancelling;
   for (const auto& [id, consumer] : consumers_) {
-    if (!consumer->on_subscribed || consumer->deadline > time_.now) continue;
+    if (consumer->deadline > time_.now) continue;
+    if (consumer->state == Consumer::State::kCancelling) cancelling.push_back(id);
+    if (!consumer->on_subscribed) continue;
     if (!consumer->route->node->channel->congested()) expired.push_back(id);
   }
+  for (const ConsumerId id : cancelling) cancelled(id);
   for (const ConsumerId id : expired) {
     Consumer& consumer = *find(id);
     if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.route, id, true);
@@ -485,6 +514,10 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       confirms_.on_settle_ok(node, event.settle_ok());
       continue;
     }
+    if (event.has_timed_out()) {
+      on_timed_out(ConsumerId(event.consumer()), event.timed_out());
+      continue;
+    }
     Consumer* consumer = find(ConsumerId(event.consumer()));
     if (consumer == nullptr || consumer->route->node != &node) continue;
     if (event.has_settle_ok() && event.settle_ok().has_error()) {
@@ -497,6 +530,28 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       subscribed(*consumer);
     }
   }
+}
+
+void DeliveryPath::on_timed_out(ConsumerId id, const v1::TimedOut& event) {
+  v1::RouterFrame frame;
+  v1::ConsumerCancelled& notice = *frame.mutable_consumer_cancelled();
+  Session* session = nullptr;
+  if (const Consumer* consumer = find(id)) {
+    session = sessions_.find(consumer->session);
+    notice.set_consumer(consumer->number);
+    notice.set_timed_out_tag(consumer->base + event.number());
+  } else if (const auto gets = amqp_gets_.find(id); gets != amqp_gets_.end()) {
+    const auto [session_id, queue] = gets->second;
+    session = sessions_.find(session_id);
+    notice.set_timed_out_tag(sessions_consumers_.at(session_id).gets.tag_of(queue, event.number()));
+  }
+  if (session == nullptr || notice.timed_out_tag() == 0) return;
+  *notice.mutable_reason() =
+      make_error(Code::kPreconditionFailed, "",
+                 fmt::format("Timeout value used: {} ms. Acknowledge sooner, or raise the queue's "
+                             "x-consumer-timeout",
+                             event.timeout_ms()));
+  session->send(frame);
 }
 
 void DeliveryPath::on_node_up(Node& node) {
@@ -676,6 +731,7 @@ void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool 
   if (route.node != nullptr) {
     GetDeliveries::Subscription* subscription = gets.find(id);
     if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
+    if (session.identity().is_amqp) amqp_gets_.try_emplace(subscription->id, session.id(), id);
     request.mutable_get()->set_consumer(subscription->id.value);
   }
   NodeRequests::Options options;

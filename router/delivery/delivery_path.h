@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -41,7 +42,8 @@ class DeliveryPath {
 
   void consume(Session& session, const v1::Consume& consume, const v1::QueueDefinition& queue,
                Callback callback);
-  void cancel(Session& session, std::uint64_t number, Callback callback);
+  /// If the consumer was the last one of an auto-delete queue, replies once the queue is deleted.
+  void cancel(Session& session, const v1::Cancel& cancel, Callback callback);
   void qos(Session& session, const v1::Qos& qos, const Callback& callback);
   void get(Session& session, const v1::QueueDefinition& queue, bool no_ack, GetCallback callback);
   void on_settle(Session& session, const v1::Settle& settle);
@@ -77,7 +79,7 @@ class DeliveryPath {
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
   /// detect leaks.
   std::size_t retained_count() const {
-    return consumers_.size() + sessions_consumers_.size() + confirms_.pending();
+    return consumers_.size() + sessions_consumers_.size() + amqp_gets_.size() + confirms_.pending();
   }
 
  private:
@@ -110,7 +112,10 @@ class DeliveryPath {
   /// Completes the Consume request when the node first confirms the subscription.
   void subscribed(Consumer& consumer);
   void deliver(Consumer& consumer, v1::NodeDelivery& delivery, const SharedBytes& bodies);
-  void after_deliveries(const Consumer& consumer, std::function<void()> done);
+  void after_deliveries(const Consumer& consumer, std::function<void(const v1::QueueReply&)> done);
+  void on_unsubscribed(ConsumerId id, const v1::QueueReply& status);
+  /// Tells an AMQP session, which closes the delivery's channel.
+  void on_timed_out(ConsumerId id, const v1::TimedOut& event);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
   /// Removes a cancelled consumer, but remembers any delivery tags that a node disconnect
@@ -144,6 +149,8 @@ class DeliveryPath {
   std::unordered_map<ConsumerId, std::unique_ptr<Consumer>> consumers_;
   std::unordered_map<QueueId, std::set<ConsumerId>> by_queue_;
   std::unordered_map<SessionId, SessionConsumers> sessions_consumers_;
+  /// The session and queue of each subscription that tracks the gets of an AMQP session.
+  std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> amqp_gets_;
   v1::RawDeliverFrame deliver_frame_;  // reused to avoid allocations
 };
 

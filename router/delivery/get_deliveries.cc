@@ -27,6 +27,15 @@ std::uint64_t GetDeliveries::delivered(const Subscription& subscription, QueueId
   return last_tag_;
 }
 
+std::uint64_t GetDeliveries::tag_of(QueueId queue, std::uint64_t number) const {
+  const std::uint64_t incarnation = subscriptions_.at(queue).incarnation;
+  for (const auto& [tag, delivery] : tags_) {
+    if (delivery.queue == queue && delivery.incarnation == incarnation && delivery.number == number)
+      return tag;
+  }
+  return 0;
+}
+
 GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
   Settled result;
   for (const v1::SettledTags& settled : settle.settled()) {

@@ -45,6 +45,8 @@ class GetDeliveries {
   /// Records the node's delivery `number` and returns the delivery tag to give to the client.
   std::uint64_t delivered(const Subscription& subscription, QueueId queue, std::uint64_t number);
   std::size_t unsettled() const { return tags_.size(); }
+  /// Returns the tag of the unsettled delivery `number` from `queue`, or 0 if there is none.
+  std::uint64_t tag_of(QueueId queue, std::uint64_t number) const;
   Settled settle(const v1::Settle& settle);
   /// Invalidates the deliveries made over the selected routes.
   void on_lost(const RouteFilter& lost);

@@ -110,7 +110,7 @@ void QueueRequestsPath::consume(const RequestContext& context, Session& session,
 
 void QueueRequestsPath::cancel(const RequestContext& context, Session& session,
                                const v1::Cancel& request) {
-  deliveries_.cancel(session, request.consumer(), [context](const v1::Error* error) {
+  deliveries_.cancel(session, request, [context](const v1::Error* error) {
     error != nullptr ? context.fail(*error) : context.done();
   });
 }

@@ -6,6 +6,18 @@
 
 namespace segue::router {
 
+namespace {
+
+v1::CatalogOperation deletion_of(const v1::QueueDefinition& queue) {
+  v1::CatalogOperation operation;
+  operation.mutable_delete_queue()->set_vhost(queue.vhost());
+  operation.mutable_delete_queue()->set_name(queue.name());
+  operation.mutable_delete_queue()->set_id(queue.id());
+  return operation;
+}
+
+}  // namespace
+
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
                               Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
@@ -77,7 +89,7 @@ void TopologyRequests::queue_declare(const RequestContext& context, v1::QueueDec
       return context.fail(
           make_error(queue.status().code(), request.name(), queue.status().message()));
     }
-    return reply_declared(context, *queue.value(), {}, 0);
+    return reply_declared(context, *queue.value(), {}, 0, nullptr);
   }
   v1::CatalogOperation operation;
   v1::QueueDefinition& queue = *operation.mutable_declare_queue()->mutable_queue();
@@ -91,17 +103,24 @@ void TopologyRequests::queue_declare(const RequestContext& context, v1::QueueDec
   operation.mutable_declare_queue()->set_update(request.update());
   operation.mutable_declare_queue()->set_ignore_unknown_arguments(
       request.ignore_unknown_arguments());
-  change(context, std::move(operation), [this, context](const v1::CatalogOutcome& outcome) {
+  declare_queue(context, operation, true);
+}
+
+void TopologyRequests::declare_queue(const RequestContext& context,
+                                     const v1::CatalogOperation& operation, bool may_repeat) {
+  std::function<void()> again;
+  if (may_repeat) again = [this, context, operation] { declare_queue(context, operation, false); };
+  change(context, operation, [this, context, again](const v1::CatalogOutcome& outcome) {
     v1::QueueDeclareOk declared;
     declared.set_created(outcome.created());
     declared.set_updated(outcome.updated());
-    reply_declared(context, outcome.queue(), std::move(declared), outcome.index());
+    reply_declared(context, outcome.queue(), std::move(declared), outcome.index(), again);
   });
 }
 
 void TopologyRequests::reply_declared(const RequestContext& context,
                                       const v1::QueueDefinition& queue, v1::QueueDeclareOk known,
-                                      std::uint64_t index) {
+                                      std::uint64_t index, std::function<void()> declare_again) {
   v1::Reply reply;
   reply.set_catalog_index(index);
   const bool created = known.created();
@@ -117,18 +136,29 @@ void TopologyRequests::reply_declared(const RequestContext& context,
 
   v1::QueueRequest request;
   request.set_queue_id(queue.id());
-  request.mutable_status()->set_declared(index > 0);
+  request.mutable_status()->set_declared(true);
   NodeRequests::Options options;
   options.wait_for_node = true;
   options.idempotent = true;
-  nodes_.send(queue, std::move(request), needed, options,
-              [context, reply](v1::QueueReply& counts, const SharedBytes&) {
-                if (counts.has_error()) return context.fail(counts.error());
-                v1::Reply full = reply;
-                full.mutable_queue_declare_ok()->set_ready(counts.queue().ready());
-                full.mutable_queue_declare_ok()->set_consumers(counts.queue().consumers());
-                context.reply(std::move(full));
-              });
+  nodes_.send(
+      queue, std::move(request), needed, options,
+      [this, context, reply, deletion = deletion_of(queue), again = std::move(declare_again)](
+          v1::QueueReply& counts, const SharedBytes&) {
+        const bool deleted = counts.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
+        if (again && deleted) return again();
+        if (again && counts.deleting()) {
+          return change(context, deletion, [again](const v1::CatalogOutcome&) { again(); });
+        }
+        if (deleted || counts.deleting()) {
+          const std::string& name = reply.queue_declare_ok().name();
+          return context.fail(make_error(Code::kNotFound, name, "no queue " + in_quotes(name)));
+        }
+        if (counts.has_error()) return context.fail(counts.error());
+        v1::Reply full = reply;
+        full.mutable_queue_declare_ok()->set_ready(counts.queue().ready());
+        full.mutable_queue_declare_ok()->set_consumers(counts.queue().consumers());
+        context.reply(std::move(full));
+      });
 }
 
 void TopologyRequests::queue_delete(const RequestContext& context, const v1::QueueDelete& request) {
@@ -168,11 +198,7 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
 
 void TopologyRequests::delete_queue(const RequestContext& context, const v1::QueueDefinition& queue,
                                     std::optional<std::uint64_t> messages) {
-  v1::CatalogOperation operation;
-  operation.mutable_delete_queue()->set_vhost(queue.vhost());
-  operation.mutable_delete_queue()->set_name(queue.name());
-  operation.mutable_delete_queue()->set_id(queue.id());
-  change(context, std::move(operation), [context, messages](const v1::CatalogOutcome& outcome) {
+  change(context, deletion_of(queue), [context, messages](const v1::CatalogOutcome& outcome) {
     v1::Reply reply;
     reply.set_catalog_index(outcome.index());
     reply.mutable_queue_delete_ok()->set_messages(messages.value_or(0));

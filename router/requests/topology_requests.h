@@ -51,10 +51,14 @@ class TopologyRequests {
 
  private:
   void change(const RequestContext& context, v1::CatalogOperation operation);
+  void declare_queue(const RequestContext& context, const v1::CatalogOperation& operation,
+                     bool may_repeat);
   /// Sends QueueDeclareOk to the client. `known` holds the reply fields filled in so far. `index`
-  /// is the catalog version after the declare, or 0 for a passive declare.
+  /// is the catalog version after the declare, or 0 for a passive declare. If the queue turns out
+  /// to be deleted, calls `declare_again` instead, or fails if that is empty.
   void reply_declared(const RequestContext& context, const v1::QueueDefinition& queue,
-                      v1::QueueDeclareOk known, std::uint64_t index);
+                      v1::QueueDeclareOk known, std::uint64_t index,
+                      std::function<void()> declare_again);
   void delete_queue(const RequestContext& context, const v1::QueueDefinition& queue,
                     std::optional<std::uint64_t> messages);
 

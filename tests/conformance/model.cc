@@ -160,9 +160,8 @@ std::optional<Outcome> Model::perform(const DeleteQueue& op) {
   if (found == queues_.end()) return outcome;
   std::set<ErrorCode> errors = access_errors(op.name, op.session);
   const Counters current = counters(found->second);
-  const bool refused =
-      (op.if_unused && current.consumers > 0) ||
-      (op.if_empty && current.ready + current.unacked + current.letters + current.delayed > 0);
+  const bool refused = (op.if_unused && current.consumers > 0) ||
+                       (op.if_empty && current.ready + current.letters + current.delayed > 0);
   if (refused) errors.insert(ErrorCode::kPreconditionFailed);
   if (!errors.empty()) return failed(std::move(errors));
   outcome.facts["messages"] = std::to_string(current.ready);

@@ -131,7 +131,7 @@ class Model {
   bool forward(ModelQueue& source);
   /// Forwards the oldest dead letter of priority `lane`. Returns true if it left the source queue.
   bool forward_first(ModelQueue& source, int lane);
-  bool waits_for_earlier(const ModelQueue& queue, const ModelConsumer& consumer) const;
+  void choose_active(ModelQueue& queue) const;
   ModelConsumer* next_consumer(ModelQueue& queue);
   void deliver(ModelQueue& queue, std::size_t at, ModelConsumer& consumer);
   /// Returns an unsettled delivery from the message's group, or null if there is none.

@@ -20,13 +20,23 @@ void Model::run_until_stable() {
   }
 }
 
-// Returns true if `consumer` must wait before it becomes the single active consumer. It waits while
-// an earlier, cancelled consumer has unsettled deliveries (semantics rule 19).
-bool Model::waits_for_earlier(const ModelQueue& queue, const ModelConsumer& consumer) const {
-  return std::any_of(handles_.begin(), handles_.end(), [&](const Handle& handle) {
+// Replaces a single active consumer that is cancelled and has no unsettled deliveries with the
+// oldest consumer of the highest priority (semantics rule 19).
+void Model::choose_active(ModelQueue& queue) const {
+  const bool unsettled = std::ranges::any_of(handles_, [&](const Handle& handle) {
     return handle.queue_id == queue.id && handle.state == Handle::State::kOpen && handle.consumer &&
-           *handle.consumer < consumer.number;
+           handle.consumer == queue.active;
   });
+  if (unsettled) return;
+  const auto rank = [](const ModelConsumer& one) {
+    return std::pair(-one.declared.priority, one.number);
+  };
+  const ModelConsumer* best = nullptr;
+  for (const auto& [slot, consumer] : queue.consumers) {
+    if (consumer.number == queue.active) return;
+    if (best == nullptr || rank(consumer) < rank(*best)) best = &consumer;
+  }
+  queue.active = best == nullptr ? std::nullopt : std::optional(best->number);
 }
 
 // Returns the highest-priority consumer that may take a delivery, or null (semantics rules 18, 19).
@@ -35,8 +45,9 @@ ModelConsumer* Model::next_consumer(ModelQueue& queue) {
   for (auto& [slot, consumer] : queue.consumers) all.push_back(&consumer);
   std::sort(all.begin(), all.end(),
             [](const auto* one, const auto* other) { return one->number < other->number; });
-  if (queue.single_active() && all.size() > 1) all.resize(1);
-  if (queue.single_active() && !all.empty() && waits_for_earlier(queue, *all[0])) return nullptr;
+  if (queue.single_active()) {
+    std::erase_if(all, [&](const auto* consumer) { return consumer->number != queue.active; });
+  }
   std::erase_if(all, [](const auto* consumer) { return !consumer->has_credit(); });
   if (all.empty()) return nullptr;
   const auto higher = [](const auto* one, const auto* other) {
@@ -66,15 +77,12 @@ ModelConsumer* Model::consumer_for(ModelQueue& queue, const ModelMessage& messag
   if (holder == nullptr) return next_consumer(queue);
   ModelConsumer* consumer = consumer_of(*holder);
   if (consumer == nullptr || !consumer->has_credit()) return nullptr;
-  if (queue.single_active() &&
-      std::any_of(queue.consumers.begin(), queue.consumers.end(),
-                  [&](const auto& other) { return other.second.number < consumer->number; })) {
-    return nullptr;
-  }
+  if (queue.single_active() && consumer->number != queue.active) return nullptr;
   return consumer;
 }
 
 bool Model::dispatch(ModelQueue& queue) {
+  if (queue.single_active()) choose_active(queue);
   bool any = false;
   for (std::size_t at = 0; at < queue.ready.size();) {
     ModelConsumer* consumer = consumer_for(queue, queue.ready[at]);
@@ -217,10 +225,7 @@ bool Model::expire(ModelQueue& queue) {
 bool Model::enforce_max_length(ModelQueue& queue) {
   if (queue.rejects() || !queue.is_over_limit()) return false;
   while (queue.is_over_limit()) {
-    // Drop the oldest message of the lowest priority.
-    auto victim = std::find_if(queue.ready.begin(), queue.ready.end(), [&](const auto& message) {
-      return message.lane == queue.ready.back().lane;
-    });
+    auto victim = queue.ready.begin();
     if (bug_ == InjectedBug::kNewestAreDropped) victim = std::prev(queue.ready.end());
     ModelMessage message = *victim;
     queue.ready.erase(victim);

@@ -67,6 +67,8 @@ struct ModelQueue {
   std::deque<std::string> window{};
   /// The declared arguments merged with matching policies.
   Table effective{};
+  /// The number of the single active consumer, which may be cancelled.
+  std::optional<std::uint64_t> active{};
   /// Whether the queue has ever had a consumer or a get.
   bool used = false;
 

@@ -43,10 +43,10 @@ TEST_F(Combinations, PriorityAndLimit) {
   publish_to("q", "2a", 2);
   publish_to("q", "1a", 1);
   publish_to("q", "1b", 1);
-  publish_to("q", "5a", 5);  // drops 1a, the oldest of the lowest priority
-  publish_to("q", "0a", 0);  // 0a has the lowest priority, so it is dropped on arrival
+  publish_to("q", "5a", 5);  // 5a would be delivered next, so it is dropped on arrival
+  publish_to("q", "0a", 0);  // drops 2a
   wait_for_ready("q", 3);
-  EXPECT_EQ(take("q"), (Bodies{"5a", "2a", "1b"}));
+  EXPECT_EQ(take("q"), (Bodies{"1a", "1b", "0a"}));
 }
 
 TEST_F(Combinations, PriorityAndRejectPublish) {

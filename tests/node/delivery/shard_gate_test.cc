@@ -120,6 +120,22 @@ TEST_F(ShardGateTest, ReportsALostHandover) {
   EXPECT_FALSE(join());
 }
 
+TEST_F(ShardGateTest, AHandoverAndItsSuccessorSurviveAMove) {
+  subscribe(2, 1);
+  subscribe(3, 1, {.prefetch = 1, .priority = 5});
+  v1::ConsumerCommand cancel;
+  cancel.set_consumer(1);
+  cancel.mutable_unsubscribe()->set_hand_over(true);
+  center->on_consumer_command(kRouter, cancel);
+  subscribe(4, 1, {.priority = 9});
+  seal();
+  unseal();
+  ASSERT_TRUE(join());
+  attach(v1::ShardAttach::STEP_RESUME);
+  EXPECT_EQ(take_bodies(3), numbered(1, 2));
+  EXPECT_TRUE(output->deliveries.empty());
+}
+
 TEST_F(ShardGateTest, ACancelledActiveConsumerStaysFirstInLineUntilItSettles) {
   subscribe(3, 1);
   subscribe(2, 1);
