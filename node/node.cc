@@ -318,6 +318,7 @@ void Node::connect_dead_letters() {
   options.nodes = configured_nodes(environment_.config);
   options.link = outgoing_link();
   options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);
+  options.hash_ring_bytes = self_.memory_limit / 16;
   dead_letters_ = std::make_unique<DeadLetterLinks>(std::move(options), catalog_->state(),
                                                     memory_.dead_letter_listener(), connect_,
                                                     environment_.random, environment_.log);

@@ -9,6 +9,8 @@ constexpr Duration kTick = std::chrono::milliseconds(100);
 // The maximum number of frames read per loop iteration. The limit lets the disk start writing a
 // burst of publishes while the rest is still being read.
 constexpr std::size_t kFramesPerIteration = 64;
+// Also limits their time, because a frame can add many messages to many queues.
+constexpr Duration kFrameTimePerIteration = std::chrono::milliseconds(20);
 
 }  // namespace
 
@@ -33,7 +35,7 @@ bool Reactor::run_iteration() {
   if (stopping_ && !draining_ && parts_.replicator.has_left()) drain();
   if (!draining_) {
     more = parts_.replicator.poll();
-    more |= parts_.links.poll(now_, kFramesPerIteration);
+    more |= read_frames();
     more |= parts_.catalog.poll(now_);
     more |= parts_.dead_letters.poll(now_);
     if (now_ >= std::min(next_tick_, parts_.links.next_timer())) parts_.links.on_timers(now_);
@@ -66,6 +68,14 @@ bool Reactor::run_iteration() {
   parts_.links.flush(now_);
   return more || parts_.memory.has_pending_work() || parts_.catalog.has_pending_work() ||
          parts_.links.has_output();
+}
+
+bool Reactor::read_frames() {
+  for (std::size_t frames = 0; frames < kFramesPerIteration; ++frames) {
+    if (!parts_.links.poll(now_, 1)) return false;
+    if (parts_.clock.now() - now_ >= kFrameTimePerIteration) break;
+  }
+  return true;
 }
 
 bool Reactor::take_commits() {

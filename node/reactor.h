@@ -57,6 +57,8 @@ class Reactor {
 
  private:
   bool take_commits();
+  /// Handles frames from routers and other nodes. Returns true if more may be waiting.
+  bool read_frames();
   void tick();
   void drain();
   /// Updates the node state reported to peers.

@@ -85,7 +85,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         sessions(random.next_u64() << 24),
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
         // reply before its own timeout expires.
-        catalog(time, config.timeouts.request / 2),
+        catalog(time, config.timeouts.request / 2, shares.hash_ring_bytes()),
         audit(catalog, time, log),
         leaders(catalog.state(), nodes),
         follower(nodes, catalog, time, log),
@@ -435,7 +435,13 @@ void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident
   components_->report.set_resident_bytes(resident_bytes);
 }
 
+bool Router::has_pending_work() const {
+  return !components_->publish.scheduler().idle() || components_->amqp.has_pending_work();
+}
+
 void Router::end_iteration() {
+  components_->publish.scheduler().run();
+  components_->amqp.begin_iteration();
   // A failed send marks its node as down, which can queue more output for clients and other nodes.
   // No event would wake the loop for that output, so repeat until no further node goes down. AMQP
   // connections likewise answer the session core's output with new calls to it.
@@ -453,7 +459,7 @@ void Router::begin_drain() {
 }
 
 bool Router::drained() const {
-  return components_->publish.shards().in_flight() == 0;
+  return components_->publish.shards().in_flight() == 0 && components_->publish.scheduler().idle();
 }
 
 void Router::close_sessions() {

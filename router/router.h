@@ -79,6 +79,8 @@ class Router {
   /// Flushes all pending output and removes closed sessions. Call it at the end of every loop
   /// iteration.
   void end_iteration();
+  /// Returns true if end_iteration() has work left, so that the loop must not sleep.
+  bool has_pending_work() const;
 
   // ---- shutdown
 

@@ -184,7 +184,7 @@ bool RouterProcess::run_iteration() {
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }
   router_.end_iteration();
-  return more;
+  return more || router_.has_pending_work();
 }
 
 Status RouterProcess::reload(const ClusterConfig& config) {

@@ -16,7 +16,7 @@ namespace {
 constexpr const char* kCreateHelp =
     "The meaning of the key depends on the exchange type. A direct exchange requires an exact "
     "match. A topic exchange matches words: `*` is one word and `#` is zero or more. For "
-    "x-consistent-hash the key is a weight from 1 to 1000. Fanout and headers exchanges ignore "
+    "x-consistent-hash the key is a weight of 1 or more. Fanout and headers exchanges ignore "
     "it.\n\n"
     "A headers exchange matches on arguments: NAME=VALUE requires that header value, and NAME "
     "alone requires only that the header exists. All arguments must match unless x-match=any is "

@@ -159,7 +159,7 @@ bool CatalogState::apply(const v1::CatalogEntry& entry) {
   index_ = CatalogIndex(entry.index());
   for (const v1::CatalogChange& change : entry.changes()) {
     apply_change(change);
-    if (listener_ != nullptr) listener_->on_change(change);
+    for (Listener* listener : listeners_.all) listener->on_change(change);
   }
   return true;
 }
@@ -170,7 +170,7 @@ void CatalogState::reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogI
   for (const v1::CatalogEntry& entry : snapshot) {
     for (const v1::CatalogChange& change : entry.changes()) apply_change(change);
   }
-  if (listener_ != nullptr) listener_->on_reset();
+  for (Listener* listener : listeners_.all) listener->on_reset();
 }
 
 void CatalogState::apply_change(const v1::CatalogChange& change) {

@@ -54,7 +54,9 @@ class CatalogState {
 
   CatalogState();
 
-  void set_listener(Listener* listener) { listener_ = listener; }
+  /// Notifies `listener` of changes until remove_listener(). A copy of the state has no listeners.
+  void add_listener(Listener* listener) const { listeners_.all.push_back(listener); }
+  void remove_listener(Listener* listener) const { std::erase(listeners_.all, listener); }
 
   CatalogIndex index() const { return index_; }
   CatalogPosition position() const { return {history_, index_, epochs_.at(index_)}; }
@@ -163,7 +165,16 @@ class CatalogState {
   void add_binding(const v1::BindingDefinition& definition);
   void remove_binding(std::uint64_t number);
 
-  Listener* listener_ = nullptr;
+  /// Listeners belong to one object, so copying and assigning a state leaves them unchanged.
+  struct Listeners {
+    Listeners() = default;
+    Listeners(const Listeners& /*other*/) {}
+    Listeners& operator=(const Listeners& /*other*/) { return *this; }
+
+    std::vector<Listener*> all;
+  };
+
+  mutable Listeners listeners_;
   CatalogIndex index_;
   std::string cluster_;
   std::uint64_t history_ = 0;

@@ -7,93 +7,177 @@
 
 namespace segue {
 
-bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
-                              std::vector<QueueId>& queues) {
-  queues.clear();
-  if (exchange.name().empty()) {
-    // The default exchange routes to the queue named by the routing key.
-    if (const auto* queue =
-            state_.find_queue(exchange.vhost(), addressed_queue(message.routing_key))) {
-      queues.push_back(QueueId(queue->id()));
-    }
-    return true;
-  }
-  ++walk_;
-  walked_.clear();
+namespace {
+
+// The work of a lookup in the catalog, and of handling one target of a matching binding.
+constexpr std::uint64_t kLookupWork = 50;
+constexpr std::uint64_t kTargetWork = 20;
+
+}  // namespace
+
+// ---- walks
+
+void RouteWalk::restart(std::uint64_t generation) {
+  generation_ = generation;
+  visits_.clear();
+  seen_.clear();
+  destinations_.clear();
+  current_ = step_ = alternates_begin_ = alternates_end_ = distinct_ = 0;
+  matched_ = false;
   by_key_alone_ = true;
-  visit(number_of({exchange.vhost(), exchange.name()}));
-  follow(0, message, queues);
-  for (std::size_t asked = 0; queues.empty() && asked < walked_.size();) {
-    // No queue has matched, so try the alternate exchanges of all exchanges visited so far. Trying
-    // them together makes the result independent of the visiting order.
-    const std::size_t end = walked_.size();
-    for (; asked < end; ++asked) visit_alternate(walked_[asked]);
-    follow(end, message, queues);
-  }
-  std::sort(queues.begin(), queues.end());
-  queues.erase(std::unique(queues.begin(), queues.end()), queues.end());
-  return by_key_alone_;
 }
 
-void CompiledExchanges::visit(ExchangeNumber number) {
-  Exchange& exchange = exchanges_[number.value];
-  if (exchange.visited_at == walk_) return;
-  exchange.visited_at = walk_;
-  walked_.push_back(number);
+void RouteWalk::visit(ExchangeNumber exchange, bool delayed) {
+  if (exchange == visits_.front().first || seen_.contains({exchange, false})) return;
+  if (seen_.emplace(exchange, delayed).second) visits_.emplace_back(exchange, delayed);
 }
 
-void CompiledExchanges::visit_alternate(ExchangeNumber number) {
-  Exchange& exchange = exchanges_[number.value];
-  refresh_alternate(exchange);
-  if (exchange.alternate.empty()) return;
-  // An alternate exchange that is named but not declared is ignored.
-  const Key alternate(exchange.key.first, exchange.alternate);
-  if (state_.find_exchange(alternate.first, alternate.second) != nullptr) {
-    visit(number_of(alternate));
-  }
+void RouteWalk::remove_duplicates() {
+  // A path without a delay sorts first, and so takes precedence.
+  std::sort(destinations_.begin(), destinations_.end());
+  const auto same = [](const Destination& a, const Destination& b) { return a.queue == b.queue; };
+  destinations_.erase(std::unique(destinations_.begin(), destinations_.end(), same),
+                      destinations_.end());
+  distinct_ = destinations_.size();
 }
 
-void CompiledExchanges::follow(std::size_t from, const RoutedMessage& message,
-                               std::vector<QueueId>& queues) {
-  for (std::size_t at = from; at < walked_.size(); ++at) {
-    Exchange& exchange = exchanges_[walked_[at].value];
-    if (!exchange.compiled) compile(exchange);
-    targets_.clear();
-    if (exchange.router != nullptr) {
-      exchange.router->match(message, targets_);
-      if (exchange.router->uses_properties()) by_key_alone_ = false;
+CompiledExchanges::CompiledExchanges(const CatalogState& state, std::size_t max_cache_bytes)
+    : state_(state), max_cache_bytes_(max_cache_bytes) {
+  state_.add_listener(this);
+}
+
+CompiledExchanges::~CompiledExchanges() {
+  state_.remove_listener(this);
+}
+
+bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
+                              RouteWalk& walk, RoutingBudget& budget) {
+  if (exchange.name().empty()) {
+    // The default exchange routes to the queues that the keys name.
+    walk.restart(generation_);
+    budget.spend(kLookupWork * message.key_count());
+    for (std::size_t i = 0; i < message.key_count(); ++i) {
+      const auto* queue = state_.find_queue(exchange.vhost(), addressed_queue(message.key(i)));
+      if (queue != nullptr) walk.destinations_.push_back({QueueId(queue->id())});
     }
-    if (targets_.empty()) visit_alternate(walked_[at]);
+  } else if (walk.generation_ != generation_) {
+    walk.restart(generation_);
+    walk.visits_.emplace_back(number_of({exchange.vhost(), exchange.name()}), false);
+  }
+  while (walk.current_ < walk.visits_.size() ||
+         (walk.destinations_.empty() && walk.alternates_begin_ < walk.visits_.size())) {
+    if (budget.exhausted()) return false;
+    if (walk.alternates_begin_ < walk.alternates_end_) {
+      visit_alternate(walk.visits_[walk.alternates_begin_++], walk, budget);
+    } else if (walk.current_ < walk.visits_.size()) {
+      step(message, walk, budget);
+    } else {
+      // No queue has matched, so try the alternate exchanges of all exchanges visited so far.
+      // Trying them together makes the result independent of the visiting order.
+      walk.alternates_end_ = walk.visits_.size();
+    }
+  }
+  walk.remove_duplicates();
+  walk.generation_ = 0;
+  return true;
+}
+
+void CompiledExchanges::step(const RoutedMessage& message, RouteWalk& walk, RoutingBudget& budget) {
+  budget.spend(kLookupWork);
+  const ExchangeNumber number = walk.visits_[walk.current_].first;
+  Exchange* const exchange = find(number);
+  if (exchange != nullptr && !compile(number, *exchange, budget)) return;
+  ExchangeRouter* const router = exchange == nullptr ? nullptr : exchange->router.get();
+  const std::size_t steps = router == nullptr ? 0 : router->step_count(message);
+  if (router != nullptr) {
+    walk.visits_[walk.current_].second |= exchange->delays;
+    walk.by_key_alone_ &= !router->uses_properties();
+  }
+  const RouteWalk::Visit visit = walk.visits_[walk.current_];
+  if (walk.step_ < steps) {
+    targets_.clear();
+    budget.spend(router->match_step(message, walk.step_++, targets_));
+    budget.spend(kTargetWork * targets_.size());
+    walk.matched_ |= !targets_.empty();
     for (const RouteTarget target : targets_) {
       if (target.is_queue()) {
-        queues.push_back(target.queue());
+        walk.destinations_.push_back({target.queue(), visit.second});
       } else {
-        visit(target.exchange());
+        walk.visit(target.exchange(), visit.second);
       }
     }
+    if (router->cache_bytes() != exchange->cache_bytes) {
+      set_cache_bytes(number, *exchange, router->cache_bytes());
+      limit_caches(number);
+    }
+  }
+  if (walk.step_ >= steps) {
+    if (!std::exchange(walk.matched_, false)) visit_alternate(visit, walk, budget);
+    walk.step_ = 0;
+    ++walk.current_;
+  }
+  // Many keys and exchanges can lead to the same queues.
+  if (walk.current_ < walk.visits_.size() && walk.destinations_.size() > 2 * walk.distinct_) {
+    walk.remove_duplicates();
   }
 }
+
+void CompiledExchanges::visit_alternate(RouteWalk::Visit from, RouteWalk& walk,
+                                        RoutingBudget& budget) {
+  budget.spend(kLookupWork);
+  Exchange* const exchange = find(from.first);
+  if (exchange == nullptr) return;
+  const auto& [vhost, name] = exchange->key;
+  const Policies& policies = state_.policies();
+  if (!exchange->own_alternate && exchange->policies_at != policies.generation()) {
+    const std::uint64_t checked_at = std::exchange(exchange->policies_at, policies.generation());
+    const std::uint64_t changed_at = policies.generation(vhost);
+    if (changed_at == 0 || changed_at > checked_at) {
+      budget.spend(policies.size(vhost).steps * name.size());
+      exchange->alternate = policies.alternate_of(vhost, name).exchange;
+    }
+  }
+  // An alternate exchange that is named but not declared is ignored.
+  if (!exchange->alternate.empty() && state_.find_exchange(vhost, exchange->alternate) != nullptr) {
+    walk.visit(number_of({vhost, exchange->alternate}), from.second);
+  }
+}
+
+// ---- routing tables
 
 ExchangeNumber CompiledExchanges::number_of(const Key& key) {
-  const auto known = numbers_.find(key);
-  if (known != numbers_.end()) return known->second;
-  ExchangeNumber number(static_cast<std::uint32_t>(exchanges_.size()));
-  if (free_.empty()) {
-    exchanges_.emplace_back();
-  } else {
-    number = free_.back();
-    free_.pop_back();
+  const auto [known, added] = numbers_.try_emplace(key);
+  if (added) {
+    known->second = ExchangeNumber(++last_number_);
+    exchanges_[known->second].key = key;
   }
-  exchanges_[number.value].key = key;
-  numbers_.emplace(key, number);
-  return number;
+  return known->second;
 }
 
-void CompiledExchanges::compile(Exchange& exchange) {
-  exchange.compiled = true;
+CompiledExchanges::Exchange* CompiledExchanges::find(ExchangeNumber number) {
+  const auto found = exchanges_.find(number);
+  return found == exchanges_.end() ? nullptr : &found->second;
+}
+
+bool CompiledExchanges::compile(ExchangeNumber number, Exchange& exchange, RoutingBudget& budget) {
+  if (!std::exchange(exchange.opened, true)) open(exchange);
+  while (!exchange.uncompiled.empty() && !budget.exhausted()) {
+    budget.spend(kLookupWork);
+    if (const v1::BindingDefinition* binding = state_.find_binding(exchange.uncompiled.back())) {
+      budget.spend(4 * (kLookupWork + binding->ByteSizeLong()));
+      bind(number, exchange, *binding);
+    }
+    exchange.uncompiled.pop_back();
+    if (exchange.uncompiled.empty()) exchange.uncompiled.shrink_to_fit();
+  }
+  return exchange.uncompiled.empty();
+}
+
+void CompiledExchanges::open(Exchange& exchange) {
   const auto& [vhost, name] = exchange.key;
   const v1::ExchangeDefinition* const definition = state_.find_exchange(vhost, name);
   if (definition == nullptr) return;
+  exchange.delays = definition->type() == kDelayedExchangeType;
   const auto alternate = definition->arguments().find(std::string(kAlternateExchange));
   exchange.own_alternate = alternate != definition->arguments().end();
   exchange.alternate = exchange.own_alternate ? alternate->second.string_value() : "";
@@ -103,23 +187,12 @@ void CompiledExchanges::compile(Exchange& exchange) {
   // matches nothing.
   if (!created) return;
   exchange.router = std::move(*created);
-  for (const std::uint64_t number : state_.bindings_from(vhost, name)) {
-    bind(exchange, *state_.find_binding(number));
-  }
+  const std::set<std::uint64_t>& bindings = state_.bindings_from(vhost, name);
+  exchange.uncompiled.assign(bindings.begin(), bindings.end());
 }
 
-void CompiledExchanges::refresh_alternate(Exchange& exchange) {
-  const Policies& policies = state_.policies();
-  if (exchange.own_alternate || exchange.policies_at == policies.generation()) return;
-  const std::uint64_t checked_at = std::exchange(exchange.policies_at, policies.generation());
-  const auto& [vhost, name] = exchange.key;
-  const std::uint64_t changed_at = policies.generation(vhost);
-  if (changed_at == 0 || changed_at > checked_at) {
-    exchange.alternate = policies.alternate_of(vhost, name).exchange;
-  }
-}
-
-void CompiledExchanges::bind(Exchange& exchange, const v1::BindingDefinition& binding) {
+void CompiledExchanges::bind(ExchangeNumber number, Exchange& exchange,
+                             const v1::BindingDefinition& binding) {
   if (exchange.router == nullptr) return;
   const bool to_queue = binding.to_exchange().empty();
   const v1::QueueDefinition* queue = nullptr;
@@ -130,23 +203,43 @@ void CompiledExchanges::bind(Exchange& exchange, const v1::BindingDefinition& bi
   const Status bound = exchange.router->bind({BindingNumber(binding.number()), target,
                                               to_queue ? binding.queue() : binding.to_exchange(),
                                               binding.routing_key(), binding.arguments()});
-  if (bound.is_ok()) exchange_of_binding_[binding.number()] = numbers_.at(exchange.key);
+  if (bound.is_ok()) exchange_of_binding_[binding.number()] = number;
 }
 
-void CompiledExchanges::forget(const Key& key, bool gone) {
+void CompiledExchanges::forget(const Key& key, bool deleted) {
   const auto known = numbers_.find(key);
   if (known == numbers_.end()) return;
   const ExchangeNumber number = known->second;
-  std::erase_if(exchange_of_binding_,
-                [&](const auto& binding) { return binding.second == number; });
-  Exchange& exchange = exchanges_[number.value];
+  Exchange& exchange = exchanges_.at(number);
+  // The catalog normally deletes the bindings first, which makes this scan unnecessary.
+  if (exchange.router != nullptr && exchange.router->binding_count() > 0) {
+    std::erase_if(exchange_of_binding_,
+                  [&](const auto& binding) { return binding.second == number; });
+  }
+  set_cache_bytes(number, exchange, 0);
   exchange = {};
   exchange.key = key;
-  if (!gone) return;
-  // The exchange's slot in exchanges_ is safe to reuse, because all bindings that pointed to it
-  // have already been deleted.
-  free_.push_back(number);
+  if (!deleted) return;
+  exchanges_.erase(number);
   numbers_.erase(known);
+}
+
+void CompiledExchanges::set_cache_bytes(ExchangeNumber number, Exchange& exchange,
+                                        std::size_t bytes) {
+  caches_.erase({exchange.cache_bytes, number});
+  cache_bytes_ = cache_bytes_ - std::exchange(exchange.cache_bytes, bytes) + bytes;
+  if (bytes > 0) caches_.emplace(bytes, number);
+}
+
+void CompiledExchanges::limit_caches(ExchangeNumber kept) {
+  while (cache_bytes_ > max_cache_bytes_ && caches_.size() > 1) {
+    auto largest = caches_.rbegin();
+    if (largest->second == kept) ++largest;
+    const ExchangeNumber number = largest->second;
+    Exchange& exchange = exchanges_.at(number);
+    exchange.router->drop_cache();
+    set_cache_bytes(number, exchange, 0);
+  }
 }
 
 void CompiledExchanges::on_change(const v1::CatalogChange& change) {
@@ -160,18 +253,14 @@ void CompiledExchanges::on_change(const v1::CatalogChange& change) {
     case v1::CatalogChange::kBindingCreated: {
       const v1::BindingDefinition& binding = change.binding_created();
       const auto known = numbers_.find({binding.vhost(), binding.exchange()});
-      if (known == numbers_.end()) break;
-      Exchange& exchange = exchanges_[known->second.value];
-      if (exchange.compiled) bind(exchange, binding);
+      if (known != numbers_.end()) bind(known->second, exchanges_.at(known->second), binding);
       break;
     }
-    case v1::CatalogChange::kBindingDeleted: {
-      const auto known = exchange_of_binding_.find(change.binding_deleted());
-      if (known == exchange_of_binding_.end()) break;
-      exchanges_[known->second.value].router->unbind(BindingNumber(known->first));
-      exchange_of_binding_.erase(known);
+    case v1::CatalogChange::kBindingDeleted:
+      if (const auto known = exchange_of_binding_.extract(change.binding_deleted())) {
+        exchanges_.at(known.mapped()).router->unbind(BindingNumber(known.key()));
+      }
       break;
-    }
     case v1::CatalogChange::kVhostDeleted: {
       // Deleting a virtual host produces no kExchangeDeleted change for its built-in amq.*
       // exchanges, so discard their routing tables here.
@@ -189,11 +278,13 @@ void CompiledExchanges::on_change(const v1::CatalogChange& change) {
   }
 }
 
-void CompiledExchanges::clear() {
+void CompiledExchanges::on_reset() {
+  ++generation_;
   exchange_of_binding_.clear();
   numbers_.clear();
-  free_.clear();
   exchanges_.clear();
+  caches_.clear();
+  cache_bytes_ = 0;
 }
 
 }  // namespace segue

@@ -6,7 +6,7 @@
 
 namespace segue {
 
-/// The "direct" exchange: matches bindings whose key equals the routing key.
+/// The "direct" exchange: matches bindings whose key equals one of the routing keys.
 class DirectExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override {
@@ -20,8 +20,13 @@ class DirectExchange final : public ExchangeRouter {
     }
   }
 
-  void match(const RoutedMessage& message, std::vector<RouteTarget>& targets) override {
-    table_.match(message.routing_key, targets);
+  std::size_t step_count(const RoutedMessage& message) const override {
+    return message.key_count();
+  }
+  std::uint64_t match_step(const RoutedMessage& message, std::size_t step,
+                           std::vector<RouteTarget>& targets) override {
+    table_.match(message.key(step), targets);
+    return message.key(step).size() / 16;
   }
 
   std::size_t binding_count() const override { return bindings_.size(); }

@@ -16,7 +16,6 @@ void DirectTable::remove(std::string_view routing_key, RouteTarget target) {
 }
 
 void DirectTable::match(std::string_view routing_key, std::vector<RouteTarget>& targets) const {
-  targets.clear();
   const auto found = targets_.find(routing_key);
   if (found != targets_.end()) found->second.append_to(targets);
 }

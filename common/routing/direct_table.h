@@ -15,7 +15,7 @@ class DirectTable {
   void add(std::string_view routing_key, RouteTarget target);
   /// Removes one binding from `routing_key` to `target`.
   void remove(std::string_view routing_key, RouteTarget target);
-  /// Sets `targets` to the sorted targets bound with `routing_key`.
+  /// Appends the targets bound with `routing_key`.
   void match(std::string_view routing_key, std::vector<RouteTarget>& targets) const;
   std::size_t key_count() const { return targets_.size(); }
 

@@ -5,6 +5,7 @@
 #include <array>
 #include <string>
 
+#include "common/protocol/expiry.h"
 #include "common/routing/direct_exchange.h"
 #include "common/routing/fanout_exchange.h"
 #include "common/routing/hash_exchange.h"
@@ -62,6 +63,23 @@ Status no_such_type(std::string_view name) {
 }
 
 }  // namespace
+
+std::int64_t exchange_delay_ms(const v1::Properties& properties) {
+  const FieldValues& fields = properties.headers();
+  const auto found = fields.empty() ? fields.end() : fields.find(std::string(kDelayHeader));
+  if (found == fields.end()) return 0;
+  const std::int64_t delay = found->second.has_string_value()
+                                 ? parse_expiration(found->second.string_value()).value_or(0)
+                                 : found->second.int_value();
+  return std::clamp<std::int64_t>(delay, 0, kMaxExpirationMs);
+}
+
+void ExchangeRouter::match(const RoutedMessage& message, std::vector<RouteTarget>& targets) {
+  targets.clear();
+  for (std::size_t step = 0; step < step_count(message); ++step) match_step(message, step, targets);
+  std::sort(targets.begin(), targets.end());
+  targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
+}
 
 std::string_view routing_type(std::string_view type, const FieldValues& arguments) {
   if (type != kDelayedExchangeType) return type;

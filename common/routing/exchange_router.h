@@ -29,6 +29,9 @@ inline constexpr std::string_view kDelayedExchangeType = "x-delayed-message";
 inline constexpr std::string_view kDelayedTypeArgument = "x-delayed-type";
 inline constexpr std::string_view kDelayHeader = "x-delay";
 
+/// Returns the milliseconds by which a delayed exchange holds back the message, or 0.
+std::int64_t exchange_delay_ms(const v1::Properties& properties);
+
 /// The parameters of ExchangeRouter::bind(). The referenced data is valid only during that call.
 struct ExchangeBinding {
   BindingNumber number;
@@ -40,10 +43,24 @@ struct ExchangeBinding {
   const FieldValues& arguments;
 };
 
-/// The parts of a message used for routing, borrowed for one call. The key may contain any bytes.
+/// The parts of a message used for routing, borrowed for one call. The keys may contain any bytes.
 struct RoutedMessage {
   std::string_view routing_key;
   const v1::Properties& properties;
+  /// Further routing keys, as from AMQP's CC and BCC. May be null.
+  const google::protobuf::RepeatedPtrField<std::string>* extra_keys = nullptr;
+
+  static RoutedMessage of(const v1::MessageHeader& header) {
+    return {header.routing_key(), header.properties(), &header.extra_routing_keys()};
+  }
+  std::size_t key_count() const {
+    return 1 + (extra_keys == nullptr ? 0 : static_cast<std::size_t>(extra_keys->size()));
+  }
+  /// Returns one of the keys. Key 0 is the routing key.
+  std::string_view key(std::size_t index) const {
+    return index == 0 ? routing_key
+                      : std::string_view(extra_keys->Get(static_cast<int>(index - 1)));
+  }
 };
 
 /// The routing index of one exchange, with one implementation per exchange type. It can be rebuilt
@@ -57,8 +74,21 @@ class ExchangeRouter {
   virtual Status bind(const ExchangeBinding& binding) = 0;
   /// Removes the binding with the id `number`. Does nothing if there is none.
   virtual void unbind(BindingNumber number) = 0;
-  /// Sets `targets` to the message's destinations, sorted and without duplicates.
-  virtual void match(const RoutedMessage& message, std::vector<RouteTarget>& targets) = 0;
+
+  /// Returns the number of steps that matching the message takes. Each step is short enough for an
+  /// event loop. Bindings may change between steps.
+  virtual std::size_t step_count(const RoutedMessage& /*message*/) const { return 1; }
+  /// Appends the targets that one step finds, possibly with duplicates. Returns the work done (see
+  /// RoutingBudget), not counting the targets.
+  virtual std::uint64_t match_step(const RoutedMessage& message, std::size_t step,
+                                   std::vector<RouteTarget>& targets) = 0;
+  /// Runs all steps at once, and sets `targets` to the result, sorted and without duplicates.
+  void match(const RoutedMessage& message, std::vector<RouteTarget>& targets);
+
+  /// Returns the memory that drop_cache() frees.
+  virtual std::size_t cache_bytes() const { return 0; }
+  /// Frees the data that the next match can rebuild.
+  virtual void drop_cache() {}
   /// Returns true if routing depends on message properties or headers.
   virtual bool uses_properties() const { return false; }
   virtual std::size_t binding_count() const = 0;

@@ -26,13 +26,15 @@ class FanoutExchange final : public ExchangeRouter {
     }
   }
 
-  void match(const RoutedMessage& /*message*/, std::vector<RouteTarget>& targets) override {
+  std::uint64_t match_step(const RoutedMessage& /*message*/, std::size_t /*step*/,
+                           std::vector<RouteTarget>& targets) override {
     if (stale_) {
       compiled_.clear();
       targets_.append_to(compiled_);
       stale_ = false;
     }
-    targets.assign(compiled_.begin(), compiled_.end());
+    targets.insert(targets.end(), compiled_.begin(), compiled_.end());
+    return 0;
   }
 
   std::size_t binding_count() const override { return bindings_.size(); }
@@ -40,7 +42,7 @@ class FanoutExchange final : public ExchangeRouter {
  private:
   BindingList bindings_;
   TargetSet targets_;
-  // The contents of targets_ as a vector, which is faster to copy. match() rebuilds it after the
+  // The contents of targets_ as a vector, which is faster to copy. A match rebuilds it after the
   // bindings change.
   std::vector<RouteTarget> compiled_;
   bool stale_ = false;

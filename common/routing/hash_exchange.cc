@@ -13,6 +13,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
+#include "common/routing/routing_budget.h"
 
 namespace segue {
 
@@ -20,20 +21,20 @@ namespace {
 
 constexpr std::uint64_t kProbes = 21;
 constexpr std::uint32_t kPointsEach = 8;  // hash ring points per unit of binding weight
+// The work of hashing and sorting a new point, and of a key's probes.
+constexpr std::uint64_t kPointWork = 12;
+constexpr std::uint64_t kProbesWork = 200;
 constexpr const char* kHeader = "hash-header";
 constexpr const char* kProperty = "hash-property";
 constexpr std::array<std::string_view, 3> kProperties = {"message_id", "correlation_id",
                                                          "timestamp"};
 
 std::optional<std::uint32_t> weight_of(std::string_view routing_key) {
+  if (routing_key.starts_with('+')) routing_key.remove_prefix(1);
   std::uint32_t weight = 0;
   const char* const end = routing_key.data() + routing_key.size();
   const auto [stopped, error] = std::from_chars(routing_key.data(), end, weight);
-  // Reject leading zeros, so that "01" and "1" cannot be two binding keys for the same weight.
-  if (routing_key.starts_with('0')) return std::nullopt;
-  if (error != std::errc() || stopped != end || weight < 1 || weight > HashExchange::kMaxWeight) {
-    return std::nullopt;
-  }
+  if (error != std::errc() || stopped != end || weight < 1) return std::nullopt;
   return weight;
 }
 
@@ -84,7 +85,7 @@ Status HashExchange::check_binding(std::string_view routing_key) {
   return Status(Code::kPreconditionFailed,
                 fmt::format("the binding key of an exchange of type 'x-consistent-hash' is a "
                             "weight, an integer between 1 and {}",
-                            kMaxWeight));
+                            std::numeric_limits<std::uint32_t>::max()));
 }
 
 HashExchange::HashExchange(const FieldValues& arguments) {
@@ -102,34 +103,70 @@ HashExchange::HashExchange(const FieldValues& arguments) {
 Status HashExchange::bind(const ExchangeBinding& binding) {
   const auto weight = weight_of(binding.routing_key);
   if (!weight) return check_binding(binding.routing_key);
-  const bool added =
-      bindings_
-          .try_emplace(binding.number,
-                       Binding{binding.target, std::string(binding.target_name), *weight})
-          .second;
-  stale_ = stale_ || added;
+  if (!bindings_.try_emplace(binding.number, Binding{binding.target, *weight}).second) return {};
+  Member& member = members_[binding.target];
+  const std::uint64_t before = member.weight();
+  member.name = binding.target_name;
+  member.weights.insert(*weight);
+  on_weight_changed(binding.target, before, member.weight());
   return {};
 }
 
 void HashExchange::unbind(BindingNumber number) {
-  if (bindings_.erase(number) > 0) stale_ = true;
+  const auto removed = bindings_.extract(number);
+  if (!removed) return;
+  const Binding& binding = removed.mapped();
+  Member& member = members_.at(binding.target);
+  const std::uint64_t before = member.weight();
+  member.weights.erase(member.weights.find(binding.weight));
+  const std::uint64_t after = member.weight();
+  if (after == 0) members_.erase(binding.target);
+  on_weight_changed(binding.target, before, after);
 }
 
-/// Rebuilds the hash ring. Positions depend only on the destinations' kinds, names and weights, so
-/// every router builds the same ring.
-void HashExchange::compile() {
-  ring_.clear();
+void HashExchange::on_weight_changed(RouteTarget target, std::uint64_t before,
+                                     std::uint64_t after) {
+  total_weight_ = total_weight_ - before + after;
+  if (before == after || ring_.empty()) return;
+  changed_.insert(target);
+  if (changed_.size() > members_.size()) drop_cache();
+}
+
+void HashExchange::drop_cache() {
+  ring_ = std::vector<Point>();
+  changed_.clear();
+}
+
+// Positions depend only on the targets' kinds, names and weights, so every router builds the same
+// ring.
+void HashExchange::add_points(RouteTarget target, const Member& member) {
+  const std::uint64_t points =
+      std::max<std::uint64_t>(1, member.weight() * kPointsEach >> halvings_);
   std::string text;
-  for (const auto& [number, binding] : bindings_) {
-    for (std::uint32_t i = 0; i < binding.weight * kPointsEach; ++i) {
-      text.assign(1, binding.target.is_queue() ? 'q' : 'x');
-      append_le(text, i);
-      text += binding.target_name;
-      ring_.push_back({xxh3_64(text), binding.target});
-    }
+  for (std::uint32_t i = 0; i < points; ++i) {
+    text.assign(1, target.is_queue() ? 'q' : 'x');
+    append_le(text, i);
+    text += member.name;
+    ring_.push_back({xxh3_64(text), target});
   }
-  std::sort(ring_.begin(), ring_.end());
-  stale_ = false;
+}
+
+std::uint64_t HashExchange::compile() {
+  int halvings = 0;
+  while (total_weight_ > kMaxExactWeight << halvings) ++halvings;
+  if (std::exchange(halvings_, halvings) != halvings) drop_cache();
+  const bool from_scratch = ring_.empty();
+  std::erase_if(ring_, [&](const Point& point) { return changed_.contains(point.target); });
+  const std::size_t kept = ring_.size();
+  ring_.reserve((total_weight_ * kPointsEach >> halvings) + members_.size());
+  for (const auto& [target, member] : members_) {
+    if (from_scratch || changed_.contains(target)) add_points(target, member);
+  }
+  changed_.clear();
+  const auto added = ring_.begin() + static_cast<std::ptrdiff_t>(kept);
+  std::sort(added, ring_.end());
+  std::inplace_merge(ring_.begin(), added, ring_.end());
+  return kept + members_.size() + kPointWork * (ring_.size() - kept);
 }
 
 std::string_view HashExchange::text_of(const RoutedMessage& message) {
@@ -179,10 +216,13 @@ RouteTarget HashExchange::target_of(std::string_view text) const {
   return chosen->target;
 }
 
-void HashExchange::match(const RoutedMessage& message, std::vector<RouteTarget>& targets) {
-  targets.clear();
-  if (stale_) compile();
-  if (!ring_.empty()) targets.push_back(target_of(text_of(message)));
+std::uint64_t HashExchange::match_step(const RoutedMessage& message, std::size_t /*step*/,
+                                       std::vector<RouteTarget>& targets) {
+  if (members_.empty()) return 0;
+  const std::uint64_t work = ring_.empty() || !changed_.empty() ? compile() : 0;
+  const std::string_view text = text_of(message);
+  targets.push_back(target_of(text));
+  return work + kProbesWork + RoutingBudget::header_work(text.size());
 }
 
 }  // namespace segue

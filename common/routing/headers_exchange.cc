@@ -4,15 +4,19 @@
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
 #include <algorithm>
+#include <limits>
+#include <optional>
 #include <utility>
 
 #include "common/base/bytes.h"
+#include "common/routing/routing_budget.h"
 
 namespace segue {
 
 namespace {
 
 constexpr std::string_view kMatch = "x-match";
+constexpr std::uint64_t kConditionWork = 5;
 
 struct MatchMode {
   bool all = true;
@@ -36,25 +40,35 @@ bool is_void(const v1::FieldValue& value) {
   return value.kind_case() == v1::FieldValue::KIND_NOT_SET;
 }
 
-/// Serializes `value` so that equal values give equal bytes. The result is empty only if no value
-/// is set (AMQP's void type).
-std::string canonical(const v1::FieldValue& value) {
-  std::string bytes;
-  {
-    google::protobuf::io::StringOutputStream stream(&bytes);
+/// Sets `key` to the condition that the header `name` equals `value`, or exists if `value` is void.
+void set_condition_key(std::string& key, std::string_view name, const v1::FieldValue& value) {
+  key.clear();
+  append_le(key, static_cast<std::uint32_t>(name.size()));
+  key += name;
+  if (value.has_string_value() || value.has_bytes_value()) {
+    key.append("s").append(value.string_value()).append(value.bytes_value());
+  } else if (value.has_int_value() || value.has_timestamp_ms()) {
+    key += value.has_int_value() ? 'i' : 't';
+    append_le(key, static_cast<std::uint64_t>(value.int_value() + value.timestamp_ms()));
+  } else if (!is_void(value)) {
+    key += 'p';
+    google::protobuf::io::StringOutputStream stream(&key);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
     value.SerializeToCodedStream(&coded);
   }
-  return bytes;
 }
 
-std::string condition_key(std::string_view name, std::string_view value) {
-  std::string key;
-  append_le(key, static_cast<std::uint32_t>(name.size()));
-  key += name;
-  key += value;
-  return key;
+/// Returns the argument of another type that a header also matches, or a void value. RabbitMQ
+/// compares a timestamp header as milliseconds, and a timestamp argument as seconds.
+v1::FieldValue equivalent_argument(const v1::FieldValue& header) {
+  constexpr std::int64_t kMaxSeconds = std::numeric_limits<std::int64_t>::max() / 1000;
+  v1::FieldValue argument;
+  if (header.has_timestamp_ms()) argument.set_int_value(header.timestamp_ms());
+  if (header.has_int_value() && header.int_value() >= 0 && header.int_value() <= kMaxSeconds) {
+    argument.set_timestamp_ms(header.int_value() * 1000);
+  }
+  return argument;
 }
 
 }  // namespace
@@ -69,81 +83,78 @@ Status HeadersExchange::bind(const ExchangeBinding& binding) {
   if (bindings_.contains(binding.number)) return {};
   const auto mode = mode_of(binding.arguments);
   if (!mode) return check(binding.arguments);
-  Binding created{binding.target, mode->all, {}, {}};
+  Binding& added =
+      bindings_.emplace(binding.number, Binding{binding.target, mode->all, {}}).first->second;
+  // Index an x-match=all binding under the condition with the fewest bindings so far. On a tie,
+  // prefer one that requires a specific header value, since fewer messages satisfy it.
+  Condition* rarest = nullptr;
+  std::pair<std::size_t, bool> lowest_rank;
+  std::string key;
   for (const auto& [name, value] : binding.arguments) {
     if (name == kMatch || (!mode->with_x && name.starts_with("x-"))) continue;
-    created.conditions.push_back({name, is_void(value) ? "" : canonical(value)});
-  }
-  if (created.all && created.conditions.empty()) unconditional_.insert(binding.number);
-  const Condition* rarest = nullptr;
-  std::size_t fewest = 0;
-  for (const Condition& condition : created.conditions) {
-    std::string key = condition_key(condition.name, condition.value);
-    if (!created.all) {
-      by_condition_[key].insert(binding.number);
-      created.found_by.push_back(std::move(key));
-      continue;
-    }
-    const auto others = by_condition_.find(key);
-    const std::size_t count = others == by_condition_.end() ? 0 : others->second.size();
-    // Index an x-match=all binding under the condition with the fewest bindings so far. On a tie,
-    // prefer one that requires a specific header value, since fewer messages satisfy it.
-    if (rarest == nullptr || count < fewest ||
-        (count == fewest && rarest->value.empty() && !condition.value.empty())) {
+    set_condition_key(key, name, value);
+    Condition& condition =
+        added.conditions.emplace_back(&*conditions_.try_emplace(key).first)->second;
+    ++condition.uses;
+    const std::pair rank(condition.indexed.size(), is_void(value));
+    if (!added.all) {
+      condition.indexed.insert(&added);
+    } else if (rarest == nullptr || rank < lowest_rank) {
       rarest = &condition;
-      fewest = count;
+      lowest_rank = rank;
     }
   }
-  if (rarest != nullptr) {
-    created.found_by.push_back(condition_key(rarest->name, rarest->value));
-    by_condition_[created.found_by.back()].insert(binding.number);
-  }
-  bindings_.emplace(binding.number, std::move(created));
+  if (rarest != nullptr) rarest->indexed.insert(&added);
+  if (added.all && added.conditions.empty()) unconditional_.add(added.target);
   return {};
 }
 
 void HeadersExchange::unbind(BindingNumber number) {
   const auto found = bindings_.find(number);
   if (found == bindings_.end()) return;
-  unconditional_.erase(number);
-  for (const std::string& key : found->second.found_by) {
-    const auto numbers = by_condition_.find(key);
-    numbers->second.erase(number);
-    if (numbers->second.empty()) by_condition_.erase(numbers);
+  const Binding& binding = found->second;
+  if (binding.all && binding.conditions.empty()) unconditional_.remove(binding.target);
+  for (Conditions::value_type* condition : binding.conditions) {
+    condition->second.indexed.erase(&binding);
+    if (--condition->second.uses == 0) conditions_.erase(conditions_.find(condition->first));
   }
   bindings_.erase(found);
 }
 
-bool HeadersExchange::holds(const Condition& condition, const FieldValues& headers) {
-  const auto header = headers.find(condition.name);
-  if (header == headers.end()) return false;
-  return condition.value.empty() || canonical(header->second) == condition.value;
-}
-
-void HeadersExchange::take(const Numbers& numbers, const FieldValues& headers,
-                           std::vector<RouteTarget>& targets) {
-  for (const BindingNumber number : numbers) {
-    const Binding& binding = bindings_.find(number)->second;
-    const bool all =
-        !binding.all || std::all_of(binding.conditions.begin(), binding.conditions.end(),
-                                    [&](const Condition& one) { return holds(one, headers); });
-    if (all) targets.push_back(binding.target);
+std::uint64_t HeadersExchange::match_step(const RoutedMessage& message, std::size_t /*step*/,
+                                          std::vector<RouteTarget>& targets) {
+  unconditional_.append_to(targets);
+  ++matches_;
+  std::uint64_t work = 0;
+  std::vector<const Condition*> held;
+  std::string key;
+  const auto look_up = [&](std::string_view name, const v1::FieldValue& value) {
+    set_condition_key(key, name, value);
+    work += RoutingBudget::header_work(key.size());
+    const auto found = conditions_.find(key);
+    if (found == conditions_.end()) return;
+    found->second.held_at = matches_;
+    held.push_back(&found->second);
+  };
+  for (const auto& [name, value] : message.properties.headers()) {
+    look_up(name, v1::FieldValue::default_instance());
+    if (!is_void(value)) look_up(name, value);
+    if (const v1::FieldValue other = equivalent_argument(value); !is_void(other)) {
+      look_up(name, other);
+    }
   }
-}
-
-void HeadersExchange::match(const RoutedMessage& message, std::vector<RouteTarget>& targets) {
-  targets.clear();
-  const FieldValues& headers = message.properties.headers();
-  take(unconditional_, headers, targets);
-  for (const auto& [name, value] : headers) {
-    const auto present = by_condition_.find(condition_key(name, ""));
-    if (present != by_condition_.end()) take(present->second, headers, targets);
-    if (is_void(value)) continue;
-    const auto equal = by_condition_.find(condition_key(name, canonical(value)));
-    if (equal != by_condition_.end()) take(equal->second, headers, targets);
+  const auto holds = [&](const Conditions::value_type* condition) {
+    work += kConditionWork;
+    return condition->second.held_at == matches_;
+  };
+  for (const Condition* condition : held) {
+    for (const Binding* binding : condition->indexed) {
+      if (!binding->all || std::ranges::all_of(binding->conditions, holds)) {
+        targets.push_back(binding->target);
+      }
+    }
   }
-  std::sort(targets.begin(), targets.end());
-  targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
+  return work;
 }
 
 }  // namespace segue

@@ -7,9 +7,8 @@
 
 namespace segue {
 
-/// A process-local id of an exchange: its index in the table kept by CompiledExchanges. Reused
-/// after the exchange is deleted.
-using ExchangeNumber = StrongId<struct ExchangeNumberTag, std::uint32_t>;
+/// A process-local id that CompiledExchanges gives to an exchange. Never reused.
+using ExchangeNumber = StrongId<struct ExchangeNumberTag, std::uint64_t>;
 
 /// A binding's destination: a queue or an exchange. Queues sort before exchanges.
 class RouteTarget {
@@ -21,9 +20,7 @@ class RouteTarget {
 
   constexpr bool is_queue() const { return (value_ & kExchange) == 0; }
   constexpr QueueId queue() const { return QueueId(value_); }
-  constexpr ExchangeNumber exchange() const {
-    return ExchangeNumber(static_cast<std::uint32_t>(value_));
-  }
+  constexpr ExchangeNumber exchange() const { return ExchangeNumber(value_ & ~kExchange); }
   // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   constexpr auto operator<=>(const RouteTarget&) const = default;
 

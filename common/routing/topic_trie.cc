@@ -1,141 +1,184 @@
 #include "common/routing/topic_trie.h"
 
 #include <algorithm>
+#include <bitset>
 #include <utility>
 
 namespace segue {
 namespace {
 
-/// Calls `use(word)` for each word of a key or pattern.
-template <typename Use>
-void for_each_word(std::string_view text, const Use& use) {
-  if (text.empty()) return;
-  for (;;) {
-    const std::size_t dot = text.find('.');
-    use(text.substr(0, dot));
-    if (dot == std::string_view::npos) return;
-    text.remove_prefix(dot + 1);
+constexpr std::uint64_t kTopicWordWork = 5;
+constexpr std::uint64_t kTopicNodeWork = 10;
+
+std::string_view first_word(std::string_view text) {
+  return text.substr(0, text.find('.'));
+}
+
+/// Removes the first word of `text` and its dot, and returns the word.
+std::string_view take_word(std::string_view& text) {
+  const std::string_view word = first_word(text);
+  text.remove_prefix(std::min(word.size() + 1, text.size()));
+  return word;
+}
+
+/// Returns the pattern's words, each followed by a dot. A run of `#` is equivalent to one `#`.
+std::string label_of(std::string_view pattern) {
+  std::string label;
+  std::string_view previous;
+  for (std::size_t left = TopicTrie::word_count(pattern); left > 0; --left) {
+    const std::string_view word = take_word(pattern);
+    if (word != "#" || previous != "#") label.append(word).push_back('.');
+    previous = word;
   }
+  return label;
 }
 
 }  // namespace
 
-TopicTrie::NodeIndex TopicTrie::child(NodeIndex parent, std::string_view word) const {
-  const Node& node = nodes_[parent];
-  if (word == "*") return node.star;
-  if (word == "#") return node.hash;
-  const auto found = node.words.find(word);
-  return found == node.words.end() ? kNoNode : found->second;
+/// Matches one key against the trie.
+class TopicTrie::Search {
+ public:
+  /// Bit i is set if a pattern can have consumed exactly i words of the key.
+  using Positions = std::bitset<kMaxKeyWords + 1>;
+
+  Search(std::string_view key, std::vector<RouteTarget>& targets) : targets_(targets) {
+    const std::size_t count = word_count(key);
+    end_ = std::min(count, kMaxKeyWords);
+    work_ = kTopicWordWork * count;
+    words_.reserve(end_);
+    for (std::size_t position = 0; position < end_; ++position) {
+      if (count > end_ && position == end_ / 2) {
+        for (std::size_t skipped = 0; skipped <= count - end_; ++skipped) take_word(key);
+        continue;
+      }
+      const std::string_view text = take_word(key);
+      auto word = lower_bound(text);
+      if (word == words_.end() || word->text != text) word = words_.insert(word, {text, {}});
+      word->positions[position] = true;
+      any_word_[position] = true;
+    }
+  }
+
+  /// Visits `node`, whose parent matches up to `positions`, and its descendants.
+  void visit(const Node& node, Positions positions) {
+    work_ += kTopicNodeWork;
+    for (std::string_view rest = node.label; !rest.empty();) {
+      advance(take_word(rest), positions);
+      if (positions.none()) return;
+    }
+    if (positions[end_]) node.targets.append_to(targets_);
+    if (node.star != nullptr) visit(*node.star, positions);
+    if (node.hash != nullptr) visit(*node.hash, positions);
+    if (node.words.size() <= words_.size()) {
+      for (const auto& [text, child] : node.words) visit(*child, positions);
+      return;
+    }
+    for (const Word& word : words_) {
+      work_ += kTopicWordWork;
+      if ((word.positions & positions).none()) continue;
+      const auto child = node.words.find(word.text);
+      if (child != node.words.end()) visit(*child->second, positions);
+    }
+  }
+
+  std::uint64_t work() const { return work_; }
+
+ private:
+  struct Word {
+    std::string_view text;
+    Positions positions;  // where the key has this word
+  };
+
+  std::vector<Word>::iterator lower_bound(std::string_view text) {
+    return std::partition_point(words_.begin(), words_.end(), [text](const Word& word) {
+      return word.text.size() != text.size() ? word.text.size() < text.size() : word.text < text;
+    });
+  }
+
+  /// Moves `positions` past one word of a pattern.
+  void advance(std::string_view text, Positions& positions) {
+    work_ += kTopicWordWork;
+    if (text == "#") {
+      for (std::size_t skip = 1; skip <= end_; skip *= 2) positions |= positions << skip;
+      return;
+    }
+    if (text == "*") {
+      positions &= any_word_;
+    } else if (const auto word = lower_bound(text); word != words_.end() && word->text == text) {
+      positions &= word->positions;
+    } else {
+      positions.reset();
+    }
+    positions <<= 1;
+  }
+
+  std::vector<RouteTarget>& targets_;
+  std::vector<Word> words_;  // the key's distinct words, sorted by length and then by text
+  Positions any_word_;
+  std::size_t end_ = 0;
+  std::uint64_t work_ = 0;
+};
+
+std::size_t TopicTrie::word_count(std::string_view text) {
+  return text.empty() ? 0 : 1 + static_cast<std::size_t>(std::ranges::count(text, '.'));
 }
 
-TopicTrie::NodeIndex TopicTrie::make_child(NodeIndex parent, std::string_view word) {
-  NodeIndex created = 0;
-  if (free_.empty()) {
-    created = static_cast<NodeIndex>(nodes_.size());
-    nodes_.emplace_back();
-  } else {
-    created = free_.back();
-    free_.pop_back();
-  }
-  Node& node = nodes_[parent];
-  if (word == "*") {
-    node.star = created;
-  } else if (word == "#") {
-    node.hash = created;
-    nodes_[created].after_hash = true;
-  } else {
-    node.words.emplace(std::string(word), created);
-  }
-  return created;
-}
-
-void TopicTrie::remove_child(NodeIndex parent, std::string_view word) {
-  const NodeIndex removed = child(parent, word);
-  Node& node = nodes_[parent];
-  if (word == "*") {
-    node.star = kNoNode;
-  } else if (word == "#") {
-    node.hash = kNoNode;
-  } else {
-    node.words.erase(node.words.find(word));
-  }
-  nodes_[removed] = Node{};
-  free_.push_back(removed);
-}
-
-bool TopicTrie::is_needed(const Node& node) const {
-  return !node.targets.empty() || !node.words.empty() || node.star != kNoNode ||
-         node.hash != kNoNode;
+TopicTrie::Child& TopicTrie::Node::slot(std::string_view word) {
+  return word == "*" ? star : word == "#" ? hash : words[std::string(word)];
 }
 
 void TopicTrie::add(std::string_view pattern, RouteTarget target) {
-  NodeIndex at = kRoot;
-  for_each_word(pattern, [&](std::string_view word) {
-    const NodeIndex next = child(at, word);
-    at = next != kNoNode ? next : make_child(at, word);
-  });
-  nodes_[at].targets.add(target);
+  const std::string label = label_of(pattern);
+  Node* node = &root_;
+  for (std::string_view rest = label; !rest.empty(); rest.remove_prefix(node->label.size())) {
+    Child& child = node->slot(first_word(rest));
+    if (child == nullptr || !rest.starts_with(child->label)) {
+      Child lower = std::exchange(child, std::make_unique<Node>());
+      ++node_count_;
+      std::size_t shared = rest.size();
+      if (lower != nullptr) {
+        // The new node takes the words that the pattern shares with the previous child.
+        const auto differs = std::ranges::mismatch(rest, lower->label).in1;
+        shared = std::string_view(rest.begin(), differs).rfind('.') + 1;
+        lower->label.erase(0, shared);
+        Child& below = child->slot(first_word(lower->label));
+        below = std::move(lower);
+      }
+      child->label = rest.substr(0, shared);
+    }
+    node = child.get();
+  }
+  node->targets.add(target);
 }
 
 void TopicTrie::remove(std::string_view pattern, RouteTarget target) {
-  std::vector<std::pair<NodeIndex, std::string_view>>
-      path;  // (parent, word) for each edge followed
-  NodeIndex at = kRoot;
-  for_each_word(pattern, [&](std::string_view word) {
-    if (at == kNoNode) return;
-    path.emplace_back(at, word);
-    at = child(at, word);
-  });
-  if (at == kNoNode) return;
-  nodes_[at].targets.remove(target);
-  while (!path.empty() && !is_needed(nodes_[at])) {
-    const auto [parent, word] = path.back();
-    path.pop_back();
-    remove_child(parent, word);
-    at = parent;
-  }
+  remove_below(root_, label_of(pattern), target);
 }
 
-void TopicTrie::reach(NodeIndex node) {
-  // Add `node` to the trie nodes that match the routing key so far. Its `#` child matches too,
-  // because `#` can stand for zero words.
-  while (node != kNoNode && nodes_[node].reached_at != step_) {
-    nodes_[node].reached_at = step_;
-    active_.push_back(node);
-    node = nodes_[node].hash;
+void TopicTrie::remove_below(Node& parent, std::string_view words, RouteTarget target) {
+  if (words.empty()) return parent.targets.remove(target);
+  Child& child = parent.slot(first_word(words));
+  if (child != nullptr && words.starts_with(child->label)) {
+    Node& node = *child;
+    remove_below(node, words.substr(node.label.size()), target);
+    const std::size_t branches =
+        node.words.size() + (node.star != nullptr) + (node.hash != nullptr);
+    if (!node.targets.empty() || branches > 1) return;
+    // The node is no longer needed. Its only child, if it has one, takes its position.
+    Child only = std::move(!node.words.empty()    ? node.words.begin()->second
+                           : node.star != nullptr ? node.star
+                                                  : node.hash);
+    if (only != nullptr) only->label.insert(0, node.label);
+    child = std::move(only);
+    --node_count_;
   }
+  if (child == nullptr) parent.words.erase(std::string(first_word(words)));
 }
 
-void TopicTrie::advance(std::string_view word) {
-  std::swap(active_, previous_);
-  active_.clear();
-  ++step_;
-  for (const NodeIndex index : previous_) {
-    const Node& node = nodes_[index];
-    if (!node.words.empty()) {
-      const auto found = node.words.find(word);
-      if (found != node.words.end()) reach(found->second);
-    }
-    reach(node.star);
-    if (node.after_hash) reach(index);
-  }
-}
-
-void TopicTrie::match(std::string_view key, std::vector<RouteTarget>& targets) {
-  targets.clear();
-  active_.clear();
-  ++step_;
-  reach(kRoot);
-  for_each_word(key, [this](std::string_view word) { advance(word); });
-  std::size_t sources = 0;
-  for (const NodeIndex node : active_) {
-    if (nodes_[node].targets.empty()) continue;
-    nodes_[node].targets.append_to(targets);
-    ++sources;
-  }
-  if (sources < 2) return;
-  std::sort(targets.begin(), targets.end());
-  targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
+std::uint64_t TopicTrie::match(std::string_view key, std::vector<RouteTarget>& targets) const {
+  Search search(key, targets);
+  search.visit(root_, Search::Positions(1));
+  return search.work();
 }
 
 }  // namespace segue

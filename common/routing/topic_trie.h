@@ -2,7 +2,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <limits>
+#include <memory>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -15,49 +16,46 @@ namespace segue {
 /// "a..b" has three. The pattern word `*` matches exactly one word and `#` matches zero or more.
 /// Both are literal inside a longer word.
 ///
-/// Matching simulates an NFA over the trie, so it costs O(words * nodes) for any patterns. Not
-/// thread-safe.
+/// The trie has nodes only where patterns end or diverge. Matching visits each node at most once,
+/// with a bit set of the positions in the key at which the pattern so far can end. Memory and time
+/// are therefore at most linear in the size of the patterns. Not thread-safe.
 class TopicTrie {
  public:
-  TopicTrie() { nodes_.emplace_back(); }
+  /// The most words in a key of 255 bytes. Only `#` matches the middle of a longer key.
+  static constexpr std::size_t kMaxKeyWords = 256;
+
+  /// Returns the number of words in a key or pattern.
+  static std::size_t word_count(std::string_view text);
 
   void add(std::string_view pattern, RouteTarget target);
   /// Removes one binding from `pattern` to `target`.
   void remove(std::string_view pattern, RouteTarget target);
-  /// Sets `targets` to the targets of all matching patterns, sorted and without duplicates.
-  void match(std::string_view key, std::vector<RouteTarget>& targets);
-  /// Returns the number of trie nodes in use, including the root.
-  std::size_t node_count() const { return nodes_.size() - free_.size(); }
+  /// Appends the targets of each matching pattern. Returns the work done (see RoutingBudget).
+  std::uint64_t match(std::string_view key, std::vector<RouteTarget>& targets) const;
+  /// Returns the number of trie nodes, including the root.
+  std::size_t node_count() const { return node_count_; }
 
  private:
-  using NodeIndex = std::uint32_t;
-  static constexpr NodeIndex kRoot = 0;
-  static constexpr NodeIndex kNoNode = std::numeric_limits<NodeIndex>::max();
-
+  struct Node;
+  using Child = std::unique_ptr<Node>;
   struct Node {
-    StringMap<NodeIndex> words;
-    NodeIndex star = kNoNode;  // child for `*`
-    NodeIndex hash = kNoNode;  // child for `#`
-    bool after_hash = false;   // true for a `#` node, which can consume any number of words
-    // Prevents match() from visiting this node twice for one word of the routing key. Holds the
-    // value of the word counter `step_` at the last visit.
-    std::uint64_t reached_at = 0;
+    /// The words that lead here from the parent, each followed by a dot.
+    std::string label;
+    // The children, by the first word of their label.
+    StringMap<Child> words;
+    Child star;
+    Child hash;
     TargetSet targets;
+
+    /// Returns the child's slot, which is created empty if it is missing.
+    Child& slot(std::string_view word);
   };
+  class Search;
 
-  NodeIndex child(NodeIndex parent, std::string_view word) const;
-  NodeIndex make_child(NodeIndex parent, std::string_view word);
-  void remove_child(NodeIndex parent, std::string_view word);
-  bool is_needed(const Node& node) const;
-  void reach(NodeIndex node);
-  void advance(std::string_view word);
+  void remove_below(Node& parent, std::string_view words, RouteTarget target);
 
-  std::vector<Node> nodes_;
-  std::vector<NodeIndex> free_;
-  // Scratch space reused by match() to avoid allocations.
-  std::vector<NodeIndex> active_;
-  std::vector<NodeIndex> previous_;
-  std::uint64_t step_ = 0;
+  Node root_;
+  std::size_t node_count_ = 1;
 };
 
 }  // namespace segue

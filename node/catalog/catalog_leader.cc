@@ -215,7 +215,6 @@ CatalogLeader::CatalogLeader(Options options, ReplicatedLog& log, Random& random
 Status CatalogLeader::start(const CatalogState& committed, TimePoint now) {
   SEGUE_RETURN_IF_ERROR(check_catalog_matches(committed, options_.cluster, options_.shard_count));
   proposed_state_ = committed;
-  proposed_state_.set_listener(nullptr);
   committed_ = committed.index();
   for (const v1::QueueDefinition* queue : proposed_state_.queues_owned_by("")) {
     incarnations_.down(queue->owner().router_id(), now);

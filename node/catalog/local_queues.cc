@@ -18,11 +18,11 @@ constexpr Duration kMatchingBudget = std::chrono::milliseconds(20);
 
 LocalQueues::LocalQueues(CatalogState& state, Parts parts)
     : state_(state), parts_(std::move(parts)) {
-  state_.set_listener(this);
+  state_.add_listener(this);
 }
 
 LocalQueues::~LocalQueues() {
-  state_.set_listener(nullptr);
+  state_.remove_listener(this);
 }
 
 void LocalQueues::on_change(const v1::CatalogChange& change) {

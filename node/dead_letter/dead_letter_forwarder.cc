@@ -163,7 +163,10 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::send_run(Lane& lane,
       const auto next = stream.next(lane.queue.dead());
       if (!next || next->first_number != number) return ForwardResult::kProgress;
     }
-    rewrite(lane, range, run, run.begin + i);
+    if (!rewrite(lane, range, run, run.begin + i)) {
+      wake(lane.queue.id(), stream);
+      return ForwardResult::kBlocked;
+    }
     --send_budget_;
     if (rewritten_.targets.empty()) {
       if (drop(lane, stream, number, sequence, range.time_ms) == ForwardResult::kBlocked) {
@@ -189,29 +192,36 @@ bool DeadLetterForwarder::targets_available(DeadLetterStream& stream) {
   return true;
 }
 
-void DeadLetterForwarder::rewrite(const Lane& lane, const DeadLetters::Range& range,
+bool DeadLetterForwarder::rewrite(const Lane& lane, const DeadLetters::Range& range,
                                   const MessageRun& run, std::uint32_t position) {
   const std::uint32_t number = run.batch->header_number(position);
   if (rewritten_.batch == run.batch && rewritten_.header_number == number &&
       rewritten_.reason == range.reason && rewritten_.time_ms == range.time_ms) {
-    return;
+    return true;
   }
+  const auto& to = lane.queue_settings().dead_letters;
+  if (to != nullptr && !transport_->may_route(to->vhost, lane.queue.id())) return false;
   rewritten_ = {run.batch, number, range.reason, range.time_ms, false, {}, {}, {}};
   v1::MessageHeader header;
   const std::string_view bytes = run.batch->header(position);
   rewritten_.readable = header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
-  const auto& to = lane.queue_settings().dead_letters;
-  if (!rewritten_.readable || to == nullptr) return;
+  if (!rewritten_.readable || to == nullptr) return true;
   add_death({lane.queue_name(), range.reason, range.time_ms}, header);
   header.set_exchange(to->exchange);
   if (to->routing_key) header.set_routing_key(*to->routing_key);
   header.set_mandatory(false);
-  rewritten_.min_catalog_index = transport_->route(to->vhost, header, rewritten_.targets);
+  const auto routed = transport_->route(to->vhost, lane.queue.id(), header, rewritten_.targets);
+  if (!routed) {
+    rewritten_ = {};
+    return false;
+  }
+  rewritten_.min_catalog_index = *routed;
   if (range.reason != v1::DEAD_REASON_REJECTED) {
     std::erase_if(rewritten_.targets,
                   [&](const DeadLetterTarget& target) { return would_cycle(header, target.name); });
   }
   rewritten_.header = header.SerializeAsString();
+  return true;
 }
 
 DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLetterStream& stream,

@@ -112,7 +112,8 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void discard_unreadable(Lane& lane, DeadLetterStream& stream, const DeadLetters::Range& range);
   ForwardResult send_run(Lane& lane, DeadLetterStream& stream, const DeadLetters::Range& range,
                          const MessageRun& run);
-  void rewrite(const Lane& lane, const DeadLetters::Range& range, const MessageRun& run,
+  /// Sets rewritten_. Returns false if routing must continue in a later loop iteration.
+  bool rewrite(const Lane& lane, const DeadLetters::Range& range, const MessageRun& run,
                std::uint32_t position);
   ForwardResult drop(Lane& lane, DeadLetterStream& stream, std::uint64_t number, Sequence sequence,
                      std::int64_t died_ms);

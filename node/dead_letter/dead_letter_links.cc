@@ -92,25 +92,15 @@ DeadLetterLinks::DeadLetterLinks(Options options, const CatalogState& catalog,
       connect_(std::move(connect)),
       random_(random),
       log_(log),
-      exchanges_(catalog) {}
+      router_(catalog, options_.hash_ring_bytes) {}
 
 DeadLetterLinks::~DeadLetterLinks() = default;
 
-CatalogIndex DeadLetterLinks::route(std::string_view vhost, const v1::MessageHeader& header,
-                                    std::vector<DeadLetterTarget>& targets) {
-  targets.clear();
-  // Discard the cached routing tables on any catalog change. Rebuilding them is cheap enough,
-  // because nodes route only dead letters.
-  if (std::exchange(compiled_at_, catalog_.index()) != catalog_.index()) exchanges_.clear();
-  const v1::ExchangeDefinition* exchange = catalog_.find_exchange(vhost, header.exchange());
-  if (exchange == nullptr) return compiled_at_;
-  exchanges_.match(*exchange, {header.routing_key(), header.properties()}, queues_);
-  for (const QueueId id : queues_) {
-    const v1::QueueDefinition* queue = catalog_.find_queue(id);
-    if (queue == nullptr) continue;
-    targets.push_back({id, ShardId(static_cast<std::uint16_t>(queue->shard())), queue->name()});
-  }
-  return compiled_at_;
+std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost, QueueId source,
+                                                   const v1::MessageHeader& header,
+                                                   std::vector<DeadLetterTarget>& targets) {
+  if (!router_.route(vhost, source, header, targets)) return std::nullopt;
+  return catalog_.index();
 }
 
 DeadLetterLinks::Peer* DeadLetterLinks::peer_of(ShardId shard) {
@@ -154,6 +144,7 @@ void DeadLetterLinks::drop_outdated_peers(TimePoint now) {
 }
 
 bool DeadLetterLinks::poll(TimePoint now) {
+  router_.begin_iteration(now);
   if (std::exchange(peers_checked_at_, catalog_.index()) != catalog_.index())
     drop_outdated_peers(now);
   bool more = false;

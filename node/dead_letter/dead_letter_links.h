@@ -11,7 +11,7 @@
 #include "common/catalog/catalog_state.h"
 #include "common/net/node_link.h"
 #include "common/process/logging.h"
-#include "common/routing/compiled_exchanges.h"
+#include "node/dead_letter/dead_letter_router.h"
 #include "node/dead_letter/dead_letter_transport.h"
 
 namespace segue::node {
@@ -25,6 +25,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
     std::map<std::string, std::string> nodes;
     /// Template for every link; the node id and endpoint are filled in.
     NodeLink::Options link;
+    std::size_t hash_ring_bytes = CompiledExchanges::kDefaultCacheBytes;
   };
 
   /// The references must outlive this object.
@@ -32,15 +33,20 @@ class DeadLetterLinks final : public DeadLetterTransport {
                   LinkConnector connect, Random& random, Logger& log);
   ~DeadLetterLinks() override;
 
-  CatalogIndex route(std::string_view vhost, const v1::MessageHeader& header,
-                     std::vector<DeadLetterTarget>& targets) override;
+  bool may_route(std::string_view vhost, QueueId source) const override {
+    return router_.may_route(vhost, source);
+  }
+  std::optional<CatalogIndex> route(std::string_view vhost, QueueId source,
+                                    const v1::MessageHeader& header,
+                                    std::vector<DeadLetterTarget>& targets) override;
   bool reachable(ShardId shard) override;
   void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
                CatalogIndex min_catalog_index) override;
 
   // ---- Event loop
 
-  /// Processes incoming frames. Returns true if more may be waiting.
+  /// Processes incoming frames, and refills the routing budget. Returns true if more may be
+  /// waiting.
   bool poll(TimePoint now);
   TimePoint next_timer() const;
   /// Sends the batches published in this loop iteration.
@@ -61,11 +67,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
   const LinkConnector connect_;
   Random& random_;
   Logger& log_;
-  CompiledExchanges exchanges_;
-  /// The catalog version that the `exchanges_` cache was built from. A newer version clears the
-  /// cache.
-  CatalogIndex compiled_at_;
-  std::vector<QueueId> queues_;
+  DeadLetterRouter router_;
   std::map<std::string, std::unique_ptr<Peer>> peers_;  // by node id
   std::map<ShardId, std::string> last_nodes_;           // where each shard's latest batches went
   CatalogIndex peers_checked_at_;

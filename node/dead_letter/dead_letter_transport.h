@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,6 +18,8 @@ struct DeadLetterTarget {
   QueueId queue;
   ShardId shard;
   std::string_view name;
+  /// True if the queue is behind a delayed exchange (see exchange_delay_ms()).
+  bool delayed = false;
 };
 
 /// Routes and sends dead letters on behalf of DeadLetterForwarder. Reactor thread only.
@@ -24,10 +27,15 @@ class DeadLetterTransport {
  public:
   virtual ~DeadLetterTransport() = default;
 
-  /// Fills `targets` with the message's destination queues, without duplicates. `targets` ends up
-  /// empty if the exchange does not exist. Returns the catalog version used for routing.
-  virtual CatalogIndex route(std::string_view vhost, const v1::MessageHeader& header,
-                             std::vector<DeadLetterTarget>& targets) = 0;
+  /// Returns false if the queue `source` must wait for a later loop iteration to call route().
+  virtual bool may_route(std::string_view /*vhost*/, QueueId /*source*/) const { return true; }
+  /// Fills `targets` with the destination queues for all keys of `header`, without duplicates.
+  /// `targets` ends up empty if the exchange does not exist. Returns the catalog version used for
+  /// routing. Returns nullopt if the routing budget ran out; a later call with the same header then
+  /// continues. Requires may_route().
+  virtual std::optional<CatalogIndex> route(std::string_view vhost, QueueId source,
+                                            const v1::MessageHeader& header,
+                                            std::vector<DeadLetterTarget>& targets) = 0;
   /// Returns true if the shard's node is connected. Otherwise starts connecting to it.
   virtual bool reachable(ShardId shard) = 0;
   /// Sends a batch of dead letters at the end of the loop iteration. Reports exactly one result to

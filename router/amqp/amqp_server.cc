@@ -1,10 +1,19 @@
 #include "router/amqp/amqp_server.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "router/amqp/connection.h"
 
 namespace segue::router::amqp {
+
+namespace {
+
+// Even input that consists of tiny header values takes only some tens of milliseconds for this
+// much.
+constexpr std::uint64_t kInputBytesPerIteration = 1 << 20;
+
+}  // namespace
 
 AmqpServer::AmqpServer(Options options, SessionCore& core, const CatalogView& catalog,
                        const LoopTime& time, Logger& log)
@@ -42,15 +51,27 @@ void AmqpServer::set_timer(Id id, TimePoint time) {
 }
 
 bool AmqpServer::end_iteration() {
+  if (handled_bytes_ >= kInputBytesPerIteration) return false;
   const bool had_work = !runnable_.empty();
   runnable_.merge(releasing_);
   releasing_.clear();
-  for (const Id id : std::exchange(runnable_, {})) {
+  std::vector<Id> turns(runnable_.begin(), runnable_.end());
+  runnable_.clear();
+  std::rotate(turns.begin(), std::ranges::lower_bound(turns, first_turn_), turns.end());
+  for (auto turn = turns.begin(); turn != turns.end(); ++turn) {
+    const Id id = *turn;
+    if (handled_bytes_ >= kInputBytesPerIteration) {
+      first_turn_ = id;
+      runnable_.insert(turn, turns.end());
+      break;
+    }
     const auto found = connections_.find(id);
     if (found == connections_.end()) continue;
     Connection& connection = *found->second.connection;
     const bool had_opened = connection.has_opened();
+    const std::uint64_t handled_before = connection.handled_bytes();
     connection.poll();
+    handled_bytes_ += connection.handled_bytes() - handled_before;
     if (!had_opened && connection.has_opened()) guard_.log_in(id);
     if (connection.awaits_release()) releasing_.insert(id);
     // Traffic postpones the timer. Letting it fire early is cheaper than moving it every time.

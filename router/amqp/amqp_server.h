@@ -32,6 +32,10 @@ class AmqpServer final : private ConnectionGuard::Host {
   /// Serves the connections that have work. Returns true if it may have used the session core,
   /// which must then finish the loop iteration again.
   bool end_iteration();
+  /// Resets the limit on the input that one loop iteration handles.
+  void begin_iteration() { handled_bytes_ = 0; }
+  /// Returns true if that limit has postponed connections to the next loop iteration.
+  bool has_pending_work() const { return !runnable_.empty(); }
 
   std::size_t connection_count() const { return connections_.size(); }
 
@@ -52,6 +56,8 @@ class AmqpServer final : private ConnectionGuard::Host {
   ConnectionGuard guard_;
   std::set<Id> runnable_;
   std::set<Id> releasing_;
+  std::uint64_t handled_bytes_ = 0;
+  Id first_turn_ = 0;  // the connection at which the limit on input last stopped an iteration
   std::set<std::pair<TimePoint, Id>> timers_;
   std::unordered_map<Id, Entry> connections_;
 };

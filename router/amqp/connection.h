@@ -41,6 +41,7 @@ class Connection final : private SessionLink::Owner {
   /// Returns true if the socket and the session are gone.
   bool finished() const { return state_ == State::kClosed && disconnected_; }
   const std::string& address() const { return context_.client.credentials.address; }
+  std::uint64_t handled_bytes() const { return input_.consumed(); }
   std::uint64_t received_bytes() const { return input_.received(); }
 
  private:

@@ -20,6 +20,8 @@ struct MemoryShares {
   std::uint64_t request_bytes() const { return limit / 8; }
   /// The memory for routing and splitting one batch.
   std::uint64_t fan_out_bytes() const { return limit / 4; }
+  /// The memory for the rings of consistent-hash exchanges.
+  std::uint64_t hash_ring_bytes() const { return limit / 8; }
   /// The publishes of one AMQP transaction.
   std::uint64_t transaction_bytes() const { return limit / 4; }
   /// The memory for the management API's requests and responses.

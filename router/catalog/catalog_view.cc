@@ -24,13 +24,25 @@ bool in_route_order(const Route::Target& a, const Route::Target& b) {
 
 }  // namespace
 
-CatalogView::CatalogView(const LoopTime& time, Duration leader_timeout)
-    : time_(time), leader_timeout_(leader_timeout), compiled_(state_) {
-  state_.set_listener(this);
+void Route::count_shards() {
+  shard_count = most_targets_per_shard = 0;
+  std::uint32_t on_shard = 0;
+  for (std::size_t i = 0; i < targets.size(); ++i) {
+    if (i == 0 || targets[i].shard != targets[i - 1].shard) {
+      ++shard_count;
+      on_shard = 0;
+    }
+    most_targets_per_shard = std::max(most_targets_per_shard, ++on_shard);
+  }
+}
+
+CatalogView::CatalogView(const LoopTime& time, Duration leader_timeout, std::size_t hash_ring_bytes)
+    : time_(time), leader_timeout_(leader_timeout), compiled_(state_, hash_ring_bytes) {
+  state_.add_listener(this);
 }
 
 CatalogView::~CatalogView() {
-  state_.set_listener(nullptr);
+  state_.remove_listener(this);
 }
 
 void CatalogView::apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntry>& entries) {
@@ -47,7 +59,6 @@ void CatalogView::apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntr
 void CatalogView::replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index) {
   routes_.clear();
   last_route_.reset();
-  compiled_.clear();
   created_at_.clear();
   snapshot_index_ = index;
   policies_at_ = index;
@@ -66,7 +77,6 @@ void CatalogView::replace(const std::vector<v1::CatalogEntry>& snapshot, Catalog
 }
 
 void CatalogView::on_change(const v1::CatalogChange& change) {
-  compiled_.on_change(change);
   switch (change.kind_case()) {
     case v1::CatalogChange::kQueueCreated:
       created_at_[QueueId(change.queue_created().id())] = applying_;
@@ -156,33 +166,30 @@ std::shared_ptr<const Route> CatalogView::cached_route(std::string_view vhost,
 }
 
 std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::string_view exchange,
-                                                const RoutedMessage& message) {
-  if (auto cached = cached_route(vhost, exchange, message.routing_key)) return cached;
-  bool cacheable = true;
+                                                const RoutedMessage& message, RouteWalk& walk,
+                                                RoutingBudget& budget) {
+  // The result of a resumed walk may predate a catalog change, so it must not be cached.
+  bool cacheable = message.key_count() == 1 && !walk.unfinished();
+  if (auto cached = cacheable ? cached_route(vhost, exchange, message.routing_key) : nullptr) {
+    return cached;
+  }
   const std::shared_ptr<const Route> previous = last_route_;
-  std::shared_ptr<const Route> route = compute(vhost, exchange, message, cacheable);
+  std::shared_ptr<const Route> route;
+  if (const auto definition = entry_exchange(vhost, exchange)) {
+    if (!compiled_.match(**definition, message, walk, budget)) return nullptr;
+    cacheable &= walk.by_key_alone();
+    route = route_to(walk.destinations());
+  } else {
+    walk.abandon();
+    auto refusal = std::make_shared<Route>();
+    refusal->status = definition.status();
+    route = std::move(refusal);
+  }
   if (!cacheable || route_key_.empty()) return route;
   if (routes_.size() >= kMaxRoutes || cached_targets_ > kMaxCachedTargets) routes_.clear();
   if (routes_.empty()) cached_targets_ = 0;
   if (route != previous) cached_targets_ += route->targets.size();
   return routes_[route_key_] = std::move(route);
-}
-
-std::shared_ptr<const Route> CatalogView::route(std::string_view vhost,
-                                                const v1::MessageHeader& header) {
-  auto first = route(vhost, header.exchange(), {header.routing_key(), header.properties()});
-  if (header.extra_routing_keys().empty() || !first->status) return first;
-  auto all = std::make_shared<Route>(*first);
-  std::vector<Route::Target> merged;
-  for (const std::string& key : header.extra_routing_keys()) {
-    const auto next = route(vhost, header.exchange(), {key, header.properties()});
-    if (next == first) continue;
-    merged.clear();
-    std::ranges::set_union(all->targets, next->targets, std::back_inserter(merged), in_route_order);
-    all->targets.swap(merged);
-    all->required_index = std::max(all->required_index, next->required_index);
-  }
-  return all;
 }
 
 Result<const v1::ExchangeDefinition*> CatalogView::entry_exchange(std::string_view vhost,
@@ -196,27 +203,21 @@ Result<const v1::ExchangeDefinition*> CatalogView::entry_exchange(std::string_vi
                   in_quotes(name)));
 }
 
-std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::string_view exchange,
-                                                  const RoutedMessage& message, bool& cacheable) {
-  auto route = std::make_shared<Route>();
-  const Result<const v1::ExchangeDefinition*> definition = entry_exchange(vhost, exchange);
-  if (!definition) {
-    route->status = definition.status();
-    return route;
-  }
-  std::vector<QueueId> queues;
-  cacheable = compiled_.match(**definition, message, queues);
+std::shared_ptr<const Route> CatalogView::route_to(const std::vector<Destination>& destinations) {
   // Many routing keys may lead to the same queues, for example through a fanout exchange.
-  if (last_route_ != nullptr && queues == last_queues_) return last_route_;
-  route->targets.reserve(queues.size());
-  for (const QueueId queue : queues) {
+  if (last_route_ != nullptr && destinations == last_destinations_) return last_route_;
+  auto route = std::make_shared<Route>();
+  std::vector<Route::Target>& targets = route->targets;
+  targets.reserve(destinations.size());
+  for (const auto& [queue, delayed] : destinations) {
     const v1::QueueDefinition* found = state_.find_queue(queue);
     if (found == nullptr) continue;
-    route->targets.push_back({queue, ShardId(static_cast<std::uint16_t>(found->shard()))});
+    targets.push_back({queue, ShardId(static_cast<std::uint16_t>(found->shard())), delayed});
     route->required_index = std::max(route->required_index, required_index_for(queue));
   }
-  std::ranges::sort(route->targets, in_route_order);
-  last_queues_ = std::move(queues);
+  std::ranges::sort(targets, in_route_order);
+  route->count_shards();
+  last_destinations_ = destinations;
   last_route_ = route;
   return route;
 }

@@ -25,6 +25,7 @@ struct Route {
   struct Target {
     QueueId queue;
     ShardId shard;
+    bool delayed = false;  // see Destination
     bool operator==(const Target&) const = default;
   };
 
@@ -34,10 +35,11 @@ struct Route {
   std::vector<Target> targets;
   /// The minimum catalog version that a node needs to serve all the target queues.
   CatalogIndex required_index;
+  std::uint32_t shard_count = 0;
+  std::uint32_t most_targets_per_shard = 0;
 
-  bool one_shard() const {
-    return !targets.empty() && targets.front().shard == targets.back().shard;
-  }
+  /// Sets the two counts from `targets`.
+  void count_shards();
 };
 
 /// The router's replica of the catalog, with the routing tables compiled from it. Not thread-safe.
@@ -64,7 +66,8 @@ class CatalogView final : private CatalogState::Listener {
 
   /// `leader_timeout` is the longest wait for the leader's catalog at startup. It counts from the
   /// first when_reached() call.
-  explicit CatalogView(const LoopTime& time, Duration leader_timeout = Duration{0});
+  explicit CatalogView(const LoopTime& time, Duration leader_timeout = Duration{0},
+                       std::size_t hash_ring_bytes = CompiledExchanges::kDefaultCacheBytes);
   ~CatalogView() override;
 
   void set_observer(Observer* observer) { observer_ = observer; }
@@ -96,10 +99,11 @@ class CatalogView final : private CatalogState::Listener {
   /// Replaces the entire catalog with `snapshot`.
   void replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
 
+  /// Returns the message's route, or null if the budget ran out. Then call it again later with the
+  /// same message and walk.
   std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
-                                     const RoutedMessage& message);
-  /// Like the function above, but returns the union of the routes of all the header's keys.
-  std::shared_ptr<const Route> route(std::string_view vhost, const v1::MessageHeader& header);
+                                     const RoutedMessage& message, RouteWalk& walk,
+                                     RoutingBudget& budget);
   /// Returns the exchange, or the error that a publish to it gets.
   Result<const v1::ExchangeDefinition*> entry_exchange(std::string_view vhost,
                                                        std::string_view name) const;
@@ -135,9 +139,7 @@ class CatalogView final : private CatalogState::Listener {
 
   void on_change(const v1::CatalogChange& change) override;
   void on_reset() override;
-  /// Computes a route. Sets `cacheable` if the result depends only on the routing key.
-  std::shared_ptr<const Route> compute(std::string_view vhost, std::string_view exchange,
-                                       const RoutedMessage& message, bool& cacheable);
+  std::shared_ptr<const Route> route_to(const std::vector<Destination>& destinations);
   void count_queue(const v1::QueueDefinition& queue);
   void wake_waiters();
   bool leader_wait_over() const;
@@ -155,7 +157,7 @@ class CatalogView final : private CatalogState::Listener {
   std::size_t cached_targets_ = 0;
   // The most recently computed route and its queues.
   std::shared_ptr<const Route> last_route_;
-  std::vector<QueueId> last_queues_;
+  std::vector<Destination> last_destinations_;
   // The catalog version at which each queue was created or last updated. Omits queues that are
   // unchanged since the last full snapshot was loaded.
   std::unordered_map<QueueId, CatalogIndex> created_at_;

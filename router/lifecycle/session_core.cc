@@ -180,6 +180,27 @@ Status SessionCore::check_vhost(const std::string& name) const {
   return {};
 }
 
+// ---- open sessions
+
+void SessionCore::request(Session& session, v1::Request& request) {
+  RoutingScheduler& scheduler = paths_.publish.scheduler();
+  if (!scheduler.is_waiting(session)) return paths_.request.on_request(session, request);
+  const std::size_t bytes = request.SpaceUsedLong();
+  scheduler.defer(session, bytes, [this, &session, held = std::move(request)]() mutable {
+    paths_.request.on_request(session, held);
+    return true;
+  });
+}
+
+void SessionCore::settle(Session& session, const v1::Settle& settle) {
+  RoutingScheduler& scheduler = paths_.publish.scheduler();
+  if (!scheduler.is_waiting(session)) return paths_.delivery.on_settle(session, settle);
+  scheduler.defer(session, settle.SpaceUsedLong(), [this, &session, settle] {
+    paths_.delivery.on_settle(session, settle);
+    return true;
+  });
+}
+
 // ---- closing sessions
 
 void SessionCore::end_iteration() {

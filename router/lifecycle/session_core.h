@@ -69,9 +69,8 @@ class SessionCore {
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }
-  void request(Session& session, v1::Request& request) {
-    paths_.request.on_request(session, request);
-  }
+  /// Requests and settles wait until the session's earlier publishes have been routed.
+  void request(Session& session, v1::Request& request);
   /// Ignores the batch while the router is stopping. It stays unconfirmed, so the client resends it
   /// after reconnecting. A management session cannot resend, and may finish its request.
   void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies) {
@@ -85,9 +84,7 @@ class SessionCore {
     if (error) paths_.publish.audit_rejection(session, *error);
     return error;
   }
-  void settle(Session& session, const v1::Settle& settle) {
-    paths_.delivery.on_settle(session, settle);
-  }
+  void settle(Session& session, const v1::Settle& settle);
   void received(Session& session, const v1::Received& received) {
     paths_.delivery.on_received(session, received);
   }

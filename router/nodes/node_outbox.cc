@@ -43,11 +43,11 @@ NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes,
 }
 
 void NodeOutbox::publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
-                         CatalogIndex required_index) {
+                         CatalogIndex required_index, std::uint64_t pairs) {
   const bool own_frame = bodies.size() >= kMinZeroCopyBytes;
-  const std::size_t bytes =
-      own_frame ? kFrameBytes
-                : bodies.size() + publish.batch().size() + std::size_t{8} * publish.targets_size();
+  const std::size_t bytes = own_frame ? kFrameBytes
+                                      : bodies.size() + publish.batch().size() +
+                                            std::size_t{8} * publish.targets_size() + 2 * pairs;
   Frame& frame = frame_for(Kind::kPublishes, bytes, required_index);
   *frame.frame.mutable_publishes()->add_publishes() = publish;
   if (!bodies.empty()) frame.bodies.push_back(bodies);

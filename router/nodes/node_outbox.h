@@ -17,9 +17,10 @@ namespace segue::router {
 class NodeOutbox {
  public:
   /// Queues a publish. The node processes it only after applying the catalog up to
-  /// `required_index`.
+  /// `required_index`. Its (message, queue) `pairs` count towards the size of a frame, because
+  /// a node handles each frame in one step.
   void publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
-               CatalogIndex required_index);
+               CatalogIndex required_index, std::uint64_t pairs = 0);
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
   /// Notifies the node that the router has resubscribed all its consumers after a reconnect.
   void consumers_resumed();

@@ -171,7 +171,8 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   while (backlog.unsent > 0 && next != backlog.pending.end() && next->second->sent) ++next;
   backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
   publish.wire.set_resumes(std::exchange(backlog.resumes, false));
-  backlog.peer->node->outbox.publish(publish.wire, publish.bodies, publish.required_index);
+  backlog.peer->node->outbox.publish(publish.wire, publish.bodies, publish.required_index,
+                                     publish.pairs);
 }
 
 // ---- replies

@@ -38,6 +38,8 @@ struct PendingPublish {
   CatalogIndex required_index;
   std::shared_ptr<PublishLedger> ledger;
   std::uint32_t count = 0;
+  /// The number of (message, queue) pairs.
+  std::uint64_t pairs = 0;
   /// The bytes charged for flow control: the bodies plus a fixed overhead per message. They count
   /// against the node's limit on unconfirmed data.
   ///

@@ -5,11 +5,13 @@
 
 #include <algorithm>
 #include <map>
+#include <numeric>
 #include <optional>
 #include <utility>
 
 #include "common/catalog/replica_sets.h"
 #include "common/protocol/reply_queue.h"
+#include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
@@ -25,11 +27,19 @@ namespace {
 // The maximum nesting depth of a message header. It must stay well below Protobuf's parsing limit
 // of 100, because delivery wraps the header in four more levels.
 constexpr int kMaxHeaderNesting = 64;
-// Each of a header's keys is routed separately.
 constexpr int kMaxExtraRoutingKeys = 256;
-// Limits the memory used to route a batch whose messages go to different queues. Such a batch is
-// routed in chunks of about this many (message, queue) pairs.
-constexpr std::size_t kMaxListedTargets = 256 << 10;
+// A batch whose messages go to different queues is split in chunks of about this much work (see
+// RoutingBudget). That also limits the memory for its (message, queue) pairs.
+constexpr std::uint64_t kChunkWork = 1 << 20;
+constexpr std::uint64_t kListedTargetWork = 4;
+constexpr std::uint64_t kShardPartWork = 200;
+constexpr std::uint64_t kCopiedBytesPerWork = 16;
+// Limits the (message, queue) pairs that a shard gets at once. Priorities, delays and length limits
+// cost a node time and memory for each pair.
+constexpr std::uint32_t kMaxPairsPerShard = 512 << 10;
+// Nodes detect resent messages by producer and shard. The delayed copy of a message may go to the
+// same shard as the other copy, so it uses a producer id with this suffix.
+constexpr std::string_view kDelayedCopySuffix("\0delayed", 8);
 // Limits the memory for headers and other metadata of a session's unconfirmed batches. The limit is
 // this factor times limits.publish_credit_bytes.
 constexpr std::uint64_t kBatchBytesPerCredit = 4;
@@ -44,12 +54,27 @@ bool parse_header(std::string_view bytes, v1::MessageHeader& header) {
   return header.ParseFromCodedStream(&input) && input.ConsumedEntireMessage();
 }
 
-std::uint32_t shard_count(const Route& route) {
-  std::uint32_t count = 0;
-  for (std::size_t i = 0; i < route.targets.size(); ++i) {
-    if (i == 0 || route.targets[i].shard != route.targets[i - 1].shard) ++count;
-  }
-  return count;
+bool has_too_many_words(const v1::MessageHeader& header) {
+  const auto too_many = [](std::string_view key) {
+    return key.size() >= TopicTrie::kMaxKeyWords &&
+           TopicTrie::word_count(key) > TopicTrie::kMaxKeyWords;
+  };
+  return too_many(header.routing_key()) ||
+         std::ranges::any_of(header.extra_routing_keys(), too_many);
+}
+
+/// Returns the most messages in one chunk of a batch whose messages all have `route`.
+std::uint32_t uniform_chunk_size(const Route& route) {
+  return std::max(1u, kMaxPairsPerShard / route.most_targets_per_shard);
+}
+
+/// Returns the part of `route` whose targets are delayed, or are not.
+std::shared_ptr<const Route> part_of(const Route& route, bool delayed) {
+  auto part = std::make_shared<Route>(route);
+  std::erase_if(part->targets, [&](const Route::Target& one) { return one.delayed != delayed; });
+  part->targets.shrink_to_fit();
+  part->count_shards();
+  return part;
 }
 
 /// Removes the names of the queues that the publisher may not see from a rejection.
@@ -71,21 +96,6 @@ bool add_queue_name(std::vector<std::string>& queues, const std::string& name) {
   for (const std::string& queue : queues) bytes += sizeof(std::string) + queue.size();
   if (bytes >= kMaxListBytes) return false;
   queues.push_back(name);
-  return true;
-}
-
-/// Turns the header x-delay into a delay if the exchange asks for that. Returns true if it did.
-bool apply_delay_header(const CatalogState& catalog, const std::string& vhost,
-                        v1::MessageHeader& header) {
-  const auto& fields = header.properties().headers();
-  const auto found = fields.empty() ? fields.end() : fields.find(std::string(kDelayHeader));
-  if (found == fields.end()) return false;
-  const v1::ExchangeDefinition* const exchange = catalog.find_exchange(vhost, header.exchange());
-  const std::int64_t delay = found->second.has_string_value()
-                                 ? parse_expiration(found->second.string_value()).value_or(0)
-                                 : found->second.int_value();
-  if (exchange == nullptr || exchange->type() != kDelayedExchangeType || delay <= 0) return false;
-  header.mutable_properties()->set_delay_ms(std::min<std::int64_t>(delay, kMaxExpirationMs));
   return true;
 }
 
@@ -153,10 +163,9 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!admitted) return session.close(admitted.code(), admitted.message());
   counts_.received += count;
 
-  Received received{*std::move(batch), publish.first_seq(), publish.settled_below(), cost, time_};
-  if (held_.contains(session.id()) || !route_batch(session, received)) {
-    hold(session, std::move(received));
-  }
+  route_batch(session,
+              {*std::move(batch), publish.first_seq(), publish.settled_below(), cost, time_},
+              /*released=*/false);
 }
 
 bool PublishPath::awaits_catalog(const Received& received) const {
@@ -177,63 +186,108 @@ void PublishPath::hold(Session& session, Received received) {
 void PublishPath::release_held() {
   for (auto& [id, held] : held_) {
     Session& session = *sessions_.find(id);
+    if (scheduler_.is_waiting(session)) continue;  // later batches must not come first
     for (; !held.empty() && !session.ended() && !awaits_catalog(held.front()); held.pop_front()) {
       const std::uint64_t bytes = held.front().batch->serialized().size();
       session.ledger()->release_batch_bytes(bytes);
       session.ledger()->release_overhead(kPendingPublishBytes + bytes);
       if (held.size() == 1) on_resumed(session.id(), kCatalogCarrier);
-      SEGUE_CHECK(route_batch(session, held.front()));
+      route_batch(session, held.front(), /*released=*/true);
     }
   }
   std::erase_if(held_, [](const auto& session) { return session.second.empty(); });
 }
 
-bool PublishPath::route_batch(Session& session, const Received& received) {
-  Incoming incoming{session, received.batch, received.first_seq, received.settled_below, {}};
-  incoming.catalog_current = catalog_.complete() && catalog_.was_current_at(received.time.wall_ms);
-  if (!read_headers(incoming)) return true;
-  if (incoming.needs_current_catalog && awaits_catalog(received)) return false;
-  const bool uniform = incoming.route_bytes <= max_fan_out_bytes_ && is_uniform(incoming);
-  if (!fan_out_fits(incoming, uniform)) {
-    session.ledger()->reject(
-        incoming.first_seq, incoming.first_seq + incoming.batch->count() - 1, received.cost,
-        make_error(Code::kResourceError, "",
-                   fmt::format("routing this batch takes more than {} bytes; send smaller batches "
-                               "or raise the router's memory_limit",
-                               max_fan_out_bytes_)),
-        {});
-  } else if (uniform) {
-    publish_uniform(incoming);
-  } else {
-    publish_mixed(incoming);
+void PublishPath::route_batch(Session& session, Received received, bool released) {
+  Incoming incoming{session, std::move(received), released};
+  if (!scheduler_.may_start() || !advance(incoming)) defer(std::move(incoming));
+}
+
+void PublishPath::defer(Incoming incoming) {
+  Session& session = incoming.session;
+  const std::size_t bytes = incoming.batch->serialized().size();
+  session.ledger()->hold_batch_bytes(bytes);
+  auto task = [this, bytes, batch = std::move(incoming), held = std::uint64_t{0}]() mutable {
+    PublishLedger& ledger = *batch.session.ledger();
+    const bool finished = advance(batch);
+    ledger.waiting_bytes -= held;
+    held = finished ? 0
+                    : batch.route_bytes + batch.walk.memory_bytes() +
+                          batch.headers.capacity() * sizeof(Header);
+    ledger.waiting_bytes += held;
+    if (finished) ledger.release_batch_bytes(bytes);
+    return finished;
+  };
+  scheduler_.defer(session, bytes, std::move(task));
+}
+
+bool PublishPath::advance(Incoming& incoming) {
+  Session& session = incoming.session;
+  const std::uint32_t count = incoming.batch->count();
+  if (incoming.next_message == 0) {
+    if (incoming.headers.empty() && !incoming.walk.unfinished()) {
+      incoming.catalog_current =
+          catalog_.complete() && catalog_.was_current_at(incoming.received.time.wall_ms);
+      incoming.may_hold = !incoming.released && awaits_catalog(incoming.received);
+    }
+    const bool follows_held = !incoming.released && held_.contains(session.id());
+    if (!follows_held && !read_headers(incoming)) return session.ended();
+    if (follows_held || (incoming.needs_current_catalog && incoming.may_hold)) {
+      hold(session, std::move(incoming.received));
+      return true;
+    }
+    if (!rewrite_batch(incoming)) return true;
+    scheduler_.budget().spend(count);
+    incoming.uniform = incoming.route_bytes <= max_fan_out_bytes_ && is_uniform(incoming);
+    if (!fan_out_fits(incoming)) {
+      session.ledger()->reject(
+          incoming.received.first_seq, incoming.received.first_seq + count - 1,
+          incoming.received.cost,
+          make_error(Code::kResourceError, "",
+                     fmt::format("routing this batch takes more than {} bytes; send smaller "
+                                 "batches or raise the router's memory_limit",
+                                 max_fan_out_bytes_)),
+          {});
+      incoming.next_message = count;
+    }
+  }
+  while (incoming.next_message < count) {
+    incoming.uniform ? publish_uniform(incoming) : publish_mixed(incoming);
+    if (scheduler_.budget().exhausted()) break;
   }
   if (session.ledger()->has_results()) schedule_flush(session.ledger());
-  return true;
+  return incoming.next_message == count;
 }
 
 bool PublishPath::read_headers(Incoming& incoming) {
   const auto& headers = incoming.batch->distinct_headers();
-  incoming.headers.resize(headers.size());
-  std::map<std::size_t, std::string> replacements;
+  incoming.headers.reserve(headers.size());
   const std::string& vhost = incoming.session.identity().vhost;
   const std::uint64_t max_bytes = incoming.session.identity().max_header_bytes;
+  RoutingBudget& budget = scheduler_.budget();
   // Set if the previous header's result depends only on these fields.
   std::optional<RoutingFields> previous;
-  for (std::size_t i = 0; i < headers.size(); ++i) {
-    const auto plain =
-        headers[i].size() <= max_bytes ? scan_plain_header(headers[i]) : std::nullopt;
+  for (std::size_t i = incoming.headers.size(); i < headers.size(); ++i) {
+    if (incoming.route_bytes > max_fan_out_bytes_) return true;  // the batch will be rejected
+    if (budget.exhausted()) return false;
+    Header header;
+    header.too_large = headers[i].size() > max_bytes;
+    const auto plain = header.too_large ? std::nullopt : scan_plain_header(headers[i]);
+    budget.spend(headers[i].size() / 4);
     if (plain && plain == previous) {
-      incoming.headers[i] = incoming.headers[i - 1];
+      incoming.headers.push_back(incoming.headers.back());
       continue;
     }
-    auto route =
-        plain ? catalog_.cached_route(vhost, plain->exchange, plain->routing_key) : nullptr;
-    previous = route != nullptr ? plain : std::nullopt;
-    if (route != nullptr) {
+    if (plain) header.route = catalog_.cached_route(vhost, plain->exchange, plain->routing_key);
+    const bool cached = header.route != nullptr;
+    previous = cached ? plain : std::nullopt;
+    if (cached) {
       parsed_header_.Clear();
       parsed_header_.mutable_exchange()->assign(plain->exchange);
       parsed_header_.mutable_routing_key()->assign(plain->routing_key);
       parsed_header_.set_mandatory(plain->mandatory);
+    } else if (header.too_large) {
+      parsed_header_.Clear();
     } else if (!parse_header(headers[i], parsed_header_)) {
       incoming.session.close(Code::kFrameError,
                              fmt::format("publish: header {} of the batch is not a MessageHeader, "
@@ -241,55 +295,108 @@ bool PublishPath::read_headers(Incoming& incoming) {
                                          i));
       return false;
     }
-    Header& header = incoming.headers[i];
-    header.mandatory = parsed_header_.mandatory();
-    header.too_large = headers[i].size() > max_bytes ||
-                       parsed_header_.extra_routing_keys_size() > kMaxExtraRoutingKeys;
-    if (header.too_large) parsed_header_.clear_extra_routing_keys();
-    // Rejections repeat the name for each message. A longer name matches no exchange either way.
-    header.exchange = parsed_header_.exchange().substr(0, kMaxNameBytes + 1);
-    header.bad_property = bad_property(parsed_header_.properties()).has_value();
-    header.route =
-        publish_refusal(catalog_.state(), incoming.session.user(), vhost, parsed_header_);
-    if (header.route != nullptr) continue;
-    bool changed = rewrite_header(incoming.session, header);
-    header.route = route != nullptr ? std::move(route) : catalog_.route(vhost, parsed_header_);
-    changed |= !parsed_header_.extra_routing_keys().empty();
-    parsed_header_.clear_extra_routing_keys();
-    if (changed) replacements[i] = parsed_header_.SerializeAsString();
-    if (i == 0 || header.route != incoming.headers[i - 1].route) {
-      incoming.route_bytes += header.route->targets.size() * sizeof(Route::Target);
-      if (incoming.route_bytes > max_fan_out_bytes_) return true;  // the batch will be rejected
+    const bool routed = route_header(incoming, header);
+    // Charged afterwards, so that a large header cannot keep its own walk from making progress.
+    budget.spend(RoutingBudget::header_work(cached || header.too_large ? 0 : headers[i].size()));
+    if (!routed) return false;
+    incoming.walk.abandon();
+    if (i == 0 || header.route != incoming.headers.back().route) {
+      incoming.route_bytes += header.target_count() * sizeof(Route::Target);
+      budget.spend(header.target_count());
+      incoming.same_targets =
+          incoming.same_targets &&
+          (i == 0 || header.route->targets == incoming.headers[0].route->targets);
     }
-    // An outdated catalog may lack queues and bindings, so it is trusted only for messages that go
-    // through the default exchange to a known queue.
-    if (!incoming.catalog_current && (!header.exchange.empty() || header.route->targets.empty())) {
-      incoming.needs_current_catalog = true;
-      auto unknown = std::make_shared<Route>();
-      unknown->status =
-          CatalogView::maybe_missing("no route through exchange " + in_quotes(header.exchange));
-      header.route = std::move(unknown);
-      continue;
-    }
-    if (usage_ == nullptr || header.route->targets.empty()) continue;
-    auto full = usage_->refusal(vhost);
-    if (full != nullptr) header.route = std::move(full);
+    incoming.headers.push_back(std::move(header));
   }
-  if (replacements.empty()) return true;
-  auto rewritten = replace_headers(*incoming.batch, replacements);
-  if (rewritten) {
-    incoming.batch = *std::move(rewritten);
+  return true;
+}
+
+bool PublishPath::route_header(Incoming& incoming, Header& header) {
+  const std::string& vhost = incoming.session.identity().vhost;
+  header.mandatory = parsed_header_.mandatory();
+  header.too_large = header.too_large ||
+                     parsed_header_.extra_routing_keys_size() > kMaxExtraRoutingKeys ||
+                     has_too_many_words(parsed_header_);
+  // Rejections repeat the name for each message. A longer name matches no exchange either way.
+  header.exchange = parsed_header_.exchange().substr(0, kMaxNameBytes + 1);
+  if (header.too_large) {
+    header.route = std::make_shared<Route>();
     return true;
   }
-  incoming.session.close(rewritten.status().code(), rewritten.status().message());
+  header.bad_property = bad_property(parsed_header_.properties()).has_value();
+  if (auto refusal =
+          publish_refusal(catalog_.state(), incoming.session.user(), vhost, parsed_header_)) {
+    header.route = std::move(refusal);
+    return true;
+  }
+  bool changed = rewrite_header(incoming.session, header);
+  if (header.route == nullptr) {
+    header.route =
+        catalog_.route(vhost, parsed_header_.exchange(), RoutedMessage::of(parsed_header_),
+                       incoming.walk, scheduler_.budget());
+    if (header.route == nullptr) return false;
+  }
+  if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
+  changed |= !parsed_header_.extra_routing_keys().empty();
+  parsed_header_.clear_extra_routing_keys();
+  changed |= apply_delay(incoming, header);
+  if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
+  return true;
+}
+
+std::shared_ptr<const Route> PublishPath::refusal_of(Incoming& incoming,
+                                                     const Header& header) const {
+  // An outdated catalog may lack queues and bindings, so it is trusted only for messages that go
+  // through the default exchange to a known queue.
+  if (!incoming.catalog_current && (!header.exchange.empty() || header.route->targets.empty())) {
+    incoming.needs_current_catalog = true;
+    auto unknown = std::make_shared<Route>();
+    unknown->status =
+        CatalogView::maybe_missing("no route through exchange " + in_quotes(header.exchange));
+    return unknown;
+  }
+  if (usage_ == nullptr || header.route->targets.empty()) return nullptr;
+  return usage_->refusal(incoming.session.identity().vhost);
+}
+
+bool PublishPath::apply_delay(Incoming& incoming, Header& header) {
+  const std::int64_t delay_ms = exchange_delay_ms(parsed_header_.properties());
+  if (delay_ms == 0) return false;
+  const auto& targets = header.route->targets;
+  scheduler_.budget().spend(targets.size());
+  if (std::ranges::none_of(targets, &Route::Target::delayed)) return false;
+  if (std::ranges::all_of(targets, &Route::Target::delayed)) {
+    parsed_header_.mutable_properties()->set_delay_ms(delay_ms);
+    return true;
+  }
+  v1::MessageHeader delayed = parsed_header_;
+  delayed.mutable_properties()->set_delay_ms(delay_ms);
+  incoming.delayed_replacements[incoming.headers.size()] = delayed.SerializeAsString();
+  header.delayed_route = part_of(*header.route, true);
+  header.route = part_of(*header.route, false);
   return false;
+}
+
+bool PublishPath::rewrite_batch(Incoming& incoming) {
+  const auto rewrite = [&](std::map<std::size_t, std::string>& headers, MessageBatchPtr& result) {
+    if (headers.empty()) return true;
+    auto rewritten = replace_headers(*incoming.batch, std::exchange(headers, {}));
+    if (rewritten) {
+      result = *std::move(rewritten);
+      return true;
+    }
+    incoming.session.close(rewritten.status().code(), rewritten.status().message());
+    return false;
+  };
+  return rewrite(incoming.replacements, incoming.batch) &&
+         rewrite(incoming.delayed_replacements, incoming.delayed_batch);
 }
 
 bool PublishPath::rewrite_header(Session& session, Header& header) {
   const std::string& vhost = session.identity().vhost;
   bool changed =
       remove_untrusted_deaths(catalog_.state().users(), session.user(), vhost, parsed_header_);
-  changed |= apply_delay_header(catalog_.state(), vhost, parsed_header_);
   if (!is_reply_queue(parsed_header_.properties().reply_to())) return changed;
   header.no_reply_queue = session.reply_queue().name.empty();
   parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);
@@ -299,11 +406,9 @@ bool PublishPath::rewrite_header(Session& session, Header& header) {
 bool PublishPath::is_uniform(const Incoming& incoming) const {
   const Route& first = *incoming.headers[0].route;
   if (!first.status.is_ok() || first.targets.empty()) return false;
+  if (!incoming.same_targets || incoming.delayed_batch != nullptr) return false;
   for (const Header& header : incoming.headers) {
-    if (header.too_large || header.bad_property || header.no_reply_queue ||
-        (header.route.get() != &first && header.route->targets != first.targets)) {
-      return false;
-    }
+    if (header.too_large || header.bad_property || header.no_reply_queue) return false;
   }
   const MessageBatch& batch = *incoming.batch;
   if (batch.bodies().size() <= limits_.max_message_bytes) return true;
@@ -314,98 +419,119 @@ bool PublishPath::is_uniform(const Incoming& incoming) const {
 }
 
 // Estimates the memory, and with it the time, needed to split the batch among its queues.
-bool PublishPath::fan_out_fits(const Incoming& incoming, bool uniform) const {
+bool PublishPath::fan_out_fits(const Incoming& incoming) const {
   // A shard's headers are held in the pending publish, in the outbox and in the serialized frame.
   constexpr std::uint64_t kCopies = 3;
   std::uint64_t bytes = incoming.route_bytes;
   if (bytes > max_fan_out_bytes_) return false;
   const MessageBatch& batch = *incoming.batch;
-  if (uniform) {
-    bytes += kCopies * shard_count(*incoming.headers[0].route) * batch.serialized().size();
+  if (incoming.uniform) {
+    const Route& route = *incoming.headers[0].route;
+    bytes += kCopies * route.shard_count * batch.serialized().size();
+    const std::uint64_t more_chunks = (batch.count() - 1) / uniform_chunk_size(route);
+    if (more_chunks == 0) return bytes <= max_fan_out_bytes_;
+    // Each chunk lists the queues again, and copies its bodies and the headers that it uses.
+    std::uint64_t header_bytes = 0;
+    for (std::uint32_t i = 0; i < batch.count(); ++i) header_bytes += batch.header(i).size();
+    header_bytes = std::min(header_bytes, more_chunks * batch.serialized().size());
+    bytes += more_chunks * route.targets.size() * sizeof(v1::QueueTarget) +
+             route.shard_count * (batch.bodies().size() + header_bytes);
     return bytes <= max_fan_out_bytes_;
   }
   std::vector<bool> seen(incoming.headers.size());
-  std::size_t listed = 0;
+  std::uint64_t work = 0;
   for (std::uint32_t i = 0; i < batch.count() && bytes <= max_fan_out_bytes_; ++i) {
     const Header& header = incoming.header_of(i);
-    const std::size_t targets = header.route->targets.size();
+    const std::size_t targets = header.target_count();
     const std::uint64_t header_bytes = batch.header(i).size();
     // The header is parsed again for each message that is returned or has an invalid property.
     if (header.bad_property || (header.mandatory && targets == 0)) bytes += kCopies * header_bytes;
     const std::uint64_t new_bytes = seen[batch.header_number(i)] ? 0 : kCopies * header_bytes;
     seen[batch.header_number(i)] = true;
-    bytes += targets * kListedTargetBytes +
-             shard_count(*header.route) * (batch.body_size(i) + new_bytes);
-    listed += targets;
-    if (listed < kMaxListedTargets) continue;
-    listed = 0;  // the next chunk copies its headers again
+    bytes += targets * kListedTargetBytes + header.shard_count() * (batch.body_size(i) + new_bytes);
+    work += split_work(incoming, i);
+    if (work < kChunkWork) continue;
+    work = 0;  // the next chunk copies its headers again
     seen.assign(seen.size(), false);
   }
   return bytes <= max_fan_out_bytes_;
 }
 
+void PublishPath::expect_replies(Incoming& incoming, std::uint32_t begin, std::uint32_t end) {
+  std::shared_ptr<SplitBatch>& split = incoming.split;
+  if (split == nullptr) {
+    split = std::make_shared<SplitBatch>();
+    split->first_seq = incoming.received.first_seq;
+    split->pending_shards.resize(incoming.batch->count());
+    split->costs.resize(incoming.batch->count());
+  }
+  for (std::uint32_t i = begin; i < end; ++i) {
+    split->pending_shards[i] = static_cast<std::uint16_t>(incoming.header_of(i).shard_count());
+    split->costs[i] = static_cast<std::uint32_t>(message_cost(*incoming.batch, i));
+  }
+}
+
 void PublishPath::publish_uniform(Incoming& incoming) {
   const Route& route = *incoming.headers[0].route;
-  std::shared_ptr<SplitBatch> split;
-  if (!route.one_shard()) {
-    const MessageBatch& batch = *incoming.batch;
-    split = std::make_shared<SplitBatch>();
-    split->first_seq = incoming.first_seq;
-    split->pending_shards.assign(batch.count(), static_cast<std::uint16_t>(shard_count(route)));
-    for (std::uint32_t i = 0; i < batch.count(); ++i) {
-      split->costs.push_back(static_cast<std::uint32_t>(message_cost(batch, i)));
+  const MessageBatch& batch = *incoming.batch;
+  const std::uint32_t begin = incoming.next_message;
+  const std::uint32_t count = std::min(batch.count() - begin, uniform_chunk_size(route));
+  incoming.next_message += count;
+  std::vector<ShardPart> parts = split_uniform(route);
+  std::uint64_t copied = batch.serialized().size();
+  if (count < batch.count()) {
+    copied += batch.body_bytes(begin, count) + kMessageCost * count;
+    for (ShardPart& part : parts) {
+      part.positions.resize(count);
+      std::iota(part.positions.begin(), part.positions.end(), begin);
     }
   }
-  submit(incoming, split_uniform(route), split);
+  scheduler_.budget().spend(kListedTargetWork * route.targets.size() +
+                            route.shard_count * copied / kCopiedBytesPerWork);
+  if (route.shard_count > 1) expect_replies(incoming, begin, begin + count);
+  submit(incoming, std::move(parts), incoming.split);
 }
 
+std::uint64_t PublishPath::split_work(const Incoming& incoming, std::uint32_t message) {
+  const Header& header = incoming.header_of(message);
+  if (header.target_count() == 0 || header.bad_property) {
+    const bool parsed_again = header.mandatory || header.bad_property;
+    return RoutingBudget::header_work(parsed_again ? incoming.batch->header(message).size() : 0);
+  }
+  return kListedTargetWork * header.target_count() +
+         header.shard_count() * message_cost(*incoming.batch, message) / kCopiedBytesPerWork;
+}
+
+// Rejects invalid messages and confirms unroutable ones immediately.
 void PublishPath::publish_mixed(Incoming& incoming) {
   const std::uint32_t count = incoming.batch->count();
-  std::shared_ptr<SplitBatch> split;
+  const std::uint32_t begin = incoming.next_message;
   std::vector<const Route*> routes;
-  for (std::uint32_t begin = 0; begin < count;) {
-    const std::uint32_t end = route_chunk(incoming, begin, routes);
-    const bool several_shards = std::any_of(routes.begin(), routes.end(), [](const Route* route) {
-      return route != nullptr && !route->one_shard();
-    });
-    if (several_shards && split == nullptr) {
-      split = std::make_shared<SplitBatch>();
-      split->first_seq = incoming.first_seq;
-      split->pending_shards.resize(count);
-      split->costs.resize(count);
-    }
-    for (std::uint32_t i = begin; several_shards && i < end; ++i) {
-      const Route* route = routes[i - begin];
-      if (route == nullptr) continue;
-      split->pending_shards[i] = static_cast<std::uint16_t>(shard_count(*route));
-      split->costs[i] = static_cast<std::uint32_t>(message_cost(*incoming.batch, i));
-    }
-    submit(incoming, split_by_shard(routes, begin, count), several_shards ? split : nullptr);
-    begin = end;
+  bool several_parts = false;
+  std::uint64_t work = 0;
+  std::uint32_t end = begin;
+  for (; end < count && work < kChunkWork; ++end) {
+    work += split_work(incoming, end);
+    const Header& header = incoming.header_of(end);
+    routes.push_back(complete_locally(incoming, end) ? nullptr : header.route.get());
+    several_parts |= routes.back() != nullptr && header.shard_count() > 1;
   }
-}
-
-// Routes a chunk of the batch, starting at message `begin`. Rejects invalid messages and confirms
-// unroutable ones immediately. Returns the start of the next chunk.
-std::uint32_t PublishPath::route_chunk(Incoming& incoming, std::uint32_t begin,
-                                       std::vector<const Route*>& routes) {
-  routes.clear();
-  std::size_t listed = 0;
-  std::uint32_t message = begin;
-  for (; message < incoming.batch->count() && (listed < kMaxListedTargets); ++message) {
-    if (complete_locally(incoming, message)) {
-      routes.push_back(nullptr);
-      continue;
-    }
-    routes.push_back(incoming.header_of(message).route.get());
-    listed += routes.back()->targets.size();
+  incoming.next_message = end;
+  scheduler_.budget().spend(work);
+  if (!several_parts) return submit(incoming, split_by_shard(routes, begin, count), nullptr);
+  expect_replies(incoming, begin, end);
+  submit(incoming, split_by_shard(routes, begin, count), incoming.split);
+  if (incoming.delayed_batch == nullptr) return;
+  for (std::uint32_t i = begin; i < end; ++i) {
+    const Route*& route = routes[i - begin];
+    if (route != nullptr) route = incoming.header_of(i).delayed_route.get();
   }
-  return message;
+  submit(incoming, split_by_shard(routes, begin, count), incoming.split, /*delayed_copy=*/true);
 }
 
 bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
   const Header& header = incoming.header_of(message);
-  const std::uint64_t seq = incoming.first_seq + message;
+  const std::uint64_t seq = incoming.received.first_seq + message;
   const std::uint64_t cost = message_cost(*incoming.batch, message);
   PublishLedger& ledger = *incoming.session.ledger();
   const std::uint32_t size = incoming.batch->body_size(message);
@@ -421,8 +547,10 @@ bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
         make_error(
             Code::kContentTooLarge, header.exchange,
             fmt::format(
-                "the message's header has more than {} bytes or more than {} extra routing keys",
-                incoming.session.identity().max_header_bytes, kMaxExtraRoutingKeys)),
+                "the message's header has more than {} bytes or more than {} extra routing keys, "
+                "or a routing key has more than {} words",
+                incoming.session.identity().max_header_bytes, kMaxExtraRoutingKeys,
+                TopicTrie::kMaxKeyWords)),
         {});
   } else if (!header.route->status.is_ok()) {
     const Status& status = header.route->status;
@@ -444,13 +572,13 @@ void PublishPath::reject_property(Incoming& incoming, std::uint32_t message) {
   // Parsing cannot fail, because read_headers() has accepted this header.
   v1::MessageHeader header;
   parse_header(incoming.batch->header(message), header);
-  const std::uint64_t seq = incoming.first_seq + message;
+  const std::uint64_t seq = incoming.received.first_seq + message;
   incoming.session.ledger()->reject(seq, seq, message_cost(*incoming.batch, message),
                                     *bad_property(header.properties()), {});
 }
 
 void PublishPath::reject_reply_to(Incoming& incoming, std::uint32_t message) {
-  const std::uint64_t seq = incoming.first_seq + message;
+  const std::uint64_t seq = incoming.received.first_seq + message;
   incoming.session.ledger()->reject(
       seq, seq, message_cost(*incoming.batch, message),
       make_error(Code::kPreconditionFailed, "reply_to",
@@ -464,7 +592,7 @@ void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
   if (incoming.session.identity().is_amqp) flush(incoming.session);
   v1::RouterFrame frame;
   v1::Return& returned = *frame.mutable_return_message();
-  returned.set_seq(incoming.first_seq + message);
+  returned.set_seq(incoming.received.first_seq + message);
   // Parsing cannot fail, because read_headers() has accepted this header.
   parse_header(incoming.batch->header(message), *returned.mutable_header());
   *returned.mutable_error() =
@@ -476,26 +604,30 @@ void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
 }
 
 void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
-                         const std::shared_ptr<SplitBatch>& split) {
+                         const std::shared_ptr<SplitBatch>& split, bool delayed_copy) {
   const std::shared_ptr<PublishLedger>& ledger = incoming.session.ledger();
+  scheduler_.budget().spend(kShardPartWork * parts.size());
   for (ShardPart& part : parts) {
     auto publish = std::make_unique<PendingPublish>();
-    PartBatch batch = batch_of(part, incoming.batch);
+    PartBatch batch = batch_of(part, delayed_copy ? incoming.delayed_batch : incoming.batch);
     v1::ShardPublish& wire = publish->wire;
     wire.set_shard(part.shard.value);
     wire.set_producer_id(ledger->options().producer_id);
+    if (delayed_copy && !wire.producer_id().empty())
+      *wire.mutable_producer_id() += kDelayedCopySuffix;
     wire.set_producer_session(ledger->options().producer_session);
-    wire.set_settled_below(incoming.settled_below);
+    wire.set_settled_below(incoming.received.settled_below);
     wire.set_body_bytes(batch.bodies.size());
     wire.set_batch(std::move(batch.batch));
     for (v1::QueueTarget& target : part.targets) *wire.add_targets() = std::move(target);
     publish->count = part.positions.empty() ? incoming.batch->count()
                                             : static_cast<std::uint32_t>(part.positions.size());
-    wire.set_first_seq(incoming.first_seq + (part.positions.empty() ? 0 : part.positions.front()));
+    wire.set_first_seq(incoming.received.first_seq +
+                       (part.positions.empty() ? 0 : part.positions.front()));
     const bool has_holes = !part.positions.empty() &&
                            part.positions.back() - part.positions.front() + 1 != publish->count;
     for (std::size_t i = 0; has_holes && i < part.positions.size(); ++i) {
-      wire.add_seqs(incoming.first_seq + part.positions[i]);
+      wire.add_seqs(incoming.received.first_seq + part.positions[i]);
     }
     publish->bodies = std::move(batch.bodies);
     publish->required_index = part.required_index;
@@ -506,6 +638,7 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
     publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
     if (split != nullptr && !part.positions.empty()) publish->overhead_bytes += publish->cost;
     for (const v1::QueueTarget& target : wire.targets()) {
+      publish->pairs += target.messages().empty() ? publish->count : target.messages().size();
       publish->overhead_bytes +=
           sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
     }
@@ -533,10 +666,17 @@ class PublishPath::Refusals {
 
   /// Marks every message as refused with `error`.
   Refusals(const PublishPath& path, const PendingPublish& publish, const v1::Error& error)
-      : path_(path), publish_(publish), all_(&error) {}
+      : all_{&error, {}} {
+    for (const v1::QueueTarget& target : publish.wire.targets()) {
+      const std::string name = path.catalog_.queue_name(QueueId(target.queue_id()));
+      if (target.messages().empty()) add_queue_name(all_.queues, name);
+      for (const std::uint32_t message : target.messages()) {
+        add_queue_name(some_[message].queues, name);
+      }
+    }
+  }
   /// Marks the messages listed in confirm.refusals() as refused.
-  Refusals(const PublishPath& path, const PendingPublish& publish, const v1::ShardConfirm& confirm)
-      : path_(path), publish_(publish) {
+  Refusals(const PublishPath& path, const v1::ShardConfirm& confirm) {
     for (const v1::QueueRefusal& refusal : confirm.refusals()) {
       const std::string name = path.catalog_.queue_name(QueueId(refusal.queue_id()));
       for (const std::uint32_t message : refusal.messages()) {
@@ -547,19 +687,22 @@ class PublishPath::Refusals {
     }
   }
 
-  bool empty() const { return all_ == nullptr && some_.empty(); }
+  bool empty() const { return all_.error == nullptr && some_.empty(); }
   /// Returns the error and queue names for a refused message, or nullopt if the message was
   /// accepted. `message` is its index in the batch.
   std::optional<Refusal> of(std::uint32_t message) const {
-    if (all_ != nullptr) return Refusal{all_, path_.queues_of(publish_, message)};
     const auto found = some_.find(message);
-    return found == some_.end() ? std::nullopt : std::optional<Refusal>(found->second);
+    if (all_.error == nullptr) {
+      return found == some_.end() ? std::nullopt : std::optional<Refusal>(found->second);
+    }
+    Refusal refusal = all_;
+    if (found == some_.end()) return refusal;
+    for (const std::string& queue : found->second.queues) add_queue_name(refusal.queues, queue);
+    return refusal;
   }
 
  private:
-  const PublishPath& path_;
-  const PendingPublish& publish_;
-  const v1::Error* const all_ = nullptr;
+  Refusal all_;  // applies to every message if it has an error
   std::map<std::uint32_t, Refusal> some_;
 };
 
@@ -569,7 +712,7 @@ void PublishPath::on_stored(const PendingPublish& publish, const v1::ShardConfir
   ledger.release_batch_bytes(publish.held_bytes);
   ledger.release_overhead(publish.overhead_bytes);
   if (ledger.closed()) return;
-  const Refusals refusals(*this, publish, confirm);
+  const Refusals refusals(*this, confirm);
   if (publish.split != nullptr) {
     complete_split(publish, refusals, confirm.durability());
   } else if (publish.wire.seqs().empty() && refusals.empty()) {
@@ -641,18 +784,6 @@ void PublishPath::complete_split(const PendingPublish& publish, const Refusals& 
   }
 }
 
-std::vector<std::string> PublishPath::queues_of(const PendingPublish& publish,
-                                                std::uint32_t message) const {
-  std::vector<std::string> queues;
-  for (const v1::QueueTarget& target : publish.wire.targets()) {
-    const auto& messages = target.messages();
-    if (messages.empty() || std::binary_search(messages.begin(), messages.end(), message)) {
-      if (!add_queue_name(queues, catalog_.queue_name(QueueId(target.queue_id())))) break;
-    }
-  }
-  return queues;
-}
-
 void PublishPath::on_waiting(SessionId session, ShardId shard, const std::string& reason) {
   notices_.push_back({session, shard, true, reason});
 }
@@ -698,6 +829,7 @@ void PublishPath::flush(Session& session) {
 void PublishPath::end_session(Session& session) {
   held_.erase(session.id());
   session.ledger()->close();
+  scheduler_.forget(session);
   shards_.forget(*session.ledger());
 }
 

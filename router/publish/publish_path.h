@@ -18,14 +18,16 @@
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
 #include "router/publish/inflight_publishes.h"
+#include "router/publish/routing_scheduler.h"
 #include "router/session/session_table.h"
 #include "segue/v1/raw.pb.h"
 
 namespace segue::router {
 
 /// Handles publishes from clients. Validates and routes each batch, then splits it by shard for
-/// InflightPublishes to send. The nodes' replies from one loop iteration are merged into one
-/// Confirm per session. Not thread-safe.
+/// InflightPublishes to send. An expensive batch takes several loop iterations (see
+/// RoutingScheduler). The nodes' replies from one loop iteration are merged into one Confirm per
+/// session. Not thread-safe.
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
@@ -49,6 +51,7 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
   void release_held();
   void on_confirms(Node& node, const v1::ShardConfirms& confirms);
+  RoutingScheduler& scheduler() { return scheduler_; }
   InflightPublishes& shards() { return shards_; }
   const InflightPublishes& shards() const { return shards_; }
 
@@ -77,6 +80,9 @@ class PublishPath final : private InflightPublishes::Listener {
   /// the header reuse this result.
   struct Header {
     std::shared_ptr<const Route> route;
+    /// Set if `x-delay` applies to only some of the queues. It has those queues, which get a second
+    /// copy of the message, and `route` has the others.
+    std::shared_ptr<const Route> delayed_route;
     bool mandatory = false;
     bool too_large = false;
     bool bad_property = false;
@@ -84,6 +90,14 @@ class PublishPath final : private InflightPublishes::Listener {
     /// the session has no reply queue.
     bool no_reply_queue = false;
     std::string exchange;
+
+    /// These return the totals of both routes.
+    std::uint32_t shard_count() const {
+      return route->shard_count + (delayed_route == nullptr ? 0 : delayed_route->shard_count);
+    }
+    std::size_t target_count() const {
+      return route->targets.size() + (delayed_route == nullptr ? 0 : delayed_route->targets.size());
+    }
   };
   /// A batch that has been admitted, but not routed.
   struct Received {
@@ -93,17 +107,33 @@ class PublishPath final : private InflightPublishes::Listener {
     std::uint64_t cost;
     LoopTime time;
   };
-  /// The state of a batch while it is routed.
+  /// The state of a batch until it has been routed and split.
   struct Incoming {
     Session& session;
-    MessageBatchPtr batch;
-    std::uint64_t first_seq;
-    std::uint64_t settled_below;
-    std::vector<Header> headers;
+    Received received;
+    /// True if the batch has already waited for a current catalog.
+    bool released = false;
+    /// The batch with its changed headers.
+    MessageBatchPtr batch = received.batch;
     bool catalog_current = false;
+    bool may_hold = false;
     /// True if a message's route may depend on a change that the catalog lacks.
     bool needs_current_catalog = false;
+    /// The headers that have been routed so far.
+    std::vector<Header> headers = {};
+    RouteWalk walk = {};
+    /// The memory of the routes, and whether they all have the same targets.
     std::uint64_t route_bytes = 0;
+    bool same_targets = true;
+    /// The changed headers by index, for `batch` and for `delayed_batch`.
+    std::map<std::size_t, std::string> replacements = {};
+    std::map<std::size_t, std::string> delayed_replacements = {};
+    /// The batch to send along each Header::delayed_route, or null if there is none.
+    MessageBatchPtr delayed_batch = {};
+    /// The first message that has not been submitted.
+    std::uint32_t next_message = 0;
+    bool uniform = false;
+    std::shared_ptr<SplitBatch> split = {};
 
     const Header& header_of(std::uint32_t message) const {
       return headers[batch->header_number(message)];
@@ -123,30 +153,47 @@ class PublishPath final : private InflightPublishes::Listener {
 
   /// Returns true if `received` would have to wait before it is routed through an exchange.
   bool awaits_catalog(const Received& received) const;
-  /// Routes and submits a batch. Returns false, without any effect, if the batch must be held.
-  bool route_batch(Session& session, const Received& received);
   void hold(Session& session, Received received);
+  /// Routes the batch now, or else in its turn.
+  void route_batch(Session& session, Received received, bool released);
+  void defer(Incoming incoming);
+  /// Routes and submits the batch until the budget runs out. Returns true if it has finished,
+  /// or holds the batch.
+  bool advance(Incoming& incoming);
+  /// Returns false if the budget ran out or the session was closed.
   bool read_headers(Incoming& incoming);
+  /// Routes parsed_header_, unless header.route is already set. Returns false if the budget ran
+  /// out.
+  bool route_header(Incoming& incoming, Header& header);
+  /// Turns x-delay into a delay for the queues behind a delayed exchange. Returns true if
+  /// parsed_header_ changed.
+  bool apply_delay(Incoming& incoming, Header& header);
+  /// Returns the rejection that the state of this router or of the virtual host calls for, or null.
+  std::shared_ptr<const Route> refusal_of(Incoming& incoming, const Header& header) const;
+  /// Applies the changed headers. Returns false if the session was closed.
+  static bool rewrite_batch(Incoming& incoming);
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, Header& header);
   bool is_uniform(const Incoming& incoming) const;
-  bool fan_out_fits(const Incoming& incoming, bool uniform) const;
+  bool fan_out_fits(const Incoming& incoming) const;
+  /// These two functions submit the next chunk of the batch.
   void publish_uniform(Incoming& incoming);
   void publish_mixed(Incoming& incoming);
-  std::uint32_t route_chunk(Incoming& incoming, std::uint32_t begin,
-                            std::vector<const Route*>& routes);
+  /// Returns the work of splitting off or answering one message of a mixed batch.
+  static std::uint64_t split_work(const Incoming& incoming, std::uint32_t message);
+  /// Prepares to collect the replies of several shards for the messages from `begin` to `end`.
+  static void expect_replies(Incoming& incoming, std::uint32_t begin, std::uint32_t end);
   bool complete_locally(Incoming& incoming, std::uint32_t message);
   static void reject_property(Incoming& incoming, std::uint32_t message);
   static void reject_reply_to(Incoming& incoming, std::uint32_t message);
   void send_return(Incoming& incoming, std::uint32_t message);
   void submit(Incoming& incoming, std::vector<ShardPart> parts,
-              const std::shared_ptr<SplitBatch>& split);
+              const std::shared_ptr<SplitBatch>& split, bool delayed_copy = false);
   class Refusals;
   void complete_each(const PendingPublish& publish, const Refusals& refusals,
                      v1::Durability durability);
   void complete_split(const PendingPublish& publish, const Refusals& refusals,
                       v1::Durability durability);
-  std::vector<std::string> queues_of(const PendingPublish& publish, std::uint32_t message) const;
   void schedule_flush(const std::shared_ptr<PublishLedger>& ledger);
   void send_notices();
 
@@ -158,6 +205,7 @@ class PublishPath final : private InflightPublishes::Listener {
   const LoopTime& time_;
   AuditLog& audit_;
   InflightPublishes shards_;
+  RoutingScheduler scheduler_;
   Counts counts_;
   metrics::Histogram confirm_times_;
   const VhostUsage* usage_ = nullptr;

@@ -82,7 +82,7 @@ class PublishLedger {
   /// Returns the memory used by the unconfirmed publishes.
   std::uint64_t held_bytes() const {
     return options_.credit_bytes + published_bytes_ - granted_bytes_ + overhead_held_ -
-           overhead_released_;
+           overhead_released_ + waiting_bytes;
   }
   /// Returns the average memory that this session has used per byte of credit.
   std::uint64_t amplification() const { return 1 + overhead_held_ / (published_bytes_ + 1); }
@@ -99,6 +99,8 @@ class PublishLedger {
   /// The number of this session's batches that are unsent or awaiting a node's reply. A client
   /// batch counts once for each shard that it goes to.
   std::size_t pending = 0;
+  /// The memory, beyond credit, of this session's input that waits in RoutingScheduler.
+  std::uint64_t waiting_bytes = 0;
 
  private:
   struct SeqRange {

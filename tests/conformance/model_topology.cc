@@ -60,7 +60,7 @@ bool headers_match(const Table& arguments, const Table& headers) {
 bool is_weight(const std::string& key) {
   int weight = 0;
   const auto [end, error] = std::from_chars(key.data(), key.data() + key.size(), weight);
-  return error == std::errc() && end == key.data() + key.size() && weight >= 1 && weight <= 1000;
+  return error == std::errc() && end == key.data() + key.size() && weight >= 1;
 }
 
 bool is_valid(const DeclareExchange& exchange) {

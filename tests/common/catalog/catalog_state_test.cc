@@ -202,7 +202,7 @@ TEST(CatalogState, NotifiesTheListenerOfChangesAndResets) {
     void on_reset() override { ++resets; }
   } listener;
   CatalogState state;
-  state.set_listener(&listener);
+  state.add_listener(&listener);
   state.apply(cluster_entry(1, 2));
   EXPECT_EQ(listener.changes, 3);
   state.reset(filled().snapshot(), CatalogIndex(2));

@@ -17,12 +17,10 @@ using testing::ElementsAre;
 using testing::IsEmpty;
 
 /// A catalog with its CompiledExchanges. Queues q1, q2, ... have ids 1, 2, ...
-class Topology : private CatalogState::Listener {
+class Topology {
  public:
-  Topology() { state_.set_listener(this); }
-  ~Topology() override { state_.set_listener(nullptr); }
-  Topology(const Topology&) = delete;
-  Topology& operator=(const Topology&) = delete;
+  explicit Topology(std::size_t cache_bytes = CompiledExchanges::kDefaultCacheBytes)
+      : compiled_(state_, cache_bytes) {}
 
   void exchange(const std::string& name, const std::string& type,
                 const std::string& alternate = "") {
@@ -31,6 +29,9 @@ class Topology : private CatalogState::Listener {
     exchange.set_vhost("/");
     exchange.set_name(name);
     exchange.set_type(type);
+    if (type == "x-delayed-message") {
+      (*exchange.mutable_arguments())["x-delayed-type"].set_string_value("direct");
+    }
     if (!alternate.empty()) {
       (*exchange.mutable_arguments())["alternate-exchange"].set_string_value(alternate);
     }
@@ -80,16 +81,36 @@ class Topology : private CatalogState::Listener {
     apply(change);
   }
 
+  /// Routes for one loop iteration. Returns true if the walk has finished.
+  bool advance(const std::string& exchange, const std::string& key,
+               const std::vector<std::string>& extra_keys = {}) {
+    v1::MessageHeader header;
+    header.set_routing_key(key);
+    header.mutable_extra_routing_keys()->Add(extra_keys.begin(), extra_keys.end());
+    RoutingBudget budget;
+    return compiled_.match(*state_.find_exchange("/", exchange), RoutedMessage::of(header), walk_,
+                           budget);
+  }
   std::vector<std::uint64_t> match(const std::string& exchange, const std::string& key,
-                                   const v1::Properties& properties = {}) {
-    std::vector<QueueId> queues{QueueId(999)};
-    by_key_alone_ =
-        compiled_.match(*state_.find_exchange("/", exchange), {key, properties}, queues);
+                                   const std::vector<std::string>& extra_keys = {}) {
+    for (iterations_ = 1; !advance(exchange, key, extra_keys);) ++iterations_;
     std::vector<std::uint64_t> ids;
-    for (const QueueId queue : queues) ids.push_back(queue.value);
+    for (const Destination& to : walk_.destinations()) ids.push_back(to.queue.value);
     return ids;
   }
-  bool by_key_alone() const { return by_key_alone_; }
+  /// These describe the last match().
+  std::vector<std::uint64_t> delayed() const {
+    std::vector<std::uint64_t> ids;
+    for (const Destination& to : walk_.destinations()) {
+      if (to.delayed) ids.push_back(to.queue.value);
+    }
+    return ids;
+  }
+  bool by_key_alone() const { return walk_.by_key_alone(); }
+  int iterations() const { return iterations_; }
+
+  void reload() { state_.reset(state_.snapshot(), state_.index()); }
+  std::size_t cache_bytes() const { return compiled_.cache_bytes(); }
   const CatalogState& state() const { return state_; }
 
  private:
@@ -112,12 +133,11 @@ class Topology : private CatalogState::Listener {
     *entry.add_changes() = change;
     state_.apply(entry);
   }
-  void on_change(const v1::CatalogChange& change) override { compiled_.on_change(change); }
-  void on_reset() override { compiled_.clear(); }
 
   CatalogState state_;
-  CompiledExchanges compiled_{state_};
-  bool by_key_alone_ = true;
+  CompiledExchanges compiled_;
+  RouteWalk walk_;
+  int iterations_ = 0;
 };
 
 TEST(CompiledExchanges, RouteThroughChainedExchanges) {
@@ -229,6 +249,91 @@ TEST(CompiledExchanges, ReportWhetherRoutingDependsOnlyOnTheKey) {
   EXPECT_FALSE(topology.by_key_alone());
   EXPECT_THAT(topology.match("amq.headers", ""), IsEmpty());
   EXPECT_FALSE(topology.by_key_alone());
+}
+
+TEST(CompiledExchanges, ShowAllKeysToEveryExchange) {
+  Topology topology;
+  for (std::uint64_t id = 1; id <= 3; ++id) topology.queue(id);
+  topology.exchange("first", "direct", "rest");
+  topology.exchange("second", "topic");
+  topology.exchange("rest", "fanout");
+  topology.lead("first", "second", "one");
+  topology.bind("second", 1, "two");
+  topology.bind("rest", 2, "");
+  EXPECT_THAT(topology.match("first", "one", {"two", "unbound"}), ElementsAre(1));
+  EXPECT_THAT(topology.match("first", "two", {"unbound"}), ElementsAre(2));
+  EXPECT_THAT(topology.match("", "q3", {"q1", "q3", "none"}), ElementsAre(1, 3));
+}
+
+TEST(CompiledExchanges, ReportTheQueuesThatOnlyADelayedExchangeReaches) {
+  Topology topology;
+  for (std::uint64_t id = 1; id <= 4; ++id) topology.queue(id);
+  topology.exchange("in", "fanout");
+  topology.exchange("later", "x-delayed-message", "rest");
+  for (const char* const name : {"detour", "shared", "rest"}) topology.exchange(name, "fanout");
+  topology.lead("in", "later", "");
+  topology.lead("in", "detour", "");
+  topology.lead("later", "shared", "k");
+  topology.lead("detour", "shared", "");
+  topology.bind("later", 1, "k");
+  topology.bind("later", 2, "k");
+  topology.bind("in", 2, "");
+  topology.bind("shared", 3, "");
+  topology.bind("rest", 4, "");
+  EXPECT_THAT(topology.match("in", "k"), ElementsAre(1, 2, 3));
+  EXPECT_THAT(topology.delayed(), ElementsAre(1));
+  EXPECT_THAT(topology.match("in", "other"), ElementsAre(2, 3, 4));
+  EXPECT_THAT(topology.delayed(), ElementsAre(4));
+}
+
+TEST(CompiledExchanges, CompileALargeExchangeInStepsAndOnlyOnce) {
+  Topology topology;
+  topology.queue(1);
+  topology.queue(2);
+  const std::string tail(250, '.');
+  for (int i = 0; i < 1200; ++i) topology.bind("amq.topic", 1, std::to_string(i) + tail);
+  EXPECT_THAT(topology.match("amq.topic", "0" + tail), ElementsAre(1));
+  EXPECT_GT(topology.iterations(), 1);
+  topology.bind("amq.topic", 2, "#");
+  EXPECT_THAT(topology.match("amq.topic", "1199" + tail), ElementsAre(1, 2));
+  EXPECT_EQ(topology.iterations(), 1);
+}
+
+TEST(CompiledExchanges, ContinueAWalkAfterTheCatalogHasChanged) {
+  Topology topology;
+  topology.queue(1);
+  topology.queue(2);
+  const std::vector<std::string> keys(256, "unbound");
+  constexpr int kLength = 200;
+  for (int i = 0; i <= kLength; ++i) topology.exchange(std::to_string(i), "direct");
+  for (int i = 0; i < kLength; ++i) topology.lead(std::to_string(i), std::to_string(i + 1), "k");
+  topology.bind(std::to_string(kLength), 1, "k");
+  ASSERT_FALSE(topology.advance("0", "k", keys));
+  topology.reload();
+  EXPECT_THAT(topology.match("0", "k", keys), ElementsAre(1));
+
+  ASSERT_FALSE(topology.advance("0", "k", keys));
+  for (int i = 1; i <= kLength; ++i) topology.delete_exchange(std::to_string(i));
+  topology.exchange("unrelated", "fanout");
+  topology.bind("unrelated", 2, "");
+  topology.exchange("1", "direct");
+  EXPECT_THAT(topology.match("0", "k", keys), IsEmpty());
+}
+
+TEST(CompiledExchanges, LimitTheMemoryOfHashRings) {
+  constexpr std::size_t kLimit = 64 << 10;
+  Topology topology(kLimit);
+  topology.queue(1);
+  for (int i = 0; i < 20; ++i) {
+    topology.exchange(std::to_string(i), "x-consistent-hash");
+    topology.bind(std::to_string(i), 1, "100");
+  }
+  for (int i = 0; i < 40; ++i) {
+    EXPECT_THAT(topology.match(std::to_string(i % 20), "k"), ElementsAre(1));
+    EXPECT_LE(topology.cache_bytes(), kLimit);
+  }
+  for (int i = 0; i < 20; ++i) topology.delete_exchange(std::to_string(i));
+  EXPECT_EQ(topology.cache_bytes(), 0u);
 }
 
 // ---- comparison with a naive reference implementation

@@ -113,14 +113,41 @@ TEST_F(Hash, DoesNotDependOnNumbersOrTheOrderOfBindings) {
   }
 }
 
-TEST_F(Hash, WeightMustBeFrom1To1000) {
+TEST_F(Hash, WeightMustBeAPositiveInteger) {
   for (const char* const weight :
-       {"", "0", "01", "-1", "1001", "1.5", " 1", "1 ", "one", "99999999999999999999"}) {
+       {"", "0", "+", "-1", "1.5", " 1", "1 ", "one", "99999999999999999999"}) {
     const Status refused = exchange_.bind({BindingNumber(1), QueueId(1), "q", weight, {}});
     EXPECT_EQ(refused.code(), Code::kPreconditionFailed) << weight;
-    EXPECT_THAT(refused.message(), HasSubstr("between 1 and 1000"));
+    EXPECT_THAT(refused.message(), HasSubstr("between 1 and 4294967295"));
   }
-  bind(1, "1000");
+  for (const char* const weight : {"01", "+1", "1001"}) bind(1, weight);
+}
+
+TEST_F(Hash, HugeWeightsKeepTheirProportionsInASmallRing) {
+  bind(1, "1000000000");
+  bind(2, "3000000000");
+  const auto queues = queues_of_all_keys();
+  EXPECT_NEAR(static_cast<double>(std::ranges::count(queues, 1u)), kKeys / 4.0, kKeys / 40.0);
+  EXPECT_LT(exchange_.cache_bytes(), 7u << 20);
+}
+
+TEST_F(Hash, AnUpdatedRingEqualsARebuiltOne) {
+  const auto add = [&](std::uint64_t number, std::uint64_t queue, const char* weight) {
+    const std::string name = "q" + std::to_string(queue);
+    ASSERT_TRUE(exchange_.bind({BindingNumber(number), QueueId(queue), name, weight, {}}).is_ok());
+    queue_of("k");
+  };
+  add(1, 1, "2");
+  add(2, 2, "3");
+  add(3, 1, "9");
+  add(4, 3, "1");
+  add(5, 2, "3");
+  exchange_.unbind(BindingNumber(3));
+  exchange_.unbind(BindingNumber(2));
+  const auto updated = queues_of_all_keys();
+  exchange_.drop_cache();
+  EXPECT_EQ(exchange_.cache_bytes(), 0u);
+  EXPECT_EQ(queues_of_all_keys(), updated);
 }
 
 std::uint64_t target(HashExchange& exchange, const v1::Properties& properties) {

@@ -83,6 +83,21 @@ TEST_F(Headers, ComparesTypeAndValue) {
   EXPECT_THAT(match({{"deep", table}}), ElementsAre(2));
 }
 
+TEST_F(Headers, TreatsTheSameTypesAsEqualAsRabbitMq) {
+  v1::FieldValue bytes;
+  bytes.set_bytes_value("pdf");
+  v1::FieldValue time;
+  time.set_timestamp_ms(3000);
+  bind(1, 1, {{"k", text("pdf")}});
+  bind(2, 2, {{"k", bytes}});
+  bind(3, 3, {{"k", time}});
+  bind(4, 4, {{"k", number(3000)}});
+  EXPECT_THAT(match({{"k", bytes}}), ElementsAre(1, 2));
+  EXPECT_THAT(match({{"k", text("pdf")}}), ElementsAre(1, 2));
+  EXPECT_THAT(match({{"k", number(3)}}), ElementsAre(3));
+  EXPECT_THAT(match({{"k", time}}), ElementsAre(3, 4));
+}
+
 TEST_F(Headers, VoidValueTestsPresence) {
   bind(1, 1, {{"traced", v1::FieldValue()}});
   EXPECT_THAT(match({{"traced", number(0)}}), ElementsAre(1));

@@ -105,7 +105,7 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     header.set_exchange(exchange);
     header.set_routing_key(key);
     std::vector<DeadLetterTarget> targets;
-    EXPECT_EQ(links_->route("/", header, targets), catalog_.index());
+    EXPECT_EQ(links_->route("/", QueueId{1}, header, targets), catalog_.index());
     return targets;
   }
 

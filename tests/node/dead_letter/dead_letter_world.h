@@ -307,8 +307,8 @@ class DeadLetterWorld {
      public:
       Transport(DeadLetterWorld& world, Node& node) : world_(world), node_(node) {}
 
-      CatalogIndex route(std::string_view, const v1::MessageHeader& header,
-                         std::vector<DeadLetterTarget>& targets) override {
+      std::optional<CatalogIndex> route(std::string_view, QueueId, const v1::MessageHeader& header,
+                                        std::vector<DeadLetterTarget>& targets) override {
         targets.clear();
         for (const std::uint64_t id : world_.routes_[header.exchange()]) {
           const auto found = world_.definitions_.find(id);
@@ -316,7 +316,7 @@ class DeadLetterWorld {
           const auto shard = static_cast<std::uint16_t>(found->second.shard());
           targets.push_back({QueueId{id}, ShardId{shard}, found->second.name()});
         }
-        return {};
+        return CatalogIndex();
       }
       bool reachable(ShardId shard) override { return world_.wire(node_, shard.value).up; }
       void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,

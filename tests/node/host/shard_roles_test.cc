@@ -17,10 +17,10 @@ class ShardRolesTest : public testing::Test {
 
   /// Records dead letters without confirming them.
   struct Outbox final : DeadLetterTransport {
-    CatalogIndex route(std::string_view, const v1::MessageHeader&,
-                       std::vector<DeadLetterTarget>& targets) override {
+    std::optional<CatalogIndex> route(std::string_view, QueueId, const v1::MessageHeader&,
+                                      std::vector<DeadLetterTarget>& targets) override {
       targets = {{QueueId{99}, ShardId{0}, "target"}};
-      return {};
+      return CatalogIndex();
     }
     bool reachable(ShardId) override { return true; }
     void publish(v1::ShardPublish batch, std::vector<SharedBytes>, CatalogIndex) override {

@@ -54,8 +54,13 @@ class CatalogViewTest : public ::testing::Test {
     binding.set_routing_key(key);
     apply(entry);
   }
+  std::shared_ptr<const Route> find_route(const std::string& exchange, const std::string& key) {
+    RouteWalk walk;
+    RoutingBudget budget;
+    return view.route("/", exchange, {key, v1::Properties::default_instance()}, walk, budget);
+  }
   std::string route(const std::string& exchange, const std::string& key) {
-    const auto found = view.route("/", exchange, {key, v1::Properties::default_instance()});
+    const auto found = find_route(exchange, key);
     if (!found->status) return std::string(code_name(found->status.code()));
     std::string text;
     for (const Route::Target& target : found->targets) {
@@ -117,12 +122,10 @@ TEST_F(CatalogViewTest, TracksTheCatalogIndexThatEachQueueRequires) {
   queue(2, "b", 0);
   bind(1, "amq.fanout", "a", "");
   EXPECT_EQ(view.required_index_for(QueueId(1)), CatalogIndex(2));
-  EXPECT_EQ(view.route("/", "", {"b", v1::Properties::default_instance()})->required_index,
-            CatalogIndex(3));
+  EXPECT_EQ(find_route("", "b")->required_index, CatalogIndex(3));
   // required_index is the catalog version that a node needs before it accepts the publish. A newer
   // binding does not raise it, because the node does not need the binding.
-  EXPECT_EQ(view.route("/", "amq.fanout", {"", v1::Properties::default_instance()})->required_index,
-            CatalogIndex(2));
+  EXPECT_EQ(find_route("amq.fanout", "")->required_index, CatalogIndex(2));
 }
 
 TEST_F(CatalogViewTest, ASnapshotReplacesAllState) {
@@ -239,9 +242,7 @@ TEST_F(CatalogViewTest, BoundsTheTargetsInTheRouteCache) {
     queue(id, std::to_string(id), 0);
     bind(id, "amq.topic", std::to_string(id), id == 1 ? "odd.#" : "#");
   }
-  const auto look_up = [&](const std::string& key) {
-    return view.route("/", "amq.topic", {key, v1::Properties::default_instance()});
-  };
+  const auto look_up = [&](const std::string& key) { return find_route("amq.topic", key); };
   const std::weak_ptr<const Route> first = look_up("first");
   EXPECT_EQ(look_up("second"), first.lock());
   for (int i = 0; i < 6000; ++i) look_up((i % 2 == 1 ? "odd." : "even.") + std::to_string(i));
