@@ -225,6 +225,9 @@ QueueDescription from_wire(const v1::QueueDescription& wire) {
   queue.delayed = wire.delayed();
   queue.traffic = traffic_of(wire.traffic());
   queue.head_age = std::chrono::milliseconds(wire.head_age_ms());
+  for (const v1::DiscardCount& count : wire.discards()) {
+    queue.discards.push_back({count.reason(), count.dropped(), count.dead_lettered()});
+  }
   return queue;
 }
 

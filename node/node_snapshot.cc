@@ -99,14 +99,14 @@ void NodeSnapshot::write_messages(metrics::Report& report) const {
       .add(activity.traffic.total(Flow::kDelivered));
   report.counter("segue_node_acked_messages_total", "Acknowledged deliveries.")
       .add(activity.traffic.total(Flow::kAcked));
+  std::uint64_t dead_lettered = 0;
+  report.counter("segue_node_discarded_messages_total", "Messages dropped and not dead-lettered.");
+  activity.discards.each([&](const char* reason, const DiscardCounts::Count& count) {
+    report.add(count.dropped, {{"reason", reason}});
+    dead_lettered += count.dead_lettered;
+  });
   report.counter("segue_node_dead_lettered_messages_total", "Messages that became dead letters.")
-      .add(activity.dead_lettered);
-  report.counter("segue_node_discarded_messages_total", "Messages removed and not dead-lettered.")
-      .add(activity.discarded.rejected, {{"reason", "rejected"}})
-      .add(activity.discarded.expired, {{"reason", "expired"}})
-      .add(activity.discarded.maxlen, {{"reason", "maxlen"}})
-      .add(activity.discarded.delivery_limit, {{"reason", "delivery_limit"}})
-      .add(activity.discarded.unroutable_dead_letter, {{"reason", "unroutable_dead_letter"}});
+      .add(dead_lettered);
   report.gauge("segue_node_messages", "Messages in all queues.")
       .add(all_.ready, {{"state", "ready"}})
       .add(all_.unacked, {{"state", "unacked"}})
@@ -201,12 +201,27 @@ void NodeSnapshot::write_queues(metrics::Report& report) const {
                  {{"vhost", std::string(key.first)}, {"queue", std::string(key.second)}});
     }
   };
+  // Most queues never discard a message, so a series starts with its first message.
+  const auto add_discards = [&](std::uint64_t DiscardCounts::Count::*field) {
+    for (const auto& queue : by_name) {
+      queue.second->discards.each([&](const char* reason, const DiscardCounts::Count& count) {
+        if (count.*field == 0) return;
+        report.add(count.*field, {{"vhost", std::string(queue.first.first)},
+                                  {"queue", std::string(queue.first.second)},
+                                  {"reason", reason}});
+      });
+    }
+  };
   report.counter("segue_queue_published_messages_total", "Messages added to the queue.");
   add_each(&QueueStatistics::published);
   report.counter("segue_queue_delivered_messages_total", "Deliveries, including redeliveries.");
   add_each(&QueueStatistics::delivered);
   report.counter("segue_queue_acked_messages_total", "Acknowledged deliveries.");
   add_each(&QueueStatistics::acked);
+  report.counter("segue_queue_discarded_messages_total", "Messages dropped and not dead-lettered.");
+  add_discards(&DiscardCounts::Count::dropped);
+  report.counter("segue_queue_dead_lettered_messages_total", "Messages that became dead letters.");
+  add_discards(&DiscardCounts::Count::dead_lettered);
   report.gauge("segue_queue_ready_messages", "Messages that wait for a consumer.");
   add_each(&QueueStatistics::ready);
   report.gauge("segue_queue_unacked_messages", "Messages that are delivered and not yet settled.");

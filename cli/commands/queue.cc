@@ -61,8 +61,25 @@ void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
     }
     json.end_array();
     json.field("delayed", queue.delayed);
+    json.key("discards").begin_object();
+    for (const client::DiscardCount& count : queue.discards) {
+      json.key(count.reason).begin_object().field("dropped", count.dropped);
+      json.field("dead_lettered", count.dead_lettered).end_object();
+    }
+    json.end_object();
   }
   json.end_object();
+}
+
+/// Formats one kind of discard like "3 expired, 1 rejected".
+std::string discards_of(const client::QueueDescription& queue,
+                        std::uint64_t client::DiscardCount::*field) {
+  std::string text;
+  for (const client::DiscardCount& count : queue.discards) {
+    if (count.*field == 0) continue;
+    text += fmt::format("{}{} {}", text.empty() ? "" : ", ", grouped(count.*field), count.reason);
+  }
+  return text.empty() ? "0" : text;
 }
 
 std::string kind_of(const client::QueueDescription& queue) {
@@ -293,10 +310,8 @@ class QueueShow final : public SessionCommand {
       table.add({"enqueued", grouped(queue->enqueued_total)});
       table.add({"delivered", grouped(queue->delivered_total)});
       table.add({"settled", grouped(queue->settled_total)});
-      table.add({"expired", grouped(queue->expired_total)});
-      table.add({"dropped", grouped(queue->dropped_total)});
-      table.add({"dead letters dropped", grouped(queue->dead_letter_dropped)});
-      table.add({"deduplicated", grouped(queue->deduplicated_total)});
+      table.add({"dropped", discards_of(*queue, &client::DiscardCount::dropped)});
+      table.add({"dead-lettered", discards_of(*queue, &client::DiscardCount::dead_lettered)});
       table.add({"in the dedupe window", grouped(queue->dedupe_entries)});
       table.add({"assigned groups", grouped(queue->groups)});
     } else {

@@ -11,6 +11,7 @@ namespace {
 // Field numbers in segue.v1.MessageHeader and segue.v1.Properties.
 constexpr std::uint32_t kPropertiesField = 4;
 constexpr std::uint32_t kPriorityField = 5;
+constexpr std::uint32_t kExtraKeysField = 5;
 constexpr std::uint32_t kExpirationField = 8;
 constexpr std::uint32_t kDelayField = 14;
 constexpr std::uint32_t kDeliverAtField = 15;
@@ -44,10 +45,11 @@ MessageTimes find_times(std::string_view header) {
     if (number == kDelayField) delay = static_cast<std::int64_t>(value);
     if (number == kDeliverAtField) deliver_at = static_cast<std::int64_t>(value);
   };
+  MessageTimes times;
   const auto in_header = [&](std::uint64_t number, std::string_view value) {
     if (number == kPropertiesField) for_each_field(value, in_properties, number_in_properties);
+    if (number == kExtraKeysField) times.has_extra_keys = true;
   };
-  MessageTimes times;
   if (!for_each_field(header, in_header)) return times;
   times.priority = priority;
   times.expiration = parse_expiration(expiration).value_or(kNoExpiration);

@@ -31,6 +31,8 @@ struct MessageTimes {
   std::int64_t delay_ms = 0;
   std::int64_t deliver_at_ms = 0;
   std::uint32_t priority = 0;
+  /// True if the header has extra_routing_keys. Noting it here saves a second scan of each header.
+  bool has_extra_keys = false;
 
   /// Returns the earliest delivery time for a message that arrived at `arrived_ms`.
   std::int64_t due(std::int64_t arrived_ms) const {

@@ -21,6 +21,20 @@ Status bad(std::string text) {
   return Status(Code::kFrameError, "message batch: " + std::move(text));
 }
 
+std::string without_extra_keys(std::string_view header) {
+  std::string rest;
+  for_each_field(
+      header,
+      [&](std::uint64_t field, std::string_view bytes) {
+        if (field == v1::MessageHeader::kExtraRoutingKeysFieldNumber) return;
+        wire::append_bytes(rest, static_cast<int>(field), bytes);
+      },
+      [&](std::uint64_t field, std::uint64_t value) {
+        wire::append_number(rest, static_cast<int>(field), value);
+      });
+  return rest;
+}
+
 }  // namespace
 
 Result<MessageBatchPtr> MessageBatch::parse(SharedBytes batch, SharedBytes bodies) {
@@ -96,6 +110,7 @@ void MessageBatch::find_message_times() {
   for (std::size_t i = 0; i < headers_.size(); ++i) {
     const MessageTimes times = find_times(headers_[i]);
     highest_priority_ = std::max(highest_priority_, times.priority);
+    any_extra_keys_ = any_extra_keys_ || times.has_extra_keys;
     if (times.delay_ms > 0 || times.deliver_at_ms > 0) {
       if (delays_.empty()) delays_.resize(headers_.size());
       delays_[i] = times;
@@ -130,9 +145,12 @@ void MessageBatchBuilder::add(const MessageBatchPtr& batch, std::uint32_t first,
     known_batch_owner_ = batch;
     known_numbers_.assign(batch->distinct_headers().size(), kUnknown);
   }
+  const bool hides_keys = reader_ == Reader::kConsumer && batch->any_extra_keys();
   for (std::uint32_t i = first; i < first + count; ++i) {
     std::uint32_t& number = known_numbers_[batch->header_number(i)];
-    if (number == kUnknown) number = intern(batch->header(i));
+    if (number == kUnknown) {
+      number = hides_keys ? intern(without_extra_keys(batch->header(i))) : intern(batch->header(i));
+    }
     header_index_.push_back(number);
     sizes_.push_back(batch->body_size(i));
   }

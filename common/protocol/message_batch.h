@@ -54,6 +54,8 @@ class MessageBatch {
   std::uint32_t highest_priority() const { return highest_priority_; }
   /// Returns true if any message requests delayed delivery.
   bool any_delayed() const { return !delays_.empty(); }
+  /// Returns true if any header has extra_routing_keys.
+  bool any_extra_keys() const { return any_extra_keys_; }
   /// Returns the message's earliest delivery time in Unix milliseconds, given its arrival time.
   std::int64_t due(std::uint32_t message, std::int64_t arrived_ms) const {
     return delays_.empty() ? arrived_ms : delays_[header_number(message)].due(arrived_ms);
@@ -82,6 +84,7 @@ class MessageBatch {
   std::uint32_t highest_priority_ = 0;
   // The delivery delay specified by each entry of headers_. Empty if no message is delayed.
   std::vector<MessageTimes> delays_;
+  bool any_extra_keys_ = false;
 };
 
 using MessageBatchPtr = std::shared_ptr<const MessageBatch>;
@@ -119,6 +122,12 @@ struct MessageRun {
 /// one copy. Reusable after take(). Not thread-safe.
 class MessageBatchBuilder {
  public:
+  /// A batch for consumers omits the extra_routing_keys, which would reveal BCC recipients.
+  enum class Reader : std::uint8_t { kBroker, kConsumer };
+
+  MessageBatchBuilder() = default;
+  explicit MessageBatchBuilder(Reader reader) : reader_(reader) {}
+
   /// Appends messages [first, first + count) of `batch`.
   void add(const MessageBatchPtr& batch, std::uint32_t first, std::uint32_t count);
   /// Appends one message. Copies `header` and shares `body`.
@@ -141,6 +150,7 @@ class MessageBatchBuilder {
   std::uint32_t intern(std::string_view header);
   void add_body(SharedBytes body);
 
+  Reader reader_ = Reader::kBroker;
   std::string headers_;  // the serialized `headers` field
   std::uint32_t header_count_ = 0;
   std::size_t last_header_bytes_ = 0;  // the last header is at the end of headers_

@@ -10,6 +10,7 @@ namespace {
 
 // Field numbers in MessageHeader, Properties and FieldValue.
 constexpr std::uint64_t kMessagePropertiesField = 4;
+constexpr std::uint64_t kRepublishedField = 6;
 constexpr std::uint64_t kHeadersField = 3;
 constexpr std::uint64_t kGroupIdField = 16;
 constexpr std::uint64_t kIntegerValue = 2;
@@ -54,13 +55,18 @@ std::string_view find_deduplication_id(std::string_view header) {
     });
     if (name == kDeduplicationHeader) id = id_in(value);
   };
-  const bool valid = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
+  const auto scan_properties = [&](std::uint64_t number, std::string_view bytes) {
     if (number != kMessagePropertiesField) return;
     for_each_field(bytes, [&](std::uint64_t field, std::string_view value) {
       if (field == kHeadersField) scan_entry(value);
     });
-  });
-  return valid ? id : std::string_view();
+  };
+  bool republished = false;
+  const auto scan_flag = [&](std::uint64_t number, std::uint64_t value) {
+    if (number == kRepublishedField) republished = value != 0;
+  };
+  const bool valid = for_each_field(header, scan_properties, scan_flag);
+  return valid && !republished ? id : std::string_view();
 }
 
 }  // namespace segue

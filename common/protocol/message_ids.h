@@ -14,7 +14,8 @@ inline constexpr std::string_view kDeduplicationHeader = "x-deduplication-id";
 std::string_view find_group_id(std::string_view header);
 
 /// Returns the string or bytes value of kDeduplicationHeader, or the encoded FieldValue of an
-/// integer.
+/// integer. A republished dead letter has no id, because a queue would take the retry for a
+/// duplicate of the original.
 std::string_view find_deduplication_id(std::string_view header);
 
 }  // namespace segue

@@ -17,9 +17,7 @@ struct RedrivePlan {
   bool back_to_first = false;
   /// The key for `to_exchange`. Defaults to the original key from x-death, or else the current key.
   std::optional<std::string> routing_key;
-  /// If true, keeps the dead-letter headers, such as x-death. This is risky when a message returns
-  /// to its original queue. The broker could mistake its next dead-lettering for a cycle and drop
-  /// it.
+  /// If true, keeps the dead-letter headers, such as x-death, until the next death replaces them.
   bool keep_headers = false;
 };
 

@@ -1,7 +1,6 @@
 #include "node/dead_letter/dead_letter_forwarder.h"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "node/dead_letter/dead_letter_header.h"
@@ -11,28 +10,31 @@ namespace segue::node {
 
 namespace {
 
-/// Max bytes in flight per source queue. A larger message is sent on its own.
-constexpr std::uint64_t kStreamBytes = 2 << 20;
-constexpr std::uint64_t kDeadLettersPerIteration = 8192;
-/// A node limits the total bytes of its unconfirmed dead letters. That limit scales with the node's
-/// memory, between these two values.
-constexpr std::uint64_t kMinDeadLetterBytes = 1 << 20;
-constexpr std::uint64_t kMaxDeadLetterBytes = 16 << 20;
+using HoldCause = DeadLetterHolds::Cause;
+
+/// The cost of each kind of work, in the units of RoutingBudget.
+constexpr std::uint64_t kTurnWork = 500;
+constexpr std::uint64_t kLetterWork = 50;
+constexpr std::uint64_t kDeathWork = 500;
+constexpr std::uint64_t kLoadWork = 50'000;
+constexpr std::uint64_t kTargetCheckWork = 20;
+/// A letter with more targets is sent in several steps.
+constexpr std::uint64_t kCopiesPerStep = 512;
+
 constexpr std::size_t kLoadBytes = 512 << 10;
 constexpr std::size_t kSmallLoadBytes = 32 << 10;
-/// The bytes added to each dead letter's header and body size when applying byte limits.
-constexpr std::uint64_t kMessageBytes = 64;
+constexpr std::uint32_t kMaxReadsPerTenant = 4;
+/// If a virtual host has more streams, they do not keep their disk reads between turns.
+constexpr std::uint32_t kMaxCachingStreams = 8;
 
-constexpr Duration kMinForwardBackoff = std::chrono::milliseconds(50);
-constexpr Duration kMaxForwardBackoff = std::chrono::seconds(1);
+/// The streams share this many holds, but each may have the minimum. Beyond that, a full queue
+/// holds up the stream's letters for its entire shard.
+constexpr std::size_t kMaxHolds = 65'536;
+constexpr std::size_t kMinHoldsPerStream = 64;
+
 /// How long to wait before dropping an unroutable dead letter. A client may have just created a
 /// binding that this node has not learned about yet.
 constexpr std::int64_t kUnroutableGraceMs = 1000;
-constexpr Duration kUnroutableGrace = std::chrono::milliseconds(kUnroutableGraceMs);
-
-/// The producer session number (like a Kafka producer epoch) used for all dead letters. A restarted
-/// node resends the same messages in the same order, so its earlier publishes need no fencing.
-constexpr std::uint64_t kSession = 1;
 
 /// Returns the prefix of the producer id that `queue` uses to publish dead letters. The caller
 /// appends the target queue's id, so that each target detects duplicates separately.
@@ -47,375 +49,390 @@ std::string producer_of(const Queue& queue, std::uint64_t transient_id) {
 DeadLetterForwarder::DeadLetterForwarder(const Options& options, DamageDetector& damage,
                                          QueueTable& queues, ShardTable& shards,
                                          MemoryBudget& memory, const LoopTime& clock, Logger& log)
-    : options_(options),
-      damage_(damage),
+    : damage_(damage),
       queues_(queues),
       shards_(shards),
       memory_(memory),
       clock_(clock),
-      log_(log) {}
+      log_(log),
+      sender_(options.batch_bytes, budget_, memory, clock, log) {}
 
 DeadLetterForwarder::~DeadLetterForwarder() = default;
 
-// ---- Scheduling
-
-DeadLetterStream& DeadLetterForwarder::stream_of(const Lane& lane) {
-  auto& stream = streams_[lane.queue.id()];
-  if (!stream) stream = std::make_unique<DeadLetterStream>();
-  return *stream;
+void DeadLetterForwarder::start(DeadLetterTransport& transport) {
+  transport_ = &transport;
+  sender_.start(transport);
 }
 
-void DeadLetterForwarder::wake(QueueId queue, DeadLetterStream& stream) {
-  if (std::exchange(stream.queued, true)) return;
-  queued_.push_back(queue);
+// ---- Scheduling
+
+const DeadLetterForwarder::StreamPtr& DeadLetterForwarder::stream_of(const Lane& lane) {
+  StreamPtr& stream = streams_[lane.queue.id()];
+  if (stream) return stream;
+  const auto& to = lane.queue_settings().dead_letters;
+  TenantPtr& tenant = tenants_[to != nullptr ? to->vhost : std::string()];
+  if (!tenant) tenant = std::make_shared<DeadLetterTenant>();
+  ++tenant->streams;
+  stream = std::make_shared<DeadLetterStream>();
+  stream->lane = lane.queue.id();
+  stream->tenant = tenant;
+  return stream;
 }
 
 void DeadLetterForwarder::restart(QueueId id) {
-  if (const auto stream = streams_.find(id); stream != streams_.end()) stream->second->restart();
+  const auto stream = streams_.find(id);
+  if (stream == streams_.end()) return;
+  stream->second->closed = true;
+  --stream->second->tenant->streams;
+  streams_.erase(stream);
 }
 
-void DeadLetterForwarder::wake_all() {
-  for (const auto& [queue, stream] : streams_) wake(queue, *stream);
+void DeadLetterForwarder::wake(const StreamPtr& stream) {
+  if (!std::exchange(stream->in_line, true)) stream->tenant->line.push_back(stream);
+  wake(stream->tenant);
+}
+
+void DeadLetterForwarder::wake(const TenantPtr& tenant) {
+  if (tenant->in_line || tenant->line.empty() || !may_run(*tenant)) return;
+  tenant->in_line = true;
+  line_.push_back(tenant);
+}
+
+bool DeadLetterForwarder::may_run(const DeadLetterTenant& tenant) const {
+  return tenant.reads < kMaxReadsPerTenant && sender_.has_room(tenant);
+}
+
+bool DeadLetterForwarder::has_retries(DeadLetterStream& stream) {
+  return stream.holds.review(clock_.now, [&](ShardId shard) { return sender_.available(shard); });
 }
 
 void DeadLetterForwarder::on_tick() {
+  sender_.find_overdue();
   for (auto at = streams_.begin(); at != streams_.end();) {
-    DeadLetterStream& stream = *at->second;
-    const Lane* lane = queues_.find(at->first);
-    const bool idle = lane == nullptr || (lane->queue.dead().empty() && !stream.has_in_flight());
-    if (idle && !stream.queued && !stream.loading() && stream.batches() == 0) {
-      at = streams_.erase(at);
-      continue;
+    const StreamPtr stream = (at++)->second;
+    const Lane* lane = queues_.find(stream->lane);
+    if (lane == nullptr || (lane->queue.dead().empty() && stream->unanswered.empty())) {
+      restart(stream->lane);
+    } else if (has_retries(*stream) || lane->queue.dead().from_number(stream->next)) {
+      wake(stream);
     }
-    const bool blocked =
-        stream.blocked_on && clock_.now < stream.recheck_at && !available(*stream.blocked_on);
-    if (!idle && !blocked) wake(at->first, stream);
-    ++at;
   }
+  std::erase_if(tenants_, [](const auto& tenant) {
+    return tenant.second->streams == 0 && tenant.second->bytes == 0;
+  });
 }
 
 void DeadLetterForwarder::on_reachable() {
-  wake_all();
+  for (const auto& [id, stream] : streams_) {
+    if (has_retries(*stream)) wake(stream);
+  }
 }
 
 void DeadLetterForwarder::end_iteration() {
-  if (transport_ == nullptr) return;
-  for (Lane* lane : queues_.dead().take_all()) {
-    wake(lane->queue.id(), stream_of(*lane));
+  if (!has_pending_work()) return;
+  for (Lane* lane : queues_.dead().take_all()) wake(stream_of(*lane));
+  budget_.refill();
+  while (!line_.empty() && !budget_.exhausted()) {
+    const TenantPtr tenant = std::move(line_.front());
+    line_.pop_front();
+    // The tenant stays marked, so that it is listed at most once and only after its turn.
+    if (may_run(*tenant)) take_turn(*tenant);
+    tenant->in_line = false;
+    wake(tenant);
   }
-  send_budget_ = kDeadLettersPerIteration;
-  for (const QueueId id : std::exchange(queued_, {})) {
-    const auto stream = streams_.find(id);
-    if (stream == streams_.end()) continue;
-    stream->second->queued = false;
-    if (Lane* lane = queues_.find(id)) pump(*lane, *stream->second);
+}
+
+void DeadLetterForwarder::take_turn(DeadLetterTenant& tenant) {
+  budget_.spend(kTurnWork);
+  const auto suspended = std::exchange(tenant.suspended, std::nullopt);
+  const StreamPtr stream = (suspended ? suspended->stream : tenant.line.front()).lock();
+  if (!suspended) {
+    tenant.line.pop_front();
+    if (stream) stream->in_line = false;
   }
+  Lane* const lane = stream && !stream->closed ? queues_.find(stream->lane) : nullptr;
+  if (lane == nullptr || lane->queue.dead().empty()) return;
+  stream->settled_below = lane->queue.dead().from_number(0)->first_number;
+  stream->done.remove_below(stream->settled_below);
+  stream->producer_prefix = producer_of(lane->queue, shards_.of(*lane).transient_id);
+  // The scans alternate, because the first may use up the budget or the virtual host's room.
+  const bool first = suspended ? suspended->is_retry : !stream->retry_went_first;
+  stream->retry_went_first = first;
+  bool more = false;
+  for (const bool is_retry : {first, !first}) {
+    DeadLetterScan& scan = is_retry ? stream->retry : stream->head;
+    const std::uint64_t resumed = suspended && is_retry == first ? suspended->number : 0;
+    more |= advance({*lane, stream, scan, is_retry, resumed});
+    sender_.flush();
+    if (tenant.streams > kMaxCachingStreams && !tenant.suspended) scan.reader.forget_loaded();
+    if (budget_.exhausted()) break;
+  }
+  rewritten_ = {};
+  if (more || budget_.exhausted()) wake(stream);
 }
 
 // ---- Sending
 
-std::uint64_t DeadLetterForwarder::max_in_flight_bytes() const {
-  return std::clamp(memory_.available() / 16, kMinDeadLetterBytes, kMaxDeadLetterBytes);
-}
-
-bool DeadLetterForwarder::has_room(const DeadLetterStream& stream) const {
-  std::uint64_t unsent = 0;
-  for (const auto& [target, part] : parts_) unsent += part.bytes;
-  return send_budget_ > 0 && stream.bytes() + unsent < kStreamBytes &&
-         bytes_ + unsent < max_in_flight_bytes();
-}
-
-void DeadLetterForwarder::pump(Lane& lane, DeadLetterStream& stream) {
-  if (clock_.now < stream.paused_until) return;
-  if (stream.blocked_on && !available(*stream.blocked_on) && clock_.now < stream.recheck_at) return;
-  stream.blocked_on.reset();
-  rewritten_ = {};
-  Queue& queue = lane.queue;
-  while (!stream.loading() && has_room(stream)) {
-    const auto range = stream.next(queue.dead());
-    if (!range) break;
+bool DeadLetterForwarder::advance(const Turn& turn) {
+  DeadLetterScan& scan = turn.scan;
+  DeadLetterStream& stream = *turn.stream;
+  while (!scan.reader.loading() && scan.bytes < scan.window) {
+    const auto range = next_letters(turn);
+    if (!range) {
+      scan.reader.forget_loaded();
+      return false;
+    }
+    if (!sender_.has_room(*stream.tenant)) return true;
     MessageRun run;
-    const DeadLetterStream::Found found = stream.find(queue, range->sequences, &run);
-    if (found == DeadLetterStream::Found::kLoading) {
-      load(queue, stream, *range);
-      break;
+    const auto found = scan.reader.find(turn.lane.queue, range->sequences, &run);
+    if (found == DeadLetterReader::Found::kLoading) {
+      load(turn, *range);
+      return false;
     }
-    if (found == DeadLetterStream::Found::kMissing) {
-      discard_unreadable(lane, stream, *range);
-    } else if (send_run(lane, stream, *range, run) == ForwardResult::kBlocked) {
-      break;
-    }
-  }
-  send_parts(lane, stream);
-  rewritten_ = {};
-  if (send_budget_ == 0) wake(queue.id(), stream);
-}
-
-DeadLetterForwarder::ForwardResult DeadLetterForwarder::send_run(Lane& lane,
-                                                                 DeadLetterStream& stream,
-                                                                 const DeadLetters::Range& range,
-                                                                 const MessageRun& run) {
-  for (std::uint32_t i = 0; i < run.count && has_room(stream); ++i) {
-    const std::uint64_t number = range.first_number + i;
-    const Sequence sequence = run.first.next(i);
-    if (i > 0) {
-      // Stop if this message falls outside the send window, which limits the messages in flight.
-      const auto next = stream.next(lane.queue.dead());
-      if (!next || next->first_number != number) return ForwardResult::kProgress;
-    }
-    if (!rewrite(lane, range, run, run.begin + i)) {
-      wake(lane.queue.id(), stream);
-      return ForwardResult::kBlocked;
-    }
-    --send_budget_;
-    if (rewritten_.targets.empty()) {
-      if (drop(lane, stream, number, sequence, range.time_ms) == ForwardResult::kBlocked) {
-        return ForwardResult::kBlocked;
+    budget_.spend(kLetterWork);
+    if (found == DeadLetterReader::Found::kMissing) discard_unreadable(turn, *range);
+    if (found == DeadLetterReader::Found::kMissing || forward(turn, *range, run)) {
+      scan.attempt.reset();
+      if (turn.is_retry) {
+        stream.holds.pass(range->first_number);
+      } else {
+        stream.next = range->first_number + 1;
       }
-      continue;
     }
-    if (!targets_available(stream)) return ForwardResult::kBlocked;
-    stream.sent(number, sequence, static_cast<std::uint32_t>(rewritten_.targets.size()));
-    add_to_parts(lane, stream, run, run.begin + i, number);
+    if (budget_.exhausted()) return true;
   }
-  return ForwardResult::kProgress;
+  return false;
 }
 
-bool DeadLetterForwarder::targets_available(DeadLetterStream& stream) {
-  for (const DeadLetterTarget& target : rewritten_.targets) {
-    if (available(target.shard)) continue;
-    stream.blocked_on = target.shard;
-    stream.recheck_at = clock_.now + kMaxForwardBackoff;
-    stream.forget_loaded();
-    return false;
+std::optional<DeadLetters::Range> DeadLetterForwarder::next_letters(const Turn& turn) {
+  DeadLetterStream& stream = *turn.stream;
+  const DeadLetters& dead = turn.lane.queue.dead();
+  if (const auto& attempt = turn.scan.attempt) {
+    auto range = stream.find_from(dead, attempt->number);
+    if (range && range->first_number == attempt->number) return range;
+    turn.scan.attempt.reset();  // the other scan has finished the letter
   }
+  if (!turn.is_retry) return stream.find_from(dead, stream.next);
+  const std::uint64_t end = stream.head.attempt ? stream.head.attempt->number + 1 : stream.next;
+  while (true) {
+    const std::uint64_t before = stream.holds.cursor();
+    if (!stream.holds.prepare_retry(budget_)) return std::nullopt;
+    // The numbers within a batch must ascend.
+    if (stream.holds.cursor() < before) sender_.flush();
+    auto range = stream.find_from(dead, stream.holds.cursor());
+    if (range && range->first_number < end) return range;
+    stream.holds.release();
+  }
+}
+
+bool DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& range,
+                                  const MessageRun& run) {
+  if (!rewrite(turn, range, run)) return false;
+  const std::vector<DeadLetterTarget>& targets = rewritten_.targets;
+  if (targets.empty()) {
+    drop_unroutable(turn, range);
+    return true;
+  }
+  DeadLetterScan& scan = turn.scan;
+  if (!scan.attempt) {
+    scan.attempt = std::make_shared<DeadLetterAttempt>();
+    scan.attempt->number = range.first_number;
+    scan.attempt->sequence = run.first;
+    scan.attempt->forms_cycle = rewritten_.forms_cycle;
+    scan.next_target = QueueId{0};
+  }
+  const SharedBytes body = run.batch->body_run(run.begin, 1);
+  std::uint64_t copies = 0;
+  auto target = std::ranges::lower_bound(targets, scan.next_target, {}, &DeadLetterTarget::queue);
+  for (; target != targets.end(); ++target) {
+    if (copies == kCopiesPerStep || scan.bytes >= scan.window ||
+        !sender_.has_room(*turn.stream->tenant)) {
+      scan.next_target = target->queue;
+      return false;
+    }
+    budget_.spend(kTargetCheckWork);
+    if (may_send(turn, *target, range.first_number)) {
+      const bool delayed = target->delayed && !rewritten_.delayed_header.empty();
+      sender_.add(turn.stream, scan, *target,
+                  delayed ? rewritten_.delayed_header : rewritten_.header, body,
+                  rewritten_.min_catalog_index);
+      ++copies;
+    } else {
+      scan.attempt->complete = false;
+    }
+  }
+  end_part(turn.lane, *turn.stream, *scan.attempt);
   return true;
 }
 
-bool DeadLetterForwarder::rewrite(const Lane& lane, const DeadLetters::Range& range,
-                                  const MessageRun& run, std::uint32_t position) {
-  const std::uint32_t number = run.batch->header_number(position);
+bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& range,
+                                  const MessageRun& run) {
+  const std::uint32_t number = run.batch->header_number(run.begin);
   if (rewritten_.batch == run.batch && rewritten_.header_number == number &&
       rewritten_.reason == range.reason && rewritten_.time_ms == range.time_ms) {
     return true;
   }
-  const auto& to = lane.queue_settings().dead_letters;
-  if (to != nullptr && !transport_->may_route(to->vhost, lane.queue.id())) return false;
-  rewritten_ = {run.batch, number, range.reason, range.time_ms, false, {}, {}, {}};
+  rewritten_ = {run.batch, number, range.reason, range.time_ms};
+  const Lane& lane = turn.lane;
   v1::MessageHeader header;
-  const std::string_view bytes = run.batch->header(position);
-  rewritten_.readable = header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
-  if (!rewritten_.readable || to == nullptr) return true;
-  add_death({lane.queue_name(), range.reason, range.time_ms}, header);
+  const std::string_view bytes = run.batch->header(run.begin);
+  const auto& to = lane.queue_settings().dead_letters;
+  if (to == nullptr || !header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return true;
+  }
+  add_death({lane.queue_name(), queue_of_lane(lane.queue.id()), range.reason, range.time_ms},
+            header);
   header.set_exchange(to->exchange);
-  if (to->routing_key) header.set_routing_key(*to->routing_key);
+  if (to->routing_key) {
+    header.set_routing_key(*to->routing_key);
+    header.clear_extra_routing_keys();
+  }
   header.set_mandatory(false);
-  const auto routed = transport_->route(to->vhost, lane.queue.id(), header, rewritten_.targets);
+  RouteWalk& walk = turn.stream->tenant->walk;
+  if (turn.suspended != range.first_number) walk.abandon();
+  const auto routed = transport_->route(to->vhost, header, walk, budget_, rewritten_.targets);
+  // Pay afterwards, so that routing advances however large the header is.
+  budget_.spend(kDeathWork + 2 * RoutingBudget::header_work(bytes.size()));
   if (!routed) {
     rewritten_ = {};
+    turn.stream->tenant->suspended =
+        DeadLetterTenant::Suspended{turn.stream, turn.is_retry, range.first_number};
     return false;
   }
   rewritten_.min_catalog_index = *routed;
-  if (range.reason != v1::DEAD_REASON_REJECTED) {
-    std::erase_if(rewritten_.targets,
-                  [&](const DeadLetterTarget& target) { return would_cycle(header, target.name); });
-  }
+  const auto cycles = [&](const DeadLetterTarget& target) {
+    return would_cycle(header, target.queue);
+  };
+  rewritten_.forms_cycle = std::erase_if(rewritten_.targets, cycles) > 0;
   rewritten_.header = header.SerializeAsString();
+  const std::int64_t delay_ms = exchange_delay_ms(header.properties());
+  if (delay_ms > 0 && std::ranges::any_of(rewritten_.targets, &DeadLetterTarget::delayed)) {
+    header.mutable_properties()->set_delay_ms(delay_ms);
+    rewritten_.delayed_header = header.SerializeAsString();
+  }
   return true;
 }
 
-DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLetterStream& stream,
-                                                             std::uint64_t number,
-                                                             Sequence sequence,
-                                                             std::int64_t died_ms) {
-  // Drop an unroutable dead letter only after a grace period, since a new binding may not have
-  // reached this node yet. Fall back to the monotonic clock if the wall clock has jumped backwards.
-  if (std::exchange(stream.unroutable, number) != number) stream.unroutable_since = clock_.now;
-  const bool old =
-      clock_.wall_ms - died_ms >= kUnroutableGraceMs ||
-      (clock_.wall_ms < died_ms && clock_.now - stream.unroutable_since >= kUnroutableGrace);
-  if (!old) {
-    stream.forget_loaded();
-    return ForwardResult::kBlocked;
+bool DeadLetterForwarder::may_send(const Turn& turn, const DeadLetterTarget& target,
+                                   std::uint64_t number) {
+  DeadLetterHolds& holds = turn.stream->holds;
+  if (holds.blocks({target.shard}, number, turn.is_retry) ||
+      holds.blocks({target.shard, target.queue}, number, turn.is_retry)) {
+    return false;
   }
-  stream.unroutable = number + 1;
-  shards_.of(lane).settler.drops().add(lane, "unroutable_dead_letter", 1);
-  ++lane.queue.stats().dead_dropped;
-  ++queues_.activity().discarded.unroutable_dead_letter;
-  stream.skip(number);
-  settle(lane, sequence);
-  return ForwardResult::kProgress;
+  if (sender_.available(target.shard)) return true;
+  holds.hold({target.shard}, number, HoldCause::kUnavailable, clock_.now);
+  return false;
 }
 
-bool DeadLetterForwarder::available(ShardId shard) {
-  if (transport_ == nullptr || !transport_->reachable(shard)) return false;
-  const auto found = flows_.find(shard);
-  if (found == flows_.end() || !found->second.refusing) return true;
-  // The shard refused a batch. To keep dead letters in order, wait until it has answered all
-  // batches in flight. Also wait for the retry backoff to end.
-  return found->second.batches == 0 && clock_.now >= found->second.retry_at;
-}
-
-void DeadLetterForwarder::add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
-                                       std::uint32_t position, std::uint64_t number) {
-  const SharedBytes body = run.batch->body_run(position, 1);
-  // This may overestimate the size, because adjacent messages in a batch can share one header.
-  const std::uint64_t bytes = body.size() + rewritten_.header.size() + kMessageBytes;
-  for (const DeadLetterTarget& target : rewritten_.targets) {
-    Part& part = parts_[target.queue];
-    if (!part.numbers.empty() && part.bytes + bytes > options_.batch_bytes) {
-      send_part(lane, stream, target.queue, part);
-      part = {};
-    }
-    part.shard = target.shard;
-    part.messages.add(rewritten_.header, body);
-    part.numbers.push_back(number);
-    part.bytes += bytes;
-    part.min_catalog_index = std::max(part.min_catalog_index, rewritten_.min_catalog_index);
+void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::Range& range) {
+  DeadLetterStream& stream = *turn.stream;
+  const std::int64_t age_ms = clock_.wall_ms - range.time_ms;
+  // If the clock was set back, the letter waits for one retry.
+  if (age_ms >= kUnroutableGraceMs || (age_ms < 0 && turn.is_retry)) {
+    const DiscardReason reason = rewritten_.forms_cycle ? DiscardReason::kDeadLetterCycle
+                                                        : DiscardReason::kUnroutableDeadLetter;
+    shards_.of(turn.lane).settler.count_dropped(turn.lane, reason, 1);
+    remove(turn.lane, stream, range.first_number, Sequence{range.sequences.first});
+  } else if (!stream.holds.blocks(DeadLetterHolds::kNowhere, range.first_number, turn.is_retry)) {
+    stream.holds.hold(DeadLetterHolds::kNowhere, range.first_number, HoldCause::kUnroutable,
+                      clock_.now);
   }
 }
 
-void DeadLetterForwarder::send_parts(Lane& lane, DeadLetterStream& stream) {
-  for (auto& [target, part] : parts_) send_part(lane, stream, target, part);
-  parts_.clear();
-}
-
-void DeadLetterForwarder::send_part(Lane& lane, DeadLetterStream& stream, QueueId target,
-                                    Part& part) {
-  const Queue& queue = lane.queue;
-  const auto lowest = queue.dead().from_number(0);
-  const std::uint64_t settled_below =
-      std::min(lowest ? lowest->first_number : part.numbers.front(), part.numbers.front());
-  stream.forget_below(settled_below);
-  ShardFlow& flow = flows_[part.shard];
-  v1::ShardPublish publish;
-  publish.set_batch_id(++last_batch_);
-  publish.set_shard(part.shard.value);
-  publish.set_producer_id(producer_of(queue, shards_.of(lane).transient_id) +
-                          std::to_string(target.value));
-  publish.set_producer_session(kSession);
-  publish.set_settled_below(settled_below);
-  publish.set_first_seq(part.numbers.front());
-  if (part.numbers.back() - part.numbers.front() + 1 != part.numbers.size()) {
-    publish.mutable_seqs()->Add(part.numbers.begin(), part.numbers.end());
+void DeadLetterForwarder::end_part(Lane& lane, DeadLetterStream& stream,
+                                   DeadLetterAttempt& attempt) {
+  if (--attempt.open > 0 || !attempt.complete) return;
+  if (attempt.number < stream.settled_below || stream.done.contains(attempt.number)) return;
+  if (attempt.forms_cycle) {
+    shards_.of(lane).settler.count_dropped(lane, DiscardReason::kDeadLetterCycle, 1);
   }
-  publish.add_targets()->set_queue_id(target.value);
-  publish.set_resumes(std::exchange(flow.refusing, false));
-  MessageBatchBuilder::Built built = part.messages.take();
-  publish.set_batch(std::move(built.batch));
-  publish.set_body_bytes(built.body_bytes);
-  const std::uint64_t bytes = part.bytes;
-  ++flow.batches;
-  stream.batch_sent(bytes);
-  bytes_ += bytes;
-  batches_[last_batch_] = {queue.id(), stream.generation(), part.shard, std::move(part.numbers),
-                           bytes};
-  transport_->publish(std::move(publish), std::move(built.bodies), part.min_catalog_index);
+  remove(lane, stream, attempt.number, attempt.sequence);
 }
 
-void DeadLetterForwarder::settle(Lane& lane, Sequence sequence) {
+void DeadLetterForwarder::remove(Lane& lane, DeadLetterStream& stream, std::uint64_t number,
+                                 Sequence sequence) {
+  stream.done.add({number, number});
   shards_.of(lane).settler.remove(lane, {sequence.value, sequence.value},
                                   RemovalReason::kForwarded);
 }
 
 // ---- Replies
 
-DeadLetterStream* DeadLetterForwarder::complete_batch(std::uint64_t batch_id, Batch& batch) {
-  const auto found = batches_.find(batch_id);
-  if (found == batches_.end()) return nullptr;
-  const bool was_full = bytes_ >= max_in_flight_bytes();
-  batch = std::move(found->second);
-  batches_.erase(found);
-  bytes_ -= batch.bytes;
-  --flows_[batch.shard].batches;
-  if (was_full) wake_all();
-  const auto stream = streams_.find(batch.queue);
-  if (stream == streams_.end()) return nullptr;
-  stream->second->on_batch_result(batch.bytes);
-  wake(batch.queue, *stream->second);
-  return stream->second->generation() == batch.generation ? stream->second.get() : nullptr;
-}
-
 void DeadLetterForwarder::on_stored(std::uint64_t batch_id) {
-  Batch batch;
-  DeadLetterStream* stream = complete_batch(batch_id, batch);
-  if (batch.numbers.empty()) return;
-  flows_[batch.shard].backoff = kMinForwardBackoff;
-  Lane* lane = queues_.find(batch.queue);
-  if (stream == nullptr || lane == nullptr) return;
-  stream->grow_window();
-  stream->backoff = Duration{};
-  for (const std::uint64_t number : batch.numbers) {
-    Sequence sequence;
-    if (stream->stored(number, &sequence)) settle(*lane, sequence);
-  }
+  const auto batch = sender_.take(batch_id);
+  if (!batch) return;
+  sender_.on_stored(batch->target.shard);
+  wake(batch->stream);
+  Lane* lane = queues_.find(batch->stream->lane);
+  if (batch->stream->closed || lane == nullptr) return;
+  batch->scan->window = std::min(batch->scan->window + batch->bytes, DeadLetterScan::kMaxWindow);
+  for (const auto& letter : batch->letters) end_part(*lane, *batch->stream, *letter);
 }
 
 void DeadLetterForwarder::on_refused(std::uint64_t batch_id, const std::string& reason) {
-  Batch batch;
-  DeadLetterStream* stream = complete_batch(batch_id, batch);
-  if (batch.numbers.empty()) return;
-  ShardFlow& flow = flows_[batch.shard];
-  if (!std::exchange(flow.refusing, true)) {
-    if (flow.backoff <= kMinForwardBackoff) {
-      log_.info("dead_letters_blocked", {{"shard", batch.shard}, {"reason", reason}});
-    }
-    flow.backoff = std::clamp(flow.backoff, kMinForwardBackoff, kMaxForwardBackoff);
-    flow.retry_at = clock_.now + flow.backoff;
-    flow.backoff *= 2;
-  }
-  if (stream != nullptr) stream->rewind();
+  const auto batch = sender_.take(batch_id);
+  if (!batch) return;
+  sender_.on_refused(batch->target.shard, reason);
+  on_failed(*batch, HoldCause::kUnavailable);
 }
 
 void DeadLetterForwarder::on_full(std::uint64_t batch_id) {
-  Batch batch;
-  DeadLetterStream* stream = complete_batch(batch_id, batch);
-  if (stream == nullptr) return;
-  stream->rewind();
-  stream->backoff = std::clamp(stream->backoff * 2, kMinForwardBackoff, kMaxForwardBackoff);
-  stream->paused_until = clock_.now + stream->backoff;
+  if (const auto batch = sender_.take(batch_id)) on_failed(*batch, HoldCause::kFull);
 }
 
 void DeadLetterForwarder::on_lost(std::uint64_t batch_id) {
-  Batch batch;
-  DeadLetterStream* stream = complete_batch(batch_id, batch);
-  if (batch.numbers.empty()) return;
-  // The connection failed. The target node forgets its earlier refusals on a new connection, so
-  // forget them here too.
-  flows_[batch.shard].refusing = false;
-  if (stream != nullptr) stream->rewind();
+  const auto batch = sender_.take(batch_id);
+  if (!batch) return;
+  sender_.on_lost(batch->target.shard);
+  on_failed(*batch, HoldCause::kUnavailable);
+}
+
+void DeadLetterForwarder::on_failed(const DeadLetterSender::Batch& batch, HoldCause cause) {
+  // The attempts stay open, so they cannot settle their letters.
+  DeadLetterStream& stream = *batch.stream;
+  const std::size_t max_holds = std::max(kMinHoldsPerStream, kMaxHolds / (streams_.size() + 1));
+  DeadLetterHolds::Destination destination{batch.target.shard, batch.target.queue};
+  if (cause != HoldCause::kFull ||
+      (stream.holds.size() >= max_holds && !stream.holds.contains(destination))) {
+    destination.queue = QueueId{0};
+  }
+  stream.holds.hold(destination, batch.letters.front()->number, cause, clock_.now);
+  stream.retry.window = DeadLetterScan::kMinWindow;
+  wake(batch.stream);
 }
 
 // ---- Reading
 
-void DeadLetterForwarder::load(const Queue& queue, DeadLetterStream& stream,
-                               const DeadLetters::Range& range) {
-  if (clock_.now < stream.load_retry_at() || memory_.above_block_mark()) return;
-  const NumberRange plan = DeadLetterStream::plan_load(queue, range);
-  stream.begin_load(plan);
-  // Read a smaller chunk if a recent send failed, or if memory use is high.
-  const bool small_read = stream.is_probing() || memory_.used() > memory_.available() / 8;
-  damage_.load(queue.id(), Sequence{plan.first}, Sequence{plan.last},
-               small_read ? kSmallLoadBytes : kLoadBytes,
-               [this, id = queue.id()](const Result<storage::LoadedMessages>& result) {
-                 loaded(id, result);
-               });
+void DeadLetterForwarder::load(const Turn& turn, const DeadLetters::Range& range) {
+  DeadLetterReader& reader = turn.scan.reader;
+  if (clock_.now < reader.load_retry_at() || memory_.above_block_mark()) return;
+  const NumberRange plan = DeadLetterReader::plan_load(turn.lane.queue, range);
+  reader.begin_load(plan);
+  budget_.spend(kLoadWork);
+  DeadLetterTenant& tenant = *turn.stream->tenant;
+  ++tenant.reads;
+  const bool small_read = turn.scan.window < kLoadBytes || tenant.streams > kMaxCachingStreams ||
+                          memory_.used() > memory_.available() / 8;
+  // `reader` is part of `stream`.
+  auto loaded = [this, &reader, stream = turn.stream](const Result<storage::LoadedMessages>& read) {
+    --stream->tenant->reads;
+    if (read) {
+      reader.finish_load(memory_.tracked(*read));
+      // Use the messages before other streams read theirs.
+      if (!std::exchange(stream->in_line, true)) stream->tenant->line.push_front(stream);
+    } else {
+      reader.fail_load(clock_.now + kMaxForwardBackoff);
+      log_.error("queue_read_failed", {{"queue_id", stream->lane}, {"reason", read.status()}});
+    }
+    wake(stream->tenant);
+  };
+  damage_.load(turn.stream->lane, Sequence{plan.first}, Sequence{plan.last},
+               small_read ? kSmallLoadBytes : kLoadBytes, std::move(loaded));
 }
 
-void DeadLetterForwarder::loaded(QueueId id, const Result<storage::LoadedMessages>& result) {
-  const auto stream = streams_.find(id);
-  if (stream == streams_.end()) return;
-  if (result) {
-    stream->second->finish_load(memory_.tracked(*result));
-    wake(id, *stream->second);
-    return;
-  }
-  stream->second->fail_load(clock_.now + kMaxForwardBackoff);
-  log_.error("queue_read_failed", {{"queue_id", id}, {"reason", result.status()}});
-}
-
-void DeadLetterForwarder::discard_unreadable(Lane& lane, DeadLetterStream& stream,
-                                             const DeadLetters::Range& range) {
+void DeadLetterForwarder::discard_unreadable(const Turn& turn, const DeadLetters::Range& range) {
+  Lane& lane = turn.lane;
   const Sequence sequence{range.sequences.first};
   log_.error("messages_lost",
              {{"queue", lane.queue_name()},
@@ -424,8 +441,8 @@ void DeadLetterForwarder::discard_unreadable(Lane& lane, DeadLetterStream& strea
               {"from", sequence},
               {"through", sequence},
               {"reason", "a dead letter awaiting forwarding could not be read from disk"}});
-  stream.skip(range.first_number);
-  if (stream.must_stay(sequence)) return;
+  turn.stream->done.add({range.first_number, range.first_number});
+  if (turn.scan.reader.must_stay(sequence)) return;
   shards_.of(lane).settler.remove(lane, {sequence.value, sequence.value}, RemovalReason::kDamaged);
 }
 

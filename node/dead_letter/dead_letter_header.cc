@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <limits>
+#include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -12,9 +14,12 @@ namespace segue::node {
 namespace {
 
 constexpr char kDeaths[] = "x-death";
-/// Max entries kept in the x-death header; the oldest are dropped. In practice only a header
-/// written by a client is this long.
+/// Max entries kept in the x-death header; the oldest are dropped.
 constexpr std::size_t kMaxDeathEntries = 100;
+/// CC keys are listed in x-death only while it is smaller than this. Each entry repeats them, so a
+/// chain of queues could otherwise multiply the header's size.
+constexpr std::size_t kMaxDeathBytesWithKeys = 32 << 10;
+constexpr int kMaxQueuesWithoutClient = 1000;
 
 using Fields = google::protobuf::Map<std::string, v1::FieldValue>;
 
@@ -78,8 +83,24 @@ std::vector<v1::FieldValue> other_entries(const Death& death, std::string_view r
   return others;
 }
 
+/// Appends the CC keys by which the message was routed, up to about `max_bytes`. They are the first
+/// of its extra routing keys. The others are BCC keys, which consumers must not see.
+void add_cc_keys(const v1::MessageHeader& header, std::size_t max_bytes, v1::FieldArray& keys) {
+  const auto copies = header.properties().headers().find("CC");
+  if (copies == header.properties().headers().end()) return;
+  auto routed = header.extra_routing_keys().begin();
+  std::size_t bytes = 0;
+  for (const v1::FieldValue& key : copies->second.array_value().values()) {
+    if (!key.has_string_value()) continue;
+    bytes += key.ByteSizeLong();
+    if (routed == header.extra_routing_keys().end() || *routed++ != key.string_value()) return;
+    if (bytes > max_bytes) return;
+    *keys.add_values() = key;
+  }
+}
+
 v1::FieldValue new_entry(const Death& death, std::string_view reason,
-                         const v1::MessageHeader& header) {
+                         const v1::MessageHeader& header, std::size_t max_key_bytes) {
   v1::FieldValue entry;
   Fields& fields = *entry.mutable_table_value()->mutable_fields();
   fields["queue"].set_string_value(std::string(death.queue));
@@ -87,8 +108,9 @@ v1::FieldValue new_entry(const Death& death, std::string_view reason,
   fields["count"].set_int_value(1);
   fields["time"].set_timestamp_ms(death.time_ms);
   fields["exchange"].set_string_value(header.exchange());
-  fields["routing-keys"].mutable_array_value()->add_values()->set_string_value(
-      header.routing_key());
+  v1::FieldArray& keys = *fields["routing-keys"].mutable_array_value();
+  keys.add_values()->set_string_value(header.routing_key());
+  add_cc_keys(header, max_key_bytes, keys);
   if (!header.properties().expiration().empty()) {
     fields["original-expiration"].set_string_value(header.properties().expiration());
   }
@@ -108,13 +130,18 @@ void add_death(const Death& death, v1::MessageHeader& header) {
   const std::string_view reason = dead_reason_name(death.reason);
   Fields& headers = *header.mutable_properties()->mutable_headers();
   std::optional<v1::FieldValue> same;
+  const bool first = header.republished() || !headers.contains(kDeaths);
+  header.clear_republished();
   v1::FieldValue& deaths = headers[kDeaths];
+  if (first) deaths.Clear();
+  const std::size_t used = header.extra_routing_keys().empty() ? 0 : deaths.ByteSizeLong();
   std::vector<v1::FieldValue> others = other_entries(death, reason, deaths, same);
   if (same) {
     const std::int64_t count = saturated_sum(count_of(*same), 1);
     (*same->mutable_table_value()->mutable_fields())["count"].set_int_value(count);
   } else {
-    same = new_entry(death, reason, header);
+    same = new_entry(death, reason, header,
+                     kMaxDeathBytesWithKeys - std::min(used, kMaxDeathBytesWithKeys));
   }
   // The TTL and delay must not apply again in the target queue.
   header.mutable_properties()->clear_expiration();
@@ -124,22 +151,19 @@ void add_death(const Death& death, v1::MessageHeader& header) {
   array.Clear();
   *array.add_values() = *std::move(same);
   for (v1::FieldValue& entry : others) *array.add_values() = std::move(entry);
-  if (!is_text(headers, "x-first-death-queue")) {
+  if (first || !is_text(headers, "x-first-death-queue")) {
     set_texts(headers, "x-first-death-", death, reason, header.exchange());
   }
   set_texts(headers, "x-last-death-", death, reason, header.exchange());
+  auto& queues = *header.mutable_died_in();
+  if (death.reason == v1::DEAD_REASON_REJECTED) return queues.Clear();
+  queues.Add(death.queue_id.value);
+  std::inplace_merge(queues.begin(), queues.end() - 1, queues.end());
 }
 
-bool would_cycle(const v1::MessageHeader& header, std::string_view queue) {
-  const auto deaths = header.properties().headers().find(kDeaths);
-  if (deaths == header.properties().headers().end()) return false;
-  for (const v1::FieldValue& entry : deaths->second.array_value().values()) {
-    if (!is_entry(entry)) continue;
-    const Fields& fields = entry.table_value().fields();
-    if (text_in(fields, "reason") == dead_reason_name(v1::DEAD_REASON_REJECTED)) return false;
-    if (text_in(fields, "queue") == queue) return true;
-  }
-  return false;
+bool would_cycle(const v1::MessageHeader& header, QueueId queue) {
+  return header.died_in_size() >= kMaxQueuesWithoutClient ||
+         std::binary_search(header.died_in().begin(), header.died_in().end(), queue.value);
 }
 
 }  // namespace segue::node

@@ -92,14 +92,23 @@ DeadLetterLinks::DeadLetterLinks(Options options, const CatalogState& catalog,
       connect_(std::move(connect)),
       random_(random),
       log_(log),
-      router_(catalog, options_.hash_ring_bytes) {}
+      exchanges_(catalog, options_.hash_ring_bytes) {}
 
 DeadLetterLinks::~DeadLetterLinks() = default;
 
-std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost, QueueId source,
-                                                   const v1::MessageHeader& header,
+std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost,
+                                                   const v1::MessageHeader& header, RouteWalk& walk,
+                                                   RoutingBudget& budget,
                                                    std::vector<DeadLetterTarget>& targets) {
-  if (!router_.route(vhost, source, header, targets)) return std::nullopt;
+  targets.clear();
+  const v1::ExchangeDefinition* exchange = catalog_.find_exchange(vhost, header.exchange());
+  if (exchange == nullptr) return catalog_.index();
+  if (!exchanges_.match(*exchange, RoutedMessage::of(header), walk, budget)) return std::nullopt;
+  for (const auto& [id, delayed] : walk.destinations()) {
+    const v1::QueueDefinition* queue = catalog_.find_queue(id);
+    if (queue == nullptr) continue;
+    targets.push_back({id, ShardId(static_cast<std::uint16_t>(queue->shard())), delayed});
+  }
   return catalog_.index();
 }
 
@@ -144,7 +153,6 @@ void DeadLetterLinks::drop_outdated_peers(TimePoint now) {
 }
 
 bool DeadLetterLinks::poll(TimePoint now) {
-  router_.begin_iteration(now);
   if (std::exchange(peers_checked_at_, catalog_.index()) != catalog_.index())
     drop_outdated_peers(now);
   bool more = false;

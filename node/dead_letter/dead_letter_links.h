@@ -11,7 +11,7 @@
 #include "common/catalog/catalog_state.h"
 #include "common/net/node_link.h"
 #include "common/process/logging.h"
-#include "node/dead_letter/dead_letter_router.h"
+#include "common/routing/compiled_exchanges.h"
 #include "node/dead_letter/dead_letter_transport.h"
 
 namespace segue::node {
@@ -33,11 +33,8 @@ class DeadLetterLinks final : public DeadLetterTransport {
                   LinkConnector connect, Random& random, Logger& log);
   ~DeadLetterLinks() override;
 
-  bool may_route(std::string_view vhost, QueueId source) const override {
-    return router_.may_route(vhost, source);
-  }
-  std::optional<CatalogIndex> route(std::string_view vhost, QueueId source,
-                                    const v1::MessageHeader& header,
+  std::optional<CatalogIndex> route(std::string_view vhost, const v1::MessageHeader& header,
+                                    RouteWalk& walk, RoutingBudget& budget,
                                     std::vector<DeadLetterTarget>& targets) override;
   bool reachable(ShardId shard) override;
   void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
@@ -45,8 +42,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
 
   // ---- Event loop
 
-  /// Processes incoming frames, and refills the routing budget. Returns true if more may be
-  /// waiting.
+  /// Processes incoming frames. Returns true if more may be waiting.
   bool poll(TimePoint now);
   TimePoint next_timer() const;
   /// Sends the batches published in this loop iteration.
@@ -67,7 +63,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
   const LinkConnector connect_;
   Random& random_;
   Logger& log_;
-  DeadLetterRouter router_;
+  CompiledExchanges exchanges_;
   std::map<std::string, std::unique_ptr<Peer>> peers_;  // by node id
   std::map<ShardId, std::string> last_nodes_;           // where each shard's latest batches went
   CatalogIndex peers_checked_at_;

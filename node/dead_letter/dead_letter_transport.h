@@ -8,16 +8,16 @@
 
 #include "common/base/bytes.h"
 #include "common/base/ids.h"
+#include "common/routing/compiled_exchanges.h"
 #include "segue/v1/peer.pb.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
 
-/// A destination queue of a dead letter. Valid until the catalog changes.
+/// A destination queue of a dead letter.
 struct DeadLetterTarget {
   QueueId queue;
   ShardId shard;
-  std::string_view name;
   /// True if the queue is behind a delayed exchange (see exchange_delay_ms()).
   bool delayed = false;
 };
@@ -27,14 +27,13 @@ class DeadLetterTransport {
  public:
   virtual ~DeadLetterTransport() = default;
 
-  /// Returns false if the queue `source` must wait for a later loop iteration to call route().
-  virtual bool may_route(std::string_view /*vhost*/, QueueId /*source*/) const { return true; }
-  /// Fills `targets` with the destination queues for all keys of `header`, without duplicates.
-  /// `targets` ends up empty if the exchange does not exist. Returns the catalog version used for
-  /// routing. Returns nullopt if the routing budget ran out; a later call with the same header then
-  /// continues. Requires may_route().
-  virtual std::optional<CatalogIndex> route(std::string_view vhost, QueueId source,
-                                            const v1::MessageHeader& header,
+  /// Fills `targets` with the message's destination queues, in ascending order of id. `targets`
+  /// ends up empty if the exchange does not exist. Returns the catalog version used for routing.
+  ///
+  /// Returns nullopt if `budget` ran out first. A later call with the same header and `walk` then
+  /// continues.
+  virtual std::optional<CatalogIndex> route(std::string_view vhost, const v1::MessageHeader& header,
+                                            RouteWalk& walk, RoutingBudget& budget,
                                             std::vector<DeadLetterTarget>& targets) = 0;
   /// Returns true if the shard's node is connected. Otherwise starts connecting to it.
   virtual bool reachable(ShardId shard) = 0;

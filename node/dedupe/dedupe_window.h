@@ -63,9 +63,7 @@ class DedupeWindow {
   void forget_old(std::int64_t now_ms, std::size_t limit);
   /// Evicts the oldest `count` ids, even if they have not expired.
   void forget(std::uint64_t count);
-  void count_duplicates(std::uint64_t messages) { duplicates_ += messages; }
 
-  std::uint64_t duplicates() const { return duplicates_; }
   std::size_t entries() const { return order_.size(); }
   std::uint64_t bytes() const;
 
@@ -97,7 +95,6 @@ class DedupeWindow {
   /// The ids in eviction order, oldest first. An id has one entry for each time it was enqueued.
   std::deque<Entry> order_;
   std::unordered_map<DedupeId, std::uint32_t, DedupeHash> proposed_;
-  std::uint64_t duplicates_ = 0;
 };
 
 /// Holds the hashed deduplication id of each message in a batch. Messages that share a header share

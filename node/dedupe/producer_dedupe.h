@@ -78,6 +78,7 @@ class ProducerDedupe {
   }
   /// Returns the timestamp of the last apply(), or 0.
   std::int64_t last_applied_ms() const { return last_applied_ms_; }
+  bool contains(std::string_view producer) const { return by_producer_.contains(producer); }
   std::size_t size() const { return by_producer_.size(); }
 
   void save(v1::ShardState& state) const;

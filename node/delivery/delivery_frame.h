@@ -29,7 +29,7 @@ class DeliveryFrame {
   Built take(const Consumer& consumer);
 
  private:
-  MessageBatchBuilder builder_;
+  MessageBatchBuilder builder_{MessageBatchBuilder::Reader::kConsumer};
   std::uint64_t first_number_ = 0;
   // Each message's redelivered flag and delivery count. A vector stays empty while all its values
   // would be false or 0.

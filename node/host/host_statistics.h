@@ -20,6 +20,7 @@ struct QueueStatistics {
   std::uint64_t published = 0;
   std::uint64_t delivered = 0;
   std::uint64_t acked = 0;
+  DiscardCounts discards{};
 
   std::uint64_t messages() const { return ready + unacked + delayed + dead_lettering; }
 };

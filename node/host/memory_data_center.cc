@@ -286,6 +286,10 @@ void MemoryDataCenter::remove_queue(QueueId id) {
   Lane* lane = parts.queues.find(id);
   if (lane == nullptr) return;
   if (HostedQueue* queue = lane->as_queue()) {
+    ShardSettler& settler = parts.open().shards.of(*queue).settler;
+    settler.count_dropped(*queue, DiscardReason::kQueueDeleted,
+                          queue->ready() + queue->unacked() + queue->delayed());
+    settler.count_dropped(*queue, DiscardReason::kUnsentDeadLetter, queue->dead());
     parts.open().gets.end_gets_of(*queue);
     parts.open().subscriptions.end_consumers_of(*queue);
   }
@@ -347,10 +351,17 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   for (const v1::QueueTarget& target : publish.targets()) {
     parts.catch_up(QueueId{target.queue_id()});
   }
-  const bool admitted =
-      !parts.gate.closed() || (parts.gate.admits_transfers() &&
-                               producer_kind(publish.producer_id()) == ProducerKind::kDeadLetters);
+  const bool dead_letters = producer_kind(publish.producer_id()) == ProducerKind::kDeadLetters;
+  const bool admitted = !parts.gate.closed() || (parts.gate.admits_transfers() && dead_letters);
   if (shard != nullptr && admitted && !refused_before && !shard->throttled) {
+    if (dead_letters && !parts.open().producers.admits_dead_letters() &&
+        !shard->state.producers().contains(publish.producer_id())) {
+      // Answer as a full queue does, so that only this source and target wait.
+      v1::ShardConfirm full;
+      full.set_batch_id(publish.batch_id());
+      full.add_refusals();
+      return parts.output.confirm(peer, std::move(full));
+    }
     shard->publisher.publish(peer, publish, std::move(bodies));
     // If the log had no space for this publish, refuse the peer's later ones to this shard too.
     if (!parts.gate.admits_transfers()) refusing.insert(route);

@@ -139,7 +139,7 @@ void QueueBrowse::send(const Page& page, const std::vector<MessageRun>& runs, st
   browsed.set_corrupt(page.corrupt);
   std::vector<SharedBytes> bodies;
   if (!runs.empty()) {
-    MessageBatchBuilder builder;
+    MessageBatchBuilder builder(MessageBatchBuilder::Reader::kConsumer);
     for (const MessageRun& run : runs) {
       builder.add(run.batch, run.begin, run.count);
       const std::uint64_t lanes = page.lanes_before << kLanesShift;

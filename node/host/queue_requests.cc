@@ -95,10 +95,21 @@ void add_lane_counters(const Queue& lane, v1::QueueDescription& description) {
   description.set_enqueued_total(description.enqueued_total() + lane.stats().enqueued);
   description.set_delivered_total(description.delivered_total() + lane.stats().delivered);
   description.set_settled_total(description.settled_total() + lane.stats().settled);
-  description.set_dead_letter_dropped(description.dead_letter_dropped() +
-                                      lane.stats().dead_dropped);
-  description.set_expired_total(description.expired_total() + lane.stats().expired);
-  description.set_dropped_total(description.dropped_total() + lane.stats().dropped);
+}
+
+void add_discards(const DiscardCounts& discards, v1::QueueDescription& description) {
+  discards.each([&](const char* reason, const DiscardCounts::Count& count) {
+    if (count.total() == 0) return;
+    v1::DiscardCount& entry = *description.add_discards();
+    entry.set_reason(reason);
+    entry.set_dropped(count.dropped);
+    entry.set_dead_lettered(count.dead_lettered);
+  });
+  description.set_dead_letter_dropped(discards[DiscardReason::kUnroutableDeadLetter].dropped +
+                                      discards[DiscardReason::kDeadLetterCycle].dropped);
+  description.set_expired_total(discards[DiscardReason::kExpired].total());
+  description.set_dropped_total(discards[DiscardReason::kMaxlen].total());
+  description.set_deduplicated_total(discards[DiscardReason::kDuplicate].dropped);
 }
 
 }  // namespace
@@ -192,6 +203,7 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& ho
     purge->logged = purge->logged || (lane.queue.durable() && !taken.ranges.empty());
     purge->lanes.push_back({lane.queue.id(), std::move(taken.ranges)});
   });
+  shards_.of(hosted).settler.count_dropped(hosted, DiscardReason::kPurged, purged);
   purge->reply.set_request_id(request_id);
   purge->reply.set_purged(purged);
   tasks_.add([this, purge](std::size_t& budget) { return advance_purge(*purge, budget); });
@@ -410,7 +422,8 @@ QueueStatistics QueueRequests::statistics(const HostedQueue& hosted) const {
                       .consumers = hosted.consumer_count(),
                       .published = hosted.traffic->total(Flow::kPublished),
                       .delivered = hosted.traffic->total(Flow::kDelivered),
-                      .acked = hosted.traffic->total(Flow::kAcked)};
+                      .acked = hosted.traffic->total(Flow::kAcked),
+                      .discards = *hosted.discards};
   sum.head_age_ms = hosted.head_age_ms(disk_, shards_.of(hosted).serving_since_ms, clock_.wall_ms);
   const auto add_sizes = [&](const Lane& lane) {
     const storage::StoredQueue stored = disk_.stored(lane.queue.id());
@@ -432,7 +445,6 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
   description.set_available(true);
   description.set_consumers(hosted.consumer_count());
   if (hosted.dedupe) {
-    description.set_deduplicated_total(hosted.dedupe->duplicates());
     description.set_dedupe_entries(hosted.dedupe->entries());
     description.set_dedupe_bytes(hosted.dedupe->bytes());
   }
@@ -445,6 +457,7 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
   description.set_bytes(sum.body_bytes);
   description.set_disk_bytes(sum.disk_bytes);
   description.set_head_age_ms(sum.head_age_ms);
+  add_discards(sum.discards, description);
   hosted.traffic->describe(clock_.now, *description.mutable_traffic());
   hosted.each_lane([&](const Lane& lane) { add_lane_counters(lane.queue, description); });
   if (hosted.delay_lane != nullptr) add_lane_memory(hosted.delay_lane->queue, description);

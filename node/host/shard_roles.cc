@@ -174,6 +174,7 @@ void ShardRoles::report_lost_messages(ShardId id) {
     const Lane* lane = state.find_lane(loss.queue);
     // Missing files are expected for transient and deleted queues.
     if (lane == nullptr || !lane->defined || !lane->queue.durable()) continue;
+    context.queues.activity().count_dropped(*lane, DiscardReason::kDamaged, loss.messages);
     context.log.error(
         "messages_lost",
         {{"queue", lane->queue_name()},

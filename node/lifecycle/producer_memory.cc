@@ -20,6 +20,12 @@ void ProducerMemory::on_tick(std::int64_t wall_ms) {
   last_tick_ms_ = wall_ms;
   forget(ProducerKind::kClient, wall_ms);
   forget(ProducerKind::kDeadLetters, wall_ms);
+  // Followers do not count, because they forget producers only while their log advances.
+  std::uint64_t bytes = 0;
+  for (const auto& [id, shard] : shards_.all()) {
+    if (shard->state.serving()) bytes += shard->state.producers().bytes(ProducerKind::kDeadLetters);
+  }
+  admits_dead_letters_ = bytes <= memory_.ids_limit();
 }
 
 void ProducerMemory::on_replayed() {

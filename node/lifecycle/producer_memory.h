@@ -27,6 +27,9 @@ class ProducerMemory {
   void on_tick(std::int64_t wall_ms);
   /// Keeps recovery from reloading the producers that did not fit. Call after each replayed record.
   void on_replayed();
+  /// Returns false while the served shards remember so many sources of dead letters that new ones
+  /// must wait. There is one for each pair of a source and a target queue.
+  bool admits_dead_letters() const { return admits_dead_letters_; }
 
  private:
   void forget(ProducerKind kind, std::int64_t now_ms);
@@ -36,6 +39,7 @@ class ProducerMemory {
   const MemoryBudget& memory_;
   Logger& log_;
   std::uint64_t replayed_ = 0;
+  bool admits_dead_letters_ = true;
   std::int64_t last_tick_ms_ = 0;
   /// The end of the node's last outage or pause. Producers could not resend before this time.
   std::int64_t running_since_ms_ = 0;

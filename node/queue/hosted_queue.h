@@ -10,6 +10,7 @@
 #include "node/consumer/message_groups.h"
 #include "node/dedupe/dedupe_window.h"
 #include "node/messages/delay_schedule.h"
+#include "node/queue/discard_counts.h"
 #include "node/queue/queue.h"
 #include "node/queue/queue_readers.h"
 #include "node/queue/queue_settings.h"
@@ -91,6 +92,7 @@ struct HostedQueue : Lane {
   std::vector<Lane*> lanes;               // sub-queues for priorities above 0, highest first
   Lane* delay_lane = nullptr;             // sub-queue for delayed messages; created on first use
   Lazy<TrafficMeter> traffic;
+  Lazy<DiscardCounts> discards;
 
   /// The lane that delivers next, and the most messages that it may deliver before another lane
   /// does.

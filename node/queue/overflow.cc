@@ -9,7 +9,7 @@
 
 namespace segue::node {
 
-bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
+bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch, bool in_order,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused) {
   const QueueLimits& limits = hosted.settings.limits;
   std::uint64_t messages = 0;
@@ -27,7 +27,7 @@ bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
     const bool fits = messages < limits.messages &&
                       (!limits.counts_bytes() ||
                        (bytes <= limits.body_bytes && size <= limits.body_bytes - bytes));
-    if (!fits) {
+    if (!fits || (in_order && !refused.empty())) {
       refused.push_back(position);
       continue;
     }

@@ -520,13 +520,11 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   }
   subtract_ready_bytes(bytes);
   set_ready(ready_ - head->count());
-  stats_.dropped += head->count();
   return head;
 }
 
 void Queue::take_expired(const MessageRun& run) {
   take_ready(run);
-  stats_.expired += run.count;
 }
 
 std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& found) {
@@ -568,7 +566,6 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
       sets.removing.add({std::max(range.first, cursor_.value), range.last});
   }
   subtract_ready(count);
-  stats_.expired += count;
   return taken;
 }
 

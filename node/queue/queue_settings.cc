@@ -40,6 +40,7 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
       static_cast<std::uint8_t>(number_of(definition, kMaxPriority).value_or(0));
   settings.dead_letters = dead_lettering_of(definition);
   if (const auto limit = delivery_limit_of(definition)) {
+    settings.implicit_delivery_limit = value_of(definition, kDeliveryLimit) == nullptr;
     settings.delivery_limit =
         static_cast<std::uint32_t>(std::min<std::int64_t>(*limit, UINT32_MAX));
   }

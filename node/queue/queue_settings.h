@@ -50,7 +50,8 @@ struct QueueSettings {
   bool single_active_consumer = false;
   bool preempts_by_priority = false;  // a consumer of higher priority replaces the active one
   bool message_groups = false;
-  std::uint8_t max_priority = 0;  // 0 disables priorities
+  bool implicit_delivery_limit = false;  // true if no argument or policy sets `delivery_limit`
+  std::uint8_t max_priority = 0;         // 0 disables priorities
   /// True if the queue has a normal and a high priority, which share the deliveries.
   bool quorum_priorities = false;
   Duration expires{};           // the queue is deleted if unused for this long; 0 means never

@@ -9,9 +9,6 @@ struct QueueStats {
   std::uint64_t enqueued = 0;  // includes messages recovered at startup
   std::uint64_t delivered = 0;
   std::uint64_t settled = 0;
-  std::uint64_t expired = 0;
-  std::uint64_t dropped = 0;       // oldest messages dropped to enforce a queue length limit
-  std::uint64_t dead_dropped = 0;  // dead letters discarded instead of forwarded
 };
 
 /// Sums over this node's queues in one virtual host.

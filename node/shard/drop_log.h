@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <map>
 #include <string>
-#include <string_view>
 #include <utility>
 
 #include "common/base/clock.h"
@@ -20,11 +19,12 @@ class DropLog {
  public:
   explicit DropLog(Logger& log) : log_(log) {}
 
-  /// `reason` must be a string literal.
-  void add(const Lane& lane, std::string_view reason, std::uint64_t messages) {
+  /// Logs a warning if the drop is `unexpected`, which means that no setting asked for it.
+  void add(const Lane& lane, DiscardReason reason, std::uint64_t messages, bool unexpected) {
     Total& total = totals_[{queue_of_lane(lane.queue.id()), reason}];
     if (total.messages == 0) total.queue = lane.queue_name();
     total.messages += messages;
+    total.unexpected = total.unexpected || unexpected;
   }
   void on_tick(TimePoint now) {
     if (totals_.empty() || now < next_flush_) return;
@@ -33,10 +33,11 @@ class DropLog {
   }
   void flush() {
     for (const auto& [key, total] : totals_) {
-      log_.audit("messages_dropped", {{"queue", total.queue},
-                                      {"queue_id", key.first},
-                                      {"messages", total.messages},
-                                      {"reason", key.second}});
+      write(total.unexpected,
+            {{"queue", total.queue},
+             {"queue_id", key.first},
+             {"messages", total.messages},
+             {"reason", kDiscardReasonNames[static_cast<std::size_t>(key.second)]}});
     }
     totals_.clear();
   }
@@ -44,12 +45,17 @@ class DropLog {
  private:
   static constexpr Duration kInterval = std::chrono::seconds(10);
 
+  void write(bool warning, Logger::Fields fields) {
+    warning ? log_.warn("messages_dropped", fields) : log_.audit("messages_dropped", fields);
+  }
+
   struct Total {
     std::string queue;
     std::uint64_t messages = 0;
+    bool unexpected = false;
   };
   Logger& log_;
-  std::map<std::pair<QueueId, std::string_view>, Total> totals_;
+  std::map<std::pair<QueueId, DiscardReason>, Total> totals_;
   TimePoint next_flush_{};
 };
 

@@ -25,25 +25,33 @@ void EnqueuePlan::offer(HostedQueue& hosted, Positions positions) {
       logged_duplicates_ = true;
       sync_ = sync_ || hosted.queue.durability() == QueueDurability::kSync;
     }
-    hosted.dedupe->count_duplicates(filter.duplicates());
+    context_.queues.activity().count_dropped(hosted, DiscardReason::kDuplicate,
+                                             filter.duplicates());
   }
   if (any) add(hosted, std::move(positions));
 }
 
 bool EnqueuePlan::enforce_limits(HostedQueue& hosted, Positions& positions, DedupeFilter& filter) {
   Positions refused;
-  const bool any = refuse_overflow(hosted, *batch_, positions, refused);
+  const bool any = refuse_overflow(hosted, *batch_, /*in_order=*/!from_client_, positions, refused);
   if (refused.empty()) return any;
   filter.add_repeats(refused);
+  refuse(hosted, refused);
+  // A refused dead letter is not dead-lettered again. Its source queue resends it until it fits.
+  if (!from_client_) return any;
+  if (hosted.settings.limits.dead_letters_rejected && hosted.settings.dead_letters) {
+    add(hosted, std::move(refused), true);
+  } else {
+    context_.queues.activity().count_dropped(hosted, DiscardReason::kRefused, refused.size());
+  }
+  return any;
+}
+
+void EnqueuePlan::refuse(const HostedQueue& hosted, const Positions& positions) {
   v1::QueueRefusal& refusal = refusals_.emplace_back();
   refusal.set_queue_id(hosted.queue.id().value);
   *refusal.mutable_error() = overflow_error(hosted);
-  refusal.mutable_messages()->Add(refused.begin(), refused.end());
-  // A refused dead letter is not dead-lettered again. Its source queue resends it until it fits.
-  const bool dead_letters =
-      hosted.settings.limits.dead_letters_rejected && hosted.settings.dead_letters;
-  if (dead_letters && from_client_) add(hosted, std::move(refused), true);
-  return any;
+  refusal.mutable_messages()->Add(positions.begin(), positions.end());
 }
 
 bool EnqueuePlan::divert_delayed(HostedQueue& hosted, Positions& positions) {

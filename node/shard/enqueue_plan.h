@@ -36,6 +36,8 @@ class EnqueuePlan {
   /// Adds messages to the plan like offer(), but ignores duplicates, delays and length limits. If
   /// `dead` is set, the queue will dead-letter the messages instead of delivering them.
   void add(HostedQueue& hosted, Positions positions, bool dead = false);
+  /// Reports that `hosted` has no room for the messages.
+  void refuse(const HostedQueue& hosted, const Positions& positions);
 
   bool has_logged() const { return !logged_.empty(); }
   bool has_transient() const { return !transient_.empty(); }

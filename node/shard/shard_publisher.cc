@@ -53,6 +53,8 @@ struct ShardPublisher::Work {
   bool any_fresh = true;
   /// True if the batch contains a resent message that this shard has already accepted.
   bool any_known = false;
+  /// True if the batch would overtake an earlier one that a full queue has refused.
+  bool overtakes = false;
   /// The weakest durability guarantee among the target queues.
   v1::Durability durability = v1::DURABILITY_SYNC;
 };
@@ -91,6 +93,9 @@ Status ShardPublisher::plan_targets(const v1::ShardPublish& publish, Work& work)
   const std::string& producer = publish.producer_id();
   if (!producer.empty()) {
     SEGUE_RETURN_IF_ERROR(state_.producers().check_session(producer, publish.producer_session()));
+    const std::uint64_t follows = publish.follows_seq();
+    work.overtakes = follows > 0 && state_.producers().all_fresh(producer, publish.settled_below(),
+                                                                 {follows, follows});
     if (!state_.producers().all_fresh(producer, publish.settled_below(), checked.seqs)) {
       state_.producers().find_fresh(producer, publish.settled_below(), all_seqs(checked),
                                     work.fresh);
@@ -123,7 +128,11 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
   } else {
     positions.assign(target.messages().begin(), target.messages().end());
   }
-  work.plan.offer(*hosted, std::move(positions));
+  if (work.overtakes) {
+    work.plan.refuse(*hosted, positions);
+  } else {
+    work.plan.offer(*hosted, std::move(positions));
+  }
   return {};
 }
 
@@ -172,6 +181,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
     seqs = seq_ranges(work.checked, accepted);
     refusals = partial_refusals(work, accepted);
   }
+  for (const v1::Range& range : publish.settled()) seqs.push_back({range.first(), range.last()});
   if (logged) {
     EnqueueCommand command;
     command.producer_id = producer;
@@ -207,9 +217,8 @@ std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
   if (hosted.settings.limits.rejects) {
     std::vector<std::uint32_t> positions;
     std::vector<std::uint32_t> refused;
-    refuse_overflow(hosted, *batch, positions, refused);
-    // Preserve order: every message after the first one that does not fit waits as well.
-    if (!refused.empty()) count = refused.front();
+    refuse_overflow(hosted, *batch, /*in_order=*/true, positions, refused);
+    count -= refused.size();
     if (count == 0) return 0;
   }
   EnqueuePlan plan(state_, context_, batch, false);

@@ -20,42 +20,26 @@ std::int64_t round_up(std::int64_t until_ms) {
   return (until_ms + kBackoffStepMs - 1) / kBackoffStepMs * kBackoffStepMs;
 }
 
-/// Returns the dead-letter reason for `reason`, or nullopt if such messages are simply deleted.
-std::optional<v1::DeadReason> dead_reason_of(RemovalReason reason) {
+/// The names of a reason for which a queue may dead-letter a message.
+struct DeathCause {
+  v1::DeadReason logged;
+  DiscardReason counted;
+};
+
+/// Returns nullopt if messages that are removed for `reason` are never dead-lettered.
+std::optional<DeathCause> death_cause_of(RemovalReason reason) {
   switch (reason) {
     case RemovalReason::kRejected:
-      return v1::DEAD_REASON_REJECTED;
+      return DeathCause{v1::DEAD_REASON_REJECTED, DiscardReason::kRejected};
     case RemovalReason::kExpired:
-      return v1::DEAD_REASON_EXPIRED;
+      return DeathCause{v1::DEAD_REASON_EXPIRED, DiscardReason::kExpired};
     case RemovalReason::kMaxlen:
-      return v1::DEAD_REASON_MAXLEN;
+      return DeathCause{v1::DEAD_REASON_MAXLEN, DiscardReason::kMaxlen};
     case RemovalReason::kDeliveryLimit:
-      return v1::DEAD_REASON_DELIVERY_LIMIT;
+      return DeathCause{v1::DEAD_REASON_DELIVERY_LIMIT, DiscardReason::kDeliveryLimit};
     default:
       return std::nullopt;
   }
-}
-
-/// Returns the name to log if a queue's limits caused the removal, or null otherwise.
-const char* drop_name_of(RemovalReason reason) {
-  switch (reason) {
-    case RemovalReason::kExpired:
-      return "expired";
-    case RemovalReason::kMaxlen:
-      return "maxlen";
-    case RemovalReason::kDeliveryLimit:
-      return "delivery_limit";
-    default:
-      return nullptr;
-  }
-}
-
-void count_discarded(NodeActivity::Discarded& discarded, RemovalReason reason,
-                     std::uint64_t messages) {
-  if (reason == RemovalReason::kRejected) discarded.rejected += messages;
-  if (reason == RemovalReason::kExpired) discarded.expired += messages;
-  if (reason == RemovalReason::kMaxlen) discarded.maxlen += messages;
-  if (reason == RemovalReason::kDeliveryLimit) discarded.delivery_limit += messages;
 }
 
 }  // namespace
@@ -68,15 +52,18 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   // A message group stays with one consumer while it has unacknowledged messages. If this removal
   // frees a group, schedule delivery so that another consumer can take it.
   if (lane.groups && lane.groups->on_removed(sequences)) context_.queues.wake(lane);
-  if (lane.queue_settings().dead_letters != nullptr) {
-    if (const auto dead = dead_reason_of(reason)) return dead_letter(lane, sequences, *dead);
-  }
   NodeActivity& activity = context_.queues.activity();
   if (reason == RemovalReason::kAcked) {
     activity.count(lane, Flow::kAcked, sequences.count(), context_.clock.now);
+  } else if (reason == RemovalReason::kDamaged) {
+    count_dropped(lane, DiscardReason::kDamaged, sequences.count());
+  } else if (const auto cause = death_cause_of(reason)) {
+    if (lane.queue_settings().dead_letters != nullptr) {
+      activity.count_dead_lettered(lane, cause->counted, sequences.count());
+      return dead_letter(lane, sequences, cause->logged);
+    }
+    count_dropped(lane, cause->counted, sequences.count());
   }
-  count_discarded(activity.discarded, reason, sequences.count());
-  if (const char* name = drop_name_of(reason)) drops_.add(lane, name, sequences.count());
   if (lane.logged()) {
     removals_.add(lane.queue.id(), sequences);
     schedule_flush();
@@ -85,8 +72,26 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   }
 }
 
+void ShardSettler::count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages) {
+  if (messages == 0) return;
+  context_.queues.activity().count_dropped(lane, reason, messages);
+  switch (reason) {
+    case DiscardReason::kExpired:
+    case DiscardReason::kMaxlen:
+    case DiscardReason::kQueueDeleted:
+      return drops_.add(lane, reason, messages, /*unexpected=*/false);
+    case DiscardReason::kDeliveryLimit:
+      return drops_.add(lane, reason, messages, lane.queue_settings().implicit_delivery_limit);
+    case DiscardReason::kUnroutableDeadLetter:
+    case DiscardReason::kDeadLetterCycle:
+    case DiscardReason::kUnsentDeadLetter:
+      return drops_.add(lane, reason, messages, /*unexpected=*/true);
+    default:
+      return;  // a client was involved, or the damage has been logged as an error
+  }
+}
+
 void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason) {
-  context_.queues.activity().dead_lettered += sequences.count();
   if (!lane.logged()) {
     lane.queue.apply_dead(
         {sequences, lane.queue.proposed().next_dead_number, reason, context_.clock.wall_ms});
@@ -231,6 +236,7 @@ std::uint64_t ShardSettler::cancel_delayed(Lane& lane, NumberRange sequences) {
     remove(lane, range, RemovalReason::kPurged);
     count += range.count();
   }
+  count_dropped(lane, DiscardReason::kPurged, count);
   if (count > 0) context_.queues.note_delay(lane);
   return count;
 }

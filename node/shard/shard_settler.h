@@ -14,7 +14,7 @@ namespace segue::node {
 enum class RemovalReason : std::uint8_t {
   kAcked,
   kRejected,
-  kPurged,
+  kPurged,   // the caller counts the messages, because its ranges may include settled ones
   kDamaged,  // corrupt or missing on disk
   kExpired,
   kMaxlen,
@@ -36,6 +36,9 @@ class ShardSettler {
   /// If the queue has a dead-letter exchange, `reason` decides whether the messages go there. They
   /// do after a rejection, on expiry, and when the length or delivery limit is exceeded.
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
+  /// Counts dropped messages, and logs them unless a client knows about the drop. remove() does
+  /// this itself, except for kPurged and kForwarded.
+  void count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
   /// If there are very many of those, returns kExpired and schedules another delivery.
   Queue::Next next(Lane& lane, std::uint32_t max_count);

@@ -385,7 +385,7 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
   context_.queues.note_memory(lane);
   if (NodeActivity& activity = context_.queues.activity(); !following_ && !was_delayed) {
     if (target.first_dead_number > 0) {
-      activity.dead_lettered += target.count(*batch);
+      activity.count_dead_lettered(lane, DiscardReason::kMaxlen, target.count(*batch));
     } else {
       activity.count(lane, Flow::kPublished, target.count(*batch), context_.clock.now);
     }

@@ -51,6 +51,12 @@ std::size_t reference_bytes(const v1::ShardPublish& publish) {
 }
 
 Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, ValidatedPublish& checked) {
+  for (const v1::Range& range : publish.settled()) {
+    if (range.first() > range.last() || range.last() > kHighestSeq) {
+      return bad_publish(
+          fmt::format("field settled has the invalid range {}..{}", range.first(), range.last()));
+    }
+  }
   if (publish.seqs().empty()) {
     if (publish.first_seq() > kHighestSeq - count) {
       return bad_publish(fmt::format("field first_seq is {}, too high for {}", publish.first_seq(),

@@ -8,6 +8,7 @@
 #include "router/amqp/fields.h"
 #include "router/amqp/properties.h"
 #include "router/base/errors.h"
+#include "router/publish/extra_keys.h"
 
 namespace segue::router::amqp {
 
@@ -62,22 +63,10 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
     core_.audit().on_refused(sender.session, "publish", header_.exchange(), refusal);
     return refusal;
   }
-  return read_extra_keys();
-}
-
-Status PublishConverter::read_extra_keys() {
   if (header_.properties().headers().empty()) return {};
-  v1::Properties& properties = *header_.mutable_properties();
-  for (const std::string name : {"CC", "BCC"}) {
-    const auto found = properties.headers().find(name);
-    if (found == properties.headers().end()) continue;
-    if (!found->second.has_array_value()) {
-      return refused_publish(fmt::format("the header {} must be an array of routing keys", name));
-    }
-    for (const v1::FieldValue& key : found->second.array_value().values()) {
-      if (key.has_string_value()) header_.add_extra_routing_keys(key.string_value());
-    }
-    if (name == "BCC") remove_header(properties, name);
+  SEGUE_RETURN_IF_ERROR(read_extra_keys(header_));
+  if (header_.properties().headers().contains("BCC")) {
+    remove_header(*header_.mutable_properties(), "BCC");
   }
   return {};
 }

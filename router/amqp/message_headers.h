@@ -31,7 +31,6 @@ class PublishConverter {
 
  private:
   Status read_header(const Sender& sender, const Method& publish, std::string_view properties);
-  Status read_extra_keys();
 
   const SessionCore& core_;
   v1::MessageHeader header_;

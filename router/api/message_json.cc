@@ -6,6 +6,7 @@
 #include "common/base/utf8.h"
 #include "common/definitions/definitions_members.h"
 #include "router/api/call.h"
+#include "router/publish/extra_keys.h"
 
 namespace segue::router::api {
 
@@ -103,6 +104,8 @@ Result<Message> read_message(const JsonValue& body) {
   SEGUE_RETURN_IF_ERROR(members.status());
   SEGUE_RETURN_IF_ERROR(
       read_properties(find_member(body, "properties"), *message.header.mutable_properties()));
+  SEGUE_RETURN_IF_ERROR(read_extra_keys(message.header));
+  message.header.mutable_properties()->mutable_headers()->erase("BCC");
   if (encoding == "string") return message;
   if (encoding != "base64") return bad_request("payload_encoding must be 'string' or 'base64'");
   std::erase_if(message.body, [](char letter) { return letter == '\n' || letter == '\r'; });

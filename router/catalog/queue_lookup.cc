@@ -71,6 +71,7 @@ void QueueLookup::add_counts(const v1::QueueDescription& counts, v1::QueueDescri
   to.set_delayed(counts.delayed());
   *to.mutable_traffic() = counts.traffic();
   to.set_head_age_ms(counts.head_age_ms());
+  *to.mutable_discards() = counts.discards();
 }
 
 }  // namespace segue::router

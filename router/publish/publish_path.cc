@@ -99,6 +99,17 @@ bool add_queue_name(std::vector<std::string>& queues, const std::string& name) {
   return true;
 }
 
+/// Starts a new dead-letter history, whatever the publisher claims. Returns true if that changed
+/// the header.
+bool start_history(v1::MessageHeader& header) {
+  const auto& fields = header.properties().headers();
+  const bool republished = !fields.empty() && fields.contains("x-death");
+  if (!republished && !header.republished() && header.died_in().empty()) return false;
+  header.set_republished(republished);
+  header.clear_died_in();
+  return true;
+}
+
 std::uint64_t count_of(const v1::Range& range) {
   return range.last() - range.first() + 1;
 }
@@ -338,8 +349,6 @@ bool PublishPath::route_header(Incoming& incoming, Header& header) {
     if (header.route == nullptr) return false;
   }
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
-  changed |= !parsed_header_.extra_routing_keys().empty();
-  parsed_header_.clear_extra_routing_keys();
   changed |= apply_delay(incoming, header);
   if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
   return true;
@@ -395,7 +404,8 @@ bool PublishPath::rewrite_batch(Incoming& incoming) {
 
 bool PublishPath::rewrite_header(Session& session, Header& header) {
   const std::string& vhost = session.identity().vhost;
-  bool changed =
+  bool changed = start_history(parsed_header_);
+  changed |=
       remove_untrusted_deaths(catalog_.state().users(), session.user(), vhost, parsed_header_);
   if (!is_reply_queue(parsed_header_.properties().reply_to())) return changed;
   header.no_reply_queue = session.reply_queue().name.empty();

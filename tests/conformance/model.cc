@@ -380,7 +380,9 @@ std::optional<Outcome> Model::perform(const Restart& op) {
     for (const auto& [lane, letters] : queue.letters) {
       // Skip the restart if only some target queues have accepted a dead letter. Whether a
       // transient target would receive it again is unpredictable.
-      if (!letters.empty() && !letters.front().at.empty()) return std::nullopt;
+      for (const ModelDeadLetter& letter : letters) {
+        if (!letter.at.empty()) return std::nullopt;
+      }
     }
   }
   if (op.nodes) crash_nodes();

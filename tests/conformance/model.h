@@ -129,8 +129,10 @@ class Model {
   bool expire(ModelQueue& queue);
   bool enforce_max_length(ModelQueue& queue);
   bool forward(ModelQueue& source);
-  /// Forwards the oldest dead letter of priority `lane`. Returns true if it left the source queue.
-  bool forward_first(ModelQueue& source, int lane);
+  /// Returns true if every target has the letter. `full` has the targets that refused an earlier
+  /// one.
+  bool forward_letter(const ModelQueue& source, int lane, ModelDeadLetter& letter,
+                      std::set<std::uint64_t>& full);
   void choose_active(ModelQueue& queue) const;
   ModelConsumer* next_consumer(ModelQueue& queue);
   void deliver(ModelQueue& queue, std::size_t at, ModelConsumer& consumer);

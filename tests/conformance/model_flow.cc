@@ -238,14 +238,23 @@ bool Model::forward(ModelQueue& source) {
   bool any = false;
   for (auto& [lane, letters] : source.letters) {
     if (!source.text("x-dead-letter-exchange")) letters.clear();
-    while (!letters.empty() && !nondeterministic_ && forward_first(source, lane)) any = true;
+    std::set<std::uint64_t> full;
+    for (std::size_t at = 0; at < letters.size() && !nondeterministic_;) {
+      const std::size_t copies = letters[at].at.size();
+      const bool finished = forward_letter(source, lane, letters[at], full);
+      any = any || finished || letters[at].at.size() > copies;
+      if (finished) letters.erase(letters.begin() + static_cast<std::ptrdiff_t>(at));
+      if (!finished) ++at;
+    }
   }
   return any;
 }
 
-bool Model::forward_first(ModelQueue& source, int lane) {
-  std::vector<ModelDeadLetter>& letters = source.letters.at(lane);
-  ModelDeadLetter& letter = letters.front();
+bool Model::forward_letter(const ModelQueue& source, int lane, ModelDeadLetter& letter,
+                           std::set<std::uint64_t>& full) {
+  std::set<std::uint64_t> died_in = letter.message.died_in;
+  died_in.insert(source.id);
+  if (letter.reason == "rejected") died_in.clear();
   const ObservedMessage seen = as_dead_letter(letter, source);
   forwarded_ = true;
   std::set<std::string> queue_names;
@@ -257,19 +266,20 @@ bool Model::forward_first(ModelQueue& source, int lane) {
   bool waits = false;
   for (const std::string& name : *targets) {
     ModelQueue& target = queues_.at(name);
-    if (forms_cycle(seen.deaths, name) || letter.at.contains(target.id)) continue;
+    if (died_in.contains(target.id) || letter.at.contains(target.id)) continue;
     events_[name].sources.insert("letters of " + source.declared.name + " " + std::to_string(lane));
-    if (target.rejects() && !target.has_room(seen.body.size())) {
+    if (full.contains(target.id) || (target.rejects() && !target.has_room(seen.body.size()))) {
+      full.insert(target.id);
       waits = true;
       continue;
     }
-    target.append(seen);
+    ModelMessage copy = target.arrived(seen);
+    copy.died_in = died_in;
+    target.append(std::move(copy));
     letter.at.insert(target.id);
     ++events_[name].arrived;
   }
-  if (waits) return false;
-  letters.erase(letters.begin());
-  return true;
+  return !waits;
 }
 
 // Deletes the queue with its bindings and cancels its consumers (semantics rules 12, 14 and 22).

@@ -187,14 +187,6 @@ void ModelQueue::trim_window() {
   while (window.size() > max) window.pop_front();
 }
 
-bool forms_cycle(const std::vector<Death>& deaths, const std::string& queue) {
-  for (const Death& death : deaths) {
-    if (death.reason == "rejected") return false;
-    if (death.queue == queue) return true;
-  }
-  return false;
-}
-
 ObservedMessage as_dead_letter(const ModelDeadLetter& letter, const ModelQueue& source) {
   ObservedMessage seen = letter.message.seen;
   Death death{source.declared.name, letter.reason, 1, seen.exchange, seen.key, ""};

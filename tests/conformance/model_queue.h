@@ -24,6 +24,8 @@ struct ModelMessage {
   bool delivered = false;
   /// Whether the message's delay or backoff is short enough to elapse during the current operation.
   bool due = false;
+  /// Ids of the queues that have dead-lettered the message since it was published or rejected.
+  std::set<std::uint64_t> died_in{};
 };
 
 /// A dead letter, which stays in its source queue until every target has accepted it.
@@ -106,8 +108,6 @@ bool valid_queue_arguments(const Table& queue_arguments);
 /// Returns true if the argument may be changed on an existing queue.
 bool can_change(const std::string& queue_argument);
 
-/// Returns true if dead-lettering to `queue` would form a cycle that involves no client rejection.
-bool forms_cycle(const std::vector<Death>& deaths, const std::string& queue);
 /// Returns the message as `source` republishes it to its dead-letter exchange.
 ObservedMessage as_dead_letter(const ModelDeadLetter& letter, const ModelQueue& source);
 

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from cluster import SOURCE, TIMEOUT, Cluster, eventually, fetch
-from monitoring import MONITORING, Scrape, publish, request
+from monitoring import MONITORING, Scrape, publish, request, wait_for
 
 AWKWARD_NAME = 'a "quoted" \\ {näme}'
 ALERTS = [rule for group in yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
@@ -75,6 +75,10 @@ def test_promtool_accepts_the_metrics(cluster):
 
 
 def test_the_reference_lists_exactly_the_exported_metrics(cluster):
+    # A queue has a series for each kind of discard that has occurred.
+    cluster.segue("queue", "declare", "lossy", "-a", "x-message-ttl=0", "-a", "x-dead-letter-exchange=missing")
+    publish(cluster, "lossy", 1)
+    wait_for(cluster, "segue_queue_discarded_messages_total", 1, queue="lossy")
     scrape = Scrape(cluster, "r1", "n1", "n2")
     page = (SOURCE / "docs/reference/metrics.md").read_text()
     rows = re.findall(r"^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|", page, re.M)

@@ -32,6 +32,13 @@ struct Traffic {
   double ack_rate = 0;
 };
 
+/// The messages that a queue has discarded for one reason.
+struct DiscardCount {
+  std::string reason;  // e.g. "expired"; see docs/reference/semantics/dead-letters.md
+  std::uint64_t dropped = 0;
+  std::uint64_t dead_lettered = 0;
+};
+
 struct QueueDescription {
   std::string name;
   std::uint64_t id = 0;
@@ -80,6 +87,8 @@ struct QueueDescription {
   /// The arguments that an export must add, because a new queue would get other defaults. Valid
   /// even if `available` is false.
   Table implied_arguments{};
+  /// One entry for each reason that has occurred since the queue's node began to serve it.
+  std::vector<DiscardCount> discards{};
 };
 
 /// A policy applies settings to all queues or exchanges whose names match a pattern.

@@ -124,7 +124,7 @@ TEST_F(DeadLetterForwarderTest, RetriesBlockedTarget) {
   EXPECT_EQ(world.drain(2), (Bodies{"a", "b"}));
 }
 
-TEST_F(DeadLetterForwarderTest, FullTargetBlocksOnlyItsSource) {
+TEST_F(DeadLetterForwarderTest, FullTargetBlocksNoOtherSourceOrTarget) {
   world.declare(3, 1, {});
   world.declare(5, 0, {.arguments = {{"x-dead-letter-exchange", world.text("other")}}});
   world.set_route("dlx", {2, 3});
@@ -136,6 +136,7 @@ TEST_F(DeadLetterForwarderTest, FullTargetBlocksOnlyItsSource) {
   world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 2u);
   EXPECT_EQ(world.status(5).dead_lettering(), 0u);
+  EXPECT_EQ(world.status(3).ready(), 3u);
   world.full = {};
   world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);

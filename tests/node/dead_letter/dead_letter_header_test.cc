@@ -7,8 +7,8 @@
 namespace segue::node {
 namespace {
 
-const Death kRejected{"q", v1::DEAD_REASON_REJECTED, 1000};
-const Death kExpired{"q", v1::DEAD_REASON_EXPIRED, 2000};
+const Death kRejected{"q", QueueId{2}, v1::DEAD_REASON_REJECTED, 1000};
+const Death kExpired{"q", QueueId{2}, v1::DEAD_REASON_EXPIRED, 2000};
 
 v1::MessageHeader header_of(const std::string& exchange, const std::string& key) {
   v1::MessageHeader header;
@@ -52,7 +52,7 @@ TEST(DeadLetterHeader, KeepsFirstOriginalExpiration) {
   v1::MessageHeader header = header_of("ex", "key");
   header.mutable_properties()->set_expiration("500");
   add_death(kExpired, header);
-  header.mutable_properties()->set_expiration("7");  // a client republished the message
+  header.mutable_properties()->set_expiration("7");
   add_death(kExpired, header);
   ASSERT_EQ(deaths(header), 1);
   EXPECT_EQ(in_death(header, 0, "count").int_value(), 2);
@@ -65,8 +65,8 @@ TEST(DeadLetterHeader, HasOneEntryForEachQueueAndReasonTheLatestFirst) {
   add_death(kRejected, header);
   header.set_exchange("dlx");
   add_death(kExpired, header);
-  add_death({"p", v1::DEAD_REASON_MAXLEN, 3000}, header);
-  add_death({"q", v1::DEAD_REASON_REJECTED, 4000}, header);
+  add_death({"p", QueueId{1}, v1::DEAD_REASON_MAXLEN, 3000}, header);
+  add_death({"q", QueueId{2}, v1::DEAD_REASON_REJECTED, 4000}, header);
   ASSERT_EQ(deaths(header), 3);
   EXPECT_EQ(in_death(header, 0, "reason").string_value(), "rejected");
   EXPECT_EQ(in_death(header, 0, "count").int_value(), 2);
@@ -82,23 +82,50 @@ TEST(DeadLetterHeader, HasOneEntryForEachQueueAndReasonTheLatestFirst) {
 
 TEST(DeadLetterHeader, DetectsCycleUnlessRejected) {
   v1::MessageHeader header = header_of("ex", "key");
-  EXPECT_FALSE(would_cycle(header, "q"));
+  EXPECT_FALSE(would_cycle(header, QueueId{2}));
   add_death(kExpired, header);
-  EXPECT_TRUE(would_cycle(header, "q"));
-  EXPECT_FALSE(would_cycle(header, "p"));
-  add_death({"p", v1::DEAD_REASON_MAXLEN, 0}, header);
-  EXPECT_TRUE(would_cycle(header, "q"));
-  add_death({"p", v1::DEAD_REASON_REJECTED, 0}, header);
-  EXPECT_FALSE(would_cycle(header, "q"));
+  EXPECT_TRUE(would_cycle(header, QueueId{2}));
+  EXPECT_FALSE(would_cycle(header, QueueId{1}));
+  add_death({"p", QueueId{1}, v1::DEAD_REASON_MAXLEN, 0}, header);
+  EXPECT_TRUE(would_cycle(header, QueueId{2}));
+  add_death({"p", QueueId{1}, v1::DEAD_REASON_REJECTED, 0}, header);
+  EXPECT_FALSE(would_cycle(header, QueueId{2}));
 }
 
-TEST(DeadLetterHeader, ToleratesMalformedClientHeaders) {
+TEST(DeadLetterHeader, HistoryFromAnEarlierReleaseIsContinuedButFormsNoCycle) {
+  v1::MessageHeader header = header_of("ex", "key");
+  add_death(kExpired, header);
+  header.clear_died_in();
+  add_death({"p", QueueId{1}, v1::DEAD_REASON_EXPIRED, 0}, header);
+  EXPECT_EQ(deaths(header), 2);
+  EXPECT_EQ(field(header, "x-first-death-queue").string_value(), "q");
+  EXPECT_FALSE(would_cycle(header, QueueId{2}));
+}
+
+TEST(DeadLetterHeader, DetectsLongCyclesAndStaysSmall) {
+  v1::MessageHeader header = header_of("ex", "key");
+  auto& copies = *(*header.mutable_properties()->mutable_headers())["CC"].mutable_array_value();
+  for (int i = 0; i < 20; ++i) {
+    header.add_extra_routing_keys(std::string(255, 'k'));
+    copies.add_values()->set_string_value(std::string(255, 'k'));
+  }
+  for (std::uint64_t id = 1000; id > 1; --id) {
+    add_death({std::to_string(id), QueueId{id}, v1::DEAD_REASON_EXPIRED, 0}, header);
+    ASSERT_TRUE(would_cycle(header, QueueId{1000}));
+    ASSERT_FALSE(would_cycle(header, QueueId{id - 1}));
+  }
+  EXPECT_LT(header.ByteSizeLong(), 64u << 10);
+  add_death({"1", QueueId{1}, v1::DEAD_REASON_EXPIRED, 0}, header);
+  EXPECT_TRUE(would_cycle(header, QueueId{5000}));
+}
+
+TEST(DeadLetterHeader, ToleratesMalformedHeadersStoredByEarlierReleases) {
   v1::MessageHeader header = header_of("ex", "key");
   auto& headers = *header.mutable_properties()->mutable_headers();
   headers["x-death"].set_string_value("never");
   headers["x-first-death-queue"].set_int_value(7);
   headers["x-last-death-queue"].mutable_table_value();
-  EXPECT_FALSE(would_cycle(header, "q"));
+  EXPECT_FALSE(would_cycle(header, QueueId{2}));
   add_death(kRejected, header);
   EXPECT_EQ(deaths(header), 1);
   EXPECT_EQ(field(header, "x-first-death-queue").string_value(), "q");

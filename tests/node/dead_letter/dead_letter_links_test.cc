@@ -105,7 +105,9 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     header.set_exchange(exchange);
     header.set_routing_key(key);
     std::vector<DeadLetterTarget> targets;
-    EXPECT_EQ(links_->route("/", QueueId{1}, header, targets), catalog_.index());
+    RouteWalk walk;
+    RoutingBudget budget;
+    EXPECT_EQ(links_->route("/", header, walk, budget, targets), catalog_.index());
     return targets;
   }
 
@@ -197,7 +199,6 @@ TEST_F(DeadLetterLinksTest, RoutesUsingCurrentCatalog) {
   ASSERT_EQ(direct.size(), 1u);
   EXPECT_EQ(direct[0].queue, QueueId{7});
   EXPECT_EQ(direct[0].shard, ShardId{1});
-  EXPECT_EQ(direct[0].name, "dead");
   EXPECT_TRUE(route("missing", "dead").empty());
   EXPECT_TRUE(route("amq.fanout", "key").empty());
   change([](v1::CatalogChange& change) {

@@ -64,6 +64,7 @@ class DeadLetterWorld {
   struct Terms {
     bool durable = true;
     std::map<std::string, v1::FieldValue> arguments = {};
+    std::string vhost = {};
   };
   static v1::FieldValue text(const std::string& value) {
     v1::FieldValue field;
@@ -80,6 +81,7 @@ class DeadLetterWorld {
     definition.set_id(id);
     definition.set_name("q" + std::to_string(id));
     definition.set_shard(node);
+    definition.set_vhost(terms.vhost);
     definition.set_durable(terms.durable);
     for (const auto& [name, value] : terms.arguments) {
       (*definition.mutable_arguments())[name] = value;
@@ -91,9 +93,10 @@ class DeadLetterWorld {
     node_of(id).center->remove_queue(QueueId{id});
     definitions_.erase(id);
   }
-  /// Routes every message sent to `exchange` to `queues`.
-  void set_route(const std::string& exchange, std::vector<std::uint64_t> queues) {
-    routes_[exchange] = std::move(queues);
+  /// Routes the messages whose exchange and routing key, concatenated, equal `address` to `queues`.
+  /// Requires ascending ids.
+  void set_route(const std::string& address, std::vector<std::uint64_t> queues) {
+    routes_[address] = std::move(queues);
   }
 
   // ---- Client operations
@@ -201,6 +204,10 @@ class DeadLetterWorld {
     nodes_[to]->center->on_publish(wire.peer, publish, std::move(bodies));
     return true;
   }
+  /// Returns the batches that carry() has not delivered yet.
+  const auto& in_transit(std::uint32_t from, std::uint32_t to) {
+    return nodes_[from]->wires[to].letters;
+  }
   /// Delivers the confirms of node `to` to the nodes that sent the dead letters.
   void answer(std::uint32_t to) {
     auto& confirms = nodes_[to]->output->confirms;
@@ -248,8 +255,8 @@ class DeadLetterWorld {
     open(node);
   }
   /// Restores all links and runs every node long enough to become idle.
-  void run_until_idle() {
-    for (int round = 0; round < 60; ++round) {
+  void run_until_idle(int rounds = 60) {
+    for (int round = 0; round < rounds; ++round) {
       clock.advance(std::chrono::milliseconds(200));
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
         for (std::uint32_t j = 0; j < nodes_.size(); ++j) restore_link(i, j);
@@ -263,7 +270,7 @@ class DeadLetterWorld {
       }
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
         for (std::uint32_t j = 0; j < nodes_.size(); ++j) {
-          while (carry(i, j)) {
+          while (!silent.contains(j) && carry(i, j)) {
           }
         }
         run_iteration(i);
@@ -279,7 +286,11 @@ class DeadLetterWorld {
   storage::FakeDiskDataCenter& disk(std::uint32_t node) { return nodes_[node]->disk; }
   MemoryDataCenter& center(std::uint32_t node) { return *nodes_[node]->center; }
 
-  std::set<std::uint64_t> full;  // ids of queues that pretend to be full and refuse dead letters
+  std::set<std::uint64_t> full;    // ids of queues that pretend to be full and refuse dead letters
+  std::set<std::uint32_t> silent;  // nodes to which run_until_idle() delivers nothing
+  /// Routing one of these keys takes the budget of kExpensiveSteps loop iterations.
+  std::set<std::string> expensive;
+  static constexpr int kExpensiveSteps = 5;
   MemoryDataCenter::Options options;
   ManualClock clock;
   CaptureLogger logger;
@@ -307,14 +318,19 @@ class DeadLetterWorld {
      public:
       Transport(DeadLetterWorld& world, Node& node) : world_(world), node_(node) {}
 
-      std::optional<CatalogIndex> route(std::string_view, QueueId, const v1::MessageHeader& header,
+      std::optional<CatalogIndex> route(std::string_view, const v1::MessageHeader& header,
+                                        RouteWalk&, RoutingBudget& budget,
                                         std::vector<DeadLetterTarget>& targets) override {
+        if (world_.expensive.contains(header.routing_key())) {
+          while (!budget.exhausted()) budget.spend(1000);
+          if (++steps_ % kExpensiveSteps != 0) return std::nullopt;
+        }
         targets.clear();
-        for (const std::uint64_t id : world_.routes_[header.exchange()]) {
+        for (const std::uint64_t id : world_.routes_[header.exchange() + header.routing_key()]) {
           const auto found = world_.definitions_.find(id);
           if (found == world_.definitions_.end()) continue;
           const auto shard = static_cast<std::uint16_t>(found->second.shard());
-          targets.push_back({QueueId{id}, ShardId{shard}, found->second.name()});
+          targets.push_back({QueueId{id}, ShardId{shard}});
         }
         return CatalogIndex();
       }
@@ -331,6 +347,7 @@ class DeadLetterWorld {
      private:
       DeadLetterWorld& world_;
       Node& node_;
+      int steps_ = 0;
     };
 
     Transport transport;

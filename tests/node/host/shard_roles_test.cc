@@ -17,9 +17,10 @@ class ShardRolesTest : public testing::Test {
 
   /// Records dead letters without confirming them.
   struct Outbox final : DeadLetterTransport {
-    std::optional<CatalogIndex> route(std::string_view, QueueId, const v1::MessageHeader&,
+    std::optional<CatalogIndex> route(std::string_view, const v1::MessageHeader&, RouteWalk&,
+                                      RoutingBudget&,
                                       std::vector<DeadLetterTarget>& targets) override {
-      targets = {{QueueId{99}, ShardId{0}, "target"}};
+      targets = {{QueueId{99}, ShardId{0}}};
       return CatalogIndex();
     }
     bool reachable(ShardId) override { return true; }

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+
+namespace segue::node {
+
+/// Why a message left a queue, or did not enter it, without a consumer's acknowledgement.
+enum class DiscardReason : std::uint8_t {
+  kRejected,
+  kExpired,
+  kMaxlen,
+  kDeliveryLimit,
+  kRefused,  // by a full queue; a publisher that uses confirms is notified
+  kDuplicate,
+  kPurged,
+  kQueueDeleted,
+  kUnroutableDeadLetter,
+  kDeadLetterCycle,
+  kUnsentDeadLetter,  // its queue was deleted before every target had stored it
+  kDamaged,
+};
+
+/// The names in metrics, logs and queue descriptions, in the order of DiscardReason.
+inline constexpr std::array kDiscardReasonNames = {
+    "rejected",           "expired", "maxlen",        "delivery_limit",         "refused",
+    "duplicate",          "purged",  "queue_deleted", "unroutable_dead_letter", "dead_letter_cycle",
+    "unsent_dead_letter", "damaged"};
+static_assert(kDiscardReasonNames.size() == static_cast<std::size_t>(DiscardReason::kDamaged) + 1);
+
+/// Counts the discarded messages of a queue or a node by reason.
+class DiscardCounts {
+ public:
+  struct Count {
+    std::uint64_t dropped = 0;
+    std::uint64_t dead_lettered = 0;
+
+    std::uint64_t total() const { return dropped + dead_lettered; }
+  };
+
+  Count& operator[](DiscardReason reason) { return counts_[static_cast<std::size_t>(reason)]; }
+  Count operator[](DiscardReason reason) const { return counts_[static_cast<std::size_t>(reason)]; }
+  /// Calls visit(name, count) for every reason.
+  template <typename Visit>
+  void each(const Visit& visit) const {
+    for (std::size_t i = 0; i < counts_.size(); ++i) visit(kDiscardReasonNames[i], counts_[i]);
+  }
+
+ private:
+  std::array<Count, kDiscardReasonNames.size()> counts_{};
+};
+
+}  // namespace segue::node

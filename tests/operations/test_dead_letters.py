@@ -1,0 +1,146 @@
+"""The history, routes and counts of dead letters, as an AMQP application sees them."""
+
+import json
+
+from pika import spec
+
+from amqp_client import properties
+from cluster import eventually
+from monitoring import wait_for
+
+
+def declare(channel, queue, to=None, **arguments):
+    """Declares a queue that dead-letters to the queue `to`."""
+    if to:
+        arguments |= {"dead_letter_exchange": "", "dead_letter_routing_key": to}
+    channel.declare(queue, arguments={"x-" + name.replace("_", "-"): value for name, value in arguments.items()})
+
+
+def bind(channel, queue, exchange, key):
+    channel.declare(queue)
+    channel.call(spec.Queue.Bind(queue=queue, exchange=exchange, routing_key=key))
+
+
+def take(channel, queue, **options):
+    return eventually(lambda: channel.get(queue, **options))
+
+
+def history(message):
+    headers = message.properties.headers
+    return headers["x-first-death-queue"], [(death["queue"], death["count"]) for death in headers["x-death"]]
+
+
+def discards(cluster, queue):
+    counts = json.loads(cluster.segue("queue", "show", queue, "--json"))["discards"]
+    return {reason: (count["dropped"], count["dead_lettered"]) for reason, count in counts.items()}
+
+
+def test_a_publish_starts_a_new_history(channel):
+    declare(channel, "second", to="q", message_ttl=0)
+    declare(channel, "first", to="second", message_ttl=0)
+    channel.publish("first")
+    letter = take(channel, "q")
+    assert history(letter) == ("first", [("second", 1), ("first", 1)])
+    for queue, expected in {"q": history(letter), "first": history(letter), "second": ("second", [("second", 1)])}.items():
+        channel.publish(queue, encoded=letter.encoded_properties)
+        assert history(take(channel, "q")) == expected
+
+
+def test_moved_and_http_messages_start_a_new_history(cluster, channel):
+    declare(channel, "second", to="q", message_ttl=0)
+    declare(channel, "first", to="second", message_ttl=0)
+    headers = {"x-death": [{"queue": "second", "reason": "expired", "count": 5}]}
+    cluster.api("POST", "exchanges/%2F/amq.default/publish",
+                {"routing_key": "first", "payload": "", "properties": {"headers": headers}})
+    eventually(lambda: channel.ready("q"))
+    cluster.segue("move", "q", "--to-queue", "first")
+    eventually(lambda: channel.ready("q"))
+    assert cluster.api("POST", "queues/%2F/q/redrive", {"to_queue": "first"}).json()["moved"] == 1
+    assert history(take(channel, "q")) == ("first", [("second", 1), ("first", 1)])
+
+
+def test_a_retry_is_no_duplicate_of_its_original(channel):
+    declare(channel, "once", to="q", deduplication_window=60_000)
+    channel.publish("once", encoded=properties(expiration="0", headers={"x-deduplication-id": "1"}))
+    channel.publish("once", b"retry", encoded=take(channel, "q").encoded_properties)
+    assert take(channel, "once").body == b"retry"
+
+
+def test_dead_letters_keep_their_cc_and_bcc_routes(cluster, channel):
+    for key in "copy", "hidden", "q":
+        bind(channel, f"to-{key}", "amq.direct", key)
+    declare(channel, "dies", message_ttl=0, dead_letter_exchange="amq.direct")
+    declare(channel, "rekeyed", message_ttl=0, dead_letter_exchange="amq.direct", dead_letter_routing_key="q")
+    encoded = properties(headers={"CC": ["copy"], "BCC": ["hidden"]})
+    channel.publish("rekeyed", b"1", encoded=encoded)
+    assert take(channel, "to-q").properties.headers["x-death"][0]["routing-keys"] == ["rekeyed", "copy"]
+    channel.publish("dies", b"2", encoded=encoded)
+    cluster.api("POST", "exchanges/%2F/amq.default/publish",
+                {"routing_key": "dies", "payload": "2", "properties": {"headers": {"CC": ["copy"], "BCC": ["hidden"]}}})
+    for queue in ["to-copy", "to-hidden"] * 2:
+        letter = take(channel, queue)
+        assert letter.body == b"2" and b"hidden" not in letter.encoded_properties
+        assert letter.properties.headers["x-death"][0]["routing-keys"] == ["dies", "copy"]
+
+
+def test_a_delayed_exchange_delays_dead_letters(cluster, channel):
+    channel.call(spec.Exchange.Declare(exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"}))
+    channel.call(spec.Exchange.Bind(destination="later", source="amq.fanout"))
+    bind(channel, "due", "later", "")
+    bind(channel, "q", "amq.fanout", "")
+    declare(channel, "dies", message_ttl=0, dead_letter_exchange="amq.fanout")
+    for delay in 600_000, 10:
+        channel.publish("dies", str(delay).encode(), encoded=properties(headers={"x-delay": delay}))
+        take(channel, "q")
+    assert take(channel, "due").body == b"10"
+    assert json.loads(cluster.segue("queue", "show", "due", "--json"))["delayed"] == 1
+
+
+def test_a_full_target_holds_up_only_its_own_letters(channel):
+    declare(channel, "full", max_length=1, overflow="reject-publish")
+    channel.call(spec.Queue.Bind(queue="full", exchange="amq.direct", routing_key="a"))
+    bind(channel, "q", "amq.direct", "b")
+    declare(channel, "dies", message_ttl=0, dead_letter_exchange="amq.direct")
+    channel.call(spec.Queue.Bind(queue="dies", exchange="amq.fanout"))
+    for number in range(6000):
+        channel.publish("a", str(number).encode(), "amq.fanout")
+    channel.publish("b", b"free", "amq.fanout")
+    assert take(channel, "q").body == b"free"
+    assert [take(channel, "full").body for _ in range(3)] == [b"0", b"1", b"2"]
+
+
+def test_counts_discards_by_queue_and_reason(cluster, channel):
+    declare(channel, "drops", max_length=2, deduplication_window=60_000)
+    for number in "11234":
+        channel.publish("drops", encoded=properties(headers={"x-deduplication-id": number}))
+    wait_for(cluster, "segue_queue_discarded_messages_total", 2, queue="drops", reason="maxlen")
+    channel.send(spec.Basic.Reject(take(channel, "drops", no_ack=False).method.delivery_tag, requeue=False))
+    channel.call(spec.Queue.Purge(queue="drops"))
+    expected = {"maxlen": (2, 0), "duplicate": (1, 0), "rejected": (1, 0), "purged": (1, 0)}
+    eventually(lambda: discards(cluster, "drops") == expected)
+    assert "1 rejected, 2 maxlen, 1 duplicate, 1 purged" in cluster.segue("queue", "show", "drops")
+
+    declare(channel, "full", max_length=0, overflow="reject-publish")
+    for queue, to in {"lost": "missing", "loop": "loop", "stuck": "full"}.items():
+        declare(channel, queue, to=to, message_ttl=0)
+        channel.publish(queue)
+        wait_for(cluster, "segue_queue_dead_lettered_messages_total", 1, queue=queue, reason="expired")
+    channel.publish("full")
+    eventually(lambda: discards(cluster, "full") == {"refused": (1, 0)})
+    eventually(lambda: discards(cluster, "lost") == {"expired": (0, 1), "unroutable_dead_letter": (1, 0)})
+    eventually(lambda: discards(cluster, "loop") == {"expired": (0, 1), "dead_letter_cycle": (1, 0)})
+    channel.call(spec.Queue.Delete(queue="stuck"))
+    wait_for(cluster, "segue_node_discarded_messages_total", 1, reason="unsent_dead_letter")
+
+    declare(channel, "poison", queue_type="quorum")
+    channel.publish("poison")
+    for _ in range(21):
+        channel.send(spec.Basic.Reject(take(channel, "poison", no_ack=False).method.delivery_tag, requeue=True))
+    eventually(lambda: discards(cluster, "poison") == {"delivery_limit": (1, 0)})
+
+    for node in "n1", "n2":
+        cluster.stop(node)  # logs the sums that are not yet due
+    warnings = "".join(line for node in ("n1", "n2") for line in cluster.log(node).splitlines() if "WARN" in line.upper())
+    for reason in "unroutable_dead_letter", "dead_letter_cycle", "unsent_dead_letter", "delivery_limit":
+        assert f"messages=1 reason={reason}" in warnings
+    assert "maxlen" not in warnings
