@@ -576,6 +576,9 @@ UserDescription describe(const v1::UserDescription& wire) {
   user.password_hash = wire.definition().password_hash();
   user.administrator = wire.definition().administrator();
   user.tags = user_tags(wire.definition());
+  if (wire.definition().has_max_connections())
+    user.max_connections = wire.definition().max_connections();
+  if (wire.definition().has_max_channels()) user.max_channels = wire.definition().max_channels();
   for (const v1::PermissionDefinition& permission : wire.permissions()) {
     user.permissions[permission.vhost()] = {permission.configure(), permission.write(),
                                             permission.read()};
@@ -598,6 +601,8 @@ std::future<Status> Admin::set_user_async(const std::string& name, const UserOpt
   user->set_password_hash(options.password.empty() ? options.password_hash
                                                    : hash_password(options.password));
   if (options.administrator) user->set_administrator(*options.administrator);
+  if (options.max_connections) user->set_max_connections(*options.max_connections);
+  if (options.max_channels) user->set_max_channels(*options.max_channels);
   if (options.tags) {
     if (!std::ranges::all_of(*options.tags, [](const std::string& tag) { return is_utf8(tag); })) {
       return failed_future<void>(
@@ -787,7 +792,12 @@ VhostDescription describe(const v1::VhostDescription& wire) {
   if (limits.has_max_queues()) vhost.max_queues = limits.max_queues();
   if (limits.has_max_sessions()) vhost.max_sessions = limits.max_sessions();
   if (limits.has_max_bytes()) vhost.max_bytes = limits.max_bytes();
+  if (limits.has_max_exchanges()) vhost.max_exchanges = limits.max_exchanges();
+  if (limits.has_max_bindings()) vhost.max_bindings = limits.max_bindings();
   vhost.queues = wire.queues();
+  vhost.exchanges = wire.exchanges();
+  vhost.bindings = wire.bindings();
+  vhost.stored_bytes = wire.stored_bytes();
   vhost.sessions = wire.sessions();
   vhost.bytes = wire.bytes();
   vhost.closing = limits.closing();
@@ -809,6 +819,8 @@ std::future<Status> Admin::declare_vhost_async(const std::string& name,
   if (options.max_bytes) vhost->set_max_bytes(*options.max_bytes);
   if (!options.default_queue_type.empty())
     set_default_queue_type(*vhost, options.default_queue_type);
+  if (options.max_exchanges) vhost->set_max_exchanges(*options.max_exchanges);
+  if (options.max_bindings) vhost->set_max_bindings(*options.max_bindings);
   return send_request(core_, std::move(request));
 }
 

@@ -21,6 +21,9 @@ namespace {
 // take seconds to exit and release it.
 constexpr std::chrono::seconds kDirectoryLockTimeout{5};
 
+// How often WAL replay checks whether the messages that it spills have been written.
+constexpr std::chrono::microseconds kReplaySpillPollInterval{200};
+
 // Old WAL files are kept for reuse, because zero-filling a new file doubles the I/O. Keep enough of
 // them to hold the log for this many checkpoint intervals.
 constexpr std::uint64_t kSpareCheckpoints = 2;
@@ -156,16 +159,23 @@ Status Node::open_disk() {
   options.log_verified = [this](const storage::VerifiedLog& log) { return check_catalog(log); };
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;
+  storage::DiskDataCenter* recovering_disk = nullptr;
   const TimePoint began = environment_.clock.now();
   Result<storage::OpenedDisk> opened = platform_.open_disk(
       std::move(options),
       [&](storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards) {
+        recovering_disk = &disk;
         return memory_.restore(disk, shards);
       },
       [&](const storage::ReplayedRecord& record) -> Status {
         ++records;
         bytes += record.command.size() + record.bodies.size();
-        return memory_.replay(record);
+        SEGUE_RETURN_IF_ERROR(memory_.replay(record));
+        while (memory_.spill_replayed()) {
+          std::this_thread::sleep_for(kReplaySpillPollInterval);
+          recovering_disk->poll();
+        }
+        return {};
       });
   if (!opened.is_ok()) return opened.status();
   const auto milliseconds = [](Duration duration) {
@@ -190,13 +200,14 @@ Status Node::open_disk() {
 
 Status Node::check_catalog(const storage::VerifiedLog& log) {
   for (const storage::ReplayedRecord& record : log.elsewhere) {
-    v1::CatalogEntry& entry = catalog_start_.logged.emplace_back();
+    v1::CatalogEntry entry;
     if (record.shard != kCatalogShard ||
         !entry.ParseFromArray(record.command.data(), static_cast<int>(record.command.size()))) {
       return Status(Code::kCorruption,
                     fmt::format("cannot parse entry {} of the catalog log (shard {})",
                                 record.index.value, record.shard.value));
     }
+    catalog_start_.logged.push_back(entry);
   }
   for (const storage::Committed& end : log.durable_elsewhere) {
     if (end.shard == kCatalogShard) catalog_start_.durable_end = end.up_to;

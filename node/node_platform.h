@@ -33,7 +33,7 @@ class NodePlatform {
                                                 const ShardsReady& shards_ready,
                                                 const Replay& replay) = 0;
   /// See CatalogDb::peek().
-  virtual Result<v1::CatalogEntry> peek_catalog(const std::string& path) = 0;
+  virtual Result<PackedEntries> peek_catalog(const std::string& path) = 0;
   /// See CatalogDb::open().
   virtual Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) = 0;
   /// Returns a client of the etcd cluster in `config`. Its results wake the event loop.

@@ -113,7 +113,7 @@ Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
   return storage::open_disk_data_center(files_, std::move(options), shards_ready, replay);
 }
 
-Result<v1::CatalogEntry> NodeProcess::peek_catalog(const std::string& path) {
+Result<PackedEntries> NodeProcess::peek_catalog(const std::string& path) {
   return storage::CatalogDb::peek(files_, path);
 }
 
@@ -127,10 +127,10 @@ std::unique_ptr<RecordStore> NodeProcess::open_record_store(const ClusterConfig&
 }
 
 bool NodeProcess::has_missed_replication() {
-  const Result<v1::CatalogEntry> stored = peek_catalog(self_.data_dir + "/catalog.db");
+  const Result<PackedEntries> stored = peek_catalog(self_.data_dir + "/catalog.db");
   if (!stored || has_removed_marker(files_, self_)) return false;
   CatalogState catalog;
-  catalog.reset({*stored}, CatalogIndex(stored->index()));
+  catalog.reset(*stored, stored->last_index());
   if (is_catalog_replicated(catalog)) return false;
   const auto is_own = [history = catalog.position().history](const auto& entry) {
     v1::ReplicaSet record;

@@ -44,7 +44,7 @@ class NodeProcess final : private NodePlatform {
   Result<storage::OpenedDisk> open_disk(storage::DiskOptions options,
                                         const ShardsReady& shards_ready,
                                         const Replay& replay) override;
-  Result<v1::CatalogEntry> peek_catalog(const std::string& path) override;
+  Result<PackedEntries> peek_catalog(const std::string& path) override;
   Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
 
   Status open_data();

@@ -119,6 +119,8 @@ client::Status add_vhosts(client::Connection& connection, Definitions& to) {
     if (vhost.max_sessions) definition.set_max_sessions(*vhost.max_sessions);
     if (vhost.max_bytes) definition.set_max_bytes(*vhost.max_bytes);
     set_default_queue_type(definition, vhost.default_queue_type);
+    if (vhost.max_exchanges) definition.set_max_exchanges(*vhost.max_exchanges);
+    if (vhost.max_bindings) definition.set_max_bindings(*vhost.max_bindings);
   }
   return {};
 }
@@ -132,6 +134,8 @@ client::Status add_users(client::Connection& connection, Definitions& to) {
     definition.set_password_hash(user.password_hash);
     definition.set_administrator(user.administrator);
     definition.mutable_tags()->Assign(user.tags.begin(), user.tags.end());
+    if (user.max_connections) definition.set_max_connections(*user.max_connections);
+    if (user.max_channels) definition.set_max_channels(*user.max_channels);
     for (const auto& [vhost, patterns] : user.permissions) {
       v1::PermissionDefinition& permission = to.permissions[{vhost, user.name}];
       permission.set_vhost(vhost);

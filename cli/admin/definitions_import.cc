@@ -67,6 +67,8 @@ client::VhostOptions options_of(const v1::VhostDefinition& vhost) {
   const auto type = vhost.metadata().fields().find(kDefaultQueueType);
   if (type != vhost.metadata().fields().end())
     options.default_queue_type = type->second.string_value();
+  if (vhost.has_max_exchanges()) options.max_exchanges = vhost.max_exchanges();
+  if (vhost.has_max_bindings()) options.max_bindings = vhost.max_bindings();
   return options;
 }
 
@@ -204,6 +206,8 @@ std::optional<DefinitionsImport::Reply> DefinitionsImport::send(const Job& job) 
     options.password_hash = user.password_hash();
     options.administrator = user.administrator();
     options.tags.emplace(user.tags().tags().begin(), user.tags().tags().end());
+    options.max_connections = user.max_connections();
+    options.max_channels = user.max_channels();
     return waiting_for(sessions_.own().admin().set_user_async(user.name(), options));
   }
   if (operation.has_set_permission()) {

@@ -12,6 +12,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
+#include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/text/json_output.h"
 
@@ -36,6 +37,18 @@ void print_permission(Console& console, bool json, const std::string& user,
   console.write(writer.field("outcome", outcome).end_object().take() + "\n");
 }
 
+/// Adds an option that sets one of a user's limits, or removes it with "none".
+void declare_limit(OptionTable& options, std::optional<std::int64_t>& limit,
+                   OptionTable::Option option) {
+  options.custom(std::move(option), [&limit](std::string_view text) -> Status {
+    limit = kRemoveLimit;
+    if (text == "none") return {};
+    const Result<std::uint64_t> number = parse_number(text, 0, INT64_MAX);
+    if (number) limit = static_cast<std::int64_t>(*number);
+    return number.status();
+  });
+}
+
 /// Base class of `user create` and `user change`.
 class UserCommand : public SessionCommand {
  protected:
@@ -45,6 +58,10 @@ class UserCommand : public SessionCommand {
         password_from_,
         {"set-password", 0, "FILE",
          "read the new password from the first line of FILE; - prompts or reads standard input"});
+    declare_limit(options, settings_.max_connections,
+                  {"max-connections", 0, "N|none", "maximum number of connections per router"});
+    declare_limit(options, settings_.max_channels,
+                  {"max-channels", 0, "N|none", "maximum number of AMQP channels per router"});
     options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
   /// Reads --set-password. On failure, prints the error and returns nullopt.
@@ -89,6 +106,10 @@ class UserCommand : public SessionCommand {
     if (before) {
       previous.password_hash = before->password_hash;
       previous.administrator = before->administrator;
+      previous.max_connections = before->max_connections;
+      previous.max_channels = before->max_channels;
+      if (!before->max_connections) previous.max_connections = kRemoveLimit;
+      if (!before->max_channels) previous.max_channels = kRemoveLimit;
     }
     const auto undone = before ? connection.admin().set_user(name_, previous)
                                : connection.admin().delete_user(name_);
@@ -99,6 +120,7 @@ class UserCommand : public SessionCommand {
 
   std::string name_;
   std::string password_from_;
+  client::UserOptions settings_;  // only the limits
   bool json_ = false;
 };
 
@@ -111,7 +133,7 @@ class UserCreate final : public UserCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     std::string generated;
-    client::UserOptions user;
+    client::UserOptions user = settings_;
     user.administrator = administrator_;
     if (password_from_.empty()) {
       generated = user.password = new_password();
@@ -151,7 +173,8 @@ class UserChange final : public UserCommand {
       return usage_error("--new-password and --set-password are mutually exclusive");
     }
     if (new_password_ || !password_from_.empty() || options.given("administrator")) return {};
-    return usage_error("specify --new-password, --set-password or --administrator");
+    if (settings_.max_connections || settings_.max_channels) return {};
+    return usage_error("specify --new-password, --set-password, --administrator or a limit");
   }
 
  protected:
@@ -174,7 +197,7 @@ class UserChange final : public UserCommand {
       return kExitRefused;
     }
     std::string generated;
-    client::UserOptions user;
+    client::UserOptions user = settings_;
     if (!administrator_.empty()) user.administrator = administrator_ == "yes";
     if (new_password_) generated = user.password = new_password();
     if (!password_from_.empty()) {
@@ -252,6 +275,8 @@ class UserList final : public SessionCommand {
     json.begin_array();
     for (const client::UserDescription& user : users) {
       json.begin_object().field("name", user.name).field("administrator", user.administrator);
+      if (user.max_connections) json.field("max_connections", *user.max_connections);
+      if (user.max_channels) json.field("max_channels", *user.max_channels);
       json.key("tags").begin_array();
       for (const std::string& tag : user.tags) json.value(tag);
       json.end_array().key("permissions").begin_array();
@@ -370,11 +395,12 @@ CommandEntry user_create_command() {
 }
 
 CommandEntry user_change_command() {
-  return {"user change", "change a user's password or administrator status",
+  return {"user change", "change a user's password, administrator status or limits",
           "The user's existing connections stay open.\n\n"
           "Examples:\n"
           "  segue user change shop --new-password\n"
-          "  segue user change ann --administrator yes\n",
+          "  segue user change ann --administrator yes\n"
+          "  segue user change shop --max-connections 100 --max-channels none\n",
           [] { return std::make_unique<UserChange>(); }};
 }
 

@@ -44,12 +44,16 @@ class VhostCreate final : public VhostCommand {
     options.positional(name_, {"NAME", "the virtual host's name"});
     options.number(settings_.max_queues, {"max-queues", 0, "N", "maximum number of queues"}, 0,
                    kMaxVhostLimit);
+    options.number(settings_.max_exchanges,
+                   {"max-exchanges", 0, "N", "maximum number of exchanges"}, 0, kMaxVhostLimit);
+    options.number(settings_.max_bindings, {"max-bindings", 0, "N", "maximum number of bindings"},
+                   0, kMaxVhostLimit);
     options.number(settings_.max_sessions,
                    {"max-sessions", 0, "N", "maximum number of sessions per router"}, 0,
                    kMaxVhostLimit);
     options.size(settings_.max_bytes,
                  {"max-bytes", 0, "SIZE",
-                  "approximate limit on the total size of message bodies, e.g. 1GiB"},
+                  "approximate limit on the total size of stored messages, e.g. 1GiB"},
                  0, kMaxVhostLimit);
     options.choice(settings_.default_queue_type,
                    {"default-queue-type", 0, "TYPE",
@@ -69,6 +73,8 @@ class VhostCreate final : public VhostCommand {
     if (!status)
       return report(console, fmt::format("create virtual host '{}'", name_), status.error());
     const bool equal = *before && (*before)->max_queues == settings_.max_queues &&
+                       (*before)->max_exchanges == settings_.max_exchanges &&
+                       (*before)->max_bindings == settings_.max_bindings &&
                        (*before)->max_sessions == settings_.max_sessions &&
                        (*before)->max_bytes == settings_.max_bytes &&
                        (settings_.default_queue_type.empty() ||
@@ -115,10 +121,14 @@ void write(JsonWriter& json, const client::VhostDescription& vhost) {
   json.begin_object().field("name", vhost.name).field("closing", vhost.closing);
   json.field("queues", vhost.queues);
   json.field("sessions", vhost.sessions).field("bytes", vhost.bytes);
+  json.field("stored_bytes", vhost.stored_bytes);
+  json.field("exchanges", vhost.exchanges).field("bindings", vhost.bindings);
   if (vhost.max_queues) json.field("max_queues", *vhost.max_queues);
   if (vhost.max_sessions) json.field("max_sessions", *vhost.max_sessions);
   if (vhost.max_bytes) json.field("max_bytes", *vhost.max_bytes);
   json.field("default_queue_type", vhost.default_queue_type);
+  if (vhost.max_exchanges) json.field("max_exchanges", *vhost.max_exchanges);
+  if (vhost.max_bindings) json.field("max_bindings", *vhost.max_bindings);
   json.end_object();
 }
 
@@ -148,9 +158,14 @@ class VhostShow final : public VhostCommand {
     table.add({"state", (*vhost)->closing ? "closing" : "open"});
     table.add({"queues", grouped((*vhost)->queues)});
     table.add({"max queues", limit((*vhost)->max_queues)});
+    table.add({"exchanges", grouped((*vhost)->exchanges)});
+    table.add({"max exchanges", limit((*vhost)->max_exchanges)});
+    table.add({"bindings", grouped((*vhost)->bindings)});
+    table.add({"max bindings", limit((*vhost)->max_bindings)});
     table.add({"sessions at this router", grouped((*vhost)->sessions)});
     table.add({"max sessions", limit((*vhost)->max_sessions)});
     table.add({"bodies", human_bytes((*vhost)->bytes)});
+    table.add({"stored bytes", grouped((*vhost)->stored_bytes)});
     table.add({"max bytes", limit((*vhost)->max_bytes)});
     table.add({"default queue type", (*vhost)->default_queue_type});
     console.write(table.text());
@@ -190,7 +205,7 @@ class VhostList final : public VhostCommand {
     for (const client::VhostDescription& vhost : *vhosts) {
       table.add({vhost.name, vhost.closing ? "closing" : "open", grouped(vhost.queues),
                  limit(vhost.max_queues), grouped(vhost.sessions), limit(vhost.max_sessions),
-                 grouped(vhost.bytes), limit(vhost.max_bytes)});
+                 grouped(vhost.stored_bytes), limit(vhost.max_bytes)});
     }
     console.write(table.text());
     return kExitOk;

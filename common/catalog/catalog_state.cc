@@ -6,6 +6,8 @@
 #include <algorithm>
 
 #include "common/base/bytes.h"
+#include "common/catalog/catalog_memory.h"
+#include "common/catalog/limits.h"
 
 namespace segue {
 namespace {
@@ -16,14 +18,11 @@ void append_sized(std::string& to, std::string_view part) {
 }
 
 template <typename Map>
-std::vector<std::uint64_t> numbers_in(const Map& map, std::string_view vhost,
-                                      std::string_view name) {
-  std::vector<std::uint64_t> numbers;
+const std::set<std::uint64_t>& numbers_in(const Map& map, std::string_view vhost,
+                                          std::string_view name) {
+  static const std::set<std::uint64_t> none;
   const auto found = map.find({std::string(vhost), std::string(name)});
-  if (found == map.end()) return numbers;
-  numbers.reserve(found->second.size());
-  for (const auto& [number, present] : found->second) numbers.push_back(number);
-  return numbers;
+  return found == map.end() ? none : found->second;
 }
 
 template <typename Map, typename Key>
@@ -33,28 +32,6 @@ void erase_number(Map& map, const Key& key, typename Map::mapped_type::key_type 
   found->second.erase(number);
   if (found->second.empty()) map.erase(found);
 }
-
-/// Packs the changes that make up a catalog snapshot into log entries of at most `changes_each`
-/// changes.
-class SnapshotWriter {
- public:
-  SnapshotWriter(CatalogIndex index, std::size_t changes_each)
-      : index_(index), changes_each_(std::max<std::size_t>(1, changes_each)) {}
-
-  v1::CatalogChange* add() {
-    if (entries_.empty() ||
-        static_cast<std::size_t>(entries_.back().changes_size()) >= changes_each_) {
-      entries_.emplace_back().set_index(index_.value);
-    }
-    return entries_.back().add_changes();
-  }
-  std::vector<v1::CatalogEntry> take() { return std::move(entries_); }
-
- private:
-  CatalogIndex index_;
-  std::size_t changes_each_;
-  std::vector<v1::CatalogEntry> entries_;
-};
 
 constexpr std::pair<const char*, const char*> kPredeclared[] = {
     {"", "direct"},         {"amq.direct", "direct"},   {"amq.fanout", "fanout"},
@@ -104,6 +81,7 @@ void CatalogState::set_vhost(const v1::VhostDefinition& definition) {
 
 void CatalogState::remove_vhost(const std::string& name) {
   vhosts_.erase(name);
+  if (objects_in(name).memory_bytes == 0) objects_by_vhost_.erase(name);
   for (const auto& [exchange, type] : kPredeclared) exchanges_.erase({name, exchange});
   if (name != kDefaultVhost) return;
   // The default virtual host always exists, so removing it only resets its limits.
@@ -139,7 +117,8 @@ void CatalogState::clear() {
   bindings_by_queue_.clear();
   bindings_by_to_exchange_.clear();
   owned_queues_.clear();
-  queues_by_vhost_.clear();
+  objects_by_vhost_.clear();
+  memory_bytes_ = 0;
   policies_.clear();
   users_.clear();
   vhosts_.clear();
@@ -164,12 +143,10 @@ bool CatalogState::apply(const v1::CatalogEntry& entry) {
   return true;
 }
 
-void CatalogState::reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index) {
+void CatalogState::reset(const PackedEntries& snapshot, CatalogIndex index) {
   clear();
   index_ = index;
-  for (const v1::CatalogEntry& entry : snapshot) {
-    for (const v1::CatalogChange& change : entry.changes()) apply_change(change);
-  }
+  snapshot.each_change([this](const v1::CatalogChange& change) { apply_change(change); });
   for (Listener* listener : listeners_.all) listener->on_reset();
 }
 
@@ -205,13 +182,11 @@ void CatalogState::apply_change(const v1::CatalogChange& change) {
     case v1::CatalogChange::kNodeJoined:
       awaited_nodes_.erase(change.node_joined());
       break;
-    case v1::CatalogChange::kExchangeCreated: {
-      const v1::ExchangeDefinition& exchange = change.exchange_created();
-      exchanges_[{exchange.vhost(), exchange.name()}] = exchange;
+    case v1::CatalogChange::kExchangeCreated:
+      add_exchange(change.exchange_created());
       break;
-    }
     case v1::CatalogChange::kExchangeDeleted:
-      exchanges_.erase({change.exchange_deleted().vhost(), change.exchange_deleted().name()});
+      remove_exchange({change.exchange_deleted().vhost(), change.exchange_deleted().name()});
       break;
     case v1::CatalogChange::kQueueCreated:
       add_queue(change.queue_created());
@@ -264,14 +239,48 @@ void CatalogState::apply_change(const v1::CatalogChange& change) {
   }
 }
 
+template <typename Definition>
+VhostObjects& CatalogState::charge(const Definition& object) {
+  VhostObjects& objects = objects_by_vhost_[object.vhost()];
+  const std::uint64_t bytes = memory_of(object);
+  objects.memory_bytes += bytes;
+  memory_bytes_ += bytes;
+  return objects;
+}
+
+template <typename Definition>
+VhostObjects& CatalogState::refund(const Definition& object) {
+  VhostObjects& objects = objects_by_vhost_.at(object.vhost());
+  const std::uint64_t bytes = memory_of(object);
+  objects.memory_bytes -= bytes;
+  memory_bytes_ -= bytes;
+  return objects;
+}
+
+void CatalogState::add_exchange(const v1::ExchangeDefinition& definition) {
+  const Key key(definition.vhost(), definition.name());
+  remove_exchange(key);
+  exchanges_[key] = definition;
+  if (!is_predeclared(definition)) ++charge(definition).exchanges;
+}
+
+void CatalogState::remove_exchange(const Key& key) {
+  const auto found = exchanges_.find(key);
+  if (found == exchanges_.end()) return;
+  if (!is_predeclared(found->second)) --refund(found->second).exchanges;
+  exchanges_.erase(found);
+}
+
 void CatalogState::add_queue(const v1::QueueDefinition& definition) {
   const auto earlier = queues_.find({definition.vhost(), definition.name()});
   if (earlier != queues_.end()) remove_queue(QueueId(earlier->second->id()));
   auto queue = std::make_shared<v1::QueueDefinition>(definition);
   const QueueId id(queue->id());
-  if (queue->has_owner()) owned_queues_[queue->owner().router_id()][id] = true;
+  if (queue->has_owner()) {
+    owned_queues_[queue->owner().router_id()].emplace(queue->owner().session_id(), id);
+  }
   queues_[{queue->vhost(), queue->name()}] = queue;
-  ++queues_by_vhost_[queue->vhost()];
+  ++charge(*queue).queues;
   queues_by_id_[id] = std::move(queue);
   next_queue_id_ = std::max(next_queue_id_, id.value + 1);
 }
@@ -282,6 +291,8 @@ void CatalogState::update_queue(const v1::QueueDefinition& definition) {
   // Modify a copy of the definition, because another CatalogState may share the original.
   auto queue = std::make_shared<v1::QueueDefinition>(*found->second);
   *queue->mutable_arguments() = definition.arguments();
+  refund(*found->second);
+  charge(*queue);
   queues_[{queue->vhost(), queue->name()}] = queue;
   found->second = std::move(queue);
 }
@@ -290,9 +301,11 @@ void CatalogState::remove_queue(QueueId id) {
   const auto found = queues_by_id_.find(id);
   if (found == queues_by_id_.end()) return;
   const std::shared_ptr<v1::QueueDefinition> queue = found->second;
-  if (queue->has_owner()) erase_number(owned_queues_, queue->owner().router_id(), id);
+  if (queue->has_owner()) {
+    erase_number(owned_queues_, queue->owner().router_id(), {queue->owner().session_id(), id});
+  }
   queues_.erase({queue->vhost(), queue->name()});
-  if (--queues_by_vhost_[queue->vhost()] == 0) queues_by_vhost_.erase(queue->vhost());
+  --refund(*queue).queues;
   queues_by_id_.erase(found);
 }
 
@@ -300,12 +313,13 @@ void CatalogState::add_binding(const v1::BindingDefinition& definition) {
   const std::uint64_t number = definition.number();
   remove_binding(number);
   bindings_[number] = definition;
+  charge(definition).bindings.insert(number);
   binding_numbers_[binding_identity(definition)] = number;
-  bindings_by_exchange_[{definition.vhost(), definition.exchange()}][number] = true;
+  bindings_by_exchange_[{definition.vhost(), definition.exchange()}].insert(number);
   if (definition.to_exchange().empty()) {
-    bindings_by_queue_[{definition.vhost(), definition.queue()}][number] = true;
+    bindings_by_queue_[{definition.vhost(), definition.queue()}].insert(number);
   } else {
-    bindings_by_to_exchange_[{definition.vhost(), definition.to_exchange()}][number] = true;
+    bindings_by_to_exchange_[{definition.vhost(), definition.to_exchange()}].insert(number);
   }
   next_binding_number_ = std::max(next_binding_number_, number + 1);
 }
@@ -314,6 +328,7 @@ void CatalogState::remove_binding(std::uint64_t number) {
   const auto found = bindings_.find(number);
   if (found == bindings_.end()) return;
   const v1::BindingDefinition& binding = found->second;
+  refund(binding).bindings.erase(number);
   binding_numbers_.erase(binding_identity(binding));
   erase_number(bindings_by_exchange_, Key{binding.vhost(), binding.exchange()}, number);
   erase_number(bindings_by_queue_, Key{binding.vhost(), binding.queue()}, number);
@@ -321,7 +336,7 @@ void CatalogState::remove_binding(std::uint64_t number) {
   bindings_.erase(found);
 }
 
-std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) const {
+PackedEntries CatalogState::snapshot(std::size_t changes_each) const {
   SnapshotWriter writer(index_, changes_each);
   if (!placements_.empty()) {
     v1::ClusterCreated* created = writer.add()->mutable_cluster_created();
@@ -334,8 +349,8 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
   }
   for (const auto& [id, member] : members_) *writer.add()->mutable_node_set() = member;
   for (const auto& [name, vhost] : vhosts_) {
-    const bool is_default = name == kDefaultVhost && !vhost.has_max_queues() &&
-                            !vhost.has_max_sessions() && !vhost.has_max_bytes() &&
+    const auto is_set = [&limited = vhost](const auto& limit) { return (limited.*limit.has)(); };
+    const bool is_default = name == kDefaultVhost && std::ranges::none_of(kVhostLimits, is_set) &&
                             !vhost.has_metadata();
     if (!is_default) *writer.add()->mutable_vhost_set() = vhost;
   }
@@ -362,7 +377,7 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
   v1::NumbersUsed* used = writer.add()->mutable_numbers_used();
   used->set_last_queue_id(next_queue_id_ - 1);
   used->set_last_binding_number(next_binding_number_ - 1);
-  return writer.take();
+  return writer.finish();
 }
 
 const v1::ShardPlacement& CatalogState::placement(ShardId shard) const {
@@ -416,23 +431,19 @@ const v1::BindingDefinition* CatalogState::find_binding(const v1::BindingDefinit
   return found == binding_numbers_.end() ? nullptr : find_binding(found->second);
 }
 
-std::vector<std::uint64_t> CatalogState::bindings_from(std::string_view vhost,
-                                                       std::string_view exchange) const {
+const std::set<std::uint64_t>& CatalogState::bindings_from(std::string_view vhost,
+                                                           std::string_view exchange) const {
   return numbers_in(bindings_by_exchange_, vhost, exchange);
 }
 
-std::vector<std::uint64_t> CatalogState::bindings_to(std::string_view vhost,
-                                                     std::string_view queue) const {
+const std::set<std::uint64_t>& CatalogState::bindings_to(std::string_view vhost,
+                                                         std::string_view queue) const {
   return numbers_in(bindings_by_queue_, vhost, queue);
 }
 
-std::vector<std::uint64_t> CatalogState::bindings_to_exchange(std::string_view vhost,
-                                                              std::string_view exchange) const {
+const std::set<std::uint64_t>& CatalogState::bindings_to_exchange(std::string_view vhost,
+                                                                  std::string_view exchange) const {
   return numbers_in(bindings_by_to_exchange_, vhost, exchange);
-}
-
-bool CatalogState::has_bindings_from(std::string_view vhost, std::string_view exchange) const {
-  return bindings_by_exchange_.contains({std::string(vhost), std::string(exchange)});
 }
 
 std::vector<const v1::QueueDefinition*> CatalogState::list_queues(std::string_view vhost,
@@ -457,16 +468,6 @@ std::vector<const v1::ExchangeDefinition*> CatalogState::list_exchanges(std::str
   return listed;
 }
 
-std::vector<const v1::BindingDefinition*> CatalogState::list_bindings(std::uint64_t after,
-                                                                      std::size_t limit) const {
-  std::vector<const v1::BindingDefinition*> listed;
-  for (auto at = bindings_.upper_bound(after); at != bindings_.end() && listed.size() < limit;
-       ++at) {
-    listed.push_back(&at->second);
-  }
-  return listed;
-}
-
 std::vector<const v1::QueueDefinition*> CatalogState::queues_on(std::string_view node) const {
   std::vector<const v1::QueueDefinition*> queues;
   for (const auto& [key, queue] : queues_) {
@@ -477,9 +478,10 @@ std::vector<const v1::QueueDefinition*> CatalogState::queues_on(std::string_view
   return queues;
 }
 
-std::size_t CatalogState::queue_count(std::string_view vhost) const {
-  const auto found = queues_by_vhost_.find(vhost);
-  return found == queues_by_vhost_.end() ? 0 : found->second;
+const VhostObjects& CatalogState::objects_in(std::string_view vhost) const {
+  static const VhostObjects none;
+  const auto found = objects_by_vhost_.find(vhost);
+  return found == objects_by_vhost_.end() ? none : found->second;
 }
 
 const v1::VhostDefinition* CatalogState::find_vhost(std::string_view vhost) const {
@@ -501,7 +503,20 @@ std::vector<const v1::QueueDefinition*> CatalogState::queues_owned_by(
   std::vector<const v1::QueueDefinition*> queues;
   for (const auto& [router, owned] : owned_queues_) {
     if (!router_id.empty() && router != router_id) continue;
-    for (const auto& [id, present] : owned) queues.push_back(find_queue(id));
+    for (const auto& [session, id] : owned) queues.push_back(find_queue(id));
+  }
+  return queues;
+}
+
+std::vector<QueueId> CatalogState::queues_of_session(std::string_view router_id,
+                                                     std::uint64_t session_id,
+                                                     std::size_t limit) const {
+  std::vector<QueueId> queues;
+  const auto owned = owned_queues_.find(router_id);
+  if (owned == owned_queues_.end()) return queues;
+  for (auto at = owned->second.lower_bound({session_id, QueueId()});
+       at != owned->second.end() && at->first == session_id && queues.size() < limit; ++at) {
+    queues.push_back(at->second);
   }
   return queues;
 }

@@ -12,6 +12,7 @@
 
 #include "common/base/ids.h"
 #include "common/catalog/catalog_epochs.h"
+#include "common/catalog/packed_entries.h"
 #include "common/catalog/policies.h"
 #include "common/catalog/users.h"
 #include "segue/v1/catalog.pb.h"
@@ -36,6 +37,14 @@ struct CatalogPosition {
   bool fits(const CatalogPosition& other) const {
     return history == other.history || is_empty() || other.is_empty();
   }
+};
+
+/// The objects of one virtual host, without its built-in exchanges.
+struct VhostObjects {
+  std::size_t queues = 0;
+  std::size_t exchanges = 0;
+  std::set<std::uint64_t> bindings;  // their ids
+  std::uint64_t memory_bytes = 0;    // see memory_of()
 };
 
 /// The catalog: the cluster's queues, exchanges, bindings and other metadata. Every node and router
@@ -67,10 +76,10 @@ class CatalogState {
   /// entries.
   bool apply(const v1::CatalogEntry& entry);
   /// Replaces the state with `snapshot`, taken at `index`.
-  void reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
+  void reset(const PackedEntries& snapshot, CatalogIndex index);
   /// Returns log entries from which reset() can rebuild this state. Each entry holds at most
   /// `changes_each` changes and carries the current index().
-  std::vector<v1::CatalogEntry> snapshot(std::size_t changes_each = 10'000) const;
+  PackedEntries snapshot(std::size_t changes_each = 10'000) const;
 
   /// Returns the cluster's name, which is empty until the cluster is created.
   const std::string& cluster() const { return cluster_; }
@@ -102,13 +111,13 @@ class CatalogState {
   /// Returns the binding with the same virtual host, source, destination, routing key and arguments
   /// as `like`, or null.
   const v1::BindingDefinition* find_binding(const v1::BindingDefinition& like) const;
-  /// These functions return the ids of the bindings with the given source or destination, in
-  /// ascending order.
-  std::vector<std::uint64_t> bindings_from(std::string_view vhost, std::string_view exchange) const;
-  std::vector<std::uint64_t> bindings_to(std::string_view vhost, std::string_view queue) const;
-  std::vector<std::uint64_t> bindings_to_exchange(std::string_view vhost,
-                                                  std::string_view exchange) const;
-  bool has_bindings_from(std::string_view vhost, std::string_view exchange) const;
+  /// These functions return the ids of the bindings with the given source or destination. The sets
+  /// are valid until the next change.
+  const std::set<std::uint64_t>& bindings_from(std::string_view vhost,
+                                               std::string_view exchange) const;
+  const std::set<std::uint64_t>& bindings_to(std::string_view vhost, std::string_view queue) const;
+  const std::set<std::uint64_t>& bindings_to_exchange(std::string_view vhost,
+                                                      std::string_view exchange) const;
 
   /// These return up to `limit` objects whose names sort after `after`, in name order. The default
   /// exchange is never listed.
@@ -118,9 +127,6 @@ class CatalogState {
   std::vector<const v1::ExchangeDefinition*> list_exchanges(std::string_view vhost,
                                                             std::string_view after,
                                                             std::size_t limit) const;
-  /// Returns up to `limit` bindings whose id is greater than `after`, in id order.
-  std::vector<const v1::BindingDefinition*> list_bindings(std::uint64_t after,
-                                                          std::size_t limit) const;
   /// Returns the queues on shards led by `node`, in name order.
   std::vector<const v1::QueueDefinition*> queues_on(std::string_view node) const;
   /// Calls `visit` with the definition of each queue, in name order.
@@ -130,10 +136,17 @@ class CatalogState {
   }
   std::size_t exchange_count() const { return exchanges_.size(); }
   std::size_t queue_count() const { return queues_by_id_.size(); }
-  std::size_t queue_count(std::string_view vhost) const;
+  std::size_t queue_count(std::string_view vhost) const { return objects_in(vhost).queues; }
+  /// The result is valid until the next change.
+  const VhostObjects& objects_in(std::string_view vhost) const;
+  /// Returns the sum of VhostObjects::memory_bytes.
+  std::uint64_t memory_bytes() const { return memory_bytes_; }
   /// Returns the exclusive queues owned by a router's client sessions, including sessions from
   /// before the router restarted. An empty `router_id` selects all routers.
   std::vector<const v1::QueueDefinition*> queues_owned_by(std::string_view router_id) const;
+  /// Returns the ids of up to `limit` exclusive queues of the sessions with this id at a router.
+  std::vector<QueueId> queues_of_session(std::string_view router_id, std::uint64_t session_id,
+                                         std::size_t limit = SIZE_MAX) const;
 
   const Policies& policies() const { return policies_; }
   const Users& users() const { return users_; }
@@ -152,13 +165,20 @@ class CatalogState {
 
  private:
   using Key = std::pair<std::string, std::string>;  // vhost, name
-  using Numbers = std::map<Key, std::map<std::uint64_t, bool>>;
+  using Numbers = std::map<Key, std::set<std::uint64_t>>;
 
   void apply_change(const v1::CatalogChange& change);
   void clear();
   void set_vhost(const v1::VhostDefinition& definition);
   void remove_vhost(const std::string& name);
   void add_predeclared(const std::string& vhost);
+  void add_exchange(const v1::ExchangeDefinition& definition);
+  void remove_exchange(const Key& key);
+  /// These add or subtract an object's memory, and return the objects of its virtual host.
+  template <typename Definition>
+  VhostObjects& charge(const Definition& object);
+  template <typename Definition>
+  VhostObjects& refund(const Definition& object);
   void add_queue(const v1::QueueDefinition& definition);
   void update_queue(const v1::QueueDefinition& definition);
   void remove_queue(QueueId id);
@@ -184,8 +204,8 @@ class CatalogState {
   v1::RouterMembers routers_;
   std::set<std::string> awaited_nodes_;
   std::map<std::string, v1::VhostDefinition, std::less<>> vhosts_;
-  // The number of queues in each virtual host.
-  std::map<std::string, std::size_t, std::less<>> queues_by_vhost_;
+  std::map<std::string, VhostObjects, std::less<>> objects_by_vhost_;
+  std::uint64_t memory_bytes_ = 0;
   Policies policies_;
   Users users_;
   std::map<Key, v1::ExchangeDefinition> exchanges_;
@@ -197,8 +217,8 @@ class CatalogState {
   Numbers bindings_by_exchange_;
   Numbers bindings_by_queue_;
   Numbers bindings_by_to_exchange_;
-  // The exclusive queues, grouped by the id of the router that their owner is connected to.
-  std::map<std::string, std::map<QueueId, bool>> owned_queues_;
+  // The exclusive queues and the ids of their sessions, by the id of the session's router.
+  std::map<std::string, std::set<std::pair<std::uint64_t, QueueId>>, std::less<>> owned_queues_;
   std::uint64_t next_queue_id_ = 1;
   std::uint64_t next_binding_number_ = 1;
 };

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/base/utf8.h"
+#include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
@@ -43,6 +44,15 @@ class Differences {
       add(printable(name), text(wanted, name), text(current, name));
     }
   }
+  template <typename Limits, typename Definition>
+  void add_limits(const Limits& limits, const Definition& wanted, const Definition& current) {
+    const auto text = [](std::optional<std::uint64_t> value) {
+      return value ? std::to_string(*value) : "not set";
+    };
+    for (const auto& limit : limits) {
+      add(std::string(limit.name), text(limit.of(wanted)), text(limit.of(current)));
+    }
+  }
   std::string take() { return std::move(text_); }
 
  private:
@@ -50,16 +60,8 @@ class Differences {
 };
 
 std::string difference(const v1::VhostDefinition& wanted, const v1::VhostDefinition& current) {
-  const auto limit = [](bool has, std::uint64_t value) {
-    return has ? std::to_string(value) : "not set";
-  };
   Differences differences;
-  differences.add("max_queues", limit(wanted.has_max_queues(), wanted.max_queues()),
-                  limit(current.has_max_queues(), current.max_queues()));
-  differences.add("max_sessions", limit(wanted.has_max_sessions(), wanted.max_sessions()),
-                  limit(current.has_max_sessions(), current.max_sessions()));
-  differences.add("max_bytes", limit(wanted.has_max_bytes(), wanted.max_bytes()),
-                  limit(current.has_max_bytes(), current.max_bytes()));
+  differences.add_limits(kVhostLimits, wanted, current);
   if (wanted.metadata().fields().contains(kDefaultQueueType)) {
     differences.add(kDefaultQueueType, std::string(default_queue_type(wanted)),
                     std::string(default_queue_type(current)));
@@ -118,6 +120,7 @@ std::string difference(const v1::UserDefinition& wanted, const v1::UserDefinitio
   if (user_tags(retagged) != user_tags(current)) {
     differences.add("tags", tags_text(wanted), tags_text(current));
   }
+  differences.add_limits(kUserLimits, wanted, current);
   std::string text = differences.take();
   // Never print password hashes.
   if (wanted.password_hash() == current.password_hash()) return text;
@@ -153,6 +156,7 @@ Compared compared_user(const v1::UserChange& wanted, const std::string& password
   user.set_password_hash(same ? hash : wanted.password_hash());
   user.set_administrator(wanted.administrator());
   *user.mutable_tags() = wanted.tags().tags();
+  apply_limits(wanted, user);
   Compared result = compared(user, existing);
   result.password_unknown = upgraded;
   return result;
@@ -236,6 +240,10 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
       set.set_password_hash(user.password_hash());
       set.set_administrator(administrators);
       *set.mutable_tags()->mutable_tags() = user.tags();
+      for (std::size_t i = 0; i < kUserLimits.size(); ++i) {
+        const std::optional<std::uint64_t> limit = kUserLimits[i].of(user);
+        kUserLimitChanges[i].set(set, limit ? static_cast<std::int64_t>(*limit) : kRemoveLimit);
+      }
     }
   }
   for (const auto& [key, permission] : definitions.permissions) {

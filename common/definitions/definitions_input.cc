@@ -1,4 +1,5 @@
 // Reads Segue's definitions format. See definitions_rabbitmq.cc for RabbitMQ's.
+#include "common/catalog/limits.h"
 #include "common/catalog/user_tags.h"
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
@@ -59,12 +60,11 @@ class NativeReader {
   }
 
   Status vhost(Members& members, const std::string& path) {
-    members.only({"name", "max_queues", "max_sessions", "max_bytes", kDefaultQueueType});
+    members.only({"name", "max_queues", "max_sessions", "max_bytes", "max_exchanges",
+                  "max_bindings", kDefaultQueueType});
     v1::VhostDefinition vhost;
     vhost.set_name(members.text("name"));
-    if (const auto max = members.limit("max_queues")) vhost.set_max_queues(*max);
-    if (const auto max = members.limit("max_sessions")) vhost.set_max_sessions(*max);
-    if (const auto max = members.limit("max_bytes")) vhost.set_max_bytes(*max);
+    for (const auto& limit : kVhostLimits) limit.set(vhost, members.limit(limit.name));
     if (members.has(kDefaultQueueType))
       set_default_queue_type(vhost, members.text(kDefaultQueueType));
     SEGUE_RETURN_IF_ERROR(members.status());
@@ -136,12 +136,14 @@ class NativeReader {
     return {};
   }
   Status user(Members& members, const std::string& path) {
-    members.only({"name", "password_hash", "administrator", "tags"});
+    members.only(
+        {"name", "password_hash", "administrator", "tags", "max_connections", "max_channels"});
     v1::UserDefinition user;
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash"));
     user.set_administrator(members.boolean("administrator", false));
     for (const std::string& tag : members.texts("tags")) user.add_tags(tag);
+    for (const auto& limit : kUserLimits) limit.set(user, members.limit(limit.name));
     SEGUE_RETURN_IF_ERROR(members.status());
     if (!user.administrator() && std::ranges::count(user.tags(), kAdministratorTag) > 0) {
       return invalid_definitions(

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "common/catalog/limits.h"
 #include "common/catalog/user_tags.h"
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
@@ -28,6 +29,12 @@ class Lines {
     json_.key(name);
     write_fields(json_, fields);
   }
+  template <typename Limits, typename Definition>
+  void limits(const Limits& all, const Definition& definition) {
+    for (const auto& limit : all) {
+      if (const auto value = limit.of(definition)) json_.field(limit.name, *value);
+    }
+  }
   void end() { lines_.push_back(json_.end_object().take()); }
   std::string section(const char* name) {
     std::string out = fmt::format(",\n\"{}\": [", name);
@@ -46,9 +53,7 @@ class Lines {
 void write_vhosts(const Definitions& definitions, Lines& lines) {
   for (const auto& [name, vhost] : definitions.vhosts) {
     JsonWriter& json = lines.begin().field("name", name);
-    if (vhost.has_max_queues()) json.field("max_queues", std::uint64_t{vhost.max_queues()});
-    if (vhost.has_max_sessions()) json.field("max_sessions", std::uint64_t{vhost.max_sessions()});
-    if (vhost.has_max_bytes()) json.field("max_bytes", std::uint64_t{vhost.max_bytes()});
+    lines.limits(kVhostLimits, vhost);
     if (default_queue_type(vhost) == kQuorumQueue) json.field(kDefaultQueueType, kQuorumQueue);
     lines.end();
   }
@@ -120,6 +125,7 @@ void write_users(const Definitions& definitions, Lines& lines) {
       for (const std::string& tag : tags) json.value(tag);
       json.end_array();
     }
+    lines.limits(kUserLimits, user);
     lines.end();
   }
 }

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/catalog/policies.h"
 #include "common/catalog/user_tags.h"
@@ -49,8 +50,9 @@ constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
 constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal_cluster_id",
                                        "imported_definition_hash_value"};
 /// Members of Segue's format that RabbitMQ's format lacks.
-constexpr std::array kNativeMembers = {"administrator", "apply_to", "max_queues", "max_sessions",
-                                       "max_bytes"};
+constexpr std::array kNativeMembers = {"administrator", "apply_to",        "max_queues",
+                                       "max_sessions",  "max_bytes",       "max_exchanges",
+                                       "max_bindings",  "max_connections", "max_channels"};
 /// The name and password of RabbitMQ's default user.
 constexpr std::string_view kGuest = "guest";
 
@@ -192,24 +194,29 @@ class RabbitReader {
     SEGUE_RETURN_IF_ERROR(members.status());
     v1::VhostDefinition& definition = to_.definitions.vhosts[vhost];
     definition.set_name(vhost);
-    for (const auto& [name, value] : limits.items()) {
-      // A negative value means unlimited.
-      const bool limit = as_integer(value) != nullptr && *as_integer(value) >= 0;
-      if (name == "max-queues") {
-        if (limit) definition.set_max_queues(static_cast<std::uint64_t>(*as_integer(value)));
-      } else if (name == "max-bytes") {
-        if (limit) definition.set_max_bytes(static_cast<std::uint64_t>(*as_integer(value)));
-      } else if (name == "max-connections") {
-        if (!limit) continue;
-        definition.set_max_sessions(static_cast<std::uint64_t>(*as_integer(value)));
-        note(false, fmt::format("virtual host '{}'", printable(vhost)),
-             "its limit max-connections becomes max_sessions, which applies per router");
-      } else {
-        note(true, fmt::format("virtual host '{}'", printable(vhost)),
-             fmt::format("its limit '{}' is not supported and is ignored", printable(name)));
-      }
-    }
+    set_limits(kVhostLimits, limits, fmt::format("virtual host '{}'", printable(vhost)),
+               definition);
     return {};
+  }
+  template <typename Limits, typename Definition>
+  void set_limits(const Limits& known, const JsonValue& limits, const std::string& label,
+                  Definition& definition) {
+    for (const auto& item : limits.items()) {
+      const std::string& name = item.key();
+      const auto limit = std::find_if(known.begin(), known.end(),
+                                      [&](const auto& one) { return name == one.api_name; });
+      if (limit == known.end()) {
+        note(true, label,
+             fmt::format("its limit '{}' is not supported and is ignored", printable(name)));
+        continue;
+      }
+      // A negative value means unlimited.
+      if (as_integer(item.value()) == nullptr || *as_integer(item.value()) < 0) continue;
+      limit->set(definition, static_cast<std::uint64_t>(*as_integer(item.value())));
+      if (name != "max-connections" && name != "max-channels") continue;
+      note(false, label,
+           fmt::format("its limit {} becomes {}, which applies per router", name, limit->name));
+    }
   }
 
   Status exchange(const JsonValue& item, const std::string& path) {
@@ -386,7 +393,7 @@ class RabbitReader {
       return {};
     }
     if (plain) to_.definitions.passwords[user.name()] = password;
-    if (!limits.empty()) note(true, label, "its limits are not supported and are ignored");
+    if (!limits.empty()) set_limits(kUserLimits, *find_member(item, "limits"), label, user);
     for (const std::string& tag : tags) {
       if (tag == kAdministratorTag) user.set_administrator(true);
       user.add_tags(tag);

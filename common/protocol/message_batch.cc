@@ -70,11 +70,15 @@ Result<MessageBatchPtr> MessageBatch::parse(SharedBytes batch, SharedBytes bodie
     return bad(fmt::format("field header_index has {} entries for {}", header_index.size(),
                            counted(count, "message")));
   }
+  std::uint64_t header_bytes = 0;
   for (const std::uint32_t index : header_index) {
     if (index >= header_count) {
       return bad(fmt::format("field header_index names header {} of {}", index, header_count));
     }
+    header_bytes += parsed->headers_[index].size();
   }
+  parsed->mean_header_bytes_ =
+      header_index.empty() ? parsed->headers_[0].size() : header_bytes / count;
   parsed->find_message_times();
   return MessageBatchPtr(std::move(parsed));
 }

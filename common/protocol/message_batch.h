@@ -44,6 +44,9 @@ class MessageBatch {
   std::uint64_t body_bytes(std::uint32_t first, std::uint32_t count) const {
     return offsets_[first + count] - offsets_[first];
   }
+  /// Returns the average bytes that one message takes in a queue besides its body: its header, its
+  /// record and its index entry.
+  std::uint64_t overhead_per_message() const { return mean_header_bytes_ + kStorageOverhead; }
   /// Returns the message's TTL in milliseconds, or kNoExpiration.
   std::int64_t expiration(std::uint32_t message) const {
     return expirations_.empty() ? kNoExpiration : expirations_[header_number(message)];
@@ -67,6 +70,8 @@ class MessageBatch {
   std::size_t memory_bytes() const;
 
  private:
+  static constexpr std::uint64_t kStorageOverhead = 60;
+
   MessageBatch() = default;
   /// Fills headers_, header_index_ and offsets_ from serialized_. Returns false on malformed or
   /// unusually encoded input.
@@ -77,7 +82,8 @@ class MessageBatch {
   SharedBytes bodies_;
   std::vector<std::string_view> headers_;  // views into serialized_
   std::vector<std::uint32_t> header_index_;
-  std::vector<std::uint64_t> offsets_;  // start of each body in bodies_, then the end of the last
+  std::uint64_t mean_header_bytes_ = 0;  // over all messages
+  std::vector<std::uint64_t> offsets_;   // start of each body in bodies_, then the end of the last
   // The message TTL specified by each entry of headers_. Empty if no message has a TTL.
   std::vector<std::int64_t> expirations_;
   std::int64_t min_expiration_ = kNoExpiration;

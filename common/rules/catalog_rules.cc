@@ -3,14 +3,16 @@
 #include <fmt/core.h>
 #include <google/protobuf/io/coded_stream.h>
 
-#include <algorithm>
-#include <set>
+#include <string_view>
+#include <unordered_map>
+#include <unordered_set>
 
 #include "common/protocol/sharding.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/placement_rules.h"
 #include "common/rules/policy_rules.h"
+#include "common/rules/quota_rules.h"
 #include "common/rules/user_rules.h"
 #include "common/rules/vhost_rules.h"
 #include "common/text/number_format.h"
@@ -90,7 +92,10 @@ class Deletion {
   void binding(std::uint64_t number) {
     if (!gone_.insert(number).second) return;
     changes_.emplace_back().set_binding_deleted(number);
-    touched_.push_back(state_.find_binding(number)->exchange());
+    const std::string& source = state_.find_binding(number)->exchange();
+    const auto [remaining, added] = remaining_.try_emplace(source);
+    if (added) remaining->second = state_.bindings_from(vhost_, source).size();
+    if (--remaining->second == 0) unbound_.push_back(source);
   }
 
   void exchange(const v1::ExchangeDefinition& exchange) {
@@ -107,15 +112,12 @@ class Deletion {
   /// Deletes the auto-delete exchanges that have no outgoing bindings left. Call it after all calls
   /// to binding() and exchange().
   void cascade_auto_delete() {
-    while (!touched_.empty()) {
-      const std::string name = std::move(touched_.back());
-      touched_.pop_back();
-      const v1::ExchangeDefinition* const exchange = state_.find_exchange(vhost_, name);
-      if (exchange == nullptr || !exchange->auto_delete() || deleted_.contains(name)) continue;
-      const auto from = state_.bindings_from(vhost_, name);
-      const bool bare = std::all_of(from.begin(), from.end(),
-                                    [&](std::uint64_t number) { return gone_.contains(number); });
-      if (bare) this->exchange(*exchange);
+    while (!unbound_.empty()) {
+      const v1::ExchangeDefinition* const source = state_.find_exchange(vhost_, unbound_.back());
+      unbound_.pop_back();
+      if (source != nullptr && source->auto_delete() && !deleted_.contains(source->name())) {
+        exchange(*source);
+      }
     }
   }
 
@@ -123,9 +125,11 @@ class Deletion {
   const CatalogState& state_;
   const std::string vhost_;
   std::vector<v1::CatalogChange>& changes_;
-  std::set<std::uint64_t> gone_;
-  std::set<std::string> deleted_;
-  std::vector<std::string> touched_;
+  std::unordered_set<std::uint64_t> gone_;
+  // The following members refer to the names of exchanges in `state_`.
+  std::unordered_set<std::string_view> deleted_;
+  std::unordered_map<std::string_view, std::size_t> remaining_;  // outgoing bindings not in `gone_`
+  std::vector<std::string_view> unbound_;                        // `remaining_` has reached 0
 };
 
 void declare_exchange(const CatalogState& state, const v1::DeclareExchangeOp& operation,
@@ -161,7 +165,7 @@ void delete_exchange(const CatalogState& state, const v1::DeleteExchangeOp& oper
   if (!(status = not_reserved(operation.name())).is_ok()) return;
   const v1::ExchangeDefinition* exchange = state.find_exchange(vhost, operation.name());
   if (exchange == nullptr) return;
-  const std::vector<std::uint64_t> bindings = state.bindings_from(vhost, operation.name());
+  const std::set<std::uint64_t>& bindings = state.bindings_from(vhost, operation.name());
   if (operation.if_unused() && !bindings.empty()) {
     status = Status(Code::kPreconditionFailed,
                     fmt::format("exchange {} is in use: it has {}", quoted_name(operation.name()),
@@ -282,6 +286,16 @@ Status check_nesting(const v1::CatalogOperation& operation) {
   // Protobuf parses 100 levels, of which the enclosing messages need a few. A table takes three
   // levels, and an array two.
   constexpr int kMaxOperationNesting = 80;
+  // Do not spend time on arguments that are far too large for any object.
+  if (operation.has_declare_queue() || operation.has_declare_exchange() || operation.has_bind() ||
+      operation.has_unbind()) {
+    if (const std::size_t size = operation.ByteSizeLong(); size > 8 * kMaxArgumentBytes) {
+      return Status(Code::kPreconditionFailed,
+                    fmt::format("the request has {} bytes; the limit is {} for arguments, and {} "
+                                "for each name",
+                                size, kMaxArgumentBytes, kMaxNameBytes));
+    }
+  }
   const std::string bytes = operation.SerializeAsString();
   google::protobuf::io::CodedInputStream input(reinterpret_cast<const std::uint8_t*>(bytes.data()),
                                                static_cast<int>(bytes.size()));
@@ -354,6 +368,14 @@ CatalogDecision CatalogRules::decide(const CatalogState& state,
                  "unknown catalog operation; check that all processes run the same version");
       break;
   }
+  for (const v1::CatalogChange& change : decision.changes) {
+    if (Status refusal = check_quotas(state, operation, change); !refusal) {
+      CatalogDecision refused;
+      refused.status = std::move(refusal);
+      refused.entity = std::move(decision.entity);
+      return refused;
+    }
+  }
   return decision;
 }
 
@@ -390,7 +412,6 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
   }
   if (!(status = check_queue(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
   if (current != nullptr) return redeclare(*current, wanted, operation, decision);
-  if (!(status = check_room_for_queue(state, wanted.vhost())).is_ok()) return;
   if (state.queue_count() >= max_queues_) {
     status = Status(Code::kResourceError,
                     fmt::format("the cluster has {}, which is the maximum; delete some first",
@@ -438,15 +459,6 @@ std::vector<v1::CatalogChange> CatalogRules::deletion(const CatalogState& state,
     deletion.binding(number);
   }
   changes.emplace_back().set_queue_deleted(queue.id());
-  deletion.cascade_auto_delete();
-  return changes;
-}
-
-std::vector<v1::CatalogChange> CatalogRules::deletion(const CatalogState& state,
-                                                      const v1::ExchangeDefinition& exchange) {
-  std::vector<v1::CatalogChange> changes;
-  Deletion deletion(state, exchange.vhost(), changes);
-  deletion.exchange(exchange);
   deletion.cascade_auto_delete();
   return changes;
 }

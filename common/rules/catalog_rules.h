@@ -40,10 +40,6 @@ class CatalogRules {
   /// without bindings.
   static std::vector<v1::CatalogChange> deletion(const CatalogState& state,
                                                  const v1::QueueDefinition& queue);
-  /// Returns the changes that delete an exchange, its bindings, and any auto-delete exchanges left
-  /// without bindings.
-  static std::vector<v1::CatalogChange> deletion(const CatalogState& state,
-                                                 const v1::ExchangeDefinition& exchange);
 
  private:
   std::string new_queue_name(const CatalogState& state, const std::string& vhost);
@@ -57,7 +53,7 @@ class CatalogRules {
 };
 
 /// Returns PRECONDITION_FAILED if the operation's tables and arrays are nested so deeply that a
-/// frame or log entry which contains them could not be parsed.
+/// frame or log entry which contains them could not be parsed, or if they are far too large.
 Status check_nesting(const v1::CatalogOperation& operation);
 
 }  // namespace segue

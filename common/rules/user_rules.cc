@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
 #include "common/rules/catalog_checks.h"
@@ -77,6 +78,7 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
   if (!wanted.password_hash().empty()) user.set_password_hash(wanted.password_hash());
   if (wanted.has_administrator()) user.set_administrator(wanted.administrator());
   if (wanted.has_tags()) *user.mutable_tags() = wanted.tags().tags();
+  apply_limits(wanted, user);
   const std::vector<std::string> tags = user_tags(user);
   user.mutable_tags()->Assign(tags.begin(), tags.end());
   Status& status = decision.status;
@@ -95,8 +97,10 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                           quoted_name(user.name())));
     return;
   }
+  const auto is_unchanged = [&](const auto& limit) { return limit.of(*current) == limit.of(user); };
   if (current != nullptr && current->password_hash() == user.password_hash() &&
-      current->administrator() == user.administrator() && user_tags(*current) == tags) {
+      current->administrator() == user.administrator() && user_tags(*current) == tags &&
+      std::ranges::all_of(kUserLimits, is_unchanged)) {
     return;
   }
   decision.created = current == nullptr;

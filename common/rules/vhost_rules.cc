@@ -4,10 +4,10 @@
 #include <optional>
 #include <utility>
 
+#include "common/catalog/limits.h"
 #include "common/protocol/field_json.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/policy_rules.h"
-#include "common/text/number_format.h"
 
 namespace segue {
 namespace {
@@ -18,25 +18,13 @@ std::string limit(const std::optional<std::uint64_t>& value) {
   return value ? std::to_string(*value) : "none";
 }
 
-std::vector<std::pair<const char*, std::optional<std::uint64_t>>> limits_of(
-    const v1::VhostDefinition& vhost) {
-  const auto given = [](bool has, std::uint64_t value) {
-    return has ? std::optional(value) : std::nullopt;
-  };
-  return {{"max_queues", given(vhost.has_max_queues(), vhost.max_queues())},
-          {"max_sessions", given(vhost.has_max_sessions(), vhost.max_sessions())},
-          {"max_bytes", given(vhost.has_max_bytes(), vhost.max_bytes())}};
-}
-
 /// Describes the first setting that differs, or returns an empty string.
 std::string vhost_difference(const v1::VhostDefinition& current,
                              const v1::VhostDefinition& wanted) {
-  const auto has = limits_of(current);
-  const auto wants = limits_of(wanted);
-  for (std::size_t i = 0; i < has.size(); ++i) {
-    if (has[i].second == wants[i].second) continue;
-    return fmt::format("{}: wanted {}, current value is {}", has[i].first, limit(wants[i].second),
-                       limit(has[i].second));
+  for (const auto& one : kVhostLimits) {
+    if (one.of(current) == one.of(wanted)) continue;
+    return fmt::format("{}: wanted {}, current value is {}", one.name, limit(one.of(wanted)),
+                       limit(one.of(current)));
   }
   if (default_queue_type(wanted) == default_queue_type(current)) return "";
   return fmt::format("{}: wanted {}, current value is {}", kDefaultQueueType,
@@ -60,27 +48,27 @@ Status check_default_queue_type(const v1::VhostDefinition& wanted,
                             quoted_name(wanted.name()), quoted_name(type)));
 }
 
-/// Plans one step of deleting a virtual host and appends it to `changes`. A step deletes at most
-/// one user-declared exchange, and at most `max` bindings of the built-in amq.* exchanges. Returns
-/// false if it found nothing to delete.
-bool binding_step(const CatalogState& state, const std::string& vhost, std::size_t max,
-                  std::vector<v1::CatalogChange>& changes) {
-  const std::size_t before = changes.size();
-  for (const v1::ExchangeDefinition* exchange : state.list_exchanges(vhost, "", max)) {
-    const bool own = std::string_view(exchange->name()).starts_with(kReservedNamePrefix);
-    if (!own) {
-      const auto gone = CatalogRules::deletion(state, *exchange);
-      changes.insert(changes.end(), gone.begin(), gone.end());
-      // Stop after one exchange: its deletion may also remove auto-delete exchanges later in this
-      // list.
-      return true;
-    }
-    for (const std::uint64_t number : state.bindings_from(vhost, exchange->name())) {
-      if (changes.size() - before >= max) return true;
-      changes.emplace_back().set_binding_deleted(number);
-    }
+/// Appends the deletion of one binding, queue or exchange. Returns false if none is left.
+bool delete_one_object(const CatalogState& state, const std::string& vhost,
+                       std::vector<v1::CatalogChange>& changes) {
+  const VhostObjects& objects = state.objects_in(vhost);
+  if (!objects.bindings.empty()) {
+    changes.emplace_back().set_binding_deleted(*objects.bindings.begin());
+    return true;
   }
-  return changes.size() > before;
+  if (objects.queues > 0) {
+    changes.emplace_back().set_queue_deleted(state.list_queues(vhost, "", 1).front()->id());
+    return true;
+  }
+  if (objects.exchanges == 0) return false;
+  std::string name;
+  do {
+    name = state.list_exchanges(vhost, name, 1).front()->name();
+  } while (name.starts_with(kReservedNamePrefix));
+  v1::ExchangeKey& key = *changes.emplace_back().mutable_exchange_deleted();
+  key.set_vhost(vhost);
+  key.set_name(name);
+  return true;
 }
 
 }  // namespace
@@ -144,28 +132,9 @@ void decide_delete_vhost(const CatalogState& state, const std::string& name,
   closing.set_closing(true);
 }
 
-Status check_room_for_queue(const CatalogState& state, const std::string& vhost) {
-  const v1::VhostDefinition* definition = state.find_vhost(vhost);
-  if (definition == nullptr) return no_such_vhost(vhost);
-  if (!definition->has_max_queues() || state.queue_count(vhost) < definition->max_queues()) {
-    return {};
-  }
-  return Status(
-      Code::kResourceError,
-      fmt::format(
-          "virtual host {} has {}, and its max_queues is {}; delete some first, or raise the limit",
-          quoted_name(vhost), counted(state.queue_count(vhost), "queue"),
-          definition->max_queues()));
-}
-
 bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                    std::vector<v1::CatalogChange>& changes) {
-  const auto queues = state.list_queues(vhost, "", 1);
-  if (!queues.empty()) {
-    changes = CatalogRules::deletion(state, *queues.front());
-    return false;
-  }
-  if (binding_step(state, vhost, max, changes)) return false;
+  if (delete_one_object(state, vhost, changes)) return false;
   for (const bool is_operator : {false, true}) {
     for (const auto* policy : state.policies().list(vhost, "", max - changes.size(), is_operator)) {
       *changes.emplace_back().mutable_policy_deleted() = policy_key(*policy);

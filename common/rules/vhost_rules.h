@@ -24,12 +24,10 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
 /// Calls to deletion_step() then remove it. Fails with ACCESS_REFUSED for "/".
 void decide_delete_vhost(const CatalogState& state, const std::string& name,
                          CatalogDecision& decision);
-/// Returns NOT_FOUND for an unknown virtual host, or RESOURCE_ERROR if it has reached max_queues.
-Status check_room_for_queue(const CatalogState& state, const std::string& vhost);
 
-/// Computes the next step of deleting a virtual host: about `max` changes that remove its contents.
-/// Apply the changes before calling again. Returns true for the final step, which deletes the
-/// virtual host itself.
+/// Computes the next step of deleting a virtual host: one binding, queue or exchange, or else about
+/// `max` policies and permissions. Apply the changes before calling again. Returns true for the
+/// final step, which deletes the virtual host itself.
 bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                    std::vector<v1::CatalogChange>& changes);
 

@@ -39,10 +39,9 @@ SharedBytes MemoryBudget::track(SharedBytes bytes, std::size_t extra) {
   return SharedBytes(std::move(holder), data, size);
 }
 
-MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch) {
+MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch, std::size_t bytes) {
   const MessageBatch* raw = batch.get();
-  const std::size_t size = batch->memory_bytes();
-  auto holder = std::make_shared<const Holder<MessageBatchPtr>>(std::move(batch), size, used_);
+  auto holder = std::make_shared<const Holder<MessageBatchPtr>>(std::move(batch), bytes, used_);
   return MessageBatchPtr(std::move(holder), raw);
 }
 
@@ -57,7 +56,7 @@ storage::LoadedMessages MemoryBudget::tracked(const storage::LoadedMessages& loa
   for (MessageRun& run : counted.runs) {
     if (run.batch != raw) {
       raw = run.batch;
-      held = track(raw);
+      held = track(raw, raw->memory_bytes());
     }
     run.batch = held;
   }

@@ -20,6 +20,9 @@ namespace segue::node {
 /// Reactor thread only, but buffers may be released on any thread.
 class MemoryBudget {
  public:
+  /// The memory with which a queue refers to one run of consecutive messages in a batch.
+  static constexpr std::size_t kBytesPerRun = 72;
+
   explicit MemoryBudget(std::uint64_t limit)
       : limit_(limit), used_(std::make_shared<std::atomic<std::uint64_t>>(0)) {}
 
@@ -27,6 +30,8 @@ class MemoryBudget {
   /// released. `extra` is overhead to count on top of its size. A small buffer is copied, so that
   /// it does not keep an entire network frame in memory.
   SharedBytes track(SharedBytes bytes, std::size_t extra);
+  /// Returns a pointer to `batch` that counts `bytes` against the budget until it is released.
+  MessageBatchPtr track(MessageBatchPtr batch, std::size_t bytes);
   /// Charges messages read from disk to the budget. Returns a copy of `loaded` whose batches stay
   /// charged until they are released.
   storage::LoadedMessages tracked(const storage::LoadedMessages& loaded);
@@ -62,8 +67,6 @@ class MemoryBudget {
   bool below_unblock_mark() const { return used() < for_messages() / 100 * 66; }
 
  private:
-  MessageBatchPtr track(MessageBatchPtr batch);
-
   using Counter = std::shared_ptr<std::atomic<std::uint64_t>>;
   template <typename Held>
   struct Holder;

@@ -81,7 +81,12 @@ void CatalogFeed::on_entry(const v1::CatalogEntry& entry) {
   changed_ = true;
   tail_.push_back(entry.SerializeAsString());
   tail_bytes_ += sizeof(std::string) + tail_.back().size();
-  while (tail_bytes_ > options_.tail_bytes) {
+  // Keep the entries that are about to be sent. Otherwise a burst of changes would make every
+  // follower load a snapshot.
+  const auto needs_oldest = [this](const auto& follower) {
+    return follower.second.sent == tail_begin_;
+  };
+  while (tail_bytes_ > options_.tail_bytes && std::ranges::none_of(followers_, needs_oldest)) {
     tail_bytes_ -= sizeof(std::string) + tail_.front().size();
     tail_begin_ = CatalogIndex(entry.index() + 1 - tail_.size());
     tail_.pop_front();
@@ -99,11 +104,11 @@ void CatalogFeed::on_reset() {
 void CatalogFeed::end_iteration() {
   if (!changed_) return;
   changed_ = false;
-  std::vector<v1::CatalogEntry> snapshot;  // built at most once and shared by all followers
+  PackedEntries snapshot;  // built at most once and shared by all followers
   for (auto& [peer, follower] : followers_) update(peer, follower, snapshot);
 }
 
-void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::CatalogEntry>& snapshot) {
+void CatalogFeed::update(PeerId peer, Follower& follower, PackedEntries& snapshot) {
   // A node that is about to lead may be behind its followers for a moment.
   if (follower.applied == kDiverged && !options_.leads && state_.contains(follower.subscribed_at)) {
     follower.applied = follower.subscribed_at.index;
@@ -141,12 +146,13 @@ void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
   send(peer, std::move(feed), standing_);
 }
 
-void CatalogFeed::send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>& snapshot) {
-  for (std::size_t i = 0; i < snapshot.size(); ++i) {
+void CatalogFeed::send_snapshot(PeerId peer, const PackedEntries& snapshot) {
+  std::size_t remaining = snapshot.size();
+  for (v1::CatalogEntry entry : snapshot) {
     v1::CatalogFeed feed;
-    *feed.add_entries() = snapshot[i];
+    *feed.add_entries() = std::move(entry);
     feed.set_snapshot(true);
-    feed.set_snapshot_end(i + 1 == snapshot.size());
+    feed.set_snapshot_end(--remaining == 0);
     send(peer, std::move(feed), standing_);
   }
 }

@@ -83,9 +83,9 @@ class CatalogFeed {
   };
 
   void release_replies();
-  void update(PeerId peer, Follower& follower, std::vector<v1::CatalogEntry>& snapshot);
+  void update(PeerId peer, Follower& follower, PackedEntries& snapshot);
   void send_tail(PeerId peer, CatalogIndex after);
-  void send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>& snapshot);
+  void send_snapshot(PeerId peer, const PackedEntries& snapshot);
   void send(PeerId peer, v1::CatalogFeed feed, v1::CatalogStanding standing);
 
   Options options_;

@@ -28,14 +28,14 @@ class CatalogDownload final : public NodeLink::Events {
     frame.mutable_catalog_follow()->set_was_removed(parts_.was_removed);
     link_.send(frame, {}, parts_.clock.now());
   }
-  void on_down(const Status& /*reason*/) override { snapshot_.clear(); }
+  void on_down(const Status& /*reason*/) override { snapshot_ = {}; }
   void on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) override {
     if (done_ || !frame.has_catalog_feed()) return;
     const v1::CatalogFeed& feed = frame.catalog_feed();
     if (feed.snapshot()) {
-      snapshot_.insert(snapshot_.end(), feed.entries().begin(), feed.entries().end());
+      for (const v1::CatalogEntry& entry : feed.entries()) snapshot_.push_back(entry);
       if (!feed.snapshot_end() || snapshot_.empty()) return;
-      catalog_.state.reset(snapshot_, CatalogIndex(snapshot_.back().index()));
+      catalog_.state.reset(snapshot_, snapshot_.last_index());
     } else {
       for (const v1::CatalogEntry& entry : feed.entries()) catalog_.state.apply(entry);
     }
@@ -47,7 +47,7 @@ class CatalogDownload final : public NodeLink::Events {
   const CatalogFetcher::Parts& parts_;
   NodeLink link_;
   FetchedCatalog catalog_;
-  std::vector<v1::CatalogEntry> snapshot_;
+  PackedEntries snapshot_;
   bool done_ = false;
 };
 

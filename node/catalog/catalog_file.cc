@@ -47,19 +47,21 @@ void CatalogFile::on_iteration(TimePoint now, bool immediately) {
 void CatalogFile::write() {
   struct Work {
     std::vector<v1::CatalogEntry> entries;
+    PackedEntries snapshot;
     Status result;
   };
   auto work = std::make_shared<Work>();
   const bool replaces = std::exchange(replace_, false);
   const CatalogIndex index = state_.index();
-  work->entries = replaces ? state_.snapshot() : std::exchange(waiting_, {});
+  if (replaces) work->snapshot = state_.snapshot();
+  work->entries = std::exchange(waiting_, {});
   waiting_changes_ = 0;
   writing_ = true;
   disk_.run_in_background(
       [&disk = disk_, history = state_.position().history, db = db_, work, replaces, index] {
         work->result = disk.set_catalog_history(history);
         if (!work->result) return;
-        work->result = replaces ? db->replace_all(work->entries, index) : db->apply(work->entries);
+        work->result = replaces ? db->replace_all(work->snapshot, index) : db->apply(work->entries);
       },
       [this, work, replaces, index] {
         on_written(work->result, replaces, index, std::move(work->entries));

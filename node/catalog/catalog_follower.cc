@@ -50,7 +50,7 @@ void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
 }
 
 void CatalogFollower::on_down(const Status& /*reason*/) {
-  snapshot_.clear();
+  snapshot_ = {};
   source_whole_ = false;
   fail_requests();
 }
@@ -110,10 +110,10 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
 }
 
 void CatalogFollower::on_snapshot(v1::CatalogFeed& feed) {
-  for (v1::CatalogEntry& entry : *feed.mutable_entries()) snapshot_.push_back(std::move(entry));
+  for (const v1::CatalogEntry& entry : feed.entries()) snapshot_.push_back(entry);
   if (!feed.snapshot_end()) return;
-  const std::vector<v1::CatalogEntry> snapshot = std::exchange(snapshot_, {});
-  const CatalogIndex index(snapshot.empty() ? 0 : snapshot.back().index());
+  const PackedEntries snapshot = std::exchange(snapshot_, {});
+  const CatalogIndex index = snapshot.last_index();
   if (index < replica_.state().index()) {
     refuse(fmt::format("the leader is at catalog index {}, but this node is at {}", index.value,
                        replica_.state().index().value));

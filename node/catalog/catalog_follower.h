@@ -84,7 +84,7 @@ class CatalogFollower final : public NodeLink::Events {
   bool lags_ = false;
   std::uint64_t last_request_ = 0;
   std::map<std::uint64_t, Reply> requests_;  // by request id
-  std::vector<v1::CatalogEntry> snapshot_;   // snapshot chunks received so far
+  PackedEntries snapshot_;                   // snapshot chunks received so far
 };
 
 }  // namespace segue::node

@@ -3,8 +3,10 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
+#include "common/catalog/catalog_memory.h"
 #include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/policy_rules.h"
@@ -18,6 +20,8 @@ namespace {
 // Catalog changes are batched into one log entry per loop iteration. A batch that reaches this size
 // is written early.
 constexpr std::size_t kEntryBytes = 1 << 20;
+// Beyond this much waiting work, submit() catches up instead of using more memory.
+constexpr std::uint64_t kMaxWaitingWork = 16 << 20;
 // Deleting a virtual host removes about this many of its objects per loop iteration.
 constexpr std::size_t kDeletesPerIteration = 500;
 // Delay before retrying a deletion that could not be logged.
@@ -146,21 +150,17 @@ v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& ch
   return back;
 }
 
-/// Logs the exchanges that `changes` deletes, except for the one that a client asked to delete.
-void log_auto_deleted_exchanges(Logger& log, const std::vector<v1::CatalogChange>& changes,
-                                const std::string& requested) {
-  for (const v1::CatalogChange& change : changes) {
-    const v1::ExchangeKey& exchange = change.exchange_deleted();
-    if (!change.has_exchange_deleted() || exchange.name() == requested) continue;
-    log.audit("exchange_auto_deleted", {{"exchange", exchange.name()},
-                                        {"vhost", exchange.vhost()},
-                                        {"reason", "its last binding was removed"}});
-  }
+/// Estimates the work of validating `operation`, which is also the memory that it takes.
+std::uint64_t work_of(const v1::CatalogOperation& operation) {
+  return 512 + 16 * operation.ByteSizeLong();
 }
 
-bool grows_topology(const v1::CatalogChange& change) {
-  return change.has_queue_created() || change.has_exchange_created() ||
-         change.has_binding_created();
+v1::CatalogOutcome leader_changed_outcome() {
+  v1::CatalogOutcome outcome;
+  *outcome.mutable_error() =
+      status_error(Status(Code::kCatalogUnavailable,
+                          "the catalog leader has changed; the operation may have been applied"));
+  return outcome;
 }
 
 bool may_use_reserve(const v1::CatalogEntry& entry) {
@@ -278,30 +278,74 @@ void CatalogLeader::create_cluster() {
 }
 
 Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply) {
+  // A shard may be paused until its placement is swapped, and no other operation depends on that.
+  if (!is_busy() || operation.has_swap_placement()) return execute(operation, std::move(reply));
+  waiting_.push_back({operation, std::move(reply)});
+  waiting_work_ += work_of(operation);
+  while (waiting_work_ > kMaxWaitingWork) {
+    end_iteration();
+    run_waiting_work();
+  }
+  return {};
+}
+
+Status CatalogLeader::execute(const v1::CatalogOperation& operation, Reply reply) {
+  work_ += work_of(operation);
   CatalogDecision decision = rules_.decide(proposed_state_, operation);
   if (operation.kind_case() == v1::CatalogOperation::kDeleteVhost && decision.status.is_ok() &&
       proposed_state_.find_vhost(operation.delete_vhost()) != nullptr) {
     delete_vhost(operation.delete_vhost(), decision.changes, std::move(reply));
     return {};
   }
-  if (!operation.memory_shortage().empty() &&
-      std::any_of(decision.changes.begin(), decision.changes.end(), grows_topology)) {
-    decision.status = Status(Code::kResourceError, operation.memory_shortage());
-  }
-  PendingReply& waiter = batch_.replies.emplace_back();
-  waiter.reply = std::move(reply);
+  PendingReply waiter{std::move(reply), {}};
   if (!decision.status.is_ok()) {
     *waiter.outcome.mutable_error() = status_error(decision.status, std::move(decision.entity));
+    batch_.replies.push_back(std::move(waiter));
     return decision.status;
   }
   waiter.outcome.set_created(decision.created);
   waiter.outcome.set_updated(decision.updated);
   if (operation.has_change_cluster()) *waiter.outcome.mutable_plan() = std::move(decision.plan);
   if (decision.queue.id() != 0) *waiter.outcome.mutable_queue() = std::move(decision.queue);
-  log_auto_deleted_exchanges(logger_, decision.changes, operation.delete_exchange().name());
-  change(decision.changes);
-  if (batch_bytes_ >= kEntryBytes) end_iteration();
+  advance({std::move(decision.changes), 0, std::move(waiter), operation.delete_exchange().name()});
+  if (batch_bytes_ >= kEntryBytes) log_batch();
   return {};
+}
+
+void CatalogLeader::advance(Unfinished work) {
+  // Only deletions have several changes that count as work. Each prefix of one leaves a valid
+  // catalog, because an object's bindings are deleted before it.
+  const std::uint64_t limit = work_ + kWorkPerIteration;
+  while (work.applied < work.changes.size()) {
+    if (work_ >= limit) {
+      unfinished_ = std::move(work);
+      return;
+    }
+    v1::CatalogChange& next = work.changes[work.applied++];
+    const v1::ExchangeKey& exchange = next.exchange_deleted();
+    if (next.has_exchange_deleted() && exchange.name() != work.requested_exchange) {
+      logger_.audit("exchange_auto_deleted", {{"exchange", exchange.name()},
+                                              {"vhost", exchange.vhost()},
+                                              {"reason", "its last binding was removed"}});
+    }
+    change(next);
+  }
+  if (work.waiter.reply) batch_.replies.push_back(std::move(work.waiter));
+}
+
+void CatalogLeader::run_waiting_work() {
+  if (unfinished_ && work_ < kWorkPerIteration) {
+    advance(*std::exchange(unfinished_, std::nullopt));
+    // On a full disk, an entry can use the reserved space if it contains nothing but deletions.
+    log_batch();
+  }
+  delete_orphans();
+  while (!waiting_.empty() && can_start_work()) {
+    Request next = std::move(waiting_.front());
+    waiting_.pop_front();
+    waiting_work_ -= work_of(next.operation);
+    (void)execute(next.operation, std::move(next.reply));
+  }
 }
 
 void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::CatalogChange>& closing,
@@ -314,7 +358,7 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
   logger_.info("vhost_deletion", {{"vhost", name}, {"queues", proposed_state_.queue_count(name)}});
   // Write the pending changes first, so that the deletion gets its own log entry. On a full disk,
   // an entry can use the reserved space if it contains nothing but deletions.
-  end_iteration();
+  log_batch();
   change(closing);
   if (const Status proposed = propose(); !proposed.is_ok()) {
     batch_.replies.push_back({std::move(reply), {}});
@@ -326,10 +370,14 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
 }
 
 void CatalogLeader::step() {
-  if (!has_pending_work()) return;
+  run_waiting_work();
+  if (can_delete_vhost() && !unfinished_) continue_vhost_deletion();
+}
+
+void CatalogLeader::continue_vhost_deletion() {
   // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
   // an entry can use the reserved space if it contains nothing but deletions.
-  end_iteration();
+  log_batch();
   ClosingVhost& target = closing_vhosts_.front();
   const bool deleted = delete_some_objects(target.name);
   if (const Status proposed = propose(); !proposed.is_ok()) return defer_deletion(proposed);
@@ -340,7 +388,8 @@ void CatalogLeader::step() {
 
 bool CatalogLeader::delete_some_objects(const std::string& vhost) {
   bool deleted = false;
-  for (std::size_t changes = 0; changes < kDeletesPerIteration && !deleted;) {
+  const std::uint64_t limit = work_ + kWorkPerIteration;
+  for (std::size_t changes = 0; changes < kDeletesPerIteration && work_ < limit && !deleted;) {
     std::vector<v1::CatalogChange> next;
     deleted = deletion_step(proposed_state_, vhost, kDeletesPerIteration, next);
     changes += next.size();
@@ -368,18 +417,26 @@ void CatalogLeader::defer_deletion(const Status& reason) {
 }
 
 void CatalogLeader::change(std::vector<v1::CatalogChange>& changes) {
-  for (v1::CatalogChange& change : changes) {
-    undo_.push_back(inverse(proposed_state_, change));
-    v1::CatalogEntry step;
-    step.set_index(proposed_state_.index().value + 1);
-    *step.add_changes() = change;
-    proposed_state_.apply(step);
-    batch_bytes_ += change.ByteSizeLong();
-    *batch_.entry.add_changes() = std::move(change);
-  }
+  for (v1::CatalogChange& wanted : changes) change(wanted);
+}
+
+void CatalogLeader::change(v1::CatalogChange& wanted) {
+  undo_.push_back(inverse(proposed_state_, wanted));
+  work_ += memory_of(wanted) + memory_of(undo_.back());
+  v1::CatalogEntry step;
+  step.set_index(proposed_state_.index().value + 1);
+  *step.add_changes() = std::move(wanted);
+  proposed_state_.apply(step);
+  batch_bytes_ += step.changes(0).ByteSizeLong();
+  *batch_.entry.add_changes() = std::move(*step.mutable_changes(0));
 }
 
 void CatalogLeader::end_iteration() {
+  log_batch();
+  work_ = 0;
+}
+
+void CatalogLeader::log_batch() {
   if (batch_.entry.changes_size() > 0) {
     if (const Status proposed = propose(); !proposed.is_ok()) fail_batch(proposed);
     return;
@@ -423,6 +480,10 @@ void CatalogLeader::fail_batch(const Status& reason) {
   logger_.warn("catalog_change_refused",
                {{"changes", batch_.entry.changes_size()}, {"reason", reason}});
   undo_batch();
+  // The rest of a deletion may depend on changes that were just undone.
+  if (auto dropped = std::exchange(unfinished_, std::nullopt); dropped && dropped->waiter.reply) {
+    batch_.replies.push_back(std::move(dropped->waiter));
+  }
   const Pending failed = std::exchange(batch_, {});
   batch_bytes_ = 0;
   const Status status(reason.code(), "the catalog cannot be changed now: " + reason.message());
@@ -465,10 +526,10 @@ void CatalogLeader::node_joined(const std::string& node) {
 
 void CatalogLeader::hand_over(const std::string& successor,
                               std::vector<v1::CatalogChange> changes) {
-  end_iteration();
+  log_batch();
   const v1::NodeMember* member = proposed_state_.find_member(successor);
   if (member == nullptr || member->state() != v1::NodeMember::STATE_ACTIVE ||
-      !closing_vhosts_.empty())
+      !closing_vhosts_.empty() || unfinished_)
     return;
   v1::CatalogChange& handover = changes.emplace_back();
   *handover.mutable_node_set() = *member;
@@ -480,15 +541,19 @@ void CatalogLeader::hand_over(const std::string& successor,
 }
 
 void CatalogLeader::resign() {
-  end_iteration();
+  log_batch();
   resigned_ = true;
+  orphans_.clear();
+  waiting_work_ = 0;
+  if (auto dropped = std::exchange(unfinished_, std::nullopt); dropped && dropped->waiter.reply) {
+    dropped->waiter.reply(leader_changed_outcome());
+  }
+  for (const Request& request : std::exchange(waiting_, {}))
+    request.reply(leader_changed_outcome());
 }
 
 void CatalogLeader::abandon() {
-  v1::CatalogOutcome outcome;
-  *outcome.mutable_error() =
-      status_error(Status(Code::kCatalogUnavailable,
-                          "the catalog leader has changed; the operation may have been applied"));
+  const v1::CatalogOutcome outcome = leader_changed_outcome();
   for (const Pending& pending : std::exchange(pending_, {})) {
     for (const PendingReply& waiter : pending.replies) waiter.reply(outcome);
   }
@@ -518,24 +583,29 @@ void CatalogLeader::on_tick(TimePoint now) {
 
 void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
                                      const char* reason) {
-  std::vector<v1::QueueDefinition> queues;
   for (const v1::QueueDefinition* queue : proposed_state_.queues_owned_by(router)) {
-    if (queue->owner().router_incarnation() != except_incarnation) queues.push_back(*queue);
+    if (queue->owner().router_incarnation() == except_incarnation) continue;
+    orphans_.push_back({QueueId(queue->id()), reason});
   }
-  if (queues.empty()) return;
+  delete_orphans();
+}
+
+void CatalogLeader::delete_orphans() {
+  if (orphans_.empty()) return;
   // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
   // an entry can use the reserved space if it contains nothing but deletions.
-  end_iteration();
-  for (const v1::QueueDefinition& queue : queues) {
-    std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, queue);
-    logger_.audit("queue_auto_deleted", {{"queue", queue.name()},
-                                         {"queue_id", queue.id()},
-                                         {"router", router},
-                                         {"reason", reason}});
-    log_auto_deleted_exchanges(logger_, changes, "");
-    change(changes);
+  log_batch();
+  for (; !orphans_.empty() && can_start_work(); orphans_.pop_front()) {
+    const v1::QueueDefinition* const queue = proposed_state_.find_queue(orphans_.front().queue);
+    if (queue == nullptr) continue;
+    std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, *queue);
+    logger_.audit("queue_auto_deleted", {{"queue", queue->name()},
+                                         {"queue_id", queue->id()},
+                                         {"router", queue->owner().router_id()},
+                                         {"reason", orphans_.front().reason}});
+    advance({std::move(changes), 0, {}, {}});
   }
-  end_iteration();
+  log_batch();
 }
 
 }  // namespace segue::node

@@ -24,6 +24,9 @@ namespace segue::node {
 /// Each operation is validated against the result of all earlier ones. The changes from one loop
 /// iteration form one log entry, and their replies are sent when it commits. An entry's position in
 /// the log is its catalog index. Does no I/O. Reactor thread only.
+///
+/// Each loop iteration has a budget of work. Further operations wait in order of arrival, and a
+/// deletion that exceeds the budget is spread over several entries.
 class CatalogLeader final : public LogFollower {
  public:
   struct Options {
@@ -51,7 +54,11 @@ class CatalogLeader final : public LogFollower {
   /// Validates and queues `operation`, and returns the validation result. `reply` is called once,
   /// from submit(), end_iteration() or on_committed(). A valid operation still gets an error reply
   /// if it cannot be written to the log.
+  ///
+  /// If is_busy(), returns OK and leaves the validation to step().
   Status submit(const v1::CatalogOperation& operation, Reply reply);
+  /// Returns true if this loop iteration's budget is used up, or if earlier work is waiting.
+  bool is_busy() const { return work_ >= kWorkPerIteration || has_waiting_work(); }
   /// Returns the catalog including uncommitted changes. Its index() advances per change rather than
   /// per log entry, so do not compare it with log indexes.
   const CatalogState& proposed_state() const { return proposed_state_; }
@@ -60,10 +67,10 @@ class CatalogLeader final : public LogFollower {
   /// Queues `changes` without validation.
   void record(std::vector<v1::CatalogChange> changes) { change(changes); }
   /// Logs a last entry that makes the member `successor` the leader, and resigns. Does nothing if
-  /// the entry cannot be logged or a virtual host is being deleted. The entry includes `changes`.
+  /// the entry cannot be logged or a deletion is in progress. The entry includes `changes`.
   void hand_over(const std::string& successor, std::vector<v1::CatalogChange> changes = {});
-  /// Logs the queued changes and stops leading. Only on_committed() may change the leader
-  /// afterwards.
+  /// Logs the queued changes and stops leading. Operations that wait for step() fail with
+  /// CATALOG_UNAVAILABLE. Only on_committed() may change the leader afterwards.
   void resign();
   /// Answers the operations that still wait for a commit with CATALOG_UNAVAILABLE. Requires
   /// resign().
@@ -82,13 +89,17 @@ class CatalogLeader final : public LogFollower {
   /// Logs the queued changes as one entry. Call once per loop iteration.
   void end_iteration();
   void on_committed(LogIndex index) override;
-  /// Deletes a bounded number of objects from a virtual host that is being deleted. Call once per
-  /// loop iteration, before end_iteration().
+  /// Continues the waiting operations and the deletion of virtual hosts. Call once per loop
+  /// iteration, before end_iteration().
   void step();
   /// Returns true if step() can make progress.
-  bool has_pending_work() const { return !closing_vhosts_.empty() && !deletion_deferred_; }
+  bool has_pending_work() const { return has_waiting_work() || can_delete_vhost(); }
 
  private:
+  /// Work is measured by memory_of() the objects that it creates or deletes. The budget covers
+  /// about 1,000 objects without arguments.
+  static constexpr std::uint64_t kWorkPerIteration = 2 << 20;
+
   struct PendingReply {
     Reply reply;
     v1::CatalogOutcome outcome;
@@ -106,12 +117,40 @@ class CatalogLeader final : public LogFollower {
     std::vector<Reply> replies;  // called when the deletion commits
   };
 
+  struct Request {
+    v1::CatalogOperation operation;
+    Reply reply;
+  };
+  /// The changes of a validated operation that are not applied yet.
+  struct Unfinished {
+    std::vector<v1::CatalogChange> changes;
+    std::size_t applied = 0;
+    PendingReply waiter;
+    std::string requested_exchange;  // the exchange that a client asked to delete, if any
+  };
+  /// An exclusive queue whose router is gone.
+  struct Orphan {
+    QueueId queue;
+    const char* reason;
+  };
+
+  bool has_waiting_work() const { return unfinished_ || !orphans_.empty() || !waiting_.empty(); }
+  bool can_delete_vhost() const { return !closing_vhosts_.empty() && !deletion_deferred_; }
+  bool can_start_work() const { return !unfinished_ && work_ < kWorkPerIteration; }
+  Status execute(const v1::CatalogOperation& operation, Reply reply);
+  /// Applies up to one budget of `work`, and keeps the remainder in `unfinished_`.
+  void advance(Unfinished work);
+  void run_waiting_work();
+  void delete_orphans();
+  void continue_vhost_deletion();
   void delete_vhost(const std::string& name, std::vector<v1::CatalogChange>& closing, Reply reply);
   bool delete_some_objects(const std::string& vhost);
   void defer_deletion(const Status& reason);
   void create_cluster();
   void begin_epoch();
   void change(std::vector<v1::CatalogChange>& changes);
+  void change(v1::CatalogChange& wanted);
+  void log_batch();
   Status propose();
   void fail_batch(const Status& reason);
   void undo_batch();
@@ -133,6 +172,12 @@ class CatalogLeader final : public LogFollower {
   std::deque<Pending> pending_;
   Pending batch_;
   std::size_t batch_bytes_ = 0;
+  std::uint64_t work_ = 0;  // done in this loop iteration
+  // The waiting work, in the order in which it runs.
+  std::optional<Unfinished> unfinished_;
+  std::deque<Orphan> orphans_;
+  std::deque<Request> waiting_;
+  std::uint64_t waiting_work_ = 0;  // of `waiting_`
   std::deque<ClosingVhost> closing_vhosts_;
   bool deletion_deferred_ = false;  // step() could not log its changes and must retry later
   TimePoint deletion_tried_{};

@@ -54,10 +54,10 @@ Status install_catalog(storage::FileSystem& files, const NodeConfig& node,
                        const CatalogStart& start, FetchedCatalog source, bool accept_loss,
                        Random& random) {
   const std::string path = node.data_dir + "/catalog.db";
-  const Result<v1::CatalogEntry> stored = storage::CatalogDb::peek(files, path);
+  const Result<PackedEntries> stored = storage::CatalogDb::peek(files, path);
   if (!stored && stored.status().code() != Code::kCorruption) return stored.status();
   CatalogState own;
-  if (stored) own.apply(*stored);
+  if (stored) own.reset(*stored, stored->last_index());
   std::uint64_t log_end = start.durable_end.value;
   for (const v1::CatalogEntry& entry : start.logged) {
     if (entry.index() == own.index().value + 1) own.apply(entry);

@@ -28,7 +28,7 @@ class CatalogReplica {
     return true;
   }
   /// Replaces the entire catalog with `snapshot`.
-  void reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index) {
+  void reset(const PackedEntries& snapshot, CatalogIndex index) {
     state_.reset(snapshot, index);
     file_.replace();
     feed_.on_reset();

@@ -12,9 +12,9 @@ bool CatalogStart::is_leader_of(const CatalogState& catalog) const {
   return catalog.members().empty() ? leads : catalog.leader().id() == node_id;
 }
 
-Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& start) {
+Status check_catalog_start(const PackedEntries& stored, const CatalogStart& start) {
   CatalogState state;
-  state.reset({stored}, CatalogIndex(stored.index()));
+  state.reset(stored, stored.last_index());
   SEGUE_RETURN_IF_ERROR(
       replay_catalog(state, start.logged, [&state](const v1::CatalogEntry& entry) {
         if (entry.index() != state.index().value + 1) return false;
@@ -29,7 +29,7 @@ Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& s
   return check_knows_queues(state, start.highest_queue);
 }
 
-Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEntry>& entries,
+Status replay_catalog(const CatalogState& state, const PackedEntries& entries,
                       const std::function<bool(const v1::CatalogEntry&)>& apply) {
   for (const v1::CatalogEntry& entry : entries) {
     if (entry.index() <= state.index().value) continue;

@@ -14,7 +14,7 @@ namespace segue::node {
 /// Facts gathered at startup, against which catalog.db is validated.
 struct CatalogStart {
   /// The catalog entries found in the WAL. catalog.db may already contain some of them.
-  std::vector<v1::CatalogEntry> logged;
+  PackedEntries logged;
   /// The index of the last catalog entry known to have been synced before the restart. A catalog
   /// that ends earlier has lost entries.
   LogIndex durable_end;
@@ -34,14 +34,14 @@ struct CatalogStart {
 /// Checks that the node can start with `stored`, the contents of catalog.db. Returns CORRUPTION if
 /// part of the catalog is lost, or INVALID_CONFIG if it belongs to another cluster. Read-only, so a
 /// refused start leaves the data untouched.
-Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& start);
+Status check_catalog_start(const PackedEntries& stored, const CatalogStart& start);
 
 // ---- Individual checks. Each fails with CORRUPTION and a recovery hint.
 
 /// Brings the catalog up to date by calling `apply` for each entry that is newer than `state`.
 /// `apply` must return false if it finds a gap in the entry indexes. Returns CORRUPTION in that
 /// case.
-Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEntry>& entries,
+Status replay_catalog(const CatalogState& state, const PackedEntries& entries,
                       const std::function<bool(const v1::CatalogEntry&)>& apply);
 Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end);
 /// Detects a lost or outdated catalog. Fails if the node stores a queue whose id the catalog never

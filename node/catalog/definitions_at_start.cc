@@ -112,7 +112,7 @@ void DefinitionsAtStart::step(TimePoint now) {
 bool DefinitionsAtStart::can_submit() const {
   // Stop at a failure, because later objects may depend on the failed one.
   return next_ < objects_.size() && in_flight_ < kMaxDefinitionsInFlight &&
-         failed_ == objects_.size();
+         failed_ == objects_.size() && !leader_.is_busy();
 }
 
 void DefinitionsAtStart::submit(std::size_t number) {

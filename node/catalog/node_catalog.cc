@@ -21,12 +21,12 @@ constexpr Duration kDefinitionsWindow = std::chrono::seconds(30);
 NodeCatalog::NodeCatalog(Options options, Parts parts)
     : options_(std::move(options)), parts_(std::move(parts)) {}
 
-Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
-                         const std::vector<v1::CatalogEntry>& replayed, LogIndex log_end) {
-  Result<v1::CatalogEntry> stored = db->load();
+Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEntries& replayed,
+                         LogIndex log_end) {
+  Result<PackedEntries> stored = db->load();
   if (!stored.is_ok()) return stored.status();
-  state_.reset({stored.value()}, CatalogIndex(stored->index()));
-  saved_index_ = state_.index();
+  saved_index_ = stored->last_index();
+  state_.reset(std::exchange(*stored, {}), saved_index_);
 
   file_.emplace(std::move(db), state_, parts_.disk, parts_.log, [this](CatalogIndex durable) {
     role_outdated_ = true;
@@ -70,7 +70,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
                                               {"reason", unusable.why}});
   }
   // Let the WAL delete the catalog records that are in catalog.db.
-  parts_.disk.release_log(kCatalogShard, std::min(LogIndex(stored->index()), log_end));
+  parts_.disk.release_log(kCatalogShard, std::min(LogIndex(saved_index_.value), log_end));
   log_end_ = log_end;
   if (options_.recovered) {
     parts_.memory.end_of_catalog_load();

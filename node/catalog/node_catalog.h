@@ -65,7 +65,7 @@ class NodeCatalog {
   ///
   /// Returns INVALID_CONFIG if the catalog does not match the configuration. May also return
   /// CORRUPTION or NO_SPACE.
-  Status load(std::unique_ptr<storage::CatalogDb> db, const std::vector<v1::CatalogEntry>& replayed,
+  Status load(std::unique_ptr<storage::CatalogDb> db, const PackedEntries& replayed,
               LogIndex log_end);
 
   bool leads() const { return leadership_.has_value(); }

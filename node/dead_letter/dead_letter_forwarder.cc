@@ -12,6 +12,9 @@ namespace {
 
 using HoldCause = DeadLetterHolds::Cause;
 
+/// Each death enlarges the header, so a longer chain of queues multiplies a small message too.
+constexpr int kLongDeathChain = 16;
+
 /// The cost of each kind of work, in the units of RoutingBudget.
 constexpr std::uint64_t kTurnWork = 500;
 constexpr std::uint64_t kLetterWork = 50;
@@ -239,6 +242,7 @@ bool DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& ra
     scan.attempt->number = range.first_number;
     scan.attempt->sequence = run.first;
     scan.attempt->forms_cycle = rewritten_.forms_cycle;
+    scan.attempt->multiplies = rewritten_.multiplies;
     scan.next_target = QueueId{0};
   }
   const SharedBytes body = run.batch->body_run(run.begin, 1);
@@ -304,6 +308,7 @@ bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
     return would_cycle(header, target.queue);
   };
   rewritten_.forms_cycle = std::erase_if(rewritten_.targets, cycles) > 0;
+  rewritten_.multiplies = rewritten_.targets.size() > 1 || header.died_in_size() > kLongDeathChain;
   rewritten_.header = header.SerializeAsString();
   const std::int64_t delay_ms = exchange_delay_ms(header.properties());
   if (delay_ms > 0 && std::ranges::any_of(rewritten_.targets, &DeadLetterTarget::delayed)) {

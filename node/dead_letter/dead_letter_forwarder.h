@@ -88,6 +88,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
     v1::DeadReason reason = v1::DEAD_REASON_UNSPECIFIED;
     std::int64_t time_ms = 0;
     bool forms_cycle = false;
+    bool multiplies = false;
     std::string header{};
     std::string delayed_header{};  // if not empty, replaces `header` for the delayed targets
     std::vector<DeadLetterTarget> targets{};

@@ -101,6 +101,8 @@ void DeadLetterSender::send(Part& part) {
   publish.set_producer_id(stream.producer_prefix + std::to_string(batch.target.queue.value));
   publish.set_producer_session(kSession);
   publish.set_settled_below(stream.settled_below);
+  publish.set_multiplies(
+      std::ranges::any_of(batch.letters, [](const auto& letter) { return letter->multiplies; }));
   publish.set_first_seq(first);
   if (last - first + 1 != batch.letters.size()) {
     for (const auto& letter : batch.letters) publish.add_seqs(letter->number);

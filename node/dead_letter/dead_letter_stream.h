@@ -44,6 +44,7 @@ struct DeadLetterAttempt {
   /// False if a target may lack the letter. A hold then causes another attempt.
   bool complete = true;
   bool forms_cycle = false;  // true if a target was left out to break a cycle
+  bool multiplies = false;   // see v1::ShardPublish
 };
 
 /// A scan through a queue's dead letters, in the order in which they died.

@@ -231,6 +231,10 @@ Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   return {};
 }
 
+bool MemoryDataCenter::spill_replayed() {
+  return parts_->open().spiller.spill_replayed();
+}
+
 void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, TimePoint now,
                              std::int64_t wall_ms) {
   Parts& parts = *parts_;

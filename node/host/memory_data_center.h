@@ -86,6 +86,9 @@ class MemoryDataCenter {
   Status restore(storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards);
   /// Replays one shard log record written after the checkpoint. Does not accept catalog records.
   Status replay(const storage::ReplayedRecord& record);
+  /// Keeps the replay within the memory limit. Call after each replay(), and then after each
+  /// DiskDataCenter::poll() for as long as it returns true.
+  bool spill_replayed();
   /// Ends replay. The recovered shards are followers until ShardHost::lead() is called.
   void start(const std::vector<storage::Committed>& log_ends, TimePoint now, std::int64_t wall_ms);
 

@@ -22,6 +22,10 @@ constexpr std::size_t kMaxSegmentsPerPage = 1000;
 /// The number of messages in memory that a purge removes with one commit. Applying the commit frees
 /// them all in one loop iteration.
 constexpr std::uint64_t kPurgedPerCommit = 32'768;
+// Keeps the time for measuring virtual hosts at about 1 %, however often clients ask.
+constexpr Duration kPausePerThousandMeasured = std::chrono::milliseconds(10);
+// Routers stop sending a virtual host's allowance when its limit is removed.
+constexpr Duration kAllowanceLifetime = std::chrono::seconds(5);
 
 /// Fails if the target is outside the allowed backup directory once symbolic links are resolved.
 Status check_backup_target(const storage::BackupOptions& options) {
@@ -410,8 +414,19 @@ void QueueRequests::backup(const v1::NodeBackup& wanted, v1::QueueReply& reply) 
   report.set_total_bytes(state.total_bytes);
 }
 
-void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) const {
-  for (const std::string& vhost : wanted.vhosts()) bytes.add_bytes(queues_.body_bytes(vhost));
+void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) {
+  if (clock_.now >= next_measurement_) {
+    const auto thousands = static_cast<int>(queues_.measure_overhead(disk_) / 1000);
+    next_measurement_ = clock_.now + thousands * kPausePerThousandMeasured;
+  }
+  for (int i = 0; i < wanted.vhosts_size(); ++i) {
+    QueueTotals* const totals = queues_.find_totals(wanted.vhosts(i));
+    bytes.add_bytes(totals == nullptr ? 0 : totals->body_bytes);
+    bytes.add_overhead_bytes(totals == nullptr ? 0 : totals->overhead_bytes);
+    if (totals == nullptr || i >= wanted.allowed_bytes_size()) continue;
+    totals->allowed_bytes = wanted.allowed_bytes(i);
+    totals->allowed_until = clock_.now + kAllowanceLifetime;
+  }
 }
 
 QueueStatistics QueueRequests::statistics(const HostedQueue& hosted) const {

@@ -59,7 +59,7 @@ class QueueRequests {
                        const std::string& entity, v1::QueueReply& reply);
   void backup(const v1::NodeBackup& wanted, v1::QueueReply& reply);
   Status collect(storage::GcCommand command, std::optional<QueueId> queue);
-  void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) const;
+  void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes);
   void describe(const HostedQueue& hosted, v1::QueueDescription& description) const;
 
   storage::BackupOptions backup_options_;
@@ -73,6 +73,7 @@ class QueueRequests {
   PeerOutput& output_;
   const LoopTime& clock_;
   const PolicySource* policies_ = nullptr;
+  TimePoint next_measurement_{};
 };
 
 }  // namespace segue::node

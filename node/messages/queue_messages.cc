@@ -212,6 +212,14 @@ std::uint64_t QueueMessages::count_messages(Sequence after) const {
   return count;
 }
 
+std::uint64_t QueueMessages::overhead_bytes(Sequence after) const {
+  std::uint64_t bytes = 0;
+  for (auto block = blocks_.rbegin(); block != blocks_.rend() && block->first > after; ++block) {
+    if (block->batch) bytes += block->live * block->batch->overhead_per_message();
+  }
+  return bytes;
+}
+
 Sequence QueueMessages::block_after(Sequence from, std::uint64_t bytes) const {
   std::uint64_t seen = 0;
   for (std::size_t i = find(from); i < blocks_.size(); ++i) {

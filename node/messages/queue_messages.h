@@ -50,6 +50,9 @@ class QueueMessages {
   std::uint64_t body_bytes(Sequence after, Sequence through) const;
   /// Returns the number of messages in the blocks that start after sequence number `after`.
   std::uint64_t count_messages(Sequence after = Sequence{0}) const;
+  /// Returns the bytes besides their bodies that the same messages will take on disk.
+  std::uint64_t overhead_bytes(Sequence after) const;
+  std::size_t block_count() const { return blocks_.size(); }
 
   struct Expired {
     std::vector<NumberRange> ranges;  // sequence numbers of the expired messages, ascending

@@ -23,6 +23,24 @@ void Spiller::end_iteration() {
   spill();
 }
 
+bool Spiller::spill_replayed() {
+  if (!spills_replayed_) {
+    // The rest of the limit is left to the catalog, which is loaded after the replay.
+    const std::uint64_t limit = memory_.limit();
+    if (memory_.used() <= std::max(limit / 3, unspillable_ + limit / 16)) return false;
+    for (Lane* lane : queues_.in_memory()) {
+      const MessageWindow& window = lane->queue.window();
+      if (window.has_unstored()) flusher_.request_flush(*lane, window.applied_through());
+    }
+  }
+  // No shard is served yet, so the flusher evicts whatever it has written. If the disk is full, it
+  // pauses, and the replay continues in memory.
+  flusher_.step();
+  spills_replayed_ = flusher_.bytes_in_flight() > 0;
+  unspillable_ = memory_.used();
+  return spills_replayed_;
+}
+
 std::vector<Lane*> Spiller::largest() const {
   auto& list = queues_.in_memory();
   std::vector<Lane*> queues;

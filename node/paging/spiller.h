@@ -28,6 +28,9 @@ class Spiller {
 
   /// Spills if memory use is above the threshold. Call once per loop iteration.
   void end_iteration();
+  /// Writes all messages to disk if WAL replay has filled its share of memory. Returns true while
+  /// those writes are in flight. Call again after each poll of the disk until it returns false.
+  bool spill_replayed();
   /// Frees the buffers of idle queues, a bounded number of queues per call.
   void on_tick();
   /// Returns the time until a spill postponed by the rate limit may start, or nullopt if none is
@@ -49,6 +52,8 @@ class Spiller {
   TimePoint next_try_{};
   bool postponed_ = false;
   std::size_t swept_ = 0;
+  bool spills_replayed_ = false;
+  std::uint64_t unspillable_ = 0;  // the memory in use after the last spill during replay
 };
 
 }  // namespace segue::node

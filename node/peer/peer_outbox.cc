@@ -46,11 +46,12 @@ void PeerOutbox::add(v1::CatalogReply reply) {
 }
 
 void PeerOutbox::add(v1::CatalogFeed feed) {
-  feeds_.push_back(std::move(feed));
+  v1::NodeFrame frame;
+  *frame.mutable_catalog_feed() = std::move(feed);
+  send_(frame, {});
 }
 
 void PeerOutbox::flush() {
-  flush_feed();
   flush_catalog_replies();
   flush_confirms();
   flush_events();
@@ -60,15 +61,6 @@ void PeerOutbox::flush() {
 
 // To avoid a copy, the flush functions attach each protobuf message to `frame_` by pointer. They
 // detach it after sending, so that `frame_` does not free it.
-
-void PeerOutbox::flush_feed() {
-  for (v1::CatalogFeed& feed : feeds_) {
-    frame_.set_allocated_catalog_feed(&feed);
-    send_(frame_, {});
-    (void)frame_.release_catalog_feed();
-  }
-  feeds_.clear();
-}
 
 void PeerOutbox::flush_catalog_replies() {
   if (catalog_replies_.replies_size() == 0) return;

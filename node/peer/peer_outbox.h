@@ -27,14 +27,14 @@ class PeerOutbox {
   void add(v1::ConsumerEvent event);
   void add(v1::QueueReply reply, std::vector<SharedBytes> bodies);
   void add(v1::CatalogReply reply);
+  /// Sends `feed` at once, ahead of the buffered output that may refer to its changes. The parts of
+  /// a snapshot are then never all in memory in parsed form.
   void add(v1::CatalogFeed feed);
 
-  /// Sends all buffered output. Catalog changes go first, since other frames may refer to them, and
-  /// consumer events precede deliveries.
+  /// Sends all buffered output. Consumer events precede deliveries.
   void flush();
 
  private:
-  void flush_feed();
   void flush_catalog_replies();
   void flush_confirms();
   void flush_events();
@@ -43,7 +43,6 @@ class PeerOutbox {
 
   Send send_;
   v1::NodeFrame frame_;
-  std::vector<v1::CatalogFeed> feeds_;
   v1::CatalogReplies catalog_replies_;
   v1::ShardConfirms confirms_;
   v1::ConsumerEvents events_;

@@ -2,6 +2,8 @@
 
 #include <cstdint>
 
+#include "common/base/clock.h"
+
 namespace segue::node {
 
 /// Message counters of one Queue since the node started. They are only reported, never acted on.
@@ -20,6 +22,15 @@ struct QueueTotals {
   /// The total size of message bodies, in memory and on disk. Not valid for queues whose definition
   /// has yet to arrive from the catalog.
   std::uint64_t body_bytes = 0;
+  /// The other bytes that count towards max_bytes, as of QueueTable::measure_overhead().
+  std::uint64_t overhead_bytes = 0;
+  /// The part of the virtual host's max_bytes that other nodes leave. Routers renew it regularly.
+  std::uint64_t allowed_bytes = 0;
+  TimePoint allowed_until{};
+
+  bool is_full(TimePoint now) const {
+    return now < allowed_until && body_bytes + overhead_bytes >= allowed_bytes;
+  }
 };
 
 }  // namespace segue::node

@@ -83,9 +83,36 @@ QueueTotals& QueueTable::totals_of(const std::string& vhost) {
   return vhosts_[vhost];
 }
 
-std::uint64_t QueueTable::body_bytes(std::string_view vhost) const {
+QueueTotals* QueueTable::find_totals(std::string_view vhost) {
   const auto found = vhosts_.find(vhost);
-  return found == vhosts_.end() ? 0 : found->second.body_bytes;
+  return found == vhosts_.end() ? nullptr : &found->second;
+}
+
+std::size_t QueueTable::measure_overhead(const storage::MessageStore& disk) {
+  constexpr std::size_t kBlocksPerVisit = 8;
+  for (auto& [vhost, totals] : vhosts_) totals.overhead_bytes = 0;
+  std::size_t visits = 0;
+  for (const Lane* lane : all_lanes()) {
+    const MessageWindow& window = lane->queue.window();
+    ++visits;
+    if (!lane->defined || window.applied_through() == Sequence{0}) continue;
+    visits += window.messages().block_count() / kBlocksPerVisit;
+    std::uint64_t& bytes = lane->queue.totals().overhead_bytes;
+    bytes += window.unstored_overhead();
+    if (!window.has_ever_stored()) continue;
+    const storage::StoredQueue stored = disk.stored(lane->queue.id());
+    bytes += stored.overhead_bytes;
+    // A queue's own thresholds can turn garbage collection off, so its garbage counts too.
+    if (stored.messages > 0 && !lane->queue_settings().gc.empty()) {
+      bytes += stored.disk_bytes -
+               std::min(stored.disk_bytes, stored.body_bytes + stored.overhead_bytes);
+    }
+  }
+  for (const HostedQueue* queue : dedupes_) {
+    if (!queue->defined) continue;
+    queue->queue.totals().overhead_bytes += queue->dedupe->entries() * DedupeWindow::kEntryBytes;
+  }
+  return visits;
 }
 
 std::vector<Lane*> QueueTable::all_lanes() const {

@@ -101,7 +101,11 @@ class QueueTable {
   /// Otherwise, the next totals_of() call may invalidate it.
   QueueTotals& totals_of(const std::string& vhost);
   std::size_t vhosts() const { return vhosts_.size(); }
-  std::uint64_t body_bytes(std::string_view vhost) const;
+  /// Returns null if the virtual host has no queues on this node.
+  QueueTotals* find_totals(std::string_view vhost);
+  /// Recomputes QueueTotals::overhead_bytes of every virtual host. Returns the work done, counted
+  /// in visited sub-queues.
+  std::size_t measure_overhead(const storage::MessageStore& disk);
   NodeActivity& activity() { return activity_; }
   const NodeActivity& activity() const { return activity_; }
 

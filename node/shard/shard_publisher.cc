@@ -55,6 +55,7 @@ struct ShardPublisher::Work {
   bool any_known = false;
   /// True if the batch would overtake an earlier one that a full queue has refused.
   bool overtakes = false;
+  bool multiplies = false;  // see v1::ShardPublish
   /// The weakest durability guarantee among the target queues.
   v1::Durability durability = v1::DURABILITY_SYNC;
 };
@@ -71,6 +72,7 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   if (!checked) return refuse(peer, publish.batch_id(), checked.status());
   const bool from_client = producer_kind(publish.producer_id()) == ProducerKind::kClient;
   Work work{*checked, EnqueuePlan(state_, context_, checked->batch, from_client)};
+  work.multiplies = publish.multiplies();
   if (const Status status = plan_targets(publish, work); !status) {
     work.plan.abandon();
     return refuse(peer, publish.batch_id(), status);
@@ -128,12 +130,25 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
   } else {
     positions.assign(target.messages().begin(), target.messages().end());
   }
-  if (work.overtakes) {
+  if (work.overtakes || (work.multiplies && !admit_copies(*hosted, *work.checked.batch))) {
     work.plan.refuse(*hosted, positions);
   } else {
     work.plan.offer(*hosted, std::move(positions));
   }
   return {};
+}
+
+bool ShardPublisher::admit_copies(const HostedQueue& hosted, const MessageBatch& batch) const {
+  QueueTotals& totals = hosted.queue.totals();
+  // An empty queue always accepts them. Otherwise its consumers could not free any space.
+  bool is_empty = hosted.ready() + hosted.unacked() + hosted.dead() + hosted.delayed() == 0;
+  hosted.each_lane([&](const Lane& lane) {
+    is_empty = is_empty && lane.queue.proposed().next_sequence <= lane.queue.window().end();
+  });
+  if (!is_empty && totals.is_full(context_.clock.now)) return false;
+  // Count the copies in full until the next measurement, since many can arrive before a commit.
+  totals.overhead_bytes += batch.bodies().size() + batch.count() * batch.overhead_per_message();
+  return true;
 }
 
 void ShardPublisher::repeat_refusals(const v1::ShardPublish& publish, Work& work) const {

@@ -35,6 +35,17 @@ Status foreign_queue(ShardId shard, QueueId queue) {
   return bad_state(shard, fmt::format("queue {} belongs to another shard", queue.value));
 }
 
+/// Returns the number of runs of consecutive messages that `command` adds to its queues.
+std::size_t runs_of(const EnqueueCommand& command) {
+  std::size_t runs = command.targets.size();
+  for (const EnqueueTarget& target : command.targets) {
+    for (std::size_t i = 1; i < target.positions.size(); ++i) {
+      if (target.positions[i] != target.positions[i - 1] + 1) ++runs;
+    }
+  }
+  return runs;
+}
+
 void save_replica(const ReplicaState& replica, v1::ShardState& state) {
   state.set_version(kVersionWithReplicas);
   state.mutable_stamp()->set_epoch(replica.position.epoch);
@@ -134,6 +145,11 @@ Result<ShardCommand> ShardStateMachine::decode(const storage::ReplayedRecord& re
     return Status(command.status().code(),
                   fmt::format("record {} of shard {}: {}", record.index.value, id_.value,
                               command.status().message()));
+  }
+  // With many targets, the queues' references to the batch outweigh the record.
+  if (auto* added = std::get_if<EnqueueCommand>(&*command); added != nullptr && added->batch) {
+    const std::size_t bytes = runs_of(*added) * MemoryBudget::kBytesPerRun;
+    if (bytes > overhead / 2) added->batch = context_.memory.track(added->batch, bytes);
   }
   return command;
 }

@@ -39,7 +39,6 @@ Status check_targets(const v1::ShardPublish& publish, std::uint32_t count) {
 /// Returns the memory that the target queues need to refer to the batch: one block for each run of
 /// consecutive messages. With many queues, this exceeds the size of the messages.
 std::size_t reference_bytes(const v1::ShardPublish& publish) {
-  constexpr std::size_t kBytesPerRun = 72;
   std::size_t runs = 0;
   for (const v1::QueueTarget& target : publish.targets()) {
     ++runs;
@@ -47,7 +46,7 @@ std::size_t reference_bytes(const v1::ShardPublish& publish) {
       if (target.messages(i) != target.messages(i - 1) + 1) ++runs;
     }
   }
-  return runs * kBytesPerRun;
+  return runs * MemoryBudget::kBytesPerRun;
 }
 
 Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, ValidatedPublish& checked) {

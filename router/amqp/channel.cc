@@ -142,13 +142,23 @@ bool Channel::execute_unopened(const Method& method) {
     context_.output.method(number_, MethodId::kChannelCloseOk);
     state_ = State::kClosed;
   } else if (method.id() == MethodId::kChannelOpen) {
-    open_ = std::make_unique<OpenChannel>(context_, number_);
-    state_ = State::kOpen;
-    context_.output.method(number_, MethodId::kChannelOpenOk, {""});
+    if (const Status opened = start(); !opened) fail(opened, method.id());
   } else {
     fail(Status(Code::kChannelError, "expected 'channel.open'"), method.id());
   }
   return true;
+}
+
+Status Channel::start() {
+  const Session* const session = context_.link.session();
+  // Without a session, the connection is about to close.
+  Result<std::shared_ptr<const void>> token = std::shared_ptr<const void>();
+  if (session != nullptr) token = context_.services.core.open_channel(*session);
+  if (!token) return token.status();
+  open_ = std::make_unique<OpenChannel>(context_, number_, *token);
+  state_ = State::kOpen;
+  context_.output.method(number_, MethodId::kChannelOpenOk, {""});
+  return {};
 }
 
 // ---- closing

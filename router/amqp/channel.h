@@ -63,6 +63,8 @@ class Channel {
   /// Returns false if the method must be executed again later.
   bool execute(const Method& method, const Content& content);
   bool execute_unopened(const Method& method);
+  /// Carries out channel.open.
+  Status start();
   /// Sends the pending channel.close and tears the channel down. Returns false while that waits.
   bool continue_closing();
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string_view>
 
@@ -25,7 +26,9 @@ struct Content {
 /// worth another try, and the same method must then be executed again before any other.
 class OpenChannel {
  public:
-  OpenChannel(Context& context, ChannelNumber number) : context_(context), number_(number) {}
+  /// `token` is from SessionCore::open_channel().
+  OpenChannel(Context& context, ChannelNumber number, std::shared_ptr<const void> token)
+      : context_(context), number_(number), token_(std::move(token)) {}
   OpenChannel(const OpenChannel&) = delete;
   OpenChannel& operator=(const OpenChannel&) = delete;
 
@@ -70,6 +73,7 @@ class OpenChannel {
 
   Context& context_;
   const ChannelNumber number_;
+  const std::shared_ptr<const void> token_;
   Publisher publisher_{context_, number_};
   DeliveryTags tags_;
   Consumers consumers_{context_, number_, tags_};

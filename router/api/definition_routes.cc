@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "common/catalog/limits.h"
 #include "common/definitions/definitions.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
@@ -145,7 +146,11 @@ v1::Request request_for(const v1::CatalogOperation& operation) {
   } else if (operation.has_set_policy()) {
     *request.mutable_set_policy() = operation.set_policy();
   } else if (operation.has_set_user()) {
-    *request.mutable_set_user() = operation.set_user();
+    v1::UserChange& user = *request.mutable_set_user() = operation.set_user();
+    // An import adds and replaces limits, but removes none.
+    for (const auto& limit : kUserLimitChanges) {
+      if (limit.of(user) == kRemoveLimit) limit.set(user, std::nullopt);
+    }
   } else {
     *request.mutable_set_permission() = operation.set_permission();
   }

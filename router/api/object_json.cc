@@ -4,6 +4,7 @@
 
 #include "common/base/base64.h"
 #include "common/base/checksum.h"
+#include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
@@ -36,6 +37,16 @@ JsonWriter& write_policy_value(JsonWriter& json, const v1::PolicyDefinition& pol
   write_fields(json.key("definition"), policy.definition());
   if (!policy.no_inherit()) json.field("inherit", true);
   return json.field("priority", policy.priority());
+}
+
+/// Writes an object with those of `limits` that `definition` sets.
+template <typename Limits, typename Definition>
+JsonWriter& write_limits(JsonWriter& json, const Limits& limits, const Definition& definition) {
+  json.begin_object();
+  for (const auto& limit : limits) {
+    if (const auto value = limit.of(definition)) json.field(limit.api_name, *value);
+  }
+  return json.end_object();
 }
 
 const char* hashing_algorithm(const std::string& hash) {
@@ -140,11 +151,8 @@ std::string vhost_json(const v1::VhostDescription& vhost) {
   }
   write_fields(json.key("metadata"), labels);
   json.field("tracing", false).field("queues", vhost.queues());
-  json.field("connections", vhost.sessions()).key("limits").begin_object();
-  if (definition.has_max_queues()) json.field("max-queues", definition.max_queues());
-  if (definition.has_max_sessions()) json.field("max-connections", definition.max_sessions());
-  if (definition.has_max_bytes()) json.field("max-bytes", definition.max_bytes());
-  return json.end_object().end_object().take();
+  json.field("connections", vhost.sessions()).key("limits");
+  return write_limits(json, kVhostLimits, definition).end_object().take();
 }
 
 std::string user_json(const v1::UserDefinition& user) {
@@ -153,7 +161,13 @@ std::string user_json(const v1::UserDefinition& user) {
   json.field("hashing_algorithm", hashing_algorithm(user.password_hash()));
   json.key("tags").begin_array();
   for (const std::string& tag : user_tags(user)) json.value(tag);
-  return json.end_array().key("limits").raw("{}").end_object().take();
+  return write_limits(json.end_array().key("limits"), kUserLimits, user).end_object().take();
+}
+
+std::string user_limits_json(const v1::UserDefinition& user) {
+  JsonWriter json;
+  json.begin_object().field("user", user.name()).key("value");
+  return write_limits(json, kUserLimits, user).end_object().take();
 }
 
 std::string permission_json(const v1::PermissionDefinition& permission) {

@@ -25,6 +25,7 @@ std::string policy_json(const v1::PolicyDefinition& policy);
 std::string operator_policy_parameter_json(const v1::PolicyDefinition& policy);
 std::string vhost_json(const v1::VhostDescription& vhost);
 std::string user_json(const v1::UserDefinition& user);
+std::string user_limits_json(const v1::UserDefinition& user);
 std::string permission_json(const v1::PermissionDefinition& permission);
 
 /// Returns the key that identifies a binding among those with the same source and destination. It

@@ -532,6 +532,44 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/PermissionList"}
         default: {$ref: "#/components/responses/Error"}
+  /user-limits:
+    get:
+      summary: List the limits of all users that have any
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/UserLimitsList"}
+        default: {$ref: "#/components/responses/Error"}
+  /user-limits/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List a user's limits
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/UserLimitsList"}
+        default: {$ref: "#/components/responses/Error"}
+  /user-limits/{name}/{limit}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+      - {name: limit, in: path, required: true, schema: {type: string, enum: [max-connections, max-channels]}}
+    put:
+      summary: Set a limit of a user, which applies to each router
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [value]
+              properties:
+                value: {type: integer, description: "A negative value removes the limit."}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Remove a limit of a user
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
   /permissions:
     get:
       summary: List all permissions
@@ -963,6 +1001,14 @@ components:
             oneOf:
               - {type: array, items: {$ref: "#/components/schemas/Vhost"}}
               - {$ref: "#/components/schemas/Page"}
+    UserLimitsList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/UserLimits"}}
+              - {$ref: "#/components/schemas/Page"}
     PermissionList:
       description: OK
       content:
@@ -1349,6 +1395,8 @@ components:
         max-queues: {type: integer}
         max-connections: {type: integer, description: "Applies to each router."}
         max-bytes: {type: integer}
+        max-exchanges: {type: integer}
+        max-bindings: {type: integer}
     VhostSettings:
       type: object
       properties:
@@ -1382,6 +1430,11 @@ components:
         hashing_algorithm: {type: string}
         tags: {type: array, items: {type: string}}
         limits: {$ref: "#/components/schemas/Table"}
+    UserLimits:
+      type: object
+      properties:
+        user: {type: string}
+        value: {$ref: "#/components/schemas/Table"}
     Permission:
       type: object
       required: [configure, write, read]

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
 #include "common/definitions/definitions_members.h"
@@ -84,6 +85,47 @@ Reply who_am_i(Call& call) {
   return ok(json.end_array().end_object());
 }
 
+// ---- user limits
+
+Reply list_user_limits(Call& call) {
+  if (call.has("name")) SEGUE_RETURN_IF_ERROR(get_user(call).status());
+  return list(call, [&](const AddRow& add) {
+    return each_user(call.session, name_in_path(call), [&](const v1::UserDescription& listed) {
+      const v1::UserDefinition& user = listed.definition();
+      const bool limited = user.has_max_connections() || user.has_max_channels();
+      return limited ? add(user.name(), user_limits_json(user)) : Status();
+    });
+  });
+}
+
+/// Sets the path's {limit} of its user. A negative value removes the limit.
+Reply change_user_limit(Call& call, std::int64_t value) {
+  // RabbitMQ reports an unknown user as a bad request here.
+  const Status found = get_user(call).status();
+  if (!found) return found.code() == Code::kNotFound ? bad_request(found.message()) : found;
+  v1::Request request;
+  request.mutable_set_user()->set_name(call["name"]);
+  for (const auto& limit : kUserLimitChanges) {
+    if (call["limit"] != limit.api_name) continue;
+    limit.set(*request.mutable_set_user(), value);
+    return change(call, request);
+  }
+  return bad_request("the limits of a user are max-connections and max-channels");
+}
+
+Reply put_user_limit(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  const JsonValue* const value = find_member(body, "value");
+  if (value == nullptr || as_integer(*value) == nullptr) {
+    return bad_request("body.value must be an integer");
+  }
+  return change_user_limit(call, *as_integer(*value));
+}
+
+Reply delete_user_limit(Call& call) {
+  return change_user_limit(call, kRemoveLimit);
+}
+
 // ---- permissions
 
 /// Adds the permissions of the path's {name} in its {vhost}. An omitted one matches any.
@@ -135,6 +177,10 @@ Routes user_routes() {
           {"GET", "users/{name}", get_user},
           {"PUT", "users/{name}", put_user},
           {"DELETE", "users/{name}", delete_user},
+          {"GET", "user-limits", list_user_limits},
+          {"GET", "user-limits/{name}", list_user_limits},
+          {"PUT", "user-limits/{name}/{limit}", put_user_limit},
+          {"DELETE", "user-limits/{name}/{limit}", delete_user_limit},
           {"GET", "users/{name}/permissions", list_permissions},
           {"GET", "vhosts/{vhost}/permissions", list_permissions},
           {"GET", "permissions", list_permissions},

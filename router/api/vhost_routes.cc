@@ -1,3 +1,4 @@
+#include "common/catalog/limits.h"
 #include "common/definitions/definitions_members.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
@@ -39,13 +40,8 @@ Status read_vhost_labels(const JsonValue& body, FieldMap& labels) {
 
 Status read_vhost_limits(const JsonValue& limits, v1::VhostDefinition& vhost) {
   Members members(limits, "limits");
-  members.only({"max-queues", "max-connections", "max-bytes"});
-  vhost.clear_max_queues();
-  vhost.clear_max_sessions();
-  vhost.clear_max_bytes();
-  if (const auto max = members.limit("max-queues")) vhost.set_max_queues(*max);
-  if (const auto max = members.limit("max-connections")) vhost.set_max_sessions(*max);
-  if (const auto max = members.limit("max-bytes")) vhost.set_max_bytes(*max);
+  members.only({"max-queues", "max-connections", "max-bytes", "max-exchanges", "max-bindings"});
+  for (const auto& limit : kVhostLimits) limit.set(vhost, members.limit(limit.api_name));
   return members.status();
 }
 

@@ -148,20 +148,20 @@ void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
 
 void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
                                      Subscription& subscription) {
-  std::vector<v1::CatalogEntry>& parts = subscription.snapshot;
-  parts.insert(parts.end(), feed.entries().begin(), feed.entries().end());
+  PackedEntries& parts = subscription.snapshot;
+  for (const v1::CatalogEntry& entry : feed.entries()) parts.push_back(entry);
   if (!feed.snapshot_end()) return;
   // Install the snapshot if it is newer than the router's copy of the catalog. If the versions are
   // equal, install it only if it comes from the catalog leader.
   if (!parts.empty()) {
-    const CatalogIndex index(parts.back().index());
+    const CatalogIndex index = parts.last_index();
     if (index > view_.index() || (index == view_.index() && node.hello.catalog_leader())) {
       view_.replace(parts, index);
     } else if (node.hello.catalog_leader() && index < subscription.after) {
       reject_stale_leader(node, feed);
     }
   }
-  parts.clear();
+  parts = {};
 }
 
 /// Stops following a catalog leader that is behind this router. Such a leader has lost data,

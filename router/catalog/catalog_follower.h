@@ -41,7 +41,7 @@ class CatalogFollower {
     /// The router's index when it subscribed. Another node's feed can overtake this one, so the
     /// node is outdated only if it lacks this index.
     CatalogIndex after;
-    std::vector<v1::CatalogEntry> snapshot;  // the parts received so far
+    PackedEntries snapshot;  // the parts received so far
     std::int64_t requested_at_ms = 0;
     /// The node's index according to its latest feed.
     std::optional<CatalogIndex> node_index;

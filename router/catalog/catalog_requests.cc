@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "common/catalog/catalog_memory.h"
 #include "common/catalog/replica_sets.h"
 #include "router/base/errors.h"
 
@@ -34,10 +35,15 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
     return callback(refused);
   }
   // Every node holds the whole catalog, so the node with the least memory limits its size.
+  std::uint64_t memory_limit = memory_limit_;
   for (const auto& [name, node] : nodes_.all()) {
+    if (const std::uint64_t limit = node->state.memory_limit(); limit > 0) {
+      memory_limit = std::min(memory_limit, limit);
+    }
     if (!node->up || node->state.memory_shortage().empty()) continue;
     operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
   }
+  operation.set_catalog_memory_limit(catalog_memory_limit(memory_limit));
   Node* const leader = nodes_.catalog_leader();
   const bool is_next = pending_.empty() || pending_.rbegin()->second.sent_to == leader;
   const std::uint64_t id = next_id_++;

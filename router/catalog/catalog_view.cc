@@ -56,21 +56,21 @@ void CatalogView::apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntr
   wake_waiters();
 }
 
-void CatalogView::replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index) {
+void CatalogView::replace(const PackedEntries& snapshot, CatalogIndex index) {
   routes_.clear();
   last_route_.reset();
   created_at_.clear();
   snapshot_index_ = index;
   policies_at_ = index;
   applying_ = index;
-  for (const v1::CatalogEntry& entry : snapshot) {
-    for (const v1::CatalogChange& change : entry.changes()) {
-      if (!change.has_user_set() || observer_ == nullptr) continue;
+  if (observer_ != nullptr && state_.users().count() > 0) {
+    snapshot.each_change([this](const v1::CatalogChange& change) {
+      if (!change.has_user_set()) return;
       const v1::UserDefinition* known = state_.users().find(change.user_set().name());
       if (known != nullptr && known->password_hash() != change.user_set().password_hash()) {
         observer_->on_user_deleted(known->name());
       }
-    }
+    });
   }
   state_.reset(snapshot, index);
   wake_waiters();

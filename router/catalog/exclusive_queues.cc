@@ -5,6 +5,7 @@ namespace segue::router {
 namespace {
 
 constexpr Duration kDeletionRetryDelay = std::chrono::seconds(1);
+constexpr std::size_t kMaxDeletionsPerTick = 2000;
 
 }  // namespace
 
@@ -15,19 +16,16 @@ bool ExclusiveQueues::is_orphan(const v1::QueueDefinition& queue) const {
 }
 
 void ExclusiveQueues::on_session_ended(SessionId session) {
-  for (const auto* queue : lookup_.catalog().state().queues_owned_by(lookup_.router_id())) {
-    if (queue->owner().session_id() != session.value || !is_orphan(*queue)) continue;
-    const QueueId id(queue->id());
-    request_deletion(id, deletions_[id]);
+  const CatalogState& state = lookup_.catalog().state();
+  for (const QueueId id : state.queues_of_session(lookup_.router_id(), session.value)) {
+    if (is_orphan(*state.find_queue(id))) request_deletion(id, deletions_[id]);
   }
 }
 
 bool ExclusiveQueues::is_deleting_for(SessionId session) const {
-  for (const auto& [id, deletion] : deletions_) {
-    const v1::QueueDefinition* const queue = lookup_.catalog().state().find_queue(id);
-    if (queue != nullptr && queue->owner().session_id() == session.value) return true;
-  }
-  return false;
+  const std::vector<QueueId> first =
+      lookup_.catalog().state().queues_of_session(lookup_.router_id(), session.value, 1);
+  return !first.empty() && deletions_.contains(first.front());
 }
 
 void ExclusiveQueues::on_queue_created(const v1::QueueDefinition& queue) {
@@ -44,6 +42,8 @@ void ExclusiveQueues::on_catalog_replaced() {
 }
 
 void ExclusiveQueues::request_deletion(QueueId id, PendingDeletion& deletion) {
+  if (requests_this_tick_ == kMaxDeletionsPerTick) return;
+  ++requests_this_tick_;
   const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(id);
   if (queue == nullptr) return;
   const bool first_attempt = deletion.retry_at == TimePoint{};
@@ -72,6 +72,7 @@ void ExclusiveQueues::request_deletion(QueueId id, PendingDeletion& deletion) {
 }
 
 void ExclusiveQueues::on_tick() {
+  requests_this_tick_ = 0;
   for (auto deletion = deletions_.begin(); deletion != deletions_.end();) {
     if (lookup_.catalog().state().find_queue(deletion->first) == nullptr) {
       deletion = deletions_.erase(deletion);

@@ -36,6 +36,7 @@ class ExclusiveQueues {
   };
 
   bool is_orphan(const v1::QueueDefinition& queue) const;
+  /// Does nothing if this tick has had too many requests. A later on_tick() then sends it.
   void request_deletion(QueueId queue, PendingDeletion& deletion);
 
   const QueueLookup& lookup_;
@@ -44,6 +45,7 @@ class ExclusiveQueues {
   const LoopTime& time_;
   Logger& log_;
   std::map<QueueId, PendingDeletion> deletions_;
+  std::size_t requests_this_tick_ = 0;
 };
 
 }  // namespace segue::router

@@ -16,12 +16,18 @@
 
 namespace segue::router {
 
-/// Enforces the max_bytes limit of virtual hosts, which counts queued message bodies.
+/// Enforces the max_bytes limit of virtual hosts.
 ///
-/// Polls each node once per second with a single request, so publishes between two polls can exceed
-/// the limit. If a node does not reply, its last reported value is used. Not thread-safe.
+/// Polls each node with a single request: once per second, or on every tick while clients publish
+/// to a limited virtual host. Publishes between two polls can exceed the limit. If a node does not
+/// reply, its last reported value is used. Not thread-safe.
 class VhostUsage {
  public:
+  struct Bytes {
+    std::uint64_t bodies = 0;
+    std::uint64_t stored = 0;  // everything that counts towards max_bytes
+  };
+
   VhostUsage(const CatalogView& catalog, NodeTable& nodes, NodeRequests& requests,
              const LoopTime& time)
       : catalog_(catalog), nodes_(nodes), requests_(requests), time_(time) {}
@@ -32,24 +38,26 @@ class VhostUsage {
   /// If the virtual host has reached its max_bytes, returns a Route whose `status` is the error for
   /// rejecting publishes. Otherwise returns null.
   std::shared_ptr<const Route> refusal(std::string_view vhost) const {
-    if (refusals_.empty()) return nullptr;
-    const auto full = refusals_.find(vhost);
-    return full == refusals_.end() ? nullptr : full->second;
+    const auto usage = usages_.find(vhost);
+    if (usage == usages_.end()) return nullptr;
+    has_publishes_ = true;
+    return usage->second.refusal;
   }
   /// Queries all nodes and passes each virtual host's total bytes to `callback`, in the order of
   /// `vhosts`. Nodes that do not reply are left out of the totals.
   void measure(const std::vector<std::string>& vhosts,
-               std::function<void(const std::vector<std::uint64_t>& bytes)> callback);
+               std::function<void(const std::vector<Bytes>& bytes)> callback);
 
  private:
-  /// The queued bytes of one virtual host that has a limit.
+  /// The stored bytes of one virtual host that has a limit.
   struct Usage {
     std::map<std::string, std::uint64_t, std::less<>> by_node;
     std::uint64_t sum = 0;
+    std::shared_ptr<const Route> refusal;  // null unless the limit is reached
   };
 
   void record(const std::string& vhost, const std::string& node, std::uint64_t bytes);
-  void evaluate(const std::string& vhost, std::uint64_t bytes);
+  void poll(Node& node, const std::shared_ptr<const std::vector<std::string>>& vhosts);
 
   const CatalogView& catalog_;
   NodeTable& nodes_;
@@ -57,7 +65,7 @@ class VhostUsage {
   const LoopTime& time_;
   TimePoint next_poll_{};
   std::map<std::string, Usage, std::less<>> usages_;
-  std::map<std::string, std::shared_ptr<const Route>, std::less<>> refusals_;
+  mutable bool has_publishes_ = false;  // to a limited virtual host, since the last poll
 };
 
 }  // namespace segue::router

@@ -5,7 +5,7 @@ import {checkbox, confirmDelete, input, openForm, vhostField} from './dialog.js'
 import {h} from './dom.js';
 import {session} from './session.js';
 import {buttons, list, text} from './table.js';
-import {badge, button, card, header, muted, rowButton} from './widgets.js';
+import {badge, button, card, chips, header, muted, rowButton} from './widgets.js';
 
 const ADMINISTRATOR = 'administrator';
 
@@ -44,6 +44,25 @@ function editUser(user) {
 const deleteUser = ({name}) => confirmDelete('user', name,
   'This also deletes the user’s permissions and closes the user’s connections.',
   () => remove(path`users/${name}`));
+
+const LIMITS = {
+  'max-connections': 'Maximum connections per router',
+  'max-channels': 'Maximum channels per router',
+};
+
+const editLimits = (user) => openForm({
+  title: 'Set limits',
+  text: h('p.subject', user.name),
+  fields: Object.entries(LIMITS).map(([name, label]) => input(name, label,
+    {type: 'number', min: 0, placeholder: 'No limit', value: user.limits[name]})),
+  action: 'Save',
+  submit: async (values) => {
+    for (const [limit, value] of Object.entries(values)) {
+      await put(path`user-limits/${user.name}/${limit}`, {value: value === '' ? -1 : value});
+    }
+    return `Set the limits of ${user.name}.`;
+  },
+});
 
 const RIGHTS = [
   ['configure', 'Configure', 'Declare and delete'],
@@ -85,8 +104,10 @@ export function usersPage(scope) {
       text('Tags', ({tags}) =>
         (tags.length ? tags.map((tag) => badge(tag, tag === ADMINISTRATOR && 'info'))
                      : muted('none'))),
+      text('Limits', ({limits}) => chips(limits)),
       buttons((user) => [
         rowButton('Set permission', `of ${user.name}`, () => editPermission({user: user.name})),
+        rowButton('Set limits', `of ${user.name}`, () => editLimits(user)),
         rowButton('Edit', user.name, () => editUser(user)),
         rowButton('Delete', user.name, () => deleteUser(user)),
       ]),

@@ -10,6 +10,8 @@ import {button, chips, header, rowButton} from './widgets.js';
 
 const LIMITS = {
   'max-queues': 'Maximum queues',
+  'max-exchanges': 'Maximum exchanges',
+  'max-bindings': 'Maximum bindings',
   'max-connections': 'Maximum connections per router',
   'max-bytes': 'Maximum bytes of queued messages',
 };

@@ -104,6 +104,14 @@ Status SessionCore::check_session_limits(const std::string& user) const {
                               "raise limits.max_sessions and the router's memory_limit",
                               counted(limits.max_sessions, "session")));
   }
+  const v1::UserDefinition* const account = catalog_.state().users().find(user);
+  if (account != nullptr && account->has_max_connections() &&
+      sessions_.open_count_of(user) >= account->max_connections()) {
+    return Status(
+        Code::kNotAllowed,
+        fmt::format("connection refused for user {}: user connection limit ({}) is reached",
+                    in_quotes(user), account->max_connections()));
+  }
   const std::uint32_t per_user = limits.max_sessions_per_user != 0
                                      ? limits.max_sessions_per_user
                                      : limits.max_sessions - limits.max_sessions / 10;
@@ -138,6 +146,18 @@ Status SessionCore::check_admission(const Session& session) const {
       Code::kResourceError,
       fmt::format("virtual host {} has {} at this router, and its max_sessions is {}",
                   in_quotes(name), counted(sessions_.size(name), "session"), vhost.max_sessions()));
+}
+
+Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& session) {
+  const v1::UserDefinition* const account = catalog_.state().users().find(session.user());
+  if (account != nullptr && account->has_max_channels() &&
+      sessions_.channel_count_of(session.user()) >= account->max_channels()) {
+    return Status(Code::kNotAllowed,
+                  fmt::format("number of channels opened for user {} has reached the maximum "
+                              "allowed user limit of ({})",
+                              in_quotes(session.user()), account->max_channels()));
+  }
+  return sessions_.add_channel(session.user());
 }
 
 Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {

@@ -88,6 +88,9 @@ class SessionCore {
   void received(Session& session, const v1::Received& received) {
     paths_.delivery.on_received(session, received);
   }
+  /// Returns a token that counts towards the max_channels of the session's user for as long as it
+  /// exists, or NOT_ALLOWED if the user has reached that limit.
+  Result<std::shared_ptr<const void>> open_channel(const Session& session);
   /// Moves a management session to another virtual host, or to none if `vhost` is empty. Fails as
   /// a login to that virtual host would. Requires that the session has nothing in flight.
   Status switch_vhost(Session& session, const std::string& vhost);

@@ -20,6 +20,9 @@ std::string audited_user(const v1::UserChange& user) {
   if (!user.password_hash().empty()) text += ", new password";
   if (user.has_administrator()) text += fmt::format(", administrator: {}", user.administrator());
   if (user.has_tags()) text += fmt::format(", tags: {}", fmt::join(user.tags().tags(), " "));
+  if (user.has_max_connections())
+    text += fmt::format(", max_connections: {}", user.max_connections());
+  if (user.has_max_channels()) text += fmt::format(", max_channels: {}", user.max_channels());
   return text;
 }
 

@@ -2,9 +2,12 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "common/catalog/catalog_memory.h"
 
 namespace segue::router {
 
@@ -45,6 +48,14 @@ bool fill_page(const Users& users, std::vector<const Object*>& found, std::uint3
   return found.size() == kSearchStep;
 }
 
+/// Returns the size with which a queue, exchange or binding counts towards kMaxPageBytes. Parsed
+/// values take far more memory than their serialized size.
+template <typename Description>
+std::size_t listed_bytes(const Description& description) {
+  constexpr std::size_t kParsedValueBytes = 64;
+  return description.ByteSizeLong() + count_values(description.arguments()) * kParsedValueBytes;
+}
+
 /// Returns the result of looking up one name, in the form of a search result.
 template <typename Object>
 std::vector<const Object*> listed(const Object* object) {
@@ -68,17 +79,15 @@ std::vector<const v1::QueueDefinition*> candidate_queues(const CatalogState& sta
 std::vector<const v1::BindingDefinition*> candidate_bindings(const CatalogState& state,
                                                              const std::string& vhost,
                                                              const v1::ListBindings& request) {
-  if (request.exchange().empty() && request.queue().empty() && request.to_exchange().empty()) {
-    return state.list_bindings(request.after_number(), kSearchStep);
-  }
-  const auto numbers = !request.queue().empty() ? state.bindings_to(vhost, request.queue())
-                       : !request.to_exchange().empty()
-                           ? state.bindings_to_exchange(vhost, request.to_exchange())
-                           : state.bindings_from(vhost, request.exchange());
+  const std::set<std::uint64_t>& numbers =
+      !request.queue().empty()         ? state.bindings_to(vhost, request.queue())
+      : !request.to_exchange().empty() ? state.bindings_to_exchange(vhost, request.to_exchange())
+      : !request.exchange().empty()    ? state.bindings_from(vhost, request.exchange())
+                                       : state.objects_in(vhost).bindings;
   std::vector<const v1::BindingDefinition*> found;
-  for (const std::uint64_t number : numbers) {
-    if (number > request.after_number()) found.push_back(state.find_binding(number));
-    if (found.size() == kSearchStep) break;
+  for (auto number = numbers.upper_bound(request.after_number());
+       number != numbers.end() && found.size() < kSearchStep; ++number) {
+    found.push_back(state.find_binding(*number));
   }
   return found;
 }
@@ -147,7 +156,7 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
   };
   page->list.set_more(fill_page(
       lookup_.catalog().state().users(), found, request.limit(), shown, [&](const auto& queue) {
-        return (*page->list.add_queues() = lookup_.describe(queue)).ByteSizeLong();
+        return listed_bytes(*page->list.add_queues() = lookup_.describe(queue));
       }));
   if (page->list.more() && page->list.queues().empty()) {
     v1::ListQueues rest = request;
@@ -217,7 +226,7 @@ void ListRequests::exchanges(const RequestContext& context, const v1::ListExchan
         description.set_internal(exchange.internal());
         description.set_bindings(state.bindings_from(exchange.vhost(), exchange.name()).size());
         *description.mutable_arguments() = exchange.arguments();
-        return description.ByteSizeLong();
+        return listed_bytes(description);
       }));
   if (!list.more() || !list.exchanges().empty()) return context.reply(std::move(reply));
   v1::ListExchanges rest = request;
@@ -229,8 +238,7 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
   auto found = candidate_bindings(lookup_.catalog().state(), context.vhost(), request);
   const Visibility visible = visibility(context);
   const auto shown = [&](const v1::BindingDefinition& binding) {
-    return binding.vhost() == context.vhost() &&
-           (request.exchange().empty() || binding.exchange() == request.exchange()) &&
+    return (request.exchange().empty() || binding.exchange() == request.exchange()) &&
            (request.to_exchange().empty() || binding.to_exchange() == request.to_exchange()) &&
            visible.exchange(binding.exchange()) &&
            (binding.queue().empty() ? visible.exchange(binding.to_exchange())
@@ -247,7 +255,7 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
                             description.set_routing_key(binding.routing_key());
                             description.set_number(binding.number());
                             *description.mutable_arguments() = binding.arguments();
-                            return description.ByteSizeLong();
+                            return listed_bytes(description);
                           }));
   if (!list.more() || !list.bindings().empty()) return context.reply(std::move(reply));
   v1::ListBindings rest = request;
@@ -284,7 +292,10 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
                            [&](const auto& vhost) {
                              v1::VhostDescription& description = *list->add_vhosts();
                              *description.mutable_definition() = vhost;
-                             description.set_queues(state.queue_count(vhost.name()));
+                             const VhostObjects& objects = state.objects_in(vhost.name());
+                             description.set_queues(objects.queues);
+                             description.set_exchanges(objects.exchanges);
+                             description.set_bindings(objects.bindings.size());
                              description.set_sessions(sessions_.size(vhost.name()));
                              names.push_back(vhost.name());
                              return description.ByteSizeLong();
@@ -296,11 +307,13 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
     return;
   }
   if (request.names_only()) names.clear();
-  usage_.measure(names, [list, context](const std::vector<std::uint64_t>& bytes) {
+  usage_.measure(names, [list, context](const std::vector<VhostUsage::Bytes>& bytes) {
     v1::Reply reply;
     *reply.mutable_list_vhosts_ok() = std::move(*list);
     for (std::size_t i = 0; i < bytes.size(); ++i) {
-      reply.mutable_list_vhosts_ok()->mutable_vhosts(static_cast<int>(i))->set_bytes(bytes[i]);
+      auto& vhost = *reply.mutable_list_vhosts_ok()->mutable_vhosts(static_cast<int>(i));
+      vhost.set_bytes(bytes[i].bodies);
+      vhost.set_stored_bytes(bytes[i].stored);
     }
     context.reply(std::move(reply));
   });

@@ -51,7 +51,10 @@ void SessionTable::remove(SessionId id) {
   if (const Session& session = *found->second; session.open() && !identity.management) {
     --open_count_;
     if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
-    if (--count_of_user_[session.user()] == 0) count_of_user_.erase(session.user());
+    if (--count_of_user_[session.user()] == 0) {
+      count_of_user_.erase(session.user());
+      channel_tokens_.erase(session.user());
+    }
   }
   by_id_.erase(found);
 }
@@ -59,6 +62,18 @@ void SessionTable::remove(SessionId id) {
 std::size_t SessionTable::open_count_of(std::string_view user) const {
   const auto found = count_of_user_.find(user);
   return found == count_of_user_.end() ? 0 : found->second;
+}
+
+std::shared_ptr<const void> SessionTable::add_channel(const std::string& user) {
+  std::shared_ptr<const void>& token = channel_tokens_[user];
+  if (token == nullptr) token = std::make_shared<char>();
+  return token;
+}
+
+std::size_t SessionTable::channel_count_of(std::string_view user) const {
+  const auto found = channel_tokens_.find(user);
+  return found == channel_tokens_.end() ? 0
+                                        : static_cast<std::size_t>(found->second.use_count() - 1);
 }
 
 std::size_t SessionTable::size(std::string_view vhost) const {

@@ -35,6 +35,10 @@ class SessionTable {
   std::size_t size() const { return by_id_.size(); }
   std::size_t open_count() const { return open_count_; }
   std::size_t open_count_of(std::string_view user) const;
+  /// Returns a token that counts as one of the user's channels for as long as it exists. Requires
+  /// that the user has an open session.
+  std::shared_ptr<const void> add_channel(const std::string& user);
+  std::size_t channel_count_of(std::string_view user) const;
   /// Returns the number of open sessions in the virtual host.
   std::size_t size(std::string_view vhost) const;
   void for_each(const std::function<void(Session&)>& visit) const;
@@ -51,6 +55,8 @@ class SessionTable {
   std::unordered_map<std::string, Session*> by_producer_;
   std::map<std::string, std::size_t, std::less<>> count_of_vhost_;
   std::map<std::string, std::size_t, std::less<>> count_of_user_;
+  /// Each open channel holds a copy of its user's token.
+  std::map<std::string, std::shared_ptr<const void>, std::less<>> channel_tokens_;
   std::size_t open_count_ = 0;
 };
 

@@ -21,6 +21,9 @@ struct StoredQueue {
   std::uint64_t disk_bytes = 0;
   Sequence first_valid;  // sequence number of the oldest unsettled message; ignore if there is none
   Sequence last_stored;  // last sequence number of the newest segment; 0 if there are no segments
+  /// The part of `disk_bytes` that the messages take besides their bodies. Within a partly settled
+  /// segment, every message counts with the segment's average.
+  std::uint64_t overhead_bytes = 0;
 };
 
 /// Messages read back from a queue's segments.

@@ -48,17 +48,17 @@ Result<std::vector<CopiedNode>> copy_nodes(FileSystem& files, const std::vector<
 Status check_owners_present(FileSystem& files, const std::string& root,
                             const std::vector<std::string>& backups) {
   std::set<std::string> present;
-  v1::CatalogEntry newest;
+  PackedEntries newest;
   for (const std::string& backup : backups) {
     const auto manifest = read_backup_manifest(files, backup);
     if (!manifest) return manifest.status();
     present.insert(manifest->identity.node_id);
     auto catalog = CatalogDb::peek(files, backup + "/catalog.db");
     if (!catalog) return catalog.status();
-    if (catalog->index() > newest.index()) newest = *std::move(catalog);
+    if (catalog->last_index() > newest.last_index()) newest = *std::move(catalog);
   }
   CatalogState state;
-  state.reset({newest}, CatalogIndex(newest.index()));
+  state.reset(newest, newest.last_index());
   std::set<std::string> needed{state.leader().id()};
   for (const v1::ShardPlacement& placement : state.placements()) needed.insert(placement.node());
   for (const std::string& node : needed) {

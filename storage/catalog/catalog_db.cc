@@ -47,9 +47,9 @@ class SqliteCatalogDb final : public CatalogDb {
   /// Runs a full integrity check without writing.
   Status verify();
 
-  Result<v1::CatalogEntry> load() override;
+  Result<PackedEntries> load() override;
   Status apply(std::span<const v1::CatalogEntry> entries) override;
-  Status replace_all(std::span<const v1::CatalogEntry> snapshot, CatalogIndex index) override;
+  Status replace_all(const PackedEntries& snapshot, CatalogIndex index) override;
   CatalogIndex applied() const override { return head_.applied; }
 
  private:
@@ -67,12 +67,12 @@ class SqliteCatalogDb final : public CatalogDb {
   Status check_file();
   /// Applies the schema changes of all versions after `from`.
   Status upgrade(std::uint64_t from);
-  Status load_layout(v1::CatalogEntry& entry);
-  Status load_policies(v1::CatalogEntry& entry, bool is_operator);
-  Status load_vhosts(v1::CatalogEntry& entry);
-  Status load_users(v1::CatalogEntry& entry);
-  Status load_user_tags(std::map<std::string, v1::UserTags>& by_user);
-  Status load_epochs_and_nodes(v1::CatalogEntry& entry);
+  Status load_layout(SnapshotWriter& snapshot);
+  Status load_policies(SnapshotWriter& snapshot, bool is_operator);
+  Status load_vhosts(SnapshotWriter& snapshot);
+  Status load_users(SnapshotWriter& snapshot);
+  Status load_user_settings(std::map<std::string, v1::StoredUserSettings>& by_user);
+  Status load_epochs_and_nodes(SnapshotWriter& snapshot);
   Status load_head(Head& head);
   Status save_head();
   /// Runs `body` in a transaction. On failure, rolls back both the database and `head_`.
@@ -240,8 +240,7 @@ Status SqliteCatalogDb::apply(std::span<const v1::CatalogEntry> entries) {
   });
 }
 
-Status SqliteCatalogDb::replace_all(std::span<const v1::CatalogEntry> snapshot,
-                                    CatalogIndex index) {
+Status SqliteCatalogDb::replace_all(const PackedEntries& snapshot, CatalogIndex index) {
   return transaction([&]() -> Status {
     SEGUE_RETURN_IF_ERROR(database_->execute(
         "DELETE FROM shards; DELETE FROM exchanges; DELETE FROM queues; DELETE FROM bindings; "
@@ -446,11 +445,13 @@ Status SqliteCatalogDb::insert(const v1::UserDefinition& user) {
   into = database_->statement(
       "INSERT OR REPLACE INTO user_tags (user, tags, checksum) VALUES (?, ?, ?)");
   if (!into.is_ok()) return into.status();
-  v1::UserTags tags;
-  *tags.mutable_tags() = user.tags();
+  v1::StoredUserSettings settings;
+  *settings.mutable_tags() = user.tags();
+  if (user.has_max_connections()) settings.set_max_connections(user.max_connections());
+  if (user.has_max_channels()) settings.set_max_channels(user.max_channels());
   CatalogRowWriter tags_row(*into);
   tags_row << user.name();
-  tags_row.blob(tags.SerializeAsString()).end();
+  tags_row.blob(settings.SerializeAsString()).end();
   return database_->run(*into, "writing table user_tags");
 }
 
@@ -509,21 +510,20 @@ Status SqliteCatalogDb::erase(const char* sql, const std::string& text) {
 
 // ---- load
 
-Status SqliteCatalogDb::load_layout(v1::CatalogEntry& entry) {
-  return database_->each_row("SELECT name, record, checksum FROM layout ORDER BY name", "layout",
-                             [&](CatalogRowReader& row) {
-                               return !row.text().empty() && row.parse(*entry.add_changes());
-                             });
+Status SqliteCatalogDb::load_layout(SnapshotWriter& snapshot) {
+  return database_->each_row(
+      "SELECT name, record, checksum FROM layout ORDER BY name", "layout",
+      [&](CatalogRowReader& row) { return !row.text().empty() && row.parse(*snapshot.add()); });
 }
 
-Status SqliteCatalogDb::load_policies(v1::CatalogEntry& entry, bool is_operator) {
+Status SqliteCatalogDb::load_policies(SnapshotWriter& snapshot, bool is_operator) {
   return database_->each_row(
       is_operator ? "SELECT vhost, name, pattern, apply_to, priority, definition, checksum "
                     "FROM operator_policies ORDER BY vhost, name"
                   : "SELECT vhost, name, pattern, apply_to, priority, definition, checksum "
                     "FROM policies ORDER BY vhost, name",
       is_operator ? "operator_policies" : "policies", [&](CatalogRowReader& row) {
-        v1::PolicyDefinition& policy = *entry.add_changes()->mutable_policy_set();
+        v1::PolicyDefinition& policy = *snapshot.add()->mutable_policy_set();
         policy.set_is_operator(is_operator);
         policy.set_vhost(row.text());
         policy.set_name(row.text());
@@ -538,40 +538,43 @@ Status SqliteCatalogDb::load_policies(v1::CatalogEntry& entry, bool is_operator)
       });
 }
 
-Status SqliteCatalogDb::load_vhosts(v1::CatalogEntry& entry) {
+Status SqliteCatalogDb::load_vhosts(SnapshotWriter& snapshot) {
   return database_->each_row("SELECT name, limits, checksum FROM vhosts ORDER BY name", "vhosts",
                              [&](CatalogRowReader& row) {
                                v1::VhostDefinition vhost;
                                const std::string name = row.text();
                                if (!row.parse(vhost)) return false;
                                vhost.set_name(name);
-                               *entry.add_changes()->mutable_vhost_set() = std::move(vhost);
+                               *snapshot.add()->mutable_vhost_set() = std::move(vhost);
                                return true;
                              });
 }
 
-Status SqliteCatalogDb::load_user_tags(std::map<std::string, v1::UserTags>& by_user) {
+Status SqliteCatalogDb::load_user_settings(std::map<std::string, v1::StoredUserSettings>& by_user) {
   return database_->each_row("SELECT user, tags, checksum FROM user_tags", "user_tags",
                              [&](CatalogRowReader& row) { return row.parse(by_user[row.text()]); });
 }
 
-Status SqliteCatalogDb::load_users(v1::CatalogEntry& entry) {
-  std::map<std::string, v1::UserTags> tags;
-  if (has_user_tags_) SEGUE_RETURN_IF_ERROR(load_user_tags(tags));
+Status SqliteCatalogDb::load_users(SnapshotWriter& snapshot) {
+  std::map<std::string, v1::StoredUserSettings> by_user;
+  if (has_user_tags_) SEGUE_RETURN_IF_ERROR(load_user_settings(by_user));
   SEGUE_RETURN_IF_ERROR(database_->each_row(
       "SELECT name, password_hash, administrator, checksum FROM users ORDER BY name", "users",
       [&](CatalogRowReader& row) {
-        v1::UserDefinition& user = *entry.add_changes()->mutable_user_set();
+        v1::UserDefinition& user = *snapshot.add()->mutable_user_set();
         user.set_name(row.text());
         user.set_password_hash(row.text());
         user.set_administrator(row.number() != 0);
-        *user.mutable_tags() = tags[user.name()].tags();
+        const v1::StoredUserSettings& settings = by_user[user.name()];
+        *user.mutable_tags() = settings.tags();
+        if (settings.has_max_connections()) user.set_max_connections(settings.max_connections());
+        if (settings.has_max_channels()) user.set_max_channels(settings.max_channels());
         return true;
       }));
   return database_->each_row(
       "SELECT vhost, user, configure, write, read, checksum FROM permissions ORDER BY vhost, user",
       "permissions", [&](CatalogRowReader& row) {
-        v1::PermissionDefinition& permission = *entry.add_changes()->mutable_permission_set();
+        v1::PermissionDefinition& permission = *snapshot.add()->mutable_permission_set();
         permission.set_vhost(row.text());
         permission.set_user(row.text());
         permission.set_configure(row.text());
@@ -581,12 +584,12 @@ Status SqliteCatalogDb::load_users(v1::CatalogEntry& entry) {
       });
 }
 
-Status SqliteCatalogDb::load_epochs_and_nodes(v1::CatalogEntry& entry) {
+Status SqliteCatalogDb::load_epochs_and_nodes(SnapshotWriter& snapshot) {
   SEGUE_RETURN_IF_ERROR(database_->each_row(
       "SELECT first_index, id, skipped_queue_id, first_queue_id, checksum FROM epochs "
       "ORDER BY first_index",
       "epochs", [&](CatalogRowReader& row) {
-        v1::CatalogEpoch& epoch = *entry.add_changes()->mutable_epoch_started();
+        v1::CatalogEpoch& epoch = *snapshot.add()->mutable_epoch_started();
         epoch.set_first_index(row.number());
         epoch.set_id(row.number());
         epoch.set_skipped_queue_id(row.number());
@@ -595,38 +598,37 @@ Status SqliteCatalogDb::load_epochs_and_nodes(v1::CatalogEntry& entry) {
       }));
   return database_->each_row("SELECT node, checksum FROM awaited_nodes ORDER BY node",
                              "awaited_nodes", [&](CatalogRowReader& row) {
-                               entry.add_changes()->set_node_awaited(row.text());
+                               snapshot.add()->set_node_awaited(row.text());
                                return true;
                              });
 }
 
-Result<v1::CatalogEntry> SqliteCatalogDb::load() {
-  v1::CatalogEntry entry;
+Result<PackedEntries> SqliteCatalogDb::load() {
   SEGUE_RETURN_IF_ERROR(load_head(head_));
-  entry.set_index(head_.applied.value);
+  SnapshotWriter snapshot(head_.applied);
   if (head_.shard_count > 0) {
-    v1::ClusterCreated& created = *entry.add_changes()->mutable_cluster_created();
+    v1::ClusterCreated& created = *snapshot.add()->mutable_cluster_created();
     created.set_cluster(head_.cluster);
     created.set_shard_count(static_cast<std::uint32_t>(head_.shard_count));
     created.set_history(head_.history);
   }
-  SEGUE_RETURN_IF_ERROR(database_->each_row(
-      "SELECT shard, node, checksum FROM shards ORDER BY shard", "shards",
-      [&](CatalogRowReader& row) {
-        v1::ShardPlacement& shard = *entry.add_changes()->mutable_shard_assigned();
-        shard.set_shard(static_cast<std::uint32_t>(row.number()));
-        shard.set_node(row.text());
-        return true;
-      }));
-  if (version_ >= kVersionOfLayout) SEGUE_RETURN_IF_ERROR(load_layout(entry));
+  SEGUE_RETURN_IF_ERROR(
+      database_->each_row("SELECT shard, node, checksum FROM shards ORDER BY shard", "shards",
+                          [&](CatalogRowReader& row) {
+                            v1::ShardPlacement& shard = *snapshot.add()->mutable_shard_assigned();
+                            shard.set_shard(static_cast<std::uint32_t>(row.number()));
+                            shard.set_node(row.text());
+                            return true;
+                          }));
+  if (version_ >= kVersionOfLayout) SEGUE_RETURN_IF_ERROR(load_layout(snapshot));
   const bool has_policies = version_ >= kVersionOfPolicies;
-  if (has_policies) SEGUE_RETURN_IF_ERROR(load_vhosts(entry));
+  if (has_policies) SEGUE_RETURN_IF_ERROR(load_vhosts(snapshot));
   SEGUE_RETURN_IF_ERROR(database_->each_row(
       "SELECT vhost, name, type, durable, auto_delete, internal, arguments, checksum FROM "
       "exchanges "
       "ORDER BY vhost, name",
       "exchanges", [&](CatalogRowReader& row) {
-        v1::ExchangeDefinition& exchange = *entry.add_changes()->mutable_exchange_created();
+        v1::ExchangeDefinition& exchange = *snapshot.add()->mutable_exchange_created();
         exchange.set_vhost(row.text());
         exchange.set_name(row.text());
         exchange.set_type(row.text());
@@ -639,7 +641,7 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
       "SELECT id, vhost, name, shard, durable, exclusive, auto_delete, owner, arguments, checksum "
       "FROM queues ORDER BY id",
       "queues", [&](CatalogRowReader& row) {
-        v1::QueueDefinition& queue = *entry.add_changes()->mutable_queue_created();
+        v1::QueueDefinition& queue = *snapshot.add()->mutable_queue_created();
         queue.set_id(row.number());
         queue.set_vhost(row.text());
         queue.set_name(row.text());
@@ -659,7 +661,7 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
       "SELECT number, vhost, exchange, queue, to_exchange, routing_key, arguments, checksum FROM "
       "bindings ORDER BY number",
       "bindings", [&](CatalogRowReader& row) {
-        v1::BindingDefinition& binding = *entry.add_changes()->mutable_binding_created();
+        v1::BindingDefinition& binding = *snapshot.add()->mutable_binding_created();
         binding.set_number(row.number());
         binding.set_vhost(row.text());
         binding.set_exchange(row.text());
@@ -668,20 +670,20 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
         binding.set_routing_key(row.text());
         return read_arguments(row, *binding.mutable_arguments());
       }));
-  if (has_policies) SEGUE_RETURN_IF_ERROR(load_policies(entry, false));
+  if (has_policies) SEGUE_RETURN_IF_ERROR(load_policies(snapshot, false));
   // A file that only older programs have written lacks this table.
   const auto operator_tables =
       database_->number("SELECT count(*) FROM sqlite_schema WHERE name = 'operator_policies'");
   if (!operator_tables.is_ok()) return operator_tables.status();
-  if (*operator_tables > 0) SEGUE_RETURN_IF_ERROR(load_policies(entry, true));
-  if (version_ >= kVersionOfUsers) SEGUE_RETURN_IF_ERROR(load_users(entry));
-  if (version_ >= kVersionOfEpochs) SEGUE_RETURN_IF_ERROR(load_epochs_and_nodes(entry));
+  if (*operator_tables > 0) SEGUE_RETURN_IF_ERROR(load_policies(snapshot, true));
+  if (version_ >= kVersionOfUsers) SEGUE_RETURN_IF_ERROR(load_users(snapshot));
+  if (version_ >= kVersionOfEpochs) SEGUE_RETURN_IF_ERROR(load_epochs_and_nodes(snapshot));
   if (head_.last_queue_id > 0 || head_.last_binding_number > 0) {
-    v1::NumbersUsed& used = *entry.add_changes()->mutable_numbers_used();
+    v1::NumbersUsed& used = *snapshot.add()->mutable_numbers_used();
     used.set_last_queue_id(head_.last_queue_id);
     used.set_last_binding_number(head_.last_binding_number);
   }
-  return entry;
+  return snapshot.finish();
 }
 
 }  // namespace
@@ -704,16 +706,17 @@ Result<std::unique_ptr<CatalogDb>> CatalogDb::open_image(const std::string& path
   return std::unique_ptr<CatalogDb>(std::move(catalog));
 }
 
-Result<v1::CatalogEntry> CatalogDb::peek(FileSystem& files, const std::string& path) {
-  if (!files.exists(path)) return v1::CatalogEntry();
+Result<PackedEntries> CatalogDb::peek(FileSystem& files, const std::string& path) {
+  if (!files.exists(path)) return PackedEntries();
   auto image = read_catalog_image(files, path, DamagedCatalogLog::kTreatAsEnd);
   if (!image.is_ok()) return image.status();
-  if (image->bytes.empty()) return v1::CatalogEntry();
+  if (image->bytes.empty()) return PackedEntries();
   auto database = CatalogSqlite::open_image(path, image->bytes);
   if (!database.is_ok()) return database.status();
+  std::string().swap(image->bytes);  // the database has its own copy
   auto objects = (*database)->number("SELECT count(*) FROM sqlite_schema");
   if (!objects.is_ok()) return objects.status();
-  if (*objects == 0) return v1::CatalogEntry();
+  if (*objects == 0) return PackedEntries();
   SqliteCatalogDb catalog(std::move(*database));
   SEGUE_RETURN_IF_ERROR(catalog.prepare());
   return catalog.load();

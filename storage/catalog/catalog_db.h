@@ -8,6 +8,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/status.h"
+#include "common/catalog/packed_entries.h"
 #include "segue/v1/catalog.pb.h"
 #include "storage/io/failed_sync.h"
 #include "storage/io/file_system.h"
@@ -32,18 +33,18 @@ class CatalogDb {
   /// integrity check. Returns CORRUPTION if the database is damaged or has no tables.
   static Result<std::unique_ptr<CatalogDb>> open_image(const std::string& path,
                                                        std::string_view bytes);
-  /// Reads the catalog at `path` as load() does, but never modifies a file. Returns an empty entry
-  /// with index 0 if the file is missing or has no tables yet.
-  static Result<v1::CatalogEntry> peek(FileSystem& files, const std::string& path);
+  /// Reads the catalog at `path` as load() does, but never modifies a file. Returns no entries
+  /// if the file is missing or has no tables yet.
+  static Result<PackedEntries> peek(FileSystem& files, const std::string& path);
   virtual ~CatalogDb() = default;
 
-  /// Returns the entire catalog as one entry whose changes recreate it from scratch. The entry's
-  /// index is the last applied one, or 0 for an empty catalog.
-  virtual Result<v1::CatalogEntry> load() = 0;
+  /// Returns a snapshot of the entire catalog. Its index is the last applied one, or 0 for an empty
+  /// catalog.
+  virtual Result<PackedEntries> load() = 0;
   /// Applies `entries` in one atomic transaction, skipping any that were already applied.
   virtual Status apply(std::span<const v1::CatalogEntry> entries) = 0;
   /// Replaces the contents with `snapshot` in one transaction.
-  virtual Status replace_all(std::span<const v1::CatalogEntry> snapshot, CatalogIndex index) = 0;
+  virtual Status replace_all(const PackedEntries& snapshot, CatalogIndex index) = 0;
   /// Returns the index of the last applied entry.
   virtual CatalogIndex applied() const = 0;
 };

@@ -4,8 +4,8 @@
 
 namespace segue::storage {
 
-CatalogQueues::CatalogQueues(const v1::CatalogEntry& catalog) {
-  for (const v1::CatalogChange& change : catalog.changes()) {
+CatalogQueues::CatalogQueues(const PackedEntries& catalog) {
+  catalog.each_change([this](const v1::CatalogChange& change) {
     if (change.has_queue_created()) {
       const v1::QueueDefinition& queue = change.queue_created();
       queues_[queue.id()] = {queue.name(), ShardId{static_cast<std::uint16_t>(queue.shard())},
@@ -14,7 +14,7 @@ CatalogQueues::CatalogQueues(const v1::CatalogEntry& catalog) {
     } else if (change.has_numbers_used()) {
       last_id_ = std::max(last_id_, change.numbers_used().last_queue_id());
     }
-  }
+  });
 }
 
 bool CatalogQueues::is_gone(QueueId queue) const {

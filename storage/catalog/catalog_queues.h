@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "segue/v1/catalog.pb.h"
+#include "common/catalog/packed_entries.h"
 
 namespace segue::storage {
 
@@ -15,7 +15,7 @@ namespace segue::storage {
 class CatalogQueues {
  public:
   /// `catalog` must hold the entire catalog, as returned by CatalogDb::load().
-  explicit CatalogQueues(const v1::CatalogEntry& catalog);
+  explicit CatalogQueues(const PackedEntries& catalog);
 
   /// Returns true if the queue is transient or was deleted, so a restart discards its data.
   bool is_gone(QueueId queue) const;

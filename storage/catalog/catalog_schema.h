@@ -132,8 +132,8 @@ CREATE TABLE layout (
 )sql";
 
 /// An optional addition to version 6, which older programs ignore, so that an upgrade can be rolled
-/// back. `tags` is a serialized UserTags. The trigger also runs in those programs, so a new user
-/// never inherits the tags of a deleted one.
+/// back. `tags` is a serialized StoredUserSettings. The trigger also runs in those programs, so a
+/// new user never inherits the settings of a deleted one.
 inline constexpr char kCatalogSchemaOfUserTags[] = R"sql(
 CREATE TABLE user_tags (
   user TEXT PRIMARY KEY,

@@ -397,7 +397,7 @@ void NodeCheck::check_catalog() {
   const auto content = (*catalog)->load();
   if (!content.is_ok()) return report_.problem(path, content.status());
   catalog_.emplace(Catalog{(*catalog)->applied().value, CatalogQueues(*content)});
-  check_catalog_content(*content);
+  for (const v1::CatalogEntry& part : *content) check_catalog_content(part);
 }
 
 void NodeCheck::check_catalog_content(const v1::CatalogEntry& catalog) {

@@ -326,7 +326,7 @@ void SegmentRecovery::finish() {
   }
   for (const std::string& path : unlisted_directories_) {
     const auto queue = queue_of_directory_name(path.substr(path.rfind('/') + 1));
-    if (!queue || store_.table(*queue) == nullptr) remove_directory(path);
+    if (!queue || !store_.uses_directory(*queue, path)) remove_directory(path);
   }
 }
 

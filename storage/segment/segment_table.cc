@@ -492,6 +492,17 @@ std::uint64_t SegmentTable::disk_bytes() const {
   return sum;
 }
 
+std::uint64_t SegmentTable::overhead_bytes() const {
+  std::uint64_t sum = 0;
+  for (const auto& segment : segments_) {
+    // A damaged data file may be shorter than its bodies.
+    if (segment->messages() == 0 || segment->disk_bytes() < segment->body_bytes) continue;
+    sum += (segment->disk_bytes() - segment->body_bytes) * segment->validity.valid() /
+           segment->messages();
+  }
+  return sum;
+}
+
 std::uint64_t SegmentTable::total_messages() const {
   std::uint64_t sum = 0;
   for (const auto& segment : segments_) sum += segment->messages();

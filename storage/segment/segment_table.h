@@ -254,6 +254,8 @@ class SegmentTable {
   std::uint64_t messages() const;
   std::uint64_t body_bytes() const;
   std::uint64_t disk_bytes() const;
+  /// See StoredQueue::overhead_bytes.
+  std::uint64_t overhead_bytes() const;
   std::uint64_t total_messages() const;
   std::size_t memory_bytes() const;
   const std::vector<std::unique_ptr<Segment>>& segments() const { return segments_; }

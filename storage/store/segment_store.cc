@@ -100,6 +100,11 @@ const SegmentTable* SegmentStore::table(QueueId id) const {
   return found == queues_.end() ? nullptr : &found->second->table;
 }
 
+bool SegmentStore::uses_directory(QueueId id, const std::string& directory) const {
+  const auto found = queues_.find(id);
+  return found != queues_.end() && found->second->files->directory == directory;
+}
+
 std::set<QueueId> SegmentStore::queues_of(ShardId shard) const {
   const auto found = by_shard_.find(shard);
   return found == by_shard_.end() ? std::set<QueueId>() : found->second;
@@ -362,6 +367,7 @@ StoredQueue SegmentStore::stored(QueueId id) const {
   counts.messages = segments->messages();
   counts.body_bytes = segments->body_bytes();
   counts.disk_bytes = segments->disk_bytes();
+  counts.overhead_bytes = segments->overhead_bytes();
   counts.first_valid = segments->next_valid(Sequence{0}).value_or(Sequence{0});
   counts.last_stored = segments->end().last;
   return counts;

@@ -69,6 +69,8 @@ class SegmentStore {
   StoredQueue stored(QueueId queue) const;
   /// Returns the queue's table, or null if nothing is stored. Valid until the next non-const call.
   const SegmentTable* table(QueueId queue) const;
+  /// Returns true if the queue has segments, and keeps them in `directory`.
+  bool uses_directory(QueueId id, const std::string& directory) const;
   /// Returns the shard's queues that have a table.
   std::set<QueueId> queues_of(ShardId shard) const;
 

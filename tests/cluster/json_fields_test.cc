@@ -123,8 +123,8 @@ class JsonFields : public testing::Test {
 
 TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
   run({"policy", "set", "short", "--pattern", "^q", "max-length=100"});
-  run({"vhost", "create", "tenant", "--max-queues", "5", "--max-sessions", "5", "--max-bytes",
-       "1000000"});
+  run({"vhost", "create", "tenant", "--max-queues", "5", "--max-exchanges", "5", "--max-bindings",
+       "5", "--max-sessions", "5", "--max-bytes", "1000000"});
   run({"exchange", "declare", "news", "--type", "fanout"});
   run({"exchange", "declare", "more", "--type", "fanout", "--alternate", "news"});
   expect_documented("queue declare --json", {{"queue", "declare", "q", "--json"}});

@@ -17,24 +17,17 @@ class FakeCatalogDb final : public CatalogDb {
   Status result;
   int writes = 0;
 
-  Result<v1::CatalogEntry> load() override {
-    v1::CatalogEntry all;
-    all.set_index(state_.index().value);
-    for (const v1::CatalogEntry& part : state_.snapshot()) {
-      for (const v1::CatalogChange& change : part.changes()) *all.add_changes() = change;
-    }
-    return all;
-  }
+  Result<PackedEntries> load() override { return state_.snapshot(); }
   Status apply(std::span<const v1::CatalogEntry> entries) override {
     ++writes;
     SEGUE_RETURN_IF_ERROR(result);
     for (const v1::CatalogEntry& entry : entries) state_.apply(entry);
     return {};
   }
-  Status replace_all(std::span<const v1::CatalogEntry> snapshot, CatalogIndex index) override {
+  Status replace_all(const PackedEntries& snapshot, CatalogIndex index) override {
     ++writes;
     SEGUE_RETURN_IF_ERROR(result);
-    state_.reset({snapshot.begin(), snapshot.end()}, index);
+    state_.reset(snapshot, index);
     return {};
   }
   CatalogIndex applied() const override { return state_.index(); }

@@ -285,6 +285,7 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
     counts.messages = queue.messages.size();
     for (const auto& [sequence, entry] : queue.messages) {
       counts.body_bytes += entry.batch->body_size(entry.message);
+      counts.overhead_bytes += entry.batch->overhead_per_message();
     }
     counts.disk_bytes = counts.body_bytes;
     if (!queue.messages.empty()) counts.first_valid = queue.messages.begin()->first;

@@ -275,8 +275,8 @@ Result<storage::OpenedDisk> SimulatedNode::open_disk(storage::DiskOptions option
   return opened;
 }
 
-Result<v1::CatalogEntry> SimulatedNode::peek_catalog(const std::string& /*path*/) {
-  if (catalog_file_.index().value == 0) return v1::CatalogEntry();
+Result<PackedEntries> SimulatedNode::peek_catalog(const std::string& /*path*/) {
+  if (catalog_file_.index().value == 0) return PackedEntries();
   return storage::FakeCatalogDb(catalog_file_).load();
 }
 

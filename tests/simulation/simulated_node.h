@@ -25,7 +25,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   /// The contents of the disk at one moment.
   struct DiskImage {
     storage::MemoryDisk files;
-    std::vector<v1::CatalogEntry> catalog;
+    PackedEntries catalog;
     CatalogIndex catalog_index;
   };
 
@@ -95,7 +95,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   Result<storage::OpenedDisk> open_disk(storage::DiskOptions options,
                                         const ShardsReady& shards_ready,
                                         const Replay& replay) override;
-  Result<v1::CatalogEntry> peek_catalog(const std::string& path) override;
+  Result<PackedEntries> peek_catalog(const std::string& path) override;
   Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
   std::unique_ptr<node::RecordStore> open_record_store(const ClusterConfig& /*config*/) override {
     return etcd_.connect(*this);

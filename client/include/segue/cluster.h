@@ -114,13 +114,16 @@ struct VhostOptions {
   std::optional<std::uint64_t> max_queues{};
   /// Enforced separately by each router.
   std::optional<std::uint64_t> max_sessions{};
-  /// An approximate limit on the total body bytes in all queues of the virtual host.
+  /// An approximate limit on VhostDescription::stored_bytes.
   std::optional<std::uint64_t> max_bytes{};
   /// If true, replaces the limits of an existing virtual host. If false, the existing limits must
   /// match the ones given here.
   bool update = false;
   /// "classic" or "quorum". If empty, an existing virtual host keeps its default.
   std::string default_queue_type{};
+  /// The built-in exchanges and the bindings of the default exchange do not count.
+  std::optional<std::uint64_t> max_exchanges{};
+  std::optional<std::uint64_t> max_bindings{};
 };
 
 struct VhostDescription {
@@ -137,6 +140,12 @@ struct VhostDescription {
   bool closing = false;
   /// The type of durable queues that are declared without x-queue-type: "classic" or "quorum".
   std::string default_queue_type{};
+  std::optional<std::uint64_t> max_exchanges{};
+  std::optional<std::uint64_t> max_bindings{};
+  std::uint64_t exchanges = 0;
+  std::uint64_t bindings = 0;
+  /// Like `bytes`, but including headers, storage overhead and deduplication ids.
+  std::uint64_t stored_bytes = 0;
 };
 
 /// Options for Admin::set_user(). Fields left unset keep an existing user's values.
@@ -148,6 +157,9 @@ struct UserOptions {
   std::optional<bool> administrator{};
   /// Replaces the user's tags, which are labels for management tools and grant no rights.
   std::optional<std::vector<std::string>> tags{};
+  /// Limit the user's connections and AMQP channels at each router. -1 removes a limit.
+  std::optional<std::int64_t> max_connections{};
+  std::optional<std::int64_t> max_channels{};
 };
 
 /// A user's permissions in one virtual host. Each is a regular expression that may match any
@@ -166,6 +178,8 @@ struct UserDescription {
   std::map<std::string, Permission> permissions{};  // by virtual host
   /// Includes "administrator" exactly if the user is one.
   std::vector<std::string> tags{};
+  std::optional<std::uint64_t> max_connections{};
+  std::optional<std::uint64_t> max_channels{};
 };
 
 struct ExchangeDescription {

@@ -113,10 +113,9 @@ TEST(CatalogState, FindsCreatedObjects) {
   EXPECT_EQ(state.node_of(ShardId(4)), "");
   EXPECT_EQ(state.find_queue("/", "a")->id(), 2u);
   EXPECT_EQ(state.find_queue(QueueId(1))->name(), "b");
-  EXPECT_EQ(state.bindings_from("/", "e"), (std::vector<std::uint64_t>{1, 2}));
-  EXPECT_EQ(state.bindings_to("/", "b"), (std::vector<std::uint64_t>{2}));
-  EXPECT_TRUE(state.has_bindings_from("/", "e"));
-  EXPECT_FALSE(state.has_bindings_from("/", "amq.topic"));
+  EXPECT_EQ(state.bindings_from("/", "e"), (std::set<std::uint64_t>{1, 2}));
+  EXPECT_EQ(state.bindings_to("/", "b"), (std::set<std::uint64_t>{2}));
+  EXPECT_TRUE(state.bindings_from("/", "amq.topic").empty());
   EXPECT_EQ(state.queues_on("n1").size(), 1u);
   EXPECT_EQ(state.next_queue_id(), 3u);
   EXPECT_EQ(state.next_binding_number(), 3u);
@@ -128,7 +127,6 @@ TEST(CatalogState, ListsInOrderOfNameAndInPages) {
   EXPECT_EQ(state.list_queues("/", "a", 10)[0]->name(), "b");
   EXPECT_TRUE(state.list_queues("/", "b", 10).empty());
   EXPECT_TRUE(state.list_queues("other", "", 10).empty());
-  EXPECT_EQ(state.list_bindings(1, 10)[0]->number(), 2u);
 }
 
 TEST(CatalogState, FindsBindingsByContent) {
@@ -160,7 +158,7 @@ TEST(CatalogState, NeverReusesIds) {
 
 TEST(CatalogState, ChunkedSnapshotRestoresTheState) {
   const CatalogState state = filled();
-  const std::vector<v1::CatalogEntry> pieces = state.snapshot(2);
+  const PackedEntries pieces = state.snapshot(2);
   EXPECT_GT(pieces.size(), 3u);
   CatalogState copy;
   v1::CatalogEntry other = entry(9);
@@ -174,7 +172,7 @@ TEST(CatalogState, ChunkedSnapshotRestoresTheState) {
   EXPECT_EQ(copy.node_of(ShardId(1)), "n2");
   EXPECT_EQ(copy.find_exchange("/", "e")->type(), "topic");
   EXPECT_NE(copy.find_exchange("/", "amq.topic"), nullptr);
-  EXPECT_EQ(copy.list_bindings(0, 10).size(), 2u);
+  EXPECT_EQ(copy.objects_in("/").bindings.size(), 2u);
 }
 
 TEST(CatalogState, ListsExclusiveQueuesByRouter) {

@@ -500,7 +500,7 @@ TEST(Definitions, ReportEverySkippedRabbitMqSettingAsLeftOut) {
            R"({"vhosts": [{"name": "v", "max_queues": 1}]})",
            R"({"users": [{"name": "guest", "password": "guest"}]})",
            R"({"users": [{"name": "u", "password": ""}]})",
-           R"({"users": [{"name": "u", "password": "p", "limits": {"max-channels": 1}}]})",
+           R"({"users": [{"name": "u", "password": "p", "limits": {"max-queues": 1}}]})",
            R"({"policies": [{"name": "p", "pattern": ".",
                "definition": {"max-length": 1, "federation-upstream": "u"}}]})",
        }) {

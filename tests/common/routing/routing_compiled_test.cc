@@ -38,8 +38,9 @@ class Topology {
     apply(change);
   }
   void delete_exchange(const std::string& name) {
-    for (const std::uint64_t number : state_.bindings_from("/", name)) unbind(number);
-    for (const std::uint64_t number : state_.bindings_to_exchange("/", name)) unbind(number);
+    for (const std::uint64_t number : std::set(state_.bindings_from("/", name))) unbind(number);
+    for (const std::uint64_t number : std::set(state_.bindings_to_exchange("/", name)))
+      unbind(number);
     v1::CatalogChange change;
     change.mutable_exchange_deleted()->set_vhost("/");
     change.mutable_exchange_deleted()->set_name(name);

@@ -280,7 +280,7 @@ TEST_F(CatalogRulesTest, AutoDeleteExchangeIsDeletedWithItsLastBinding) {
   EXPECT_NE(state_.find_exchange("/", "e"), nullptr);
   run(delete_queue("q2"));
   EXPECT_EQ(state_.find_exchange("/", "e"), nullptr);
-  EXPECT_TRUE(state_.list_bindings(0, 10).empty());
+  EXPECT_TRUE(state_.objects_in("/").bindings.empty());
 }
 
 TEST_F(CatalogRulesTest, DeletingAMissingObjectSucceeds) {
@@ -307,7 +307,7 @@ TEST_F(CatalogRulesTest, IfUnusedProtectsABoundExchange) {
   remove.mutable_delete_exchange()->set_if_unused(true);
   EXPECT_EQ(code(remove), Code::kPreconditionFailed);
   EXPECT_EQ(code(delete_exchange("e")), Code::kOk);
-  EXPECT_TRUE(state_.list_bindings(0, 10).empty());
+  EXPECT_TRUE(state_.objects_in("/").bindings.empty());
 }
 
 TEST_F(CatalogRulesTest, TheNumberOfQueuesIsBounded) {

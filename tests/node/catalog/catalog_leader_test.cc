@@ -48,6 +48,22 @@ class CatalogLeaderTest : public testing::Test {
     EXPECT_EQ(outcomes_.size(), 1u);
     return outcomes_.back();
   }
+  /// Returns the number of loop iterations, each of which must apply a bounded number of changes.
+  int iterate_until_idle() {
+    int iterations = 0;
+    do {
+      leader_->step();
+      leader_->end_iteration();
+      commit_all();
+      ++iterations;
+    } while (leader_->has_pending_work());
+    for (const Proposal& proposal : log_.proposals) {
+      v1::CatalogEntry entry;
+      EXPECT_TRUE(entry.ParseFromString(proposal.command));
+      EXPECT_LT(entry.changes_size(), 2100);
+    }
+    return iterations;
+  }
   static v1::CatalogOperation exclusive(const std::string& name, const v1::SessionOwner& asker) {
     v1::CatalogOperation operation = declare_queue(name);
     operation.mutable_declare_queue()->mutable_queue()->set_exclusive(true);
@@ -309,8 +325,7 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
   policy.mutable_set_policy()->set_name("p");
   (*policy.mutable_set_policy()->mutable_definition())["max-length"].set_int_value(1);
   submit(policy);
-  leader_->end_iteration();
-  commit_all();
+  iterate_until_idle();
   ASSERT_EQ(committed_.queue_count("v"), 1200u);
   outcomes_.clear();
   submit(delete_vhost("v"));
@@ -341,7 +356,7 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
   EXPECT_EQ(committed_.find_vhost("v"), nullptr);
   EXPECT_EQ(committed_.queue_count("v"), 0u);
   EXPECT_EQ(committed_.find_exchange("v", "amq.topic"), nullptr);
-  EXPECT_TRUE(committed_.list_bindings(0, 10).empty());
+  EXPECT_TRUE(committed_.objects_in("v").bindings.empty());
   EXPECT_EQ(committed_.policies().size().policies, 0u);
   EXPECT_EQ(committed_.queue_count(), 1u);
 }
@@ -405,8 +420,7 @@ TEST_F(CatalogLeaderTest, RestartedLeaderResumesDeletion) {
   run(declare_vhost("other"));
   for (int i = 0; i < 1200; ++i) submit(in_vhost(declare_queue("q" + std::to_string(i)), "v"));
   submit(in_vhost(declare_queue("q"), "other"));
-  leader_->end_iteration();
-  commit_all();
+  iterate_until_idle();
   submit(delete_vhost("v"));
   commit_all();
   // The virtual host is marked as closing before any queue is deleted.
@@ -465,6 +479,68 @@ TEST_F(CatalogLeaderTest, RetriesDeletionRefusedByLog) {
   commit_all();
   EXPECT_EQ(committed_.find_vhost("v"), nullptr);
   EXPECT_EQ(outcomes_.size(), 1u);
+}
+
+/// Has the queue "q", whose deletion takes several loop iterations.
+class LargeDeletionTest : public CatalogLeaderTest {
+ protected:
+  static constexpr std::size_t kBindings = 3500;
+
+  LargeDeletionTest() {
+    v1::CatalogOperation exchange = declare_exchange("e", "direct");
+    exchange.mutable_declare_exchange()->mutable_exchange()->set_auto_delete(true);
+    submit(exchange);
+    submit(exclusive("q", owner("r1", 1, 1)));
+    for (std::size_t i = 0; i < kBindings; ++i) submit(bind_queue("e", "q", std::to_string(i)));
+    EXPECT_GT(iterate_until_idle(), 2);
+    EXPECT_EQ(std::exchange(outcomes_, {}).size(), kBindings + 2);
+  }
+};
+
+TEST_F(LargeDeletionTest, LaterOperationsWaitForIt) {
+  submit(delete_queue("q"));
+  submit(bind_queue("amq.direct", "q", "late"));
+  leader_->end_iteration();
+  commit_all();
+  EXPECT_TRUE(outcomes_.empty());
+  EXPECT_GT(iterate_until_idle(), 1);
+  ASSERT_EQ(outcomes_.size(), 2u);
+  EXPECT_FALSE(outcomes_[0].has_error());
+  EXPECT_EQ(code_from_number(outcomes_[1].error().code()), Code::kNotFound);
+  EXPECT_EQ(committed_.memory_bytes(), 0u);
+}
+
+TEST_F(LargeDeletionTest, ARestartedRoutersQueueIsGoneBeforeItIsRedeclared) {
+  leader_->router_up("r1", 2);
+  submit(exclusive("q", owner("r1", 2, 1)));
+  iterate_until_idle();
+  EXPECT_TRUE(outcomes_.at(0).created());
+  EXPECT_EQ(committed_.find_exchange("/", "e"), nullptr);
+}
+
+TEST_F(LargeDeletionTest, AFailedEntryEndsItAndLeavesNoBindingWithoutItsQueue) {
+  submit(delete_queue("q"));
+  leader_->end_iteration();
+  log_.broken = true;
+  leader_->step();
+  log_.broken = false;
+  iterate_until_idle();
+  EXPECT_TRUE(outcomes_.at(0).has_error());
+  EXPECT_NE(committed_.find_queue("/", "q"), nullptr);
+  EXPECT_EQ(leader_->proposed_state().memory_bytes(), committed_.memory_bytes());
+  submit(delete_queue("q"));
+  iterate_until_idle();
+  EXPECT_EQ(committed_.memory_bytes(), 0u);
+}
+
+TEST_F(LargeDeletionTest, ResigningReturnsTheWaitingOperations) {
+  submit(delete_queue("q"));
+  submit(declare_queue("other"));
+  leader_->resign();
+  ASSERT_EQ(outcomes_.size(), 2u);
+  for (const v1::CatalogOutcome& outcome : outcomes_) {
+    EXPECT_EQ(code_from_number(outcome.error().code()), Code::kCatalogUnavailable);
+  }
 }
 
 }  // namespace

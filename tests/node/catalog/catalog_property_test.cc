@@ -103,8 +103,8 @@ class FeedReader {
       if (feed.snapshot()) {
         for (const v1::CatalogEntry& entry : feed.entries()) chunks_.push_back(entry);
         if (!feed.snapshot_end()) continue;
-        state.reset(chunks_, CatalogIndex(chunks_.back().index()));
-        chunks_.clear();
+        state.reset(chunks_, chunks_.last_index());
+        chunks_ = {};
         continue;
       }
       for (const v1::CatalogEntry& entry : feed.entries()) {
@@ -116,7 +116,7 @@ class FeedReader {
   }
 
  private:
-  std::vector<v1::CatalogEntry> chunks_;
+  PackedEntries chunks_;
 };
 
 std::string text_of(const CatalogState& state) {
@@ -139,7 +139,8 @@ void check_equal(const Model& model, const CatalogState& state) {
   }
   RC_ASSERT(exchanges == model.exchanges);
   std::set<std::tuple<std::string, std::string, std::string>> bindings;
-  for (const auto* binding : state.list_bindings(0, 1000)) {
+  for (const std::uint64_t number : state.objects_in("/").bindings) {
+    const v1::BindingDefinition* const binding = state.find_binding(number);
     bindings.emplace(binding->exchange(), binding->queue(), binding->routing_key());
   }
   RC_ASSERT(bindings == model.bindings);

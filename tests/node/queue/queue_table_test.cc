@@ -91,12 +91,12 @@ TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   HostedQueue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   one.queue.attach_totals(first, 10);
   EXPECT_EQ(&table.totals_of("first"), &first);
-  EXPECT_EQ(table.body_bytes("first"), 10u);
+  EXPECT_EQ(table.find_totals("first")->body_bytes, 10u);
   table.totals_of("second");
   one.queue.attach_totals(table.totals_of("third"), 10);
   EXPECT_EQ(table.totals().queues, 1u);
   for (int i = 0; i < 100; ++i) table.totals_of("v" + std::to_string(i));
-  EXPECT_EQ(table.body_bytes("third"), 10u);
+  EXPECT_EQ(table.find_totals("third")->body_bytes, 10u);
   // "third" remains because it has a queue, and "v99" because it was added last.
   EXPECT_EQ(table.vhosts(), 2u);
 }

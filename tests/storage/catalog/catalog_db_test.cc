@@ -18,6 +18,15 @@
 namespace segue::storage {
 namespace {
 
+/// Returns the changes of a loaded snapshot as one entry.
+Result<v1::CatalogEntry> merged(const Result<PackedEntries>& snapshot) {
+  if (!snapshot) return snapshot.status();
+  v1::CatalogEntry all;
+  all.set_index(snapshot->last_index().value);
+  snapshot->each_change([&](const v1::CatalogChange& change) { *all.add_changes() = change; });
+  return all;
+}
+
 class CatalogDbTest : public ::testing::Test {
  protected:
   std::string path() const { return directory_ + "/catalog.db"; }
@@ -119,7 +128,7 @@ v1::CatalogEntry everything() {
 TEST_F(CatalogDbTest, BeginsEmpty) {
   auto catalog = open();
   EXPECT_EQ(catalog->applied(), CatalogIndex{0});
-  EXPECT_EQ(catalog->load()->changes_size(), 0);
+  EXPECT_EQ(merged(catalog->load())->changes_size(), 0);
 }
 
 TEST_F(CatalogDbTest, LoadsEverythingAfterReopening) {
@@ -127,7 +136,7 @@ TEST_F(CatalogDbTest, LoadsEverythingAfterReopening) {
   ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
   auto catalog = open();
   EXPECT_EQ(catalog->applied(), CatalogIndex{5});
-  const auto loaded = catalog->load();
+  const auto loaded = merged(catalog->load());
   ASSERT_TRUE(loaded.is_ok()) << loaded.status().to_string();
   EXPECT_EQ(loaded->DebugString(), entry.DebugString());
 }
@@ -143,7 +152,7 @@ TEST_F(CatalogDbTest, RemembersUsedIdsAfterDeletion) {
   entries[1].add_changes()->mutable_exchange_deleted()->set_name("e");
   entries[1].add_changes()->set_queue_deleted(9);
   ASSERT_TRUE(open()->apply(entries).is_ok());
-  const auto loaded = open()->load();
+  const auto loaded = merged(open()->load());
   ASSERT_EQ(loaded->changes_size(), 1);
   EXPECT_EQ(loaded->changes(0).numbers_used().last_queue_id(), 9u);
   EXPECT_EQ(loaded->changes(0).numbers_used().last_binding_number(), 4u);
@@ -158,7 +167,7 @@ TEST_F(CatalogDbTest, PoliciesAndVirtualHostsAreReplacedAndDeleted) {
   entries[1].add_changes()->mutable_vhost_set()->set_name("shop");
   ASSERT_TRUE(open()->apply(std::span(entries).first(2)).is_ok());
   CatalogState state;
-  state.apply(*open()->load());
+  state.apply(*merged(open()->load()));
   EXPECT_EQ(state.policies().find("/", "p';")->pattern(), "other");
   EXPECT_FALSE(state.find_vhost("shop")->has_max_queues());
   entries[2].add_changes()->mutable_policy_deleted()->set_vhost("/");
@@ -166,7 +175,7 @@ TEST_F(CatalogDbTest, PoliciesAndVirtualHostsAreReplacedAndDeleted) {
   entries[2].add_changes()->set_vhost_deleted("shop");
   ASSERT_TRUE(open()->apply(std::span(entries).last(1)).is_ok());
   CatalogState after;
-  after.apply(*open()->load());
+  after.apply(*merged(open()->load()));
   EXPECT_EQ(after.policies().size().policies, 0u);
   EXPECT_EQ(after.find_vhost("shop"), nullptr);
 }
@@ -180,7 +189,7 @@ TEST_F(CatalogDbTest, UsersAndPermissionsAreReplacedAndDeleted) {
   permission->set_read("other");
   ASSERT_TRUE(open()->apply(std::span(entries).first(2)).is_ok());
   CatalogState state;
-  state.apply(*open()->load());
+  state.apply(*merged(open()->load()));
   EXPECT_FALSE(state.users().is_administrator("o'hara"));
   EXPECT_EQ(state.users().find_permission("shop", "o'hara")->read(), "other");
   EXPECT_EQ(state.users().find_permission("shop", "o'hara")->write(), "");
@@ -189,14 +198,14 @@ TEST_F(CatalogDbTest, UsersAndPermissionsAreReplacedAndDeleted) {
   key->set_user("o'hara");
   ASSERT_TRUE(open()->apply(std::span(entries).last(1)).is_ok());
   CatalogState after;
-  after.apply(*open()->load());
+  after.apply(*merged(open()->load()));
   EXPECT_EQ(after.users().find_permission("shop", "o'hara"), nullptr);
   EXPECT_EQ(after.users().count(), 1u);
   v1::CatalogEntry last = entry_of(8);
   last.add_changes()->set_user_deleted("o'hara");
   ASSERT_TRUE(open()->apply(std::span(&last, 1)).is_ok());
   CatalogState none;
-  none.apply(*open()->load());
+  none.apply(*merged(open()->load()));
   EXPECT_EQ(none.users().count(), 0u);
 }
 
@@ -223,14 +232,14 @@ TEST_F(CatalogDbTest, AddsUserTagsToAFileThatLacksThem) {
   ASSERT_TRUE(open()->apply(std::span(entries).first(1)).is_ok());
   run_sql(path(), kDropUserTags);
   PosixFileSystem files;
-  v1::UserDefinition user = only_user(CatalogDb::peek(files, path()));
+  v1::UserDefinition user = only_user(merged(CatalogDb::peek(files, path())));
   EXPECT_TRUE(user.administrator());
   EXPECT_TRUE(user.tags().empty());
-  EXPECT_EQ(only_user(open()->load()).DebugString(), user.DebugString());
+  EXPECT_EQ(only_user(merged(open()->load())).DebugString(), user.DebugString());
   user.add_tags("policymaker");
   *entries[1].add_changes()->mutable_user_set() = user;
   ASSERT_TRUE(open()->apply(std::span(entries).last(1)).is_ok());
-  EXPECT_EQ(only_user(open()->load()).DebugString(), user.DebugString());
+  EXPECT_EQ(only_user(merged(open()->load())).DebugString(), user.DebugString());
 }
 
 TEST_F(CatalogDbTest, UserTagsFollowTheChangesOfAProgramThatIgnoresThem) {
@@ -239,10 +248,10 @@ TEST_F(CatalogDbTest, UserTagsFollowTheChangesOfAProgramThatIgnoresThem) {
   const std::string save = "CREATE TEMP TABLE saved AS SELECT * FROM users; ";
   const std::string restore = "INSERT OR REPLACE INTO users SELECT * FROM saved";
   run_sql(path(), save + restore);
-  EXPECT_EQ(only_user(open()->load()).tags_size(), 2);
+  EXPECT_EQ(only_user(merged(open()->load())).tags_size(), 2);
   run_sql(path(), save + "DELETE FROM users; " + restore);
-  EXPECT_EQ(only_user(open()->load()).name(), "o'hara");
-  EXPECT_EQ(only_user(open()->load()).tags_size(), 0);
+  EXPECT_EQ(only_user(merged(open()->load())).name(), "o'hara");
+  EXPECT_EQ(only_user(merged(open()->load())).tags_size(), 0);
 }
 
 /// Downgrades the schema to `version`. Requires a catalog of cluster "c" with 2 shards, whose
@@ -286,7 +295,7 @@ TEST_F(CatalogDbTest, AnOlderPolicyInheritsAndOperatorPoliciesHaveTheirOwnNames)
   cap.set_no_inherit(true);
   ASSERT_TRUE(open()->apply(entries).is_ok());
   CatalogState state;
-  state.apply(*open()->load());
+  state.apply(*merged(open()->load()));
   EXPECT_FALSE(state.policies().find("/", "p';")->no_inherit());
   EXPECT_TRUE(state.policies().find("/", "p';", true)->no_inherit());
 }
@@ -302,21 +311,21 @@ TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
   make_older(path(), GetParam());
   // peek() reads the old schema without upgrading it.
   PosixFileSystem files;
-  const auto peeked = CatalogDb::peek(files, path());
+  const auto peeked = merged(CatalogDb::peek(files, path()));
   ASSERT_TRUE(peeked.is_ok()) << peeked.status().to_string();
   EXPECT_EQ(peeked->changes(2).queue_created().name(), "q");
   auto catalog = open();
   EXPECT_EQ(catalog->applied(), CatalogIndex{5});
-  EXPECT_EQ(catalog->load()->changes(2).queue_created().name(), "q");
-  EXPECT_EQ(catalog->load()->changes(1).shard_assigned().node(), "a");
+  EXPECT_EQ(merged(catalog->load())->changes(2).queue_created().name(), "q");
+  EXPECT_EQ(merged(catalog->load())->changes(1).shard_assigned().node(), "a");
   v1::CatalogEntry next = entry_of(6);
   next.add_changes()->mutable_shard_assigned()->set_node("b");
   next.add_changes()->mutable_policy_set()->set_name("p");
   ASSERT_TRUE(catalog->apply(std::span(&next, 1)).is_ok());
   catalog.reset();
   // There is one change each for the cluster, the shard, the queue, the policy and the id counters.
-  EXPECT_EQ(open()->load()->changes_size(), 5);
-  EXPECT_EQ(open()->load()->changes(1).shard_assigned().node(), "b");
+  EXPECT_EQ(merged(open()->load())->changes_size(), 5);
+  EXPECT_EQ(merged(open()->load())->changes(1).shard_assigned().node(), "b");
 }
 
 INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3, 4, 5));
@@ -330,8 +339,8 @@ TEST_F(CatalogDbTest, ForgetsTheSameEpochsAsTheCatalogInMemory) {
   CatalogState state;
   state.apply(entry);
   EXPECT_EQ(state.epochs().all().front().first_index(), 2u);
-  ASSERT_TRUE(open()->replace_all({&entry, 1}, state.index()));
-  EXPECT_EQ(open()->load()->changes(0).epoch_started().first_index(), 2u);
+  ASSERT_TRUE(open()->replace_all({entry}, state.index()));
+  EXPECT_EQ(merged(open()->load())->changes(0).epoch_started().first_index(), 2u);
 }
 
 TEST_F(CatalogDbTest, SkipsEntriesThatWereAlreadyApplied) {
@@ -341,7 +350,7 @@ TEST_F(CatalogDbTest, SkipsEntriesThatWereAlreadyApplied) {
   v1::CatalogEntry again = entry_of(5);
   again.add_changes()->set_queue_deleted(7);
   ASSERT_TRUE(catalog->apply(std::span(&again, 1)).is_ok());
-  EXPECT_EQ(catalog->load()->DebugString(), entry.DebugString());
+  EXPECT_EQ(merged(catalog->load())->DebugString(), entry.DebugString());
 }
 
 TEST_F(CatalogDbTest, RedeclaredQueueReplacesTheOldRow) {
@@ -350,7 +359,7 @@ TEST_F(CatalogDbTest, RedeclaredQueueReplacesTheOldRow) {
   *entries[1].add_changes()->mutable_queue_created() = queue_of(2, "q");
   auto catalog = open();
   ASSERT_TRUE(catalog->apply(entries).is_ok());
-  EXPECT_EQ(catalog->load()->changes(0).queue_created().id(), 2u);
+  EXPECT_EQ(merged(catalog->load())->changes(0).queue_created().id(), 2u);
 }
 
 TEST_F(CatalogDbTest, ReplacesAllByASnapshot) {
@@ -362,14 +371,14 @@ TEST_F(CatalogDbTest, ReplacesAllByASnapshot) {
   state.apply(everything());
   ASSERT_TRUE(catalog->replace_all(state.snapshot(2), CatalogIndex{8}).is_ok());
   EXPECT_EQ(catalog->applied(), CatalogIndex{8});
-  const auto loaded = open()->load();
+  const auto loaded = merged(open()->load());
   EXPECT_EQ(loaded->index(), 8u);
   CatalogState again;
   again.apply(*loaded);
   ASSERT_EQ(again.snapshot().size(), 1u);
-  v1::CatalogEntry before = state.snapshot()[0];
+  v1::CatalogEntry before = *state.snapshot().begin();
   before.set_index(8);
-  EXPECT_EQ(again.snapshot()[0].DebugString(), before.DebugString());
+  EXPECT_EQ((*again.snapshot().begin()).DebugString(), before.DebugString());
 }
 
 TEST_F(CatalogDbTest, RejectsAFileThatIsNotACatalog) {
@@ -400,7 +409,7 @@ TEST_F(CatalogDbTest, NeverLoadsWrongDataAfterAFlippedBit) {
       ++refused;
       continue;
     }
-    const auto loaded = (*catalog)->load();
+    const auto loaded = merged((*catalog)->load());
     if (!loaded.is_ok()) {
       ++refused;
     } else {
@@ -420,7 +429,7 @@ TEST_F(CatalogDbTest, LoadsAHundredThousandQueuesQuickly) {
     ASSERT_TRUE(catalog->apply(std::span(&entry, 1)).is_ok());
   }
   const auto begin = std::chrono::steady_clock::now();
-  const auto loaded = open()->load();
+  const auto loaded = merged(open()->load());
   const auto took = std::chrono::steady_clock::now() - begin;
   EXPECT_EQ(loaded->changes_size(), 100'001);
   RecordProperty(

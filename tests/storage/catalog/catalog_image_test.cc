@@ -28,7 +28,7 @@ class CatalogImageTest : public ::testing::Test {
     for (std::uint64_t index = 31; index <= 34; ++index) {
       ASSERT_TRUE(catalog->apply(entries(index, index)).is_ok());
     }
-    expected_ = catalog->load()->SerializeAsString();
+    expected_ = (*catalog->load()->begin()).SerializeAsString();
     copy_in(path, kPath);
     copy_in(path + "-wal", std::string(kPath) + "-wal");
   }
@@ -62,7 +62,7 @@ class CatalogImageTest : public ::testing::Test {
     if (!catalog.is_ok()) return {};
     const auto content = (*catalog)->load();
     if (!content.is_ok()) return {};
-    return content->SerializeAsString();
+    return (*content->begin()).SerializeAsString();
   }
 
   FaultyFileSystem files_;
