@@ -330,6 +330,7 @@ void Node::connect_dead_letters() {
   options.link = outgoing_link();
   options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);
   options.hash_ring_bytes = self_.memory_limit / 16;
+  options.catalog_is_current = [this] { return catalog_->is_current(); };
   dead_letters_ = std::make_unique<DeadLetterLinks>(std::move(options), catalog_->state(),
                                                     memory_.dead_letter_listener(), connect_,
                                                     environment_.random, environment_.log);

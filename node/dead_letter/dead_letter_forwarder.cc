@@ -334,7 +334,8 @@ void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::R
   DeadLetterStream& stream = *turn.stream;
   const std::int64_t age_ms = clock_.wall_ms - range.time_ms;
   // If the clock was set back, the letter waits for one retry.
-  if (age_ms >= kUnroutableGraceMs || (age_ms < 0 && turn.is_retry)) {
+  const bool has_waited = age_ms >= kUnroutableGraceMs || (age_ms < 0 && turn.is_retry);
+  if (has_waited && transport_->routes_are_current()) {
     const DiscardReason reason = rewritten_.forms_cycle ? DiscardReason::kDeadLetterCycle
                                                         : DiscardReason::kUnroutableDeadLetter;
     shards_.of(turn.lane).settler.count_dropped(turn.lane, reason, 1);

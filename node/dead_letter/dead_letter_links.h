@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -26,6 +27,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
     /// Template for every link; the node id and endpoint are filled in.
     NodeLink::Options link;
     std::size_t hash_ring_bytes = CompiledExchanges::kDefaultCacheBytes;
+    std::function<bool()> catalog_is_current = [] { return true; };
   };
 
   /// The references must outlive this object.
@@ -36,6 +38,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
   std::optional<CatalogIndex> route(std::string_view vhost, const v1::MessageHeader& header,
                                     RouteWalk& walk, RoutingBudget& budget,
                                     std::vector<DeadLetterTarget>& targets) override;
+  bool routes_are_current() const override { return options_.catalog_is_current(); }
   bool reachable(ShardId shard) override;
   void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
                CatalogIndex min_catalog_index) override;

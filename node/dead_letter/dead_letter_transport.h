@@ -35,6 +35,9 @@ class DeadLetterTransport {
   virtual std::optional<CatalogIndex> route(std::string_view vhost, const v1::MessageHeader& header,
                                             RouteWalk& walk, RoutingBudget& budget,
                                             std::vector<DeadLetterTarget>& targets) = 0;
+  /// Returns false while route() may lack queues and bindings, because this node has lost the
+  /// catalog leader.
+  virtual bool routes_are_current() const { return true; }
   /// Returns true if the shard's node is connected. Otherwise starts connecting to it.
   virtual bool reachable(ShardId shard) = 0;
   /// Sends a batch of dead letters at the end of the loop iteration. Reports exactly one result to

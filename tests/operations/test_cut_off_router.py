@@ -2,6 +2,7 @@
 
 import socket
 import threading
+import time
 import uuid
 
 import pytest
@@ -69,6 +70,12 @@ def declare_and_bind(channel, queue):
     channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
 
 
+def queue_on(cluster, channel, node, arguments=None):
+    """Declares queues until one is on `node`, and returns its name."""
+    return next(name for name in map("q{}".format, range(99))
+                if channel.declare(name, arguments=arguments) and cluster.get(f"queues/%2F/{name}")["node"] == node)
+
+
 def assert_blocked(channel):
     """Asserts that connection.blocked arrives before any confirm."""
     channel.connection.read_command()
@@ -87,8 +94,7 @@ def test_a_cut_off_router_holds_publishes_until_it_is_back(make_cluster, relayed
     cluster = make_cluster(start=False, routers=2)
     relays = start_behind_relays(cluster, relayed)
     good, publisher = open_channel(cluster, "r1"), open_channel(cluster, "r2")
-    on_leader = next(name for name in map("q{}".format, range(99))
-                     if good.declare(name) and cluster.get(f"queues/%2F/{name}")["node"] == "n1")
+    on_leader = queue_on(cluster, good, "n1")
     good.call(spec.Queue.Delete(queue=on_leader))
     for relay in relays:
         relay.passing.clear()
@@ -148,8 +154,7 @@ def test_a_restarted_leader_waits_for_the_routers(make_cluster):
 def test_traffic_continues_while_the_leader_is_down(make_cluster, nodes, down, failure):
     cluster = make_cluster(nodes=nodes, routers=2)
     publisher = open_channel(cluster, "r2")
-    queue = next(name for name in map("q{}".format, range(99))
-                 if publisher.declare(name) and cluster.get(f"queues/%2F/{name}")["node"] != "n1")
+    queue = queue_on(cluster, publisher, "n2")
     declare_and_bind(publisher, queue)
     for name in down:
         getattr(cluster, failure)(name)
@@ -159,3 +164,18 @@ def test_traffic_continues_while_the_leader_is_down(make_cluster, nodes, down, f
     assert await_confirms(publisher, 2) == 2
     assert publisher.ready(queue) == 1
     assert request(cluster, "r2", "/readyz")[0] == 200
+
+
+def test_a_cut_off_node_keeps_dead_letters_for_a_queue_that_it_may_have_missed(make_cluster):
+    cluster = make_cluster(start=False)
+    [relay] = start_behind_relays(cluster, {"n2": ["n1"]})
+    channel = open_channel(cluster, "r1")
+    source = queue_on(cluster, channel, "n2", {"x-message-ttl": 2000, "x-dead-letter-exchange": "amq.fanout"})
+    channel.publish(source, b"1")
+    assert await_confirms(channel, 1) == 1
+    relay.passing.clear()
+    declare_and_bind(channel, "target")
+    wait_for(cluster, "segue_node_dead_lettered_messages_total", 1, "n2")
+    time.sleep(2)  # twice the time after which an unroutable dead letter is dropped
+    relay.passing.set()
+    eventually(lambda: channel.ready("target") == 1, timeout=20)
