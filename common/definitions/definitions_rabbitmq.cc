@@ -56,11 +56,6 @@ constexpr std::array kNativeMembers = {"administrator", "apply_to",        "max_
 /// The name and password of RabbitMQ's default user.
 constexpr std::string_view kGuest = "guest";
 
-/// Returns true for a negative value, which RabbitMQ uses to mean unlimited.
-bool is_no_limit(const v1::FieldValue& value) {
-  return value.kind_case() == v1::FieldValue::kIntValue && value.int_value() < 0;
-}
-
 template <typename List>
 bool contains(const List& list, std::string_view name) {
   return std::ranges::count(list, name) > 0;
