@@ -133,8 +133,9 @@ void CompiledExchanges::visit_alternate(RouteWalk::Visit from, RouteWalk& walk,
     const std::uint64_t checked_at = std::exchange(exchange->policies_at, policies.generation());
     const std::uint64_t changed_at = policies.generation(vhost);
     if (changed_at == 0 || changed_at > checked_at) {
-      budget.spend(policies.size(vhost).steps * name.size());
-      exchange->alternate = policies.alternate_of(vhost, name).exchange;
+      const Policies::Alternate alternate = policies.alternate_of(vhost, name);
+      budget.spend(static_cast<std::uint64_t>(alternate.work));
+      exchange->alternate = alternate.exchange;
     }
   }
   // An alternate exchange that is named but not declared is ignored.

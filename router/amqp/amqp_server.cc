@@ -55,6 +55,7 @@ bool AmqpServer::end_iteration() {
   const bool had_work = !runnable_.empty();
   runnable_.merge(releasing_);
   releasing_.clear();
+  const Users& users = services_.catalog.state().users();
   std::vector<Id> turns(runnable_.begin(), runnable_.end());
   runnable_.clear();
   std::rotate(turns.begin(), std::ranges::lower_bound(turns, first_turn_), turns.end());
@@ -70,8 +71,11 @@ bool AmqpServer::end_iteration() {
     Connection& connection = *found->second.connection;
     const bool had_opened = connection.has_opened();
     const std::uint64_t handled_before = connection.handled_bytes();
-    connection.poll();
-    handled_bytes_ += connection.handled_bytes() - handled_before;
+    const std::int64_t work_before = users.work();
+    if (!connection.poll()) runnable_.insert(id);
+    // A unit of permission work takes no longer than a byte of input.
+    handled_bytes_ += connection.handled_bytes() - handled_before +
+                      static_cast<std::uint64_t>(users.work() - work_before);
     if (!had_opened && connection.has_opened()) guard_.log_in(id);
     if (connection.awaits_release()) releasing_.insert(id);
     // Traffic postpones the timer. Letting it fire early is cheaper than moving it every time.

@@ -94,6 +94,10 @@ void Channel::run() {
   // A consumer that is being started must be registered even after a failure, to be cancelled.
   const auto may_run = [&] { return !context_.failure || (open_ && open_->is_mid_request()); };
   while (may_run() && continue_closing() && !commands_.empty()) {
+    if (context_.must_yield()) {
+      context_.runnable.insert(number_);
+      break;
+    }
     const Command& command = commands_.front();
     if (!execute(Method::parse(command.method).value(),
                  {command.properties, command.body, command.body_size})) {

@@ -17,6 +17,8 @@ constexpr std::size_t kHandshakeFrameMax = 8192;
 // How far the socket is read ahead of the frames that have been handled.
 constexpr std::uint64_t kMinReadAhead = 16 << 10;
 constexpr std::uint64_t kMaxReadAhead = 512 << 10;
+// About 10 ms of expensive permission checks. See Users::work().
+constexpr std::int64_t kPermissionWorkPerTurn = 1'000'000;
 // Input pauses while this many bytes of commands wait.
 constexpr std::uint64_t kMaxQueuedBytes = 1 << 20;
 // The most output that may stay queued after the session has ended. No budget covers it.
@@ -110,10 +112,11 @@ void Connection::on_timer() {
   }
 }
 
-void Connection::poll() {
+bool Connection::poll() {
+  context_.work_limit = services_.catalog.state().users().work() + kPermissionWorkPerTurn;
   services_.publishes.forget();
   context_.link.on_written(context_.written_bytes);
-  for (bool progress = true; progress;) {
+  for (bool progress = true; progress && !context_.must_yield();) {
     for (SessionLink::Event& event : context_.link.take_events()) {
       if (state_ != State::kClosed) on_session_event(event);
     }
@@ -134,6 +137,9 @@ void Connection::poll() {
   allow_input();
   input_.compact();
   context_.link.on_memory_changed();
+  const bool yielded = context_.must_yield();
+  context_.work_limit = INT64_MAX;
+  return !yielded;
 }
 
 std::uint64_t Connection::memory_bytes() const {
@@ -215,7 +221,7 @@ bool Connection::wants_input() const {
 bool Connection::read_input() {
   if (state_ == State::kAwaitingHeader) return read_protocol_header();
   bool progress = false;
-  while (wants_input()) {
+  while (wants_input() && !context_.must_yield()) {
     const Result<std::optional<Frame>> frame = input_.next(tuning_.frame_max);
     if (!frame) {
       context_.fail(frame.status());

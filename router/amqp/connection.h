@@ -25,7 +25,8 @@ class Connection final : private SessionLink::Owner {
   /// Returns the earliest time at which on_timer() has work. Only poll() can make it earlier.
   TimePoint next_timer() const;
   void on_timer();
-  void poll();
+  /// Returns false if it has left work for a later call, to let other connections run.
+  bool poll();
   /// Closes the socket at once. Requires that the connection has not opened.
   void abort();
 

@@ -79,6 +79,9 @@ struct Context {
            kMaxUnwrittenReplies + link.unwritten_delivery_bytes();
   }
 
+  /// Returns true if permission checks have used up the connection's turn on the event loop.
+  bool must_yield() const { return services.catalog.state().users().work() > work_limit; }
+
   Services& services;
   Client client;
   FrameWriter output;
@@ -96,6 +99,8 @@ struct Context {
   std::uint64_t queued_bytes = 0;
   /// The bytes of `output` that have been written to the socket.
   std::uint64_t written_bytes = 0;
+  /// The value of Users::work() at which the current turn ends.
+  std::int64_t work_limit = INT64_MAX;
 };
 
 }  // namespace segue::router::amqp

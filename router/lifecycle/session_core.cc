@@ -204,11 +204,22 @@ Status SessionCore::check_vhost(const std::string& name) const {
 
 void SessionCore::request(Session& session, v1::Request& request) {
   RoutingScheduler& scheduler = paths_.publish.scheduler();
-  if (!scheduler.is_waiting(session)) return paths_.request.on_request(session, request);
+  // Charges the permission checks to the budget. Returns false if they end the session's turn.
+  const auto handle = [this, &session, &scheduler](v1::Request& next) {
+    const std::int64_t before = catalog_.state().users().work();
+    paths_.request.on_request(session, next);
+    const std::int64_t work = catalog_.state().users().work() - before;
+    scheduler.budget().spend(static_cast<std::uint64_t>(work));
+    return work == 0 || !scheduler.budget().exhausted();
+  };
+  if (!scheduler.is_waiting(session)) {
+    // An empty task makes the session's further requests take turns with the other sessions.
+    if (!handle(request)) scheduler.defer(session, 0, [] { return true; });
+    return;
+  }
   const std::size_t bytes = request.SpaceUsedLong();
-  scheduler.defer(session, bytes, [this, &session, held = std::move(request)]() mutable {
-    paths_.request.on_request(session, held);
-    return true;
+  scheduler.defer(session, bytes, [handle, held = std::move(request), handled = false]() mutable {
+    return std::exchange(handled, true) || handle(held);
   });
 }
 

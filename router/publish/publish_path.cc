@@ -275,6 +275,7 @@ bool PublishPath::read_headers(Incoming& incoming) {
   incoming.headers.reserve(headers.size());
   const std::string& vhost = incoming.session.identity().vhost;
   const std::uint64_t max_bytes = incoming.session.identity().max_header_bytes;
+  const Users& users = catalog_.state().users();
   RoutingBudget& budget = scheduler_.budget();
   // Set if the previous header's result depends only on these fields.
   std::optional<RoutingFields> previous;
@@ -306,9 +307,11 @@ bool PublishPath::read_headers(Incoming& incoming) {
                                          i));
       return false;
     }
+    const std::int64_t work_before = users.work();
     const bool routed = route_header(incoming, header);
     // Charged afterwards, so that a large header cannot keep its own walk from making progress.
     budget.spend(RoutingBudget::header_work(cached || header.too_large ? 0 : headers[i].size()));
+    budget.spend(static_cast<std::uint64_t>(users.work() - work_before));
     if (!routed) return false;
     incoming.walk.abandon();
     if (i == 0 || header.route != incoming.headers.back().route) {

@@ -6,7 +6,7 @@ from urllib.parse import quote
 import pytest
 from pika import spec
 
-from amqp_client import Closed
+from amqp_client import Closed, method_frame, properties
 from cluster import eventually
 
 # Lookahead selects the backtracking matcher, which cannot decide whether this name matches.
@@ -175,6 +175,24 @@ def test_permissions_and_filters_accept_lookahead_with_bounded_work(cluster, con
     assert [queue["name"] for queue in cluster.get("queues?use_regex=true&name=" + quote("^(?!A)"))] == ["q"]
     refused = cluster.api("GET", "queues?use_regex=true&name=" + quote(EXPONENTIAL), status=400)
     assert "backtracking limit" in refused.json["reason"]
+
+
+def test_publishes_keep_their_order_although_permission_checks_are_expensive(cluster, connect):
+    cluster.api("PUT", "users/admin", {"password": "admin", "tags": "administrator"})
+    cluster.login = ("admin", "admin")
+    cluster.api("PUT", "users/app", {"password": "app", "tags": ""})
+    slow = "^(?!amq)(?:(a+)+$|.)"
+    cluster.api("PUT", "permissions/%2F/app", {"configure": slow, "write": slow, "read": "."})
+    channel, queue = connect(login=("app", "app")).channel(), "a" * 12 + "!"
+    channel.call(spec.Confirm.Select())
+    # These publishes wait behind the declare. Distinct headers need a permission check each.
+    frames = [channel.publish_frames(queue, encoded=properties(message_id=str(number))) for number in range(60)]
+    declare = spec.Queue.Declare(queue=queue, durable=True, nowait=True)
+    channel.connection.write(method_frame(channel.number, declare) + b"".join(frames[:30]))
+    assert not channel.await_confirms(range(1, 31))
+    channel.connection.write(b"".join(frames[30:]))
+    assert not channel.await_confirms(range(31, 61))
+    assert [int(channel.get(queue).properties.message_id) for _ in frames] == list(range(60))
 
 
 def test_a_list_is_complete_although_permission_checks_are_expensive(cluster):
