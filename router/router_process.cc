@@ -58,7 +58,7 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
 
 std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes) {
   const std::size_t listeners = !self.http_listen.empty() + !self.https_listen.empty();
-  return 48 + 8 * nodes + listeners * api::ManagementServer::kMaxConnections +
+  return 48 + 8 * nodes + listeners * api::ManagementServer::max_connections(self) +
          (self.metrics_listen.empty() ? 0 : metrics::Exporter::kDescriptors);
 }
 

@@ -2,11 +2,14 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 
 #include "common/base/checksum.h"
 #include "common/config/config_values.h"
+#include "common/net/connection_guard.h"
+#include "common/process/descriptor_limit.h"
 #include "router/api/embedded_files.h"
 #include "router/api/request_guard.h"
 #include "router/base/errors.h"
@@ -16,6 +19,7 @@ namespace segue::router::api {
 
 namespace {
 
+constexpr std::size_t kMaxApiRequests = 128;
 // A request that has waited this long for a worker is refused, because its client has probably
 // left.
 constexpr std::chrono::seconds kMaxWaitForWorker{30};
@@ -81,11 +85,20 @@ struct ManagementServer::Job {
   std::chrono::steady_clock::time_point dispatched_at = {};
 };
 
+// Connections beyond kMaxApiRequests let many clients wait for their login after a restart. Each
+// can hold about 128 KiB meanwhile.
+std::size_t ManagementServer::max_connections(const RouterConfig& self) {
+  const std::uint64_t affordable =
+      std::min(self.memory_limit >> 20, descriptors_for_connections(0) / 8);
+  return std::clamp<std::size_t>(affordable, kMaxApiRequests,
+                                 ConnectionGuard::kMaxPendingConnections);
+}
+
 ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log)
     : self_(self),
       post_(std::move(post)),
       log_(log),
-      budget_(std::make_shared<RequestBudget>(kMaxConnections,
+      budget_(std::make_shared<RequestBudget>(kMaxApiRequests,
                                               MemoryShares{self.memory_limit}.api_bytes())) {}
 
 Status ManagementServer::start(const ClusterConfig& config, http::Server& server) {
@@ -114,7 +127,7 @@ Status ManagementServer::listen(const char* listener, const std::string& address
                                 http::Server::Transport transport) {
   if (address.empty()) return {};
   http::Limits limits;
-  limits.max_connections = kMaxConnections;
+  limits.max_connections = max_connections(self_);
   limits.max_body_bytes = MemoryShares{self_.memory_limit}.upload_bytes();
   const auto handler = [this](http::Request request, http::Respond respond) {
     handle(std::move(request), [send = std::move(respond)](http::Response response) {

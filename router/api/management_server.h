@@ -25,8 +25,8 @@ namespace segue::router::api {
 /// Destroy the http::Server first, and close the router's sessions before that.
 class ManagementServer {
  public:
-  /// The connections that each listener accepts.
-  static constexpr std::size_t kMaxConnections = 128;
+  /// Returns the number of connections that each listener accepts.
+  static std::size_t max_connections(const RouterConfig& self);
 
   /// `self` and `log` must outlive this object.
   ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log);

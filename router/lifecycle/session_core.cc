@@ -152,10 +152,13 @@ Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& ses
   const v1::UserDefinition* const account = catalog_.state().users().find(session.user());
   if (account != nullptr && account->has_max_channels() &&
       sessions_.channel_count_of(session.user()) >= account->max_channels()) {
-    return Status(Code::kNotAllowed,
-                  fmt::format("number of channels opened for user {} has reached the maximum "
-                              "allowed user limit of ({})",
-                              in_quotes(session.user()), account->max_channels()));
+    const Status refusal(
+        Code::kNotAllowed,
+        fmt::format("number of channels opened for user {} has reached the maximum "
+                    "allowed user limit of ({})",
+                    in_quotes(session.user()), account->max_channels()));
+    paths_.audit.on_refused(session, "open_channel", "", refusal);
+    return refusal;
   }
   return sessions_.add_channel(session.user());
 }

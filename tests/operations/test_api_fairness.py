@@ -54,7 +54,7 @@ def assert_others_are_served(cluster):
 
 
 def test_waiting_logins_make_room(cluster):
-    waiting = [send(cluster, "GET /api/overview", ("root", f"guess {number}")) for number in range(200)]
+    waiting = [send(cluster, "GET /api/overview", ("root", f"guess {number}")) for number in range(300)]
     assert_others_are_served(cluster)
     for connection in waiting:
         connection.close()

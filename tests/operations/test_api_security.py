@@ -138,8 +138,8 @@ def test_pipelined_and_chunked_requests(cluster):
 
 
 def test_stalled_clients_do_not_lock_others_out(cluster):
-    stalled = [connect(cluster) for _ in range(300)]
-    for connection in stalled[200:]:
+    stalled = [connect(cluster) for _ in range(600)]
+    for connection in stalled[500:]:
         connection.sendall(b"PUT /api/vhosts/a HTTP/1.1\r\nContent-Length: 30000000\r\n\r\n")
     cluster.api("PUT", "queues/%2F/q", "{}" + " " * (8 << 20))
     assert stalled[0].recv(1) == b""

@@ -11,7 +11,7 @@ import pytest
 from pika import spec
 
 from amqp_client import CAPABILITIES, Closed, Connection
-from cluster import eventually, fetch
+from cluster import TIMEOUT, eventually, fetch
 
 APP = ("app", "secret")
 PASSWORDS = (f"guess {number}" for number in itertools.count())
@@ -48,6 +48,18 @@ def finish_login(connection):
     connection.call(0, spec.Connection.Open("/"))
 
 
+def begin_http_login(cluster, user, password):
+    host, port = cluster.address().split(":")
+    connection = socket.create_connection((host, int(port)), TIMEOUT)
+    token = base64.b64encode(f"{user}:{password}".encode()).decode()
+    connection.sendall(f"GET /api/whoami HTTP/1.1\r\nHost: {host}\r\nAuthorization: Basic {token}\r\n\r\n".encode())
+    return connection
+
+
+def finish_http_login(connection):
+    assert connection.recv(100).startswith(b"HTTP/1.1 200")
+
+
 def assert_refused(connection):
     with pytest.raises(Closed) as closed:
         finish_login(connection)
@@ -81,22 +93,15 @@ def test_a_retried_old_password_is_hashed_once(cluster):
         assert_refused(connection)
 
 
-def test_many_users_log_in_at_once(cluster):
+@pytest.mark.parametrize("begin, finish", [(begin_login, finish_login), (begin_http_login, finish_http_login)])
+def test_many_users_log_in_at_once(cluster, begin, finish):
     hashed = base64.b64encode(b"salt" + hashlib.sha256(b"saltsecret").digest()).decode()
-    names = [f"user{number}" for number in range(120)]
+    names = [f"user{number}" for number in range(160)]
     users = [{"name": name, "password_hash": hashed, "tags": ["administrator"]} for name in names]
     cluster.api("POST", "definitions", {"rabbit_version": "4.2.0", "users": users})
-    connections = [begin_login(cluster, name, "secret") for name in names]
+    connections = [begin(cluster, name, "secret") for name in names]
     with ThreadPoolExecutor(len(connections)) as pool:
-        list(pool.map(finish_login, connections))
-
-
-def begin_http_login(cluster, user, password):
-    host, port = cluster.address().split(":")
-    connection = socket.create_connection((host, int(port)))
-    token = base64.b64encode(f"{user}:{password}".encode()).decode()
-    connection.sendall(f"GET /api/whoami HTTP/1.1\r\nHost: {host}\r\nAuthorization: Basic {token}\r\n\r\n".encode())
-    return connection
+        list(pool.map(finish, connections))
 
 
 @pytest.mark.parametrize("begin, end", [(begin_login, Connection.disconnect), (begin_http_login, socket.socket.close)])
