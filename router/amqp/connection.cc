@@ -157,6 +157,10 @@ void Connection::on_session_event(SessionLink::Event& event) {
   channels_.on_event(event);
 }
 
+bool Connection::account_exists() const {
+  return services_.catalog.state().users().find(context_.client.credentials.user) != nullptr;
+}
+
 void Connection::on_session_opened() {
   if (!std::exchange(authenticated_, true)) {
     if (state_ == State::kAuthenticating) send_tune();
@@ -168,6 +172,7 @@ void Connection::on_session_opened() {
     context_.client.credentials.password.clear();
     context_.output.method(0, MethodId::kConnectionOpenOk, {""});
     has_opened_ = true;
+    has_account_ = account_exists();
     enter(State::kOpen);
   }
 }
@@ -190,6 +195,10 @@ void Connection::on_session_closed(const v1::Close& close) {
                                            context_.client.mechanism)));
   } else if (state_ == State::kOpening && code < Code::kShardUnavailable) {
     context_.fail(Status(Code::kNotAllowed, text), MethodId::kConnectionOpen);
+  } else if (code == Code::kAccessRefused && has_account_ && !account_exists()) {
+    context_.fail(
+        Status(Code::kConnectionForced,
+               fmt::format("user {} is deleted", in_quotes(context_.client.credentials.user))));
   } else {
     context_.fail(Status(code, text));
   }

@@ -68,6 +68,7 @@ class Connection final : private SessionLink::Owner {
   }
 
   void on_session_event(SessionLink::Event& event);
+  bool account_exists() const;
   void on_session_opened();
   void on_session_closed(const v1::Close& close);
   void on_blocked(const v1::RouterFrame& frame);
@@ -111,6 +112,7 @@ class Connection final : private SessionLink::Owner {
   TimePoint entered_at_;
   bool authenticated_ = false;
   bool has_opened_ = false;
+  bool has_account_ = false;  // false if the cluster had no users at the login
   bool disconnected_ = false;
   bool closed_by_client_ = false;
   bool awaits_close_ok_ = false;

@@ -76,6 +76,10 @@ def test_refusals_have_the_texts_of_rabbitmq(cluster, connect, channel):
         connect(login=app, vhost="other")
     with pytest.raises(Closed, match="vhost missing not found$"):
         connect(login=admin, vhost="missing")
+    connection = connect(login=app)
+    cluster.api("DELETE", "users/app")
+    with pytest.raises(Closed, match="320 CONNECTION_FORCED - user 'app' is deleted$"):
+        connection.receive(0)
 
 
 @pytest.mark.parametrize("headers, text", [({}, "Closed via management plugin"), ({"X-Reason": "moving"}, "moving")])

@@ -31,7 +31,8 @@ def test_an_argument_or_a_policy_overrides_the_default_delivery_limit(cluster, c
     ]):
         name = f"q{number}"
         if policy is not None:
-            cluster.api("PUT", f"policies/%2F/{name}", {"pattern": f"^{name}$", "definition": {"delivery-limit": policy}})
+            body = {"pattern": f"^{name}$", "definition": {"delivery-limit": policy}}
+            cluster.api("PUT", f"policies/%2F/{name}", body)
         for _ in "declare", "redeclare":
             channel.declare(name, arguments=QUORUM | ({} if argument is None else {LIMIT: argument}))
         assert deliveries(channel, name) == expected, (argument, policy)
