@@ -23,11 +23,18 @@ class ClientSocket {
   using Socket = boost::asio::ip::tcp::socket;
   using Next = SocketIo::Next;
 
-  explicit ClientSocket(Socket socket) : socket_(std::move(socket)), io_(socket_.native_handle()) {
+  struct Accepted {
+    Socket socket;
+    /// Comes from accept(), because a socket forgets its peer once that has reset the connection.
+    Socket::endpoint_type peer;
+  };
+
+  explicit ClientSocket(Accepted accepted)
+      : socket_(std::move(accepted.socket)), io_(socket_.native_handle()) {
     boost::system::error_code ignored;
     socket_.set_option(boost::asio::ip::tcp::no_delay(true), ignored);
     socket_.set_option(Socket::keep_alive(true), ignored);
-    const std::string peer = socket_.remote_endpoint(ignored).address().to_string();
+    const std::string peer = accepted.peer.address().to_string();
     address_ = IpAddress::parse(peer.substr(0, peer.find('%'))).value_or(IpAddress());
   }
 
@@ -44,7 +51,7 @@ class ClientSocket {
   void read_proxy_header(std::function<void(const Status&)> done, std::string input = {}) {
     when(Next::kReadable, [this, report = std::move(done), seen = std::move(input)]() mutable {
       std::array<char, ProxyHeader::kMaxBytes> space;
-      const auto [bytes, next] = io_.read(std::span(space).subspan(seen.size()));
+      const auto [bytes, next] = io_.read({space.data(), space.size() - seen.size()});
       // The owner's first read notices the end too.
       if (next == Next::kEnded) return report({});
       const Result<std::optional<ProxyHeader>> parsed =

@@ -36,7 +36,7 @@ class HandshakeQueue {
   void add(ClientSocket& socket, ClientCertificate wanted, Done done) {
     socket.await_input([this, &socket, wanted, report = std::move(done)] {
       waiting_.push_front({&socket, socket.address().text(), wanted, report});
-      if (!timer_is_set_ || running_.size() < max_running_) admit();
+      if (steps_ < kMaxQueuedSteps && running_.size() < max_running_) admit();
     });
   }
 
@@ -45,8 +45,11 @@ class HandshakeQueue {
   using Next = SocketIo::Next;
 
   // While others wait, a client has this long to finish a handshake that the server has answered.
-  static constexpr std::chrono::seconds kGracePeriod{1};
+  static constexpr std::chrono::seconds kGracePeriod{2};
   static constexpr std::chrono::milliseconds kCheckInterval{50};
+  // A handshake starts only when the thread can soon serve it, so that those under way finish
+  // first.
+  static constexpr std::size_t kMaxQueuedSteps = 8;
 
   struct Handshake {
     ClientSocket* socket;
@@ -63,7 +66,7 @@ class HandshakeQueue {
       const auto handshake = next++;
       if (!handshake->socket->lent_ && !handshake->socket->is_open()) remove(handshake);
     }
-    while (!waiting_.empty() && make_room()) {
+    while (!waiting_.empty() && steps_ < kMaxQueuedSteps && make_room()) {
       // Prefer the address with the fewest handshakes, and then the newest connection. A new client
       // then does not wait behind a flood.
       const auto first = std::ranges::min_element(waiting_, {}, [this](const Handshake& handshake) {
@@ -97,6 +100,7 @@ class HandshakeQueue {
   void step(Position handshake) {
     if (!worker_) worker_.emplace(1);
     handshake->socket->lent_ = true;
+    ++steps_;
     boost::asio::post(*worker_, [this, handshake, &io = handshake->socket->io_] {
       std::string failure;
       const Next next = io.handshake(failure);
@@ -107,13 +111,15 @@ class HandshakeQueue {
   void on_step(Position handshake, Next next, const std::string& failure) {
     ClientSocket& socket = *handshake->socket;
     socket.lent_ = false;
+    --steps_;
     if (socket.is_open() && (next == Next::kReadable || next == Next::kWritable)) {
       handshake->overdue_at = std::min(handshake->overdue_at, Clock::now() + kGracePeriod);
       // A handshake is removed only after its socket has closed, which drops this callback.
-      return socket.when(next, [this, handshake, owner = handshake->done] { step(handshake); });
+      socket.when(next, [this, handshake, owner = handshake->done] { step(handshake); });
+    } else {
+      socket.before_read_ = Next::kNothing;
+      finish(handshake, next == Next::kNothing ? std::nullopt : std::optional(failure));
     }
-    socket.before_read_ = Next::kNothing;
-    finish(handshake, next == Next::kNothing ? std::nullopt : std::optional(failure));
     admit();
   }
 
@@ -135,6 +141,7 @@ class HandshakeQueue {
   bool timer_is_set_ = false;
   const std::shared_ptr<const CurrentCertificate> certificate_;
   std::size_t max_running_ = 1;
+  std::size_t steps_ = 0;         // posted to the thread, and not finished
   std::list<Handshake> waiting_;  // newest first; these have no TLS state yet
   std::list<Handshake> running_;  // oldest first
   std::map<std::string, int> running_by_address_;

@@ -29,6 +29,7 @@ namespace asio = boost::asio;
 namespace beast = boost::beast;
 using asio::ip::tcp;
 using boost::system::error_code;
+using Accepted = ClientSocket::Accepted;
 
 namespace {
 
@@ -122,7 +123,7 @@ struct Site {
 /// One client connection, which handles one request at a time. Its pending operations own it.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
-  Connection(tcp::socket socket, std::shared_ptr<Site> site)
+  Connection(Accepted socket, std::shared_ptr<Site> site)
       : socket_(std::move(socket)),
         timer_(socket_.executor()),
         site_(std::move(site)),
@@ -409,25 +410,26 @@ bool make_room(Site& site) {
 /// Accepts the connections of one address.
 class Acceptor {
  public:
-  Acceptor(tcp::acceptor socket, std::function<void(tcp::socket)> serve)
+  Acceptor(tcp::acceptor socket, std::function<void(Accepted)> serve)
       : socket_(std::move(socket)), backoff_(socket_.get_executor()), serve_(std::move(serve)) {}
 
   void accept() {
-    socket_.async_accept([this](error_code error, tcp::socket client) {
+    socket_.async_accept(peer_, [this](error_code error, tcp::socket client) {
       if (error) {
         // The process is probably out of descriptors, so an immediate retry would spin.
         backoff_.expires_after(kAcceptBackoff);
         return backoff_.async_wait([this](error_code) { accept(); });
       }
-      serve_(std::move(client));
+      serve_({std::move(client), peer_});
       accept();
     });
   }
 
  private:
   tcp::acceptor socket_;
+  tcp::endpoint peer_;
   asio::steady_timer backoff_;
-  const std::function<void(tcp::socket)> serve_;
+  const std::function<void(Accepted)> serve_;
 };
 
 /// Opens a listening socket on host:port. Throws boost::system::system_error.
@@ -483,7 +485,7 @@ Result<std::string> Server::accept_on(const std::string& address, Serve serve) {
     const std::string bound = (std::ostringstream() << socket.local_endpoint()).str();
     auto acceptor = std::make_shared<Acceptor>(
         std::move(socket),
-        [&running, serve](tcp::socket client) { serve(running, std::move(client)); });
+        [&running, serve](Accepted client) { serve(running, std::move(client)); });
     asio::post(running.io, [&running, acceptor = std::move(acceptor)] {
       running.acceptors.emplace_back(acceptor)->accept();
     });
@@ -497,7 +499,7 @@ Result<std::string> Server::accept_on(const std::string& address, Serve serve) {
 Result<std::string> Server::listen(const std::string& address, const Limits& limits,
                                    Handler handler, Transport transport) {
   const auto site = std::make_shared<Site>(Site{limits, std::move(handler)});
-  return accept_on(address, [site, transport](Loop& running, tcp::socket client) {
+  return accept_on(address, [site, transport](Loop& running, Accepted client) {
     site->gate = running.gate;
     site->entrance = &running.entrance;
     if (make_room(*site)) std::make_shared<Connection>(std::move(client), site)->start(transport);
@@ -507,7 +509,7 @@ Result<std::string> Server::listen(const std::string& address, const Limits& lim
 Result<std::string> Server::listen_for_streams(const std::string& address, StreamHandler handler,
                                                Transport transport,
                                                ClientCertificate client_certificate) {
-  return accept_on(address, [=](Loop& running, tcp::socket client) {
+  return accept_on(address, [=](Loop& running, Accepted client) {
     using Type = StreamEvent::Type;
     const std::uint64_t id = ++running.streams.last_id;
     const auto stream = running.streams.open[id] =

@@ -27,7 +27,7 @@ struct StreamTable {
 class SocketStream : public std::enable_shared_from_this<SocketStream> {
  public:
   /// `table` and `handler` must outlive the stream's pending operations.
-  SocketStream(ClientSocket::Socket accepted, std::uint64_t id, StreamTable& table,
+  SocketStream(ClientSocket::Accepted accepted, std::uint64_t id, StreamTable& table,
                const StreamHandler& handler)
       : socket_(std::move(accepted)),
         timer_(socket_.executor()),

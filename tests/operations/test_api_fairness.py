@@ -7,6 +7,7 @@ import pytest
 
 from amqp_client import Connection
 from cluster import TIMEOUT, eventually
+from monitoring import wait_for
 
 EVE, BOB = ("eve", "secret of eve"), ("bob", "secret of bob")
 LARGE_BODY = "{}" + " " * (2 << 20)
@@ -59,7 +60,7 @@ def test_waiting_logins_make_room(cluster):
     for connection in waiting:
         connection.close()
     # Each login ends with its connection, instead of waiting for its turn.
-    eventually(lambda: cluster.log("r1").count("ended during the login") > 50, timeout=20)
+    assert wait_for(cluster, "segue_router_waiting_logins", 0, "r1")("segue_router_failed_logins_total") < 200
 
 
 def test_a_large_body_needs_a_login_first(cluster):

@@ -138,13 +138,13 @@ def test_unfinished_handshakes_are_bounded(make_cluster, tmp_path):
     before = peak_mib()
     record = b"\x16\x03\x01\x40\x00"
     start_of_large_hello = record + b"\x01\x02\x00\x00" + bytes(16380)
+    endless = connect(cluster, "amqps")
+    endless.sendall(start_of_large_hello + record + bytes(16384))
+    cluster.wait_for_log("r1", "tls_handshake_failed .* exceeds 32768 bytes")
+
     stalled = [connect(cluster, "amqps") for _ in range(500)]
     for connection in stalled:
         connection.sendall(start_of_large_hello)
     Connection(address, tls=client_context()).close()
     assert peak_mib() - before < 16 or SANITIZED
     cluster.wait_for_log("r1", "tls_handshake_failed .* stalled")
-
-    endless = connect(cluster, "amqps")
-    endless.sendall(start_of_large_hello + record + bytes(16384))
-    cluster.wait_for_log("r1", "tls_handshake_failed .* exceeds 32768 bytes")
