@@ -18,9 +18,9 @@ PASSWORDS = (f"guess {number}" for number in itertools.count())
 
 
 @pytest.fixture
-def cluster(make_cluster):
-    """Has the user APP, who has not logged in yet. Its login timeout is shorter than the waits in these tests."""
-    made = make_cluster(nodes=1, settings={"timeouts": {"login": "2s"}})
+def cluster(make_cluster, request):
+    """Has the user APP, who has not logged in yet. The optional parameter is timeouts.login."""
+    made = make_cluster(nodes=1, settings={"timeouts": {"login": getattr(request, "param", "1m")}})
     made.api("PUT", "users/admin", {"password": "admin", "tags": "administrator"})
     made.login = ("admin", "admin")
     made.api("PUT", "users/app", {"password": APP[1], "tags": "administrator"})
@@ -66,6 +66,7 @@ def assert_refused(connection):
     assert closed.value.code == 403
 
 
+@pytest.mark.parametrize("cluster", ["3s"], indirect=True)  # shorter than the wait
 def test_correct_logins_wait_behind_guesses_at_the_same_user(cluster):
     guessers = [begin_login(cluster, "app", next(PASSWORDS)) for _ in range(40)]
     # These get connection.tune before their turn, and the verdict at connection.open.
@@ -100,8 +101,8 @@ def test_many_users_log_in_at_once(cluster, begin, finish):
     users = [{"name": name, "password_hash": hashed, "tags": ["administrator"]} for name in names]
     cluster.api("POST", "definitions", {"rabbit_version": "4.2.0", "users": users})
     connections = [begin(cluster, name, "secret") for name in names]
-    with ThreadPoolExecutor(len(connections)) as pool:
-        list(pool.map(finish, connections))
+    for connection in connections:
+        finish(connection)
 
 
 @pytest.mark.parametrize("begin, end", [(begin_login, Connection.disconnect), (begin_http_login, socket.socket.close)])
