@@ -16,8 +16,7 @@ namespace segue::router {
 namespace {
 
 constexpr Duration kMaxWaitForVerification = std::chrono::minutes(1);
-// Slows down a client that retries an old password, without holding up anyone else.
-constexpr Duration kRepeatedFailureDelay = std::chrono::seconds(3);
+constexpr Duration kMaxRepeatedFailureDelay = std::chrono::seconds(3);
 
 Status wrong_password(const Credentials& credentials) {
   return Status(
@@ -151,7 +150,11 @@ void Authenticator::serve_waiting() {
       case LoginCache::Verdict::kWrong:
         record_other_failure(attempt.credentials);
         attempt.state = Attempt::State::kRepeated;
-        attempt.deadline = time_.now + kRepeatedFailureDelay;
+        // Space these refusals like others, so that retries slow down, but hold up nobody else.
+        last_repeat_at_ =
+            std::min(std::max(last_repeat_at_, time_.now) + LoginQueue::kPauseAfterFailure,
+                     time_.now + kMaxRepeatedFailureDelay);
+        attempt.deadline = last_repeat_at_;
         break;
       case LoginCache::Verdict::kUnknown:
         attempt.state = Attempt::State::kVerifying;

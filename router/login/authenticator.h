@@ -95,6 +95,7 @@ class Authenticator {
   /// Grows with each correct password, and returns to 1 after a wrong one. More threads therefore
   /// speed up logins, but not guesses.
   std::size_t allowed_hashes_ = 1;
+  TimePoint last_repeat_at_{};  // the latest deadline of a repeated wrong password
   std::uint64_t failures_ = 0;
 };
 

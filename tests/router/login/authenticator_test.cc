@@ -99,6 +99,8 @@ TEST_F(AuthenticatorTest, AnUnknownUserIsTreatedLikeAWrongPassword) {
 TEST_F(AuthenticatorTest, NeitherTheCacheNorDisconnectingAvoidsTheThrottle) {
   attempt("ann", "right");
   finish();
+  attempt("eve", "wrong", "10.0.0.2");  // ends parallel hashing
+  finish();
   authenticator_.cancel(attempt("ann", "wrong"));
   const SessionId lucky = attempt("ann", "right");
   finish();
