@@ -7,7 +7,7 @@
 namespace segue {
 namespace {
 
-constexpr std::uint64_t kTopicWordWork = 5;
+constexpr std::uint64_t kTopicWordWork = 10;
 constexpr std::uint64_t kTopicNodeWork = 10;
 
 std::string_view first_word(std::string_view text) {
@@ -35,15 +35,16 @@ std::string label_of(std::string_view pattern) {
 
 }  // namespace
 
-/// Matches one key against the trie.
+/// Matches one key against the trie, exactly if the key has at most `kWords` words.
+template <std::size_t kWords>
 class TopicTrie::Search {
  public:
   /// Bit i is set if a pattern can have consumed exactly i words of the key.
-  using Positions = std::bitset<kMaxKeyWords + 1>;
+  using Positions = std::bitset<kWords + 1>;
 
   Search(std::string_view key, std::vector<RouteTarget>& targets) : targets_(targets) {
     const std::size_t count = word_count(key);
-    end_ = std::min(count, kMaxKeyWords);
+    end_ = std::min(count, kWords);
     work_ = kTopicWordWork * count;
     words_.reserve(end_);
     for (std::size_t position = 0; position < end_; ++position) {
@@ -59,6 +60,13 @@ class TopicTrie::Search {
     }
   }
 
+  /// Returns the work done.
+  std::uint64_t run(const Node& root) {
+    visit(root, Positions(1));
+    return work_;
+  }
+
+ private:
   /// Visits `node`, whose parent matches up to `positions`, and its descendants.
   void visit(const Node& node, Positions positions) {
     work_ += kTopicNodeWork;
@@ -81,15 +89,12 @@ class TopicTrie::Search {
     }
   }
 
-  std::uint64_t work() const { return work_; }
-
- private:
   struct Word {
     std::string_view text;
     Positions positions;  // where the key has this word
   };
 
-  std::vector<Word>::iterator lower_bound(std::string_view text) {
+  typename std::vector<Word>::iterator lower_bound(std::string_view text) {
     return std::partition_point(words_.begin(), words_.end(), [text](const Word& word) {
       return word.text.size() != text.size() ? word.text.size() < text.size() : word.text < text;
     });
@@ -176,9 +181,12 @@ void TopicTrie::remove_below(Node& parent, std::string_view words, RouteTarget t
 }
 
 std::uint64_t TopicTrie::match(std::string_view key, std::vector<RouteTarget>& targets) const {
-  Search search(key, targets);
-  search.visit(root_, Search::Positions(1));
-  return search.work();
+  // The positions in a short key fit in one machine word, which is much faster.
+  constexpr std::size_t kFewWords = 63;
+  if (key.size() < kFewWords || word_count(key) <= kFewWords) {
+    return Search<kFewWords>(key, targets).run(root_);
+  }
+  return Search<kMaxKeyWords>(key, targets).run(root_);
 }
 
 }  // namespace segue

@@ -50,6 +50,7 @@ class TopicTrie {
     /// Returns the child's slot, which is created empty if it is missing.
     Child& slot(std::string_view word);
   };
+  template <std::size_t kWords>
   class Search;
 
   void remove_below(Node& parent, std::string_view words, RouteTarget target);
