@@ -55,13 +55,15 @@ HostedQueue::Turn HostedQueue::next_priority_turn() {
   // As in RabbitMQ, requeued messages come first, and a normal message overtakes no older one.
   if (high.queue.has_requeued()) return {high};
   if (queue.has_requeued()) return {*this};
-  if (high_streak < kHighDeliveriesPerNormal) return {high, kHighDeliveriesPerNormal - high_streak};
-  return next_arrival_ms(high.queue) < next_arrival_ms(queue) ? Turn{high} : Turn{*this, 1};
+  if (round_position < kHighDeliveriesPerNormal) {
+    return {high, kHighDeliveriesPerNormal - round_position};
+  }
+  return next_arrival_ms(high.queue) < next_arrival_ms(queue) ? Turn{high, 1} : Turn{*this, 1};
 }
 
 void HostedQueue::count_turn(const Lane& lane, std::uint32_t count) {
-  if (!priorities_compete(*this) || lane.queue.has_requeued()) return;
-  high_streak = &lane == this ? 0 : std::min(high_streak + count, kHighDeliveriesPerNormal);
+  if (!settings.quorum_priorities || lane.queue.has_requeued()) return;
+  round_position = (round_position + count) % (kHighDeliveriesPerNormal + 1);
 }
 
 std::uint64_t HostedQueue::head_age_ms(const storage::MessageStore& disk,

@@ -80,8 +80,8 @@ struct HostedQueue : Lane {
   /// The number of unfinished requeue operations, which may span several loop iterations. Delivery
   /// pauses until they finish, so that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;
-  /// The high-priority deliveries of a quorum queue that normal messages have waited for in a row.
-  std::uint32_t high_streak = 0;
+  /// A quorum queue delivers in rounds of three, and the last of each is for a normal message.
+  std::uint32_t round_position = 0;
   std::uint32_t ready_slot = kNoSlot;
   std::uint32_t over_length_slot = kNoSlot;
   std::uint32_t dedupe_slot = kNoSlot;

@@ -142,7 +142,7 @@ class Broker:
         return contents | {"audit": sorted(map(repr, contents["audit"]))}
 
 
-def random_step(generator, number, lengths):
+def random_step(generator, number, lengths, with_expiration):
     """Returns the name of a method of Broker, and its arguments."""
     filled = [name for name in QUEUES if lengths[name]]
     empty = [name for name in QUEUES if not lengths[name]]
@@ -152,10 +152,12 @@ def random_step(generator, number, lengths):
         queue = generator.choice(filled)
         return generator.choice([("settle", queue, False), ("settle", queue, True),
                                  ("republish", queue, random_route(generator))])
-    values = generator.choice([{}, {"priority": generator.randrange(9)}, {"headers": {"CC": ["audit"]}}])
     # RabbitMQ notices that a message has expired only at the head of its queue.
-    if empty and generator.random() < 0.25:
-        return "publish", ("", generator.choice(empty)), b"%d" % number, values | {"expiration": str(TTL_MS)}
+    if with_expiration and empty and generator.random() < 0.25:
+        return "publish", ("", generator.choice(empty)), b"%d" % number, {"expiration": str(TTL_MS)}
+    # In RabbitMQ, an expiry also shifts the turns of a quorum queue's two priorities.
+    priority = generator.randrange(5 if with_expiration else 9)
+    values = generator.choice([{}, {"priority": priority}, {"headers": {"CC": ["audit"]}}])
     return "publish", random_route(generator), b"%d" % number, values
 
 
@@ -183,7 +185,7 @@ def compare_topology(seed, addresses):
     history = [f"seed {seed}", *map(str, topology[0].items()), *map(str, topology[1])]
     for number in range(STEPS + 1):
         lengths = await_same_lengths(brokers, history)
-        name, *arguments = random_step(generator, number, lengths) if number < STEPS else ("drain",)
+        name, *arguments = random_step(generator, number, lengths, seed % 2) if number < STEPS else ("drain",)
         expected, found = (getattr(broker, name)(*arguments) for broker in brokers)
         history.append(f"{name}{tuple(arguments)} -> {expected}")
         assert found == expected, "\n".join([*history, f"but Segue answered {found}"])
