@@ -41,7 +41,8 @@ def test_a_publish_starts_a_new_history(channel):
     channel.publish("first")
     letter = take(channel, "q")
     assert history(letter) == ("first", [("second", 1), ("first", 1)])
-    for queue, expected in {"q": history(letter), "first": history(letter), "second": ("second", [("second", 1)])}.items():
+    histories = {"q": history(letter), "first": history(letter), "second": ("second", [("second", 1)])}
+    for queue, expected in histories.items():
         channel.publish(queue, encoded=letter.encoded_properties)
         assert history(take(channel, "q")) == expected
 
@@ -55,7 +56,7 @@ def test_moved_and_http_messages_start_a_new_history(cluster, channel):
     eventually(lambda: channel.ready("q"))
     cluster.segue("move", "q", "--to-queue", "first")
     eventually(lambda: channel.ready("q"))
-    assert cluster.api("POST", "queues/%2F/q/redrive", {"to_queue": "first"}).json()["moved"] == 1
+    assert cluster.api("POST", "queues/%2F/q/redrive", {"to_queue": "first"}).json["moved"] == 1
     assert history(take(channel, "q")) == ("first", [("second", 1), ("first", 1)])
 
 
@@ -84,7 +85,8 @@ def test_dead_letters_keep_their_cc_and_bcc_routes(cluster, channel):
 
 
 def test_a_delayed_exchange_delays_dead_letters(cluster, channel):
-    channel.call(spec.Exchange.Declare(exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"}))
+    channel.call(spec.Exchange.Declare(exchange="later", type="x-delayed-message",
+                                       arguments={"x-delayed-type": "fanout"}))
     channel.call(spec.Exchange.Bind(destination="later", source="amq.fanout"))
     bind(channel, "due", "later", "")
     bind(channel, "q", "amq.fanout", "")
@@ -140,7 +142,8 @@ def test_counts_discards_by_queue_and_reason(cluster, channel):
 
     for node in "n1", "n2":
         cluster.stop(node)  # logs the sums that are not yet due
-    warnings = "".join(line for node in ("n1", "n2") for line in cluster.log(node).splitlines() if "WARN" in line.upper())
+    lines = (cluster.log("n1") + cluster.log("n2")).splitlines()
+    warnings = "".join(line for line in lines if "WARN" in line.upper())
     for reason in "unroutable_dead_letter", "dead_letter_cycle", "unsent_dead_letter", "delivery_limit":
         assert f"messages=1 reason={reason}" in warnings
     assert "maxlen" not in warnings

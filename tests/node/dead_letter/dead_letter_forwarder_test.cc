@@ -52,6 +52,18 @@ TEST_F(DeadLetterForwarderTest, MovesDeadLetterToTarget) {
   EXPECT_FALSE(world.get(2));
 }
 
+TEST_F(DeadLetterForwarderTest, ConsumersDoNotSeeExtraRoutingKeys) {
+  v1::MessageHeader header;
+  header.add_extra_routing_keys("hidden");
+  header.mutable_properties()->set_app_id("kept");
+  world.publish("a", 1, header);
+  world.run_iteration(0);
+  const auto got = world.get(1);
+  ASSERT_TRUE(got);
+  header.clear_extra_routing_keys();
+  EXPECT_EQ(got->header.SerializeAsString(), header.SerializeAsString());
+}
+
 TEST_F(DeadLetterForwarderTest, ConfirmsRejectWhileTargetIsDown) {
   world.break_link(0, 1);
   world.publish("a", 1);

@@ -269,6 +269,22 @@ TEST_F(PublishPathTest, RejectsATooLargeHeaderOnly) {
   EXPECT_EQ(result.rejected(0).error().code(), number(Code::kContentTooLarge));
 }
 
+TEST_F(PublishPathTest, ClearsAForgedDeadLetterHistory) {
+  v1::ClientFrame frame;
+  frame.mutable_publish()->set_first_seq(1);
+  v1::MessageBatch& batch = *frame.mutable_publish()->mutable_batch();
+  batch.add_sizes(0);
+  v1::MessageHeader& header = *batch.add_headers();
+  header.set_routing_key("a");
+  const std::string clean = batch.SerializeAsString();
+  header.add_died_in(2);
+  header.set_republished(true);
+  client->send(frame);
+  const auto sent = n1.publishes();
+  ASSERT_EQ(sent.size(), 1u);
+  EXPECT_EQ(sent[0].publish.batch(), clean);
+}
+
 TEST_F(PublishPathTest, FollowsBindingChanges) {
   client->publish(1, {{"amq.topic", "a.b"}});
   EXPECT_EQ(text_of(client->next_confirm().unroutable()), "1");
