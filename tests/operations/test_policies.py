@@ -64,7 +64,7 @@ def test_a_higher_policy_exempts_a_queue_unless_it_inherits(cluster, channel):
 def test_an_imported_delivery_limit_spares_classic_queues(cluster, channel, target):
     cluster.api("POST", "definitions", {"policies": [
         {"name": "poison", "pattern": "", "apply-to": target, "definition": {"delivery-limit": 1}},
-        {"name": "streams", "pattern": "", "apply-to": "streams", "priority": 1, "definition": {"max-length-bytes": 0}}]})
+        {"name": "streams", "pattern": "", "apply-to": "streams", "priority": 1, "definition": {"max-length": 0}}]})
     channel.declare("quorum", arguments=QUORUM)
     assert (deliveries(channel, "q"), deliveries(channel, "quorum")) == (5, 2)
 
