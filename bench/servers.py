@@ -56,12 +56,13 @@ def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=N
     """Runs a RabbitMQ cluster with its default settings. Yields the port of its first node.
 
     `tls` is the port, the certificate file and the key file of a TLS listener. `management_port` enables the
-    management plugin. Both require a single node.
+    management and shovel plugins. Both require a single node.
     """
     epmd_port, *ports = free_ports(1 + 2 * nodes)
     ports[0] = port or ports[0]
     names = [f"bench{number}@localhost" for number in range(nodes)]
-    (directory / "enabled_plugins").write_text("[rabbitmq_management].\n" if management_port else "[].\n")
+    plugins = "rabbitmq_management, rabbitmq_shovel" if management_port else ""
+    (directory / "enabled_plugins").write_text(f"[{plugins}].\n")
     shared = {
         "PATH": f"{program.parent}:{os.environ['PATH']}",
         "HOME": str(directory),
