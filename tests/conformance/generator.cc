@@ -53,7 +53,7 @@ void Generator::add_invalid_argument(Table& arguments) {
       arguments["x-overflow"] = "reject";
       break;
     case 2:
-      arguments["x-max-priority"] = number(0, 1) * 256;
+      arguments["x-max-priority"] = one_in(2) ? -1 : 256;
       break;
     case 3:
       arguments["x-colour"] = "red";
