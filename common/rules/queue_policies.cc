@@ -248,6 +248,18 @@ v1::QueueDefinition with_policies(const v1::QueueDefinition& queue,
   return definition;
 }
 
+v1::QueueDefinition before_policies(const v1::QueueDefinition& queue) {
+  v1::QueueDefinition definition = queue;
+  auto& arguments = *definition.mutable_arguments();
+  for (const QueueArgument* limit : {&kMessageTtl, &kExpires, &kMaxLength, &kMaxLengthBytes}) {
+    arguments.erase(std::string(limit->name));
+  }
+  arguments[std::string(kDeliveryLimit.name)].set_int_value(kNoDeliveryLimit);
+  arguments[std::string(kDeadLetterExchange.name)].set_string_value(
+      std::string(kUnknownDeadLetterExchange));
+  return definition;
+}
+
 void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches& matches,
                        v1::QueueDescription& to) {
   const auto by_policy = applicable_settings(queue, matches);

@@ -26,6 +26,11 @@ Policies::Target policy_target(const v1::QueueDefinition& queue);
 /// missing. The result then has no setting that discards messages.
 v1::QueueDefinition with_policies(const v1::QueueDefinition& queue,
                                   const Policies::Matches& matches);
+/// The dead-letter exchange of a queue whose policies are not known yet. No client can declare it,
+/// and dead letters for it wait until the queue has its real settings.
+inline constexpr std::string_view kUnknownDeadLetterExchange = "amq.unknown";
+/// Returns settings under which a queue whose policies are not known yet discards no message.
+v1::QueueDefinition before_policies(const v1::QueueDefinition& queue);
 /// Writes the arguments of with_policies() and their sources into `to`, as well as the policies.
 void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches& matches,
                        v1::QueueDescription& to);

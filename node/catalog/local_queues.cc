@@ -1,5 +1,6 @@
 #include "node/catalog/local_queues.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/rules/queue_policies.h"
@@ -13,6 +14,10 @@ constexpr int kQueuesPerStep = 200;
 // The time that a loop iteration may spend on matching: in step(), and in total.
 constexpr Duration kStepMatchingBudget = std::chrono::milliseconds(2);
 constexpr Duration kMatchingBudget = std::chrono::milliseconds(20);
+// A request waits on its link while its queues are matched, and so do those of other virtual hosts.
+// A virtual host may cause this much delay per change, not counting kOrdinaryMatch for each queue.
+constexpr Duration kMaxMatchingDelay = std::chrono::milliseconds(50);
+constexpr Duration kOrdinaryMatch = std::chrono::microseconds(20);
 
 }  // namespace
 
@@ -128,12 +133,11 @@ void LocalQueues::add(const v1::QueueDefinition& queue) {
   const QueueId id(queue.id());
   const bool was_added = queues_[id].has_value();
   if (!match(queue, kMatchingBudget)) {
-    // The queue keeps its earlier policies until then. It must not run without any, because they
-    // may name its dead-letter exchange.
+    // The queue keeps its earlier policies until then.
     pending_[queue.vhost()].queues.push_back(id);
     if (!was_added && !matches_.contains(id)) {
-      if (!parts_.has_state(id)) return;
-      match(queue, Duration::max());
+      if (parts_.has_state(id)) catch_up(id);
+      return;
     }
   }
   define(queue);
@@ -166,12 +170,29 @@ bool LocalQueues::refresh(QueueId queue, Duration budget) {
   return true;
 }
 
+bool LocalQueues::prepare(QueueId queue, Duration budget) {
+  const auto served = queues_.find(queue);
+  const v1::QueueDefinition* definition = state_.find_queue(queue);
+  if (served == queues_.end() || definition == nullptr) return true;
+  const auto pending = pending_.find(definition->vhost());
+  if (pending == pending_.end()) return true;
+  Duration& delay = pending->second.delay;
+  if (delay >= kMaxMatchingDelay) {
+    if (!served->second) parts_.add(before_policies(*definition));
+    return true;
+  }
+  const Duration before = spent_;
+  const bool finished = refresh(queue, budget);
+  delay += std::max(spent_ - before - kOrdinaryMatch, Duration{0});
+  return finished;
+}
+
 void LocalQueues::catch_up(QueueId queue) {
-  if (queues_.contains(queue)) refresh(queue, Duration::max());
+  prepare(queue, Duration::max());
 }
 
 bool LocalQueues::try_catch_up(QueueId queue) {
-  return !queues_.contains(queue) || refresh(queue, kMatchingBudget);
+  return prepare(queue, kMatchingBudget);
 }
 
 void LocalQueues::describe(QueueId queue, v1::QueueDescription& to) const {

@@ -22,7 +22,8 @@ namespace segue::node {
 ///
 /// Matching names against policies has a time budget per loop iteration, and the rest waits for
 /// step(). The results are cached for all queues of the cluster, so that a failover needs no
-/// matching. The budget decides only when a queue gets its policies, never which ones.
+/// matching. A queue is normally matched before it is used. If that would keep others waiting, it
+/// runs with its earlier policies, or with before_policies(), until step() reaches it.
 class LocalQueues final : public CatalogState::Listener, public PolicySource {
  public:
   struct Parts {
@@ -63,6 +64,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   struct Pending {
     std::deque<QueueId> queues;
     bool then_all = false;  // all of its queues follow
+    Duration delay{0};      // how long its expensive matches have kept requests waiting
   };
 
   /// Updates the queue's entry in `matches_`. Returns false if `spent_` reaches `budget` first.
@@ -70,6 +72,8 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   const Policies::Matches& matches_of(QueueId queue) const;
   /// Like match(), but also passes any new settings of a served queue to Parts::add.
   bool refresh(QueueId queue, Duration budget);
+  /// Makes a queue ready for use. Returns false if `spent_` reaches `budget` first.
+  bool prepare(QueueId queue, Duration budget);
   /// Adds or updates a queue of a serving shard.
   void add(const v1::QueueDefinition& queue);
   void define(const v1::QueueDefinition& queue);
@@ -83,7 +87,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   std::map<ShardId, std::vector<QueueId>> by_shard_;
   std::size_t deleted_ = 0;
   /// The queues of the serving shards, each with the identity_of() its last policy settings, or
-  /// nullopt if it has not been added yet.
+  /// nullopt if it has not been added with its policies yet.
   std::map<QueueId, std::optional<std::string>> queues_;
   /// The last finished search and any paused one, for queues whose virtual host has policies.
   std::unordered_map<QueueId, Policies::Matches> matches_;

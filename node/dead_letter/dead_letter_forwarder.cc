@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/rules/queue_policies.h"
 #include "node/dead_letter/dead_letter_header.h"
 #include "node/dedupe/producer_dedupe.h"
 
@@ -335,7 +336,9 @@ void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::R
   const std::int64_t age_ms = clock_.wall_ms - range.time_ms;
   // If the clock was set back, the letter waits for one retry.
   const bool has_waited = age_ms >= kUnroutableGraceMs || (age_ms < 0 && turn.is_retry);
-  if (has_waited && transport_->routes_are_current()) {
+  const auto& to = turn.lane.queue_settings().dead_letters;
+  const bool awaits_policies = to != nullptr && to->exchange == kUnknownDeadLetterExchange;
+  if (has_waited && !awaits_policies && transport_->routes_are_current()) {
     const DiscardReason reason = rewritten_.forms_cycle ? DiscardReason::kDeadLetterCycle
                                                         : DiscardReason::kUnroutableDeadLetter;
     shards_.of(turn.lane).settler.count_dropped(turn.lane, reason, 1);

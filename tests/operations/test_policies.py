@@ -195,6 +195,22 @@ def test_publishes_keep_their_order_although_permission_checks_are_expensive(clu
     assert [int(channel.get(queue).properties.message_id) for _ in frames] == list(range(60))
 
 
+def test_a_queue_loses_nothing_before_its_expensive_policies_are_matched(cluster, connect):
+    names = [f"{'a' * 14}!{number}" for number in range(300)]
+    channel = connect().channel()
+    channel.declare("dead")
+    channel.call(spec.Queue.Bind(queue="dead", exchange="amq.direct", routing_key="dead"))
+    for name in names:
+        channel.declare(name)
+        channel.call(spec.Queue.Bind(queue=name, exchange="amq.fanout"))
+    for number in range(8):
+        put(cluster, f"slow{number}", EXPONENTIAL, {"max-length": 1}, priority=1)
+    put(cluster, "letters", "!", {"dead-letter-exchange": "amq.direct", "dead-letter-routing-key": "dead"})
+    restart_nodes(cluster)
+    channel.publish("", exchange="amq.fanout", encoded=properties(expiration="0"))
+    eventually(lambda: channel.ready("dead") == len(names))
+
+
 def test_a_list_is_complete_although_permission_checks_are_expensive(cluster):
     hidden = [f"{HARD_NAME}{number}" for number in range(20)]
     cluster.api("POST", "definitions", {

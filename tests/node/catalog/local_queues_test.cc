@@ -152,7 +152,7 @@ TEST_F(LocalQueuesTest, CostlyMatchingTakesMoreSteps) {
 
 TEST_F(LocalQueuesTest, OverBudgetOnlyAQueueWithMessagesIsAddedAtOnce) {
   policy(".", 5);
-  clock_.cost = std::chrono::seconds(1);
+  clock_.cost = std::chrono::milliseconds(25);
   stored_ = 3;
   for (std::uint64_t id = 1; id <= 4; ++id) queue(id);
   EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {3, 5}}));
@@ -163,6 +163,26 @@ TEST_F(LocalQueuesTest, OverBudgetOnlyAQueueWithMessagesIsAddedAtOnce) {
   no_policy();
   steps_until_done();
   EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, -1}, {3, -1}, {4, -1}}));
+}
+
+TEST_F(LocalQueuesTest, CostlyMatchingDelaysRequestsOnlyBriefly) {
+  for (std::uint64_t id = 1; id <= 100; ++id) queue(id);
+  policy(".", 5);
+  steps_until_done();
+  clock_.cost = std::chrono::milliseconds(10);
+  policy(".", 6);
+  for (std::uint64_t id = 101; id <= 200; ++id) queue(id);
+
+  int iterations = 0;
+  for (std::uint64_t id = 1; id <= 200; ++id) {
+    for (; !queues_.try_catch_up(QueueId(id)); ++iterations) queues_.step();
+  }
+  EXPECT_LT(iterations, 10);
+  EXPECT_EQ(held_.at(100), 5);
+  EXPECT_EQ(held_.at(200), -1);
+
+  steps_until_done();
+  for (const auto& [id, max_length] : held_) EXPECT_EQ(max_length, 6) << id;
 }
 
 TEST_F(LocalQueuesTest, AFailoverNeedsNoMatching) {
