@@ -54,7 +54,7 @@ void write_vhosts(const Definitions& definitions, Lines& lines) {
   for (const auto& [name, vhost] : definitions.vhosts) {
     JsonWriter& json = lines.begin().field("name", name);
     lines.limits(kVhostLimits, vhost);
-    if (default_queue_type(vhost) == kQuorumQueue) json.field(kDefaultQueueType, kQuorumQueue);
+    if (default_queue_type(vhost) == kQuorumType) json.field(kDefaultQueueType, kQuorumType);
     lines.end();
   }
 }

@@ -130,7 +130,7 @@ class RabbitReader {
   }
   /// Reports the default queue type of a virtual host of which only the contents are imported.
   void note_default_queue_type(const JsonValue& item) {
-    if (default_type_in(item) != kQuorumQueue) return;
+    if (default_type_in(item) != kQuorumType) return;
     note(
         false, fmt::format("virtual host '{}'", printable(options_.vhost)),
         "needs the default queue type 'quorum', which this import does not set (segue vhost create "

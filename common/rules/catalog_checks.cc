@@ -234,7 +234,7 @@ Arguments effective_arguments(const v1::QueueDefinition& queue) {
 Arguments implied_arguments(const v1::QueueDefinition& queue, const v1::VhostDefinition& vhost) {
   Arguments implied;
   if (defaults_to_quorum(queue, vhost)) {
-    implied[std::string(kQueueType.name)].set_string_value(std::string(kClassicQueue));
+    implied[std::string(kQueueType.name)].set_string_value(std::string(kClassicType));
   }
   if (is_quorum(queue) && !queue.default_delivery_limit() &&
       value_of(queue, kDeliveryLimit) == nullptr) {
@@ -248,7 +248,7 @@ std::pair<Arguments, Arguments> comparable_arguments(const v1::QueueDefinition& 
   const auto normalized = [&](const v1::QueueDefinition& queue) {
     Arguments arguments = effective_arguments(queue);
     arguments[std::string(kQueueType.name)].set_string_value(
-        std::string(is_quorum(queue) ? kQuorumQueue : kClassicQueue));
+        std::string(is_quorum(queue) ? kQuorumType : kClassicType));
     // An export adds "no limit" to a queue from before the default limit. Its applications, which
     // omit the argument, must still be able to declare the imported queue.
     if (!delivery_limit_of(current) && !delivery_limit_of(queue)) {

@@ -408,7 +408,7 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
   if ((current == nullptr || is_quorum(*current)) &&
       defaults_to_quorum(wanted, *state.find_vhost(wanted.vhost()))) {
     (*wanted.mutable_arguments())[std::string(kQueueType.name)].set_string_value(
-        std::string(kQuorumQueue));
+        std::string(kQuorumType));
   }
   if (!(status = check_queue(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
   if (current != nullptr) return redeclare(*current, wanted, operation, decision);

@@ -93,7 +93,7 @@ std::string text_of(const v1::QueueDefinition& definition, const QueueArgument& 
 }
 
 bool is_quorum(const v1::QueueDefinition& definition) {
-  return text_of(definition, kQueueType) == kQuorumQueue;
+  return text_of(definition, kQueueType) == kQuorumType;
 }
 
 std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definition) {
@@ -107,8 +107,8 @@ std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definit
 std::string_view default_queue_type(const v1::VhostDefinition& vhost) {
   const auto& metadata = vhost.metadata().fields();
   const auto found = metadata.find(kDefaultQueueType);
-  const bool quorum = found != metadata.end() && found->second.string_value() == kQuorumQueue;
-  return quorum ? kQuorumQueue : kClassicQueue;
+  const bool quorum = found != metadata.end() && found->second.string_value() == kQuorumType;
+  return quorum ? kQuorumType : kClassicType;
 }
 
 void set_default_queue_type(v1::VhostDefinition& vhost, const std::string& type) {
@@ -116,7 +116,7 @@ void set_default_queue_type(v1::VhostDefinition& vhost, const std::string& type)
 }
 
 bool defaults_to_quorum(const v1::QueueDefinition& queue, const v1::VhostDefinition& vhost) {
-  return default_queue_type(vhost) == kQuorumQueue && value_of(queue, kQueueType) == nullptr &&
+  return default_queue_type(vhost) == kQuorumType && value_of(queue, kQueueType) == nullptr &&
          queue.durable() && !queue.exclusive() && !queue.auto_delete();
 }
 

@@ -76,9 +76,9 @@ inline constexpr QueueArgument kDeduplicationMax =
 inline constexpr std::int64_t kDefaultDeduplicationMax = 100'000;
 inline constexpr QueueArgument kMessageGroups{"x-message-groups", QueueArgument::Kind::kBoolean};
 inline constexpr QueueArgument kMaxPriority{"x-max-priority", QueueArgument::Kind::kNumber, 1, 255};
-inline constexpr std::string_view kClassicQueue = "classic";
-inline constexpr std::string_view kQuorumQueue = "quorum";
-inline constexpr std::string_view kQueueTypes[] = {kClassicQueue, kQuorumQueue};
+inline constexpr std::string_view kClassicType = "classic";
+inline constexpr std::string_view kQuorumType = "quorum";
+inline constexpr std::string_view kQueueTypes[] = {kClassicType, kQuorumType};
 inline constexpr QueueArgument kQueueType{"x-queue-type", QueueArgument::Kind::kWord, 0, 0,
                                           kQueueTypes};
 inline constexpr QueueArgument kExpires = changeable_time("x-expires", 1);
@@ -114,7 +114,7 @@ std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definit
 
 /// The key in a virtual host's metadata that holds the type of queues declared without one.
 inline constexpr char kDefaultQueueType[] = "default_queue_type";
-/// Returns kQuorumQueue or kClassicQueue.
+/// Returns kQuorumType or kClassicType.
 std::string_view default_queue_type(const v1::VhostDefinition& vhost);
 void set_default_queue_type(v1::VhostDefinition& vhost, const std::string& type);
 /// Returns true if a declare of `queue` in `vhost` selects a quorum queue without naming the type.
