@@ -16,7 +16,8 @@ import threading
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/operations"))
+# First, because this folder has another module named monitoring.
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/operations"))
 
 from pika import spec  # noqa: E402
 
@@ -45,7 +46,7 @@ class Tenant:
         """Sends frames that need no reply, and waits until they are handled. Returns false after a refusal."""
         try:
             self.channel.connection.write(b"".join(frames))
-            self.channel.call(spec.Exchange.Declare(exchange="amq.direct", passive=True))
+            self.channel.call(exchange("amq.direct", "direct", passive=True))
             return True
         except (Closed, EOFError, OSError):
             self.refusals += 1

@@ -300,8 +300,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(security.insecure)},
     {"security.trusted_proxies", kNetworks, false, "", kNone, kNone, "",
      "Load balancers that may report a client's address with the PROXY protocol or "
-     "X-Forwarded-For, "
-     "on the AMQP and HTTP listeners. By default there are none.",
+     "X-Forwarded-For, on the AMQP and HTTP listeners. By default there are none.",
      SEGUE_FIELD(security.trusted_proxies)},
 
     {"http.certificate_file", kPath, false, "", kNone, kNone, "",

@@ -24,7 +24,7 @@ class CheckedStream final : public segue::http::Stream {
       SEGUE_CHECK(frame.type != amqp::Frame::Type::kMethod || amqp::Method::parse(frame.payload));
     }
   }
-  void close() override {}
+  void close(bool) override {}
   void abort() override {}
 
   std::size_t unreported = 0;
