@@ -30,7 +30,6 @@ constexpr std::array kIgnoredArguments = {
     std::string_view("x-queue-leader-locator"),
     std::string_view("x-quorum-initial-group-size"),
     std::string_view("x-quorum-target-group-size"),
-    std::string_view("x-dead-letter-strategy"),
     kDeduplicationPlugin,
     std::string_view("x-max-in-memory-length"),
     std::string_view("x-max-in-memory-bytes"),
@@ -468,9 +467,6 @@ class RabbitReader {
 
 std::string_view why_unsupported(std::string_view queue_argument) {
   if (!contains(kIgnoredArguments, queue_argument)) return {};
-  if (queue_argument == "x-dead-letter-strategy") {
-    return "is unnecessary because dead letters are never lost";
-  }
   if (queue_argument == kDeduplicationPlugin) {
     return "belongs to a RabbitMQ plugin: use x-deduplication-window instead";
   }

@@ -7,28 +7,14 @@ namespace segue {
 namespace {
 
 constexpr const QueueArgument* kArguments[] = {
-    &kConsumerTimeout,
-    &kDeadLetterExchange,
-    &kDeduplicationMax,
-    &kDeduplicationWindow,
-    &kDeadLetterRoutingKey,
-    &kDeliveryLimit,
-    &kDurabilityArgument,
-    &kExpires,
-    &kGcMinBytes,
-    &kGcMinMessages,
-    &kGcValidPercent,
-    &kMaxLength,
-    &kMaxLengthBytes,
-    &kMaxPriority,
-    &kMessageGroups,
-    &kMessageTtl,
-    &kOverflow,
-    &kQueueType,
-    &kRetryDelay,
-    &kRetryDelayMax,
-    &kRetryFactor,
-    &kSingleActiveConsumer,
+    &kConsumerTimeout,     &kDeadLetterExchange,   &kDeduplicationMax,
+    &kDeduplicationWindow, &kDeadLetterRoutingKey, &kDeadLetterStrategy,
+    &kDeliveryLimit,       &kDurabilityArgument,   &kExpires,
+    &kGcMinBytes,          &kGcMinMessages,        &kGcValidPercent,
+    &kMaxLength,           &kMaxLengthBytes,       &kMaxPriority,
+    &kMessageGroups,       &kMessageTtl,           &kOverflow,
+    &kQueueType,           &kRetryDelay,           &kRetryDelayMax,
+    &kRetryFactor,         &kSingleActiveConsumer,
 };
 
 constexpr const QueueArgument* kStandardArguments[] = {

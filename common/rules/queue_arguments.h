@@ -54,6 +54,10 @@ inline constexpr QueueArgument kDeadLetterExchange{
     "x-dead-letter-exchange", QueueArgument::Kind::kName, 0, 0, {}, true};
 inline constexpr QueueArgument kDeadLetterRoutingKey{
     "x-dead-letter-routing-key", QueueArgument::Kind::kName, 0, 0, {}, true};
+inline constexpr std::string_view kAtLeastOnce = "at-least-once";
+inline constexpr std::string_view kDeadLetterStrategies[] = {"at-most-once", kAtLeastOnce};
+inline constexpr QueueArgument kDeadLetterStrategy{
+    "x-dead-letter-strategy", QueueArgument::Kind::kWord, 0, 0, kDeadLetterStrategies, true};
 inline constexpr std::int64_t kNoDeliveryLimit = -1;
 inline constexpr std::int64_t kDefaultDeliveryLimit = 20;  // of a quorum queue
 inline constexpr QueueArgument kDeliveryLimit = changeable_number(

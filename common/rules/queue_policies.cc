@@ -30,8 +30,7 @@ constexpr QueueArgument hint_text(std::string_view key) {
 
 /// Policy keys that tune RabbitMQ's storage. Segue stores and shows them, but they have no effect.
 /// The "ha-" keys of RabbitMQ 3 are accepted too, with any value.
-constexpr std::array kStorageHints = {hint_text("dead-letter-strategy"),
-                                      hint_number("initial-cluster-size"),
+constexpr std::array kStorageHints = {hint_number("initial-cluster-size"),
                                       hint_text("max-age"),
                                       hint_number("max-in-memory-bytes"),
                                       hint_number("max-in-memory-length"),

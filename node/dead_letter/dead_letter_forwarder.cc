@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/rules/queue_policies.h"
 #include "node/dead_letter/dead_letter_header.h"
 #include "node/dedupe/producer_dedupe.h"
 
@@ -337,8 +336,8 @@ void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::R
   // If the clock was set back, the letter waits for one retry.
   const bool has_waited = age_ms >= kUnroutableGraceMs || (age_ms < 0 && turn.is_retry);
   const auto& to = turn.lane.queue_settings().dead_letters;
-  const bool awaits_policies = to != nullptr && to->exchange == kUnknownDeadLetterExchange;
-  if (has_waited && !awaits_policies && transport_->routes_are_current()) {
+  const bool is_kept = to != nullptr && to->keeps_unroutable && !rewritten_.forms_cycle;
+  if (has_waited && !is_kept && transport_->routes_are_current()) {
     const DiscardReason reason = rewritten_.forms_cycle ? DiscardReason::kDeadLetterCycle
                                                         : DiscardReason::kUnroutableDeadLetter;
     shards_.of(turn.lane).settler.count_dropped(turn.lane, reason, 1);

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "common/rules/queue_arguments.h"
+#include "common/rules/queue_policies.h"
 
 namespace segue::node {
 
@@ -17,6 +18,11 @@ std::unique_ptr<const DeadLettering> dead_lettering_of(const v1::QueueDefinition
   if (value_of(definition, kDeadLetterRoutingKey) != nullptr) {
     letters->routing_key = text_of(definition, kDeadLetterRoutingKey);
   }
+  // RabbitMQ honors the strategy only on a quorum queue with reject-publish.
+  const bool at_least_once = text_of(definition, kDeadLetterStrategy) == kAtLeastOnce &&
+                             is_quorum(definition) &&
+                             text_of(definition, kOverflow) == kRejectPublish;
+  letters->keeps_unroutable = at_least_once || letters->exchange == kUnknownDeadLetterExchange;
   return letters;
 }
 

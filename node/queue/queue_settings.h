@@ -19,6 +19,7 @@ struct DeadLettering {
   std::string vhost;
   std::string exchange;                    // empty means the default exchange
   std::optional<std::string> routing_key;  // if unset, the message keeps its routing key
+  bool keeps_unroutable = false;           // a letter waits until a binding matches it
 };
 
 /// Limits on a queue's ready messages.

@@ -10,8 +10,8 @@ import {badge, button, flags, header, queueLink} from './widgets.js';
 /** The queue arguments that a policy can set, without their `x-`. */
 export const POLICY_KEYS = [
   'message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'dead-letter-exchange',
-  'dead-letter-routing-key', 'delivery-limit', 'consumer-timeout', 'retry-delay',
-  'retry-delay-max', 'retry-factor',
+  'dead-letter-routing-key', 'dead-letter-strategy', 'delivery-limit', 'consumer-timeout',
+  'retry-delay', 'retry-delay-max', 'retry-factor',
 ];
 const ARGUMENTS = [
   ...POLICY_KEYS, 'max-priority', 'single-active-consumer', 'message-groups',

@@ -47,6 +47,21 @@ def test_a_publish_starts_a_new_history(channel):
         assert history(take(channel, "q")) == expected
 
 
+def test_at_least_once_keeps_a_letter_until_it_is_routable(cluster, channel):
+    for queue, strategy in ("keeps", "at-least-once"), ("drops", "at-most-once"):
+        declare(channel, queue, to="later", queue_type="quorum", message_ttl=0, overflow="reject-publish",
+                dead_letter_strategy=strategy)
+    channel.publish("keeps", b"kept")
+    eventually(lambda: "expired" in discards(cluster, "keeps"))
+    # The second drop proves that more than the grace period has passed.
+    for count in 1, 2:
+        channel.publish("drops")
+        eventually(lambda: discards(cluster, "drops").get("unroutable_dead_letter") == (count, 0))
+    assert discards(cluster, "keeps") == {"expired": (0, 1)}
+    channel.declare("later")
+    assert take(channel, "later").body == b"kept"
+
+
 def test_moved_and_http_messages_start_a_new_history(cluster, channel):
     declare(channel, "second", to="q", message_ttl=0)
     declare(channel, "first", to="second", message_ttl=0)
