@@ -139,8 +139,12 @@ Status Topology::make_request(const Method& method, v1::Request& request) const 
 }
 
 Status Topology::refine_error(const Method& method, Status error) const {
-  if (method.id() != MethodId::kQueueDeclare || error.code() != Code::kPreconditionFailed)
-    return error;
+  if (method.id() != MethodId::kQueueDeclare) return error;
+  // Reaching the limit on queues closes only the channel.
+  if (error.code() == Code::kResourceError) {
+    return Status(Code::kPreconditionFailed, error.message());
+  }
+  if (error.code() != Code::kPreconditionFailed) return error;
   const v1::QueueDefinition* const current = find_queue(method.bytes("queue"));
   if (current == nullptr || current->exclusive() == method.flag("exclusive")) return error;
   return Status(

@@ -165,3 +165,11 @@ def test_user_limits_are_stored_and_exported(limited_user, tmp_path):
     assert cluster.get("users/u")["limits"] == {"max-channels": 9}
     cluster.segue("definitions", "import", exported, "--update")
     assert cluster.get("user-limits") == limits
+
+
+def test_the_queue_limit_closes_only_the_channel(cluster):
+    channel = tenant(cluster, max_queues=1)
+    channel.declare("first")
+    with pytest.raises(Closed, match="406 .* max_queues is 1"):
+        channel.declare("second")
+    assert channel.connection.channel().ready("first") == 0
