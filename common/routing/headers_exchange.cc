@@ -149,6 +149,9 @@ std::uint64_t HeadersExchange::match_step(const RoutedMessage& message, std::siz
   };
   for (const Condition* condition : held) {
     for (const Binding* binding : condition->indexed) {
+      work += kConditionWork;
+      // An x-match=any binding is indexed under each of its conditions.
+      if (std::exchange(binding->tried_at, matches_) == matches_) continue;
       if (!binding->all || std::ranges::all_of(binding->conditions, holds)) {
         targets.push_back(binding->target);
       }

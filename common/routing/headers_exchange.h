@@ -48,6 +48,7 @@ class HeadersExchange final : public ExchangeRouter {
     RouteTarget target;
     bool all = true;
     std::vector<Conditions::value_type*> conditions;
+    mutable std::uint64_t tried_at = 0;  // the last match that examined the binding
   };
 
   std::unordered_map<BindingNumber, Binding> bindings_;
