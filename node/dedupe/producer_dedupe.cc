@@ -102,6 +102,11 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
   last_applied_ms_ = time_ms;
 }
 
+void ProducerDedupe::note_resend(std::string_view producer, std::int64_t time_ms) {
+  const Entry* const entry = find(producer);
+  if (entry != nullptr && entry->last_time_ms != 0) touch(producer).last_time_ms = time_ms;
+}
+
 void ProducerDedupe::add_refusal(std::string_view producer, std::uint64_t seq, QueueId queue) {
   touch(producer).refusals.emplace(seq, queue);
 }

@@ -62,6 +62,9 @@ class ProducerDedupe {
   void apply(std::string_view producer, std::uint64_t session, std::uint64_t settled_below,
              const std::vector<NumberRange>& seqs, std::int64_t time_ms);
 
+  /// Keeps a known producer from counting as idle while it sends only duplicates.
+  void note_resend(std::string_view producer, std::int64_t time_ms);
+
   /// Records that a full queue rejected a message that other queues accepted, so that a resend gets
   /// the same result. Repeating the call has no effect.
   void add_refusal(std::string_view producer, std::uint64_t seq, QueueId queue);

@@ -358,8 +358,11 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   const bool dead_letters = producer_kind(publish.producer_id()) == ProducerKind::kDeadLetters;
   const bool admitted = !parts.gate.closed() || (parts.gate.admits_transfers() && dead_letters);
   if (shard != nullptr && admitted && !refused_before && !shard->throttled) {
-    if (dead_letters && !parts.open().producers.admits_dead_letters() &&
-        !shard->state.producers().contains(publish.producer_id())) {
+    const Lane* const target = dead_letters && !publish.targets().empty()
+                                   ? parts.queues.find(QueueId{publish.targets(0).queue_id()})
+                                   : nullptr;
+    if (target != nullptr && target->defined &&
+        !parts.open().producers.admit_dead_letters(publish.producer_id(), *target)) {
       // Answer as a full queue does, so that only this source and target wait.
       v1::ShardConfirm full;
       full.set_batch_id(publish.batch_id());

@@ -12,6 +12,7 @@ constexpr std::int64_t kMinProducerWindowMs = 10'000;
 constexpr std::int64_t kDeadLetterWindowMs = 30LL * 24 * 3'600'000;
 constexpr std::int64_t kProducerWarningIntervalMs = 60'000;
 constexpr std::size_t kMaxProducersPerPass = 20'000;
+constexpr std::size_t kExcessProducersPerVhost = 1024;
 
 }  // namespace
 
@@ -25,7 +26,26 @@ void ProducerMemory::on_tick(std::int64_t wall_ms) {
   for (const auto& [id, shard] : shards_.all()) {
     if (shard->state.serving()) bytes += shard->state.producers().bytes(ProducerKind::kDeadLetters);
   }
-  admits_dead_letters_ = bytes <= memory_.ids_limit();
+  dead_letters_fit_ = bytes <= memory_.ids_limit();
+  if (dead_letters_fit_) excess_.clear();
+}
+
+bool ProducerMemory::admit_dead_letters(const std::string& producer, const Lane& target) {
+  ShardStateMachine& shard = shards_.of(target).state;
+  if (dead_letters_fit_ || shard.producers().contains(producer)) return true;
+  auto& admitted = excess_[&target.queue.totals()];
+  if (admitted.size() == kExcessProducersPerVhost) {
+    // Each attempt checks one entry, and takes its place if that producer has been forgotten.
+    auto oldest = std::move(admitted.front());
+    admitted.pop_front();
+    Shard* const owner = shards_.find_serving(oldest.first);
+    if (owner != nullptr && owner->state.producers().contains(oldest.second)) {
+      admitted.push_back(std::move(oldest));
+      return false;
+    }
+  }
+  admitted.emplace_back(shard.id(), producer);
+  return true;
 }
 
 void ProducerMemory::on_replayed() {

@@ -2,6 +2,10 @@
 
 #include <chrono>
 #include <cstdint>
+#include <deque>
+#include <map>
+#include <string>
+#include <utility>
 
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
@@ -27,9 +31,10 @@ class ProducerMemory {
   void on_tick(std::int64_t wall_ms);
   /// Keeps recovery from reloading the producers that did not fit. Call after each replayed record.
   void on_replayed();
-  /// Returns false while the served shards remember so many sources of dead letters that new ones
-  /// must wait. There is one for each pair of a source and a target queue.
-  bool admits_dead_letters() const { return admits_dead_letters_; }
+  /// Returns false if a producer of dead letters for `target` must wait. There is one producer for
+  /// each pair of a source and a target queue. While they exceed their share of memory, each
+  /// virtual host may add only a limited number.
+  bool admit_dead_letters(const std::string& producer, const Lane& target);
 
  private:
   void forget(ProducerKind kind, std::int64_t now_ms);
@@ -39,7 +44,9 @@ class ProducerMemory {
   const MemoryBudget& memory_;
   Logger& log_;
   std::uint64_t replayed_ = 0;
-  bool admits_dead_letters_ = true;
+  bool dead_letters_fit_ = true;
+  /// The producers that were admitted although they did not fit, by their virtual host's totals.
+  std::map<const QueueTotals*, std::deque<std::pair<ShardId, std::string>>> excess_;
   std::int64_t last_tick_ms_ = 0;
   /// The end of the node's last outage or pause. Producers could not resend before this time.
   std::int64_t running_since_ms_ = 0;

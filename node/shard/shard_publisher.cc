@@ -81,6 +81,9 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   // duplicate, because the original may not have committed yet.
   const bool waits = work.plan.has_logged() || work.any_known || work.plan.has_duplicates();
   if (work.any_known) repeat_refusals(publish, work);
+  if (work.any_known && !from_client) {
+    state_.producers().note_resend(publish.producer_id(), context_.clock.wall_ms);
+  }
   if (const Status status = enqueue(publish, work); !status) {
     return refuse(peer, publish.batch_id(), status);
   }

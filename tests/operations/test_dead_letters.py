@@ -4,7 +4,7 @@ import json
 
 from pika import spec
 
-from amqp_client import properties
+from amqp_client import Connection, properties
 from cluster import eventually
 from monitoring import wait_for
 
@@ -162,3 +162,30 @@ def test_counts_discards_by_queue_and_reason(cluster, channel):
     for reason in "unroutable_dead_letter", "dead_letter_cycle", "unsent_dead_letter", "delivery_limit":
         assert f"messages=1 reason={reason}" in warnings
     assert "maxlen" not in warnings
+
+
+def test_a_tenant_with_many_routes_neither_stalls_nor_repeats_the_letters_of_others(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"memory_limit": "128MiB"})
+    cluster.api("PUT", "vhosts/greedy")
+    modest, greedy = (Connection(cluster.address(listener="amqp"), vhost=name).channel() for name in ("/", "greedy"))
+    declare(modest, "full", max_length=0, overflow="reject-publish")
+    modest.call(spec.Queue.Bind(queue="full", exchange="amq.fanout"))
+    bind(modest, "free", "amq.fanout", "")
+    declare(modest, "source", message_ttl=0, dead_letter_exchange="amq.fanout")
+    modest.publish("source")
+    for number in range(300):
+        declare(greedy, f"target{number}", max_length=0)
+        greedy.call(spec.Queue.Bind(queue=f"target{number}", exchange="amq.fanout"))
+        declare(greedy, f"source{number}", message_ttl=0, dead_letter_exchange="amq.fanout")
+        greedy.call(spec.Queue.Bind(queue=f"source{number}", exchange="amq.direct", routing_key="in"))
+    greedy.publish("in", exchange="amq.direct")
+    cluster.wait_for_log("n1", "producer_window_shortened")
+
+    for number in range(20):
+        greedy.publish("in", exchange="amq.direct")
+        modest.declare(f"late{number}")
+        declare(modest, f"early{number}", to=f"late{number}", message_ttl=0)
+        modest.publish(f"early{number}")
+    for number in range(20):
+        take(modest, f"late{number}")
+    assert modest.ready("free") == 1
