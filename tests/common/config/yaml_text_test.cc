@@ -59,7 +59,7 @@ TEST(YamlText, DefinitionsErrorsNameTheFileOnce) {
   EXPECT_EQ(error("a: 1\nb: &x 1\n"),
             "bad.yaml:2:4: anchors (&name) are not supported; write the value out");
   EXPECT_EQ(error("a: 1\nb: 2\n]\n").find("bad.yaml:3:1: YAML syntax: "), 0u);
-  EXPECT_EQ(error("segue_definitions: 2\n").find("bad.yaml: segue_definitions is not 1"), 0u);
+  EXPECT_EQ(error("segue_definitions: 3\n").find("bad.yaml: segue_definitions is not 1"), 0u);
   EXPECT_EQ(error("{").find("bad.yaml: "), 0u);
 }
 
