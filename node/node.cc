@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/net/cluster_protocol.h"
 #include "common/process/machine.h"
 #include "node/catalog/catalog_recovery.h"
 #include "storage/directory/damaged_directory.h"
@@ -339,7 +340,7 @@ void Node::connect_dead_letters() {
 
 v1::PeerHello Node::hello() const {
   v1::PeerHello hello;
-  hello.set_protocol_version(1);
+  hello.set_protocol_version(kClusterProtocolVersion);
   hello.set_cluster(environment_.config.cluster);
   hello.set_shard_count(environment_.config.shards);
   hello.set_kind(v1::PEER_KIND_NODE);

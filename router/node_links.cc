@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/net/cluster_protocol.h"
 #include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
 #include "router/nodes/node_probes.h"
@@ -13,7 +14,7 @@ namespace {
 NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& self,
                                std::uint64_t incarnation) {
   NodeLink::Options options;
-  options.hello.set_protocol_version(1);
+  options.hello.set_protocol_version(kClusterProtocolVersion);
   options.hello.set_cluster(config.cluster);
   options.hello.set_shard_count(config.shards);
   options.hello.set_kind(v1::PEER_KIND_ROUTER);

@@ -5,13 +5,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/net/cluster_protocol.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 
 namespace segue::node {
 namespace {
 
-constexpr std::uint32_t kProtocolVersion = 1;
 constexpr std::size_t kArenaBlock = 256 << 10;
 // Estimated memory overhead of buffering one frame while this node's catalog catches up.
 constexpr std::size_t kHeldFrameBytes = 256;
@@ -138,10 +138,11 @@ Status LinkServer::check_hello(const v1::PeerFrame& frame) const {
     return Status(Code::kFrameError,
                   sender + ": a hello frame must have a nonzero epoch and sequence 1");
   }
-  if (hello.protocol_version() != kProtocolVersion) {
+  if (hello.protocol_version() != kClusterProtocolVersion) {
     return not_allowed(fmt::format(
-        "{} uses protocol version {}, but node {} uses version {}; upgrade the older one", sender,
-        hello.protocol_version(), options_.node_id, kProtocolVersion));
+        "{} uses protocol version {}, but node {} uses version {}; these cannot run together, so "
+        "upgrade all routers and nodes",
+        sender, hello.protocol_version(), options_.node_id, kClusterProtocolVersion));
   }
   if (hello.cluster() != options_.cluster) {
     return not_allowed(fmt::format(

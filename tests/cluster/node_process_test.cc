@@ -7,6 +7,7 @@
 #include <regex>
 #include <set>
 
+#include "common/net/cluster_protocol.h"
 #include "common/net/node_link.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/process.h"
@@ -120,7 +121,7 @@ class RouterEnd final : public NodeLink::Events {
     NodeLink::Options result;
     result.node_id = node;
     result.endpoint = endpoint;
-    result.hello.set_protocol_version(1);
+    result.hello.set_protocol_version(kClusterProtocolVersion);
     result.hello.set_cluster("test");
     result.hello.set_shard_count(4);
     result.hello.set_kind(v1::PEER_KIND_ROUTER);

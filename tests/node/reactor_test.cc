@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 
+#include "common/net/cluster_protocol.h"
 #include "node/move/catalog_placement.h"
 #include "node/peer_dispatch.h"
 #include "tests/fakes/fake_catalog_db.h"
@@ -89,7 +90,7 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
 
   NodeLink::Options client;
   client.node_id = "n2";
-  client.hello.set_protocol_version(1);
+  client.hello.set_protocol_version(kClusterProtocolVersion);
   client.hello.set_kind(v1::PEER_KIND_ROUTER);
   client.hello.set_id("r1");
   FakeNetwork::Client transport(network);

@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "common/net/cluster_protocol.h"
 #include "node/catalog/catalog_feed.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_catalog_db.h"
@@ -81,7 +82,7 @@ class CatalogFollowerTest : public testing::Test {
   static NodeLink::Options options() {
     NodeLink::Options result;
     result.node_id = "n1";
-    result.hello.set_protocol_version(1);
+    result.hello.set_protocol_version(kClusterProtocolVersion);
     result.hello.set_cluster("c");
     result.hello.set_shard_count(4);
     result.hello.set_kind(v1::PEER_KIND_NODE);

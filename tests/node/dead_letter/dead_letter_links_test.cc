@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "common/net/cluster_protocol.h"
 #include "node/peer/link_server.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_network.h"
@@ -24,7 +25,7 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     server_->set_handler(*this);
     DeadLetterLinks::Options options;
     options.nodes = {{"n1", "inproc://n1"}, {"n2", "inproc://n2"}};
-    options.link.hello.set_protocol_version(1);
+    options.link.hello.set_protocol_version(kClusterProtocolVersion);
     options.link.hello.set_cluster("c");
     options.link.hello.set_shard_count(4);
     options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);

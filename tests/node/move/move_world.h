@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/net/cluster_protocol.h"
 #include "node/move/shard_mover.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_disk_data_center.h"
@@ -214,7 +215,7 @@ class MoveWorld : public testing::Test {
     server.node_id = side.id;
     side.links.emplace(server, side.network, logger.logger()).set_handler(side);
     MoveOptions options{side.id, {}, kWindow};
-    options.link.hello.set_protocol_version(1);
+    options.link.hello.set_protocol_version(kClusterProtocolVersion);
     options.link.hello.set_id(side.id);
     side.mover.emplace(MoveContext{
         options, store, side.shard, side.shard, side.disk,

@@ -9,6 +9,7 @@
 #include <iostream>
 
 #include "common/base/random.h"
+#include "common/net/cluster_protocol.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_network.h"
 
@@ -74,7 +75,7 @@ struct Router final : NodeLink::Events {
 
 v1::PeerHello hello(const std::string& id = "r1") {
   v1::PeerHello result;
-  result.set_protocol_version(1);
+  result.set_protocol_version(kClusterProtocolVersion);
   result.set_cluster("c");
   result.set_shard_count(8);
   result.set_kind(v1::PEER_KIND_ROUTER);
@@ -198,8 +199,8 @@ TEST_F(LinkServerTest, RefusesMisconfiguredPeersWithReason) {
   other.set_shard_count(9);
   EXPECT_NE(refusal(other).find("is configured with 9 shards"), std::string::npos);
   other = hello();
-  other.set_protocol_version(2);
-  EXPECT_NE(refusal(other).find("version 2"), std::string::npos);
+  other.set_protocol_version(1);
+  EXPECT_NE(refusal(other).find("uses protocol version 1"), std::string::npos);
   EXPECT_NE(refusal(hello("")).find("an empty id"), std::string::npos);
   other = hello("n1");
   other.set_kind(v1::PEER_KIND_NODE);
