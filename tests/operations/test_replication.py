@@ -6,6 +6,7 @@ A busy machine can cause a failover at any time, so only tests that raise the fa
 import base64
 import itertools
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -429,7 +430,12 @@ def test_messages_that_no_copy_has_are_given_up(make, damage):
     for node in NODES:
         damage(queue, node)
     queue.start_all()
-    lost = queue.messages[:] if damage is DamagedQueue.delete else ["message-000050"]
+    lost = ["message-000050"]
+    if damage is DamagedQueue.delete:
+        # A follower that had not learned of the last batch's commit still has that batch in its WAL.
+        report = eventually(lambda: re.search(r"event=messages_lost .* messages=(200|300) ",
+                                              "".join(map(cluster.log, NODES))))
+        lost = queue.messages[:int(report[1])]
     queue.publish()
     queue.consume([text for text in queue.messages if text not in lost])
     assert logged(cluster, "messages_lost")
