@@ -210,11 +210,11 @@ def second_tenant(cluster, waits):
     assert not errors, f"the second tenant failed: {errors[0]!r}"
 
 
-def measure(cluster, iterations, memory):
+def measure(cluster, iterations, memory, phase=""):
     for name, process in cluster.processes.items():
-        iterations.append((Scrape(cluster, name)("segue_longest_loop_iteration_seconds"), name))
+        iterations.append((Scrape(cluster, name)("segue_longest_loop_iteration_seconds"), name + phase))
         peak = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1]) // 1024
-        memory.append((peak, name))
+        memory.append((peak, name + phase))
 
 
 def run_round(topology, seed, directory):
@@ -243,7 +243,7 @@ def run_round(topology, seed, directory):
         cluster.wait_until_in_sync()
         with second_tenant(cluster, waits):
             eventually(lambda: fetch(cluster.address(), "DELETE", "/api/vhosts/eve", login=cluster.login).status == 404)
-        measure(cluster, iterations, memory)
+        measure(cluster, iterations, memory, ", restarted")
     (seconds, slowest), (peak, largest) = max(iterations), max(memory)
     assert peak <= MEMORY_LIMIT_MIB, f"{largest} used {peak} MiB"
     return [f"{seconds * 1000:.0f} ms ({slowest})" + (", missed" if seconds > TARGET_SECONDS else ""),
