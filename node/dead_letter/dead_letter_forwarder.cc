@@ -385,8 +385,21 @@ void DeadLetterForwarder::on_refused(std::uint64_t batch_id, const std::string& 
   on_failed(*batch, HoldCause::kUnavailable);
 }
 
-void DeadLetterForwarder::on_full(std::uint64_t batch_id) {
-  if (const auto batch = sender_.take(batch_id)) on_failed(*batch, HoldCause::kFull);
+void DeadLetterForwarder::on_full(const v1::ShardConfirm& confirm) {
+  auto batch = sender_.take(confirm.batch_id());
+  if (!batch) return;
+  // The letters before the first refused one are stored.
+  std::size_t stored = batch->letters.size() - 1;
+  for (const v1::QueueRefusal& refusal : confirm.refusals()) {
+    stored = std::min<std::size_t>(stored, refusal.messages().empty() ? 0 : refusal.messages(0));
+  }
+  Lane* const lane = batch->stream->closed ? nullptr : queues_.find(batch->stream->lane);
+  for (std::size_t i = 0; i < stored && lane != nullptr; ++i) {
+    end_part(*lane, *batch->stream, *batch->letters[i]);
+  }
+  batch->letters.erase(batch->letters.begin(),
+                       batch->letters.begin() + static_cast<std::ptrdiff_t>(stored));
+  on_failed(*batch, HoldCause::kFull);
 }
 
 void DeadLetterForwarder::on_lost(std::uint64_t batch_id) {

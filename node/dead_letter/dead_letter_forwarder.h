@@ -63,7 +63,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
 
   void on_stored(std::uint64_t batch_id) override;
   void on_refused(std::uint64_t batch_id, const std::string& reason) override;
-  void on_full(std::uint64_t batch_id) override;
+  void on_full(const v1::ShardConfirm& confirm) override;
   void on_lost(std::uint64_t batch_id) override;
   void on_reachable() override;
 

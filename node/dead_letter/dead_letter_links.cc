@@ -69,7 +69,7 @@ class DeadLetterLinks::Peer final : private NodeLink::Events {
       if (confirm.has_error()) {
         listener_.on_refused(confirm.batch_id(), confirm.error().text());
       } else if (!confirm.refusals().empty()) {
-        listener_.on_full(confirm.batch_id());
+        listener_.on_full(confirm);
       } else {
         listener_.on_stored(confirm.batch_id());
       }

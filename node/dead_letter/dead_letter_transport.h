@@ -55,8 +55,8 @@ class DeadLetterListener {
   virtual void on_stored(std::uint64_t batch_id) = 0;
   /// Reports that nothing was stored. A retry may succeed.
   virtual void on_refused(std::uint64_t batch_id, const std::string& reason) = 0;
-  /// Reports that the target queue had no room for some or all messages, which must be resent.
-  virtual void on_full(std::uint64_t batch_id) = 0;
+  /// Reports that the target queue had no room for the messages in the confirm's refusals.
+  virtual void on_full(const v1::ShardConfirm& confirm) = 0;
   /// Reports that the link failed. The batch may or may not have been stored.
   virtual void on_lost(std::uint64_t batch_id) = 0;
   /// Reports that a link to a node has come up.

@@ -62,6 +62,16 @@ def test_at_least_once_keeps_a_letter_until_it_is_routable(cluster, channel):
     assert take(channel, "later").body == b"kept"
 
 
+def test_a_letter_leaves_its_queue_although_the_rest_of_its_batch_is_refused(cluster, channel):
+    declare(channel, "small", max_length=1, overflow="reject-publish")
+    declare(channel, "source", to="small")
+    for _ in range(3):
+        channel.publish("source")
+    last = [channel.get("source", no_ack=False) for _ in range(3)][-1]
+    channel.send(spec.Basic.Nack(last.method.delivery_tag, multiple=True, requeue=False))
+    eventually(lambda: json.loads(cluster.segue("queue", "show", "source", "--json"))["dead_lettering"] == 2)
+
+
 def test_moved_and_http_messages_start_a_new_history(cluster, channel):
     declare(channel, "second", to="q", message_ttl=0)
     declare(channel, "first", to="second", message_ttl=0)

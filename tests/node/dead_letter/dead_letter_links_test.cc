@@ -72,7 +72,7 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
   void on_refused(std::uint64_t batch_id, const std::string& reason) override {
     refused_.emplace_back(batch_id, reason);
   }
-  void on_full(std::uint64_t batch_id) override { full_.push_back(batch_id); }
+  void on_full(const v1::ShardConfirm& confirm) override { full_.push_back(confirm.batch_id()); }
   void on_lost(std::uint64_t batch_id) override { lost_.push_back(batch_id); }
   void on_reachable() override { ++reachable_; }
 

@@ -198,7 +198,10 @@ class DeadLetterWorld {
     wire.letters.pop_front();
     if (full.contains(publish.targets(0).queue_id())) {
       wire.open.erase(publish.batch_id());
-      nodes_[from]->center->dead_letter_listener().on_full(publish.batch_id());
+      v1::ShardConfirm refused;
+      refused.set_batch_id(publish.batch_id());
+      refused.add_refusals();
+      nodes_[from]->center->dead_letter_listener().on_full(refused);
       return true;
     }
     nodes_[to]->center->on_publish(wire.peer, publish, std::move(bodies));
@@ -221,7 +224,7 @@ class DeadLetterWorld {
         if (confirm.has_error()) {
           listener.on_refused(confirm.batch_id(), confirm.error().text());
         } else if (confirm.refusals_size() > 0) {
-          listener.on_full(confirm.batch_id());
+          listener.on_full(confirm);
         } else {
           listener.on_stored(confirm.batch_id());
         }
