@@ -84,6 +84,7 @@ def test_a_router_needs_a_catalog_but_not_every_node(make_cluster):
     cluster.start("n2")
     wait_until_ready(cluster, "r1")
     wait_for(cluster, "segue_node_catalog_current", 2)
+    wait_for(cluster, "segue_router_node_up", 1, node="n2")
     cluster.stop("n1", signal.SIGKILL)
     assert wait_for(cluster, "segue_router_node_up", 0, node="n1")("segue_ready") == 2
     wait_for(cluster, "segue_node_catalog_current", 0)

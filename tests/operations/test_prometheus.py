@@ -57,6 +57,10 @@ def busy_cluster(tmp_path_factory):
         cluster.start_all()
         cluster.segue("queue", "declare", AWKWARD_NAME)
         publish(cluster, AWKWARD_NAME, 25)
+        # A queue has a series for each kind of discard that has occurred.
+        cluster.segue("queue", "declare", "lossy", "-a", "x-message-ttl=0", "-a", "x-dead-letter-exchange=missing")
+        publish(cluster, "lossy", 1)
+        wait_for(cluster, "segue_queue_discarded_messages_total", 1, queue="lossy")
         yield cluster
     finally:
         cluster.close()
@@ -75,10 +79,6 @@ def test_promtool_accepts_the_metrics(cluster):
 
 
 def test_the_reference_lists_exactly_the_exported_metrics(cluster):
-    # A queue has a series for each kind of discard that has occurred.
-    cluster.segue("queue", "declare", "lossy", "-a", "x-message-ttl=0", "-a", "x-dead-letter-exchange=missing")
-    publish(cluster, "lossy", 1)
-    wait_for(cluster, "segue_queue_discarded_messages_total", 1, queue="lossy")
     scrape = Scrape(cluster, "r1", "n1", "n2")
     page = (SOURCE / "docs/reference/metrics.md").read_text()
     rows = re.findall(r"^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|", page, re.M)
@@ -91,7 +91,7 @@ def test_the_reference_lists_exactly_the_exported_metrics(cluster):
 def test_prometheus_reads_the_values(prometheus):
     label = json.dumps(AWKWARD_NAME)
     assert prometheus.query(f"segue_queue_ready_messages{{queue={label}}}") == [25]
-    assert prometheus.query("sum(segue_router_confirmed_messages_total)") == [25]
+    assert prometheus.query("sum(segue_router_confirmed_messages_total)") == [26]
 
 
 def test_every_dashboard_query_returns_data(prometheus):
