@@ -179,8 +179,9 @@ TEST_F(Publishing, FailsOverWhenARouterStaysDown) {
   Connection connection = open();
   auto outcome = connection.publisher().publish_confirmed(Message::to_queue("q", "x"));
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 1; }));
+  // The client reconnects within a millisecond, so the router must ignore it before it closes.
+  one_.edit([](auto& behaviour) { behaviour.answer_hello = false; });
   one_.close(320, "going down");
-  one_.edit([](auto& behaviour) { behaviour.up = false; });
   EXPECT_TRUE(await(outcome));
   EXPECT_EQ(seqs(two_.published()), numbers(1, 1));
 }
