@@ -345,7 +345,6 @@ v1::PeerHello Node::hello() const {
   hello.set_shard_count(environment_.config.shards);
   hello.set_kind(v1::PEER_KIND_NODE);
   hello.set_id(self_.id);
-  hello.set_knows_members(true);
   hello.set_incarnation(incarnation_);
   return hello;
 }

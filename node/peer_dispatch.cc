@@ -75,7 +75,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       }
       return {};
     case v1::PeerFrame::kCatalogFollow:
-      return on_follow(peer, frame.catalog_follow());
+      on_follow(peer, frame.catalog_follow());
+      return {};
     case v1::PeerFrame::kCatalogApplied:
       parts_.catalog.feed().on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
       return {};
@@ -136,7 +137,7 @@ void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request
   parts_.output.queue_reply(peer, std::move(reply), {});
 }
 
-Status PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
+void PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
   const CatalogPosition after{follow.history(), CatalogIndex(follow.after_index()), follow.epoch()};
   // The leader sends only durable catalog entries. If another node has a newer catalog, the leader
   // must therefore have lost data. Skip this check for routers, because a router may remember
@@ -145,10 +146,6 @@ Status PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
   const PeerIdentity* const node = find_node(peer);
   CatalogLeadership* const leadership = catalog.leadership();
   if (leadership != nullptr && node != nullptr && !follow.was_removed()) {
-    if (!node->knows_members && !leadership->leader().proposed_state().members().empty()) {
-      return Status(Code::kNotAllowed,
-                    fmt::format("node {} is too old to store this catalog; upgrade it", node->id));
-    }
     // A node that is no member may have the data of another cluster, which proves nothing.
     StaleLeaderDetector& detector = leadership->stale_detector();
     // The leader of a replicated catalog is never stale.
@@ -161,7 +158,6 @@ Status PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
       leadership->leader().node_joined(node->id);
   }
   catalog.feed().follow(peer, after);
-  return {};
 }
 
 const PeerIdentity* PeerDispatch::find_node(PeerId peer) const {

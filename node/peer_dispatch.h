@@ -39,7 +39,7 @@ class PeerDispatch final : public PeerHandler {
   const PeerIdentity* find_node(PeerId peer) const;
   /// Returns an error if the leader cannot accept `operation` from `peer`.
   Status check_request(PeerId peer, const v1::CatalogOperation& operation);
-  Status on_follow(PeerId peer, const v1::CatalogFollow& follow);
+  void on_follow(PeerId peer, const v1::CatalogFollow& follow);
 
   Parts parts_;
 };

@@ -20,10 +20,8 @@ NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& 
   options.hello.set_kind(v1::PEER_KIND_ROUTER);
   options.hello.set_id(self.id);
   options.hello.set_endpoint(self.endpoint);
-  options.hello.set_knows_members(true);
   const MemoryShares shares{self.memory_limit};
   options.hello.set_total_delivery_bytes(shares.delivery_bytes());
-  options.hello.set_delivery_bytes(shares.delivery_bytes() / config.nodes.size());
   options.hello.set_incarnation(incarnation);
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;

@@ -30,7 +30,7 @@ std::vector<v1::CatalogChange> MemberKeeper::first_members(const Options& option
 void MemberKeeper::on_tick(TimePoint now) {
   const CatalogState& state = leader_.proposed_state();
   if (state.members().empty()) {
-    if (all_peers_upgraded()) leader_.record(first_members(options_));
+    if (all_nodes_follow()) leader_.record(first_members(options_));
     return;
   }
   const std::vector<v1::NodeMember> followers = caught_up_members();
@@ -43,12 +43,10 @@ void MemberKeeper::on_tick(TimePoint now) {
     hand_over(followers);
 }
 
-// An older version would skip the member records, and still lack them after its upgrade.
-bool MemberKeeper::all_peers_upgraded() const {
+bool MemberKeeper::all_nodes_follow() const {
   EndpointMap missing = options_.nodes;
   missing.erase(options_.catalog_leader);
   for (const auto& [id, peer] : peers_) {
-    if (!peer.knows_members) return false;
     if (peer.kind == v1::PEER_KIND_NODE && feed_.has_applied(id, {})) missing.erase(peer.id);
   }
   return missing.empty();

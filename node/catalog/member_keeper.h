@@ -40,7 +40,8 @@ class MemberKeeper {
   void on_tick(TimePoint now);
 
  private:
-  bool all_peers_upgraded() const;
+  /// Returns true if every other configured node follows this catalog.
+  bool all_nodes_follow() const;
   /// Returns the members that have applied the catalog as of the previous tick.
   std::vector<v1::NodeMember> caught_up_members() const;
   void update_routers(TimePoint now);

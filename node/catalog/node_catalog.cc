@@ -287,9 +287,7 @@ void NodeCatalog::limit_deliveries(PeerId peer, const PeerIdentity& identity) {
   if (identity.kind != v1::PEER_KIND_ROUTER) return;
   const std::size_t nodes = std::max<std::size_t>(1, members_.size());
   const std::uint64_t allowed = options_.router_delivery_bytes / nodes;
-  const std::uint64_t offered = identity.total_delivery_bytes > 0
-                                    ? identity.total_delivery_bytes / nodes
-                                    : identity.delivery_bytes;
+  const std::uint64_t offered = identity.total_delivery_bytes / nodes;
   parts_.memory.limit_deliveries(peer, offered > 0 ? std::min(offered, allowed) : allowed);
 }
 

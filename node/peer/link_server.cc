@@ -213,12 +213,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
         transmit(*peers_.at(id), out, bodies);
       });
   Peer& peer = *created;
-  peer.identity = {hello.kind(),
-                   hello.id(),
-                   hello.incarnation(),
-                   hello.delivery_bytes(),
-                   hello.total_delivery_bytes(),
-                   hello.knows_members(),
+  peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.total_delivery_bytes(),
                    hello.endpoint()};
   peer.state_sent_at = now_;
   peer.identity.link_id = options_.incarnation + id.value;

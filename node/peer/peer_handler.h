@@ -18,9 +18,7 @@ struct PeerIdentity {
   std::string id;
   std::uint64_t incarnation = 0;
   // The remaining fields are described in PeerHello.
-  std::uint64_t delivery_bytes = 0;
   std::uint64_t total_delivery_bytes = 0;
-  bool knows_members = false;
   std::string endpoint = {};
   std::uint64_t link_id = 0;  // see PeerHelloOk
   /// Set for on_peer_lost(), unless the peer has closed the link. Until this time, the peer may

@@ -17,10 +17,9 @@ class MemberKeeperTest : public testing::Test {
     tick();
   }
 
-  void connect(std::uint64_t peer, const std::string& id, bool upgraded = true) {
+  void connect(std::uint64_t peer, const std::string& id) {
     peers_[PeerId(peer)] = {.kind = id[0] == 'r' ? v1::PEER_KIND_ROUTER : v1::PEER_KIND_NODE,
-                            .id = id,
-                            .knows_members = upgraded};
+                            .id = id};
     feed_.follow(PeerId(peer), state_.position());
   }
   void tick(Duration elapsed = {}) {
@@ -68,16 +67,11 @@ class MemberKeeperTest : public testing::Test {
                        peers_};
 };
 
-TEST_F(MemberKeeperTest, RecordsMembersOnceEveryProcessIsUpgraded) {
+TEST_F(MemberKeeperTest, RecordsMembersOnceEveryNodeIsConnected) {
   connect(2, "n2");
   tick();
-  connect(3, "n3", false);
-  tick();
-  connect(3, "n3");
-  connect(4, "r1", false);
-  tick();
   EXPECT_TRUE(state_.members().empty());
-  connect(4, "r1");
+  connect(3, "n3");
   tick();
   EXPECT_EQ(member_nodes(state_, {{"n2", "moved"}, {"n9", "seed"}}),
             (EndpointMap{{"n1", "a"}, {"n2", "moved"}, {"n3", "c"}}));
