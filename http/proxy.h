@@ -33,7 +33,8 @@ struct ProxyHeader {
 
   /// The header's size, or 0 if the connection does not start with a header.
   std::size_t bytes = 0;
-  /// Empty for a health check, and for a client without an IP address.
+  /// The address of the client behind the proxy. Empty if the proxy sent none, as it does for its
+  /// own health checks and for clients that do not use IP.
   std::optional<IpAddress> client = {};
 };
 

@@ -174,9 +174,10 @@ class CatalogState {
   void add_predeclared(const std::string& vhost);
   void add_exchange(const v1::ExchangeDefinition& definition);
   void remove_exchange(const Key& key);
-  /// These add or subtract an object's memory, and return the objects of its virtual host.
+  /// Adds the object's size to the memory totals. Returns the entry of its virtual host.
   template <typename Definition>
   VhostObjects& charge(const Definition& object);
+  /// Subtracts the object's size from the memory totals. Returns the entry of its virtual host.
   template <typename Definition>
   VhostObjects& refund(const Definition& object);
   void add_queue(const v1::QueueDefinition& definition);

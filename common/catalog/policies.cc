@@ -7,7 +7,8 @@
 namespace segue {
 namespace {
 
-// The pattern steps times name bytes between two chances to pause. They take at most about 2 ms.
+// Matching can pause after this much work, which takes at most about 2 ms. The work of one match is
+// the pattern's number of steps times the name's length, plus any backtracking.
 constexpr std::size_t kWorkBetweenPauses = 100'000;
 
 /// Returns true if RabbitMQ's queues of this type accept a policy that has `key`.

@@ -32,7 +32,7 @@ std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValu
 Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknown = false);
 /// Validates a queue's name and arguments. With `lenient`, validates only the standard arguments.
 Status check_queue(const v1::QueueDefinition& queue, bool lenient = false);
-/// These return the arguments that are known and valid, and can therefore have an effect.
+/// Returns the object's arguments without the unknown and invalid ones, which have no effect.
 Arguments effective_arguments(const v1::ExchangeDefinition& exchange);
 Arguments effective_arguments(const v1::QueueDefinition& queue);
 /// Returns the arguments that a declare must add to get the same queue again, because they differ

@@ -65,7 +65,8 @@ Status check_memory_share(const CatalogState& state, const v1::CatalogOperation&
                           const std::string& vhost, std::uint64_t added) {
   const std::uint64_t held = state.objects_in(vhost).memory_bytes + added;
   const std::uint64_t total = state.memory_bytes() + added;
-  // Small virtual hosts can always grow. Together they add at most a seventh to the catalog.
+  // A small virtual host may grow even when memory is short, so that large ones cannot lock it out.
+  // All small ones together hold less than 1 / kSmallVhostDivisor of the catalog.
   if (held * kSmallVhostDivisor * state.vhost_count() < total) return {};
   if (!operation.memory_shortage().empty()) {
     return Status(Code::kResourceError, operation.memory_shortage());

@@ -121,7 +121,8 @@ class CatalogLeader final : public LogFollower {
     v1::CatalogOperation operation;
     Reply reply;
   };
-  /// The changes of a validated operation that are not applied yet.
+  /// An operation that is applied over several loop iterations, such as the deletion of a queue
+  /// with many bindings. The first `applied` changes are done.
   struct Unfinished {
     std::vector<v1::CatalogChange> changes;
     std::size_t applied = 0;

@@ -48,8 +48,9 @@ class DeadLetterHolds {
   /// Ends the backoffs that have elapsed, and those of shards that have become available. Returns
   /// true if there are letters to retry.
   bool review(TimePoint now, const std::function<bool(ShardId)>& available);
-  /// Moves the cursor to the first letter that should be retried. Returns false if there is none.
-  /// Must not be called while the letter at the cursor is partly sent.
+  /// Moves the retry cursor to the first dead letter that should be retried. Returns false if there
+  /// is none. The cursor can move backwards, so first finish sending the current dead letter to all
+  /// its targets.
   bool prepare_retry(RoutingBudget& budget);
   std::uint64_t cursor() const { return cursor_; }
   /// Moves the cursor past letter `number`.

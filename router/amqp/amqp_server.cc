@@ -9,8 +9,8 @@ namespace segue::router::amqp {
 
 namespace {
 
-// Even input that consists of tiny header values takes only some tens of milliseconds for this
-// much.
+// The most client input that one loop iteration handles. In the worst case, which is many tiny
+// header values, parsing it takes some tens of milliseconds.
 constexpr std::uint64_t kInputBytesPerIteration = 1 << 20;
 
 }  // namespace

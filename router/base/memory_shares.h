@@ -22,7 +22,7 @@ struct MemoryShares {
   std::uint64_t fan_out_bytes() const { return limit / 4; }
   /// The memory for the rings of consistent-hash exchanges.
   std::uint64_t hash_ring_bytes() const { return limit / 8; }
-  /// The publishes of one AMQP transaction.
+  /// The memory for the messages that one AMQP transaction holds until its commit.
   std::uint64_t transaction_bytes() const { return limit / 4; }
   /// The memory for the management API's requests and responses.
   std::uint64_t api_bytes() const { return limit / 4; }

@@ -15,8 +15,9 @@ namespace segue::client {
 struct EffectiveSetting {
   std::string name;  // e.g. "x-message-ttl"
   Value value;
-  std::string
-      origin;  // where the value comes from: "argument", "policy NAME" or "operator policy NAME"
+  /// Where the value comes from, such as "argument", "default", "policy NAME" or
+  /// "operator policy NAME".
+  std::string origin;
 };
 
 /// The message flow through a queue or a node. The counters can restart at 0 when a node restarts
