@@ -157,7 +157,8 @@ class Exporter::State : public std::enable_shared_from_this<State> {
     if (collection.snapshot == nullptr) return report.text();
     report
         .gauge("segue_longest_loop_iteration_seconds",
-               "The most CPU time that one iteration of the event loop took in the last minute.")
+               "The most CPU time that one iteration of the event loop took in the last one "
+               "to two minutes.")
         .add(std::chrono::duration<double>(collection.longest_iteration).count());
     collection.snapshot->write(report);
     return report.text();
