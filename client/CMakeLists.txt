@@ -1,3 +1,6 @@
+# Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
+set(layers wire link)
+
 segue_library(segue_client LIBRARIES $<BUILD_INTERFACE:segue_common>)
 # Applications link segue_common but do not see its internal headers.
 target_link_libraries(segue_client PRIVATE segue_common)

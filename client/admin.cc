@@ -8,7 +8,7 @@
 
 #include "client/admin_calls.h"
 #include "client/connection_core.h"
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/base/utf8.h"
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"

@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "client/client_keys.h"
 #include "client/connection_core.h"
-#include "client/router_link.h"
+#include "client/link/client_keys.h"
+#include "client/link/router_link.h"
 #include "common/process/descriptor_limit.h"
 
 namespace segue::client {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/text/number_format.h"
 
 namespace segue::client {

@@ -12,12 +12,12 @@
 #include <thread>
 
 #include "client/consumer_set.h"
-#include "client/io_mailbox.h"
+#include "client/link/io_mailbox.h"
+#include "client/link/reconnect_policy.h"
+#include "client/link/request_table.h"
+#include "client/link/router_transport.h"
 #include "client/publish_sender.h"
 #include "client/publish_window.h"
-#include "client/reconnect_policy.h"
-#include "client/request_table.h"
-#include "client/router_transport.h"
 #include "client/session.h"
 #include "common/base/random.h"
 #include "segue/connection.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "client/delivered_frame.h"
-#include "client/io_mailbox.h"
+#include "client/link/io_mailbox.h"
 #include "client/settle_collector.h"
 #include "common/base/clock.h"
 #include "segue/consumer.h"

@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 
 namespace segue::client {
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "client/consumer_core.h"
-#include "client/link_writer.h"
-#include "client/request_table.h"
+#include "client/link/link_writer.h"
+#include "client/link/request_table.h"
 
 namespace segue::client {
 

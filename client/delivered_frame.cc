@@ -6,7 +6,7 @@
 #include <limits>
 
 #include "client/consumer_core.h"
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/text/number_format.h"
 
 namespace segue::client {

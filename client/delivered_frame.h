@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "client/frame_reader.h"
+#include "client/wire/frame_reader.h"
 #include "common/protocol/message_batch.h"
 #include "segue/delivery.h"
 #include "segue/message.h"

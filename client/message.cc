@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "client/header_writer.h"
+#include "client/wire/header_writer.h"
 
 namespace segue::client {
 

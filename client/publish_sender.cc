@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "client/convert.h"
-#include "client/frame_writer.h"
+#include "client/wire/convert.h"
+#include "client/wire/frame_writer.h"
 #include "common/base/check.h"
 
 namespace segue::client {

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "client/link_writer.h"
+#include "client/link/link_writer.h"
 #include "client/publish_window.h"
 #include "common/base/clock.h"
 

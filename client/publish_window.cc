@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "client/header_writer.h"
+#include "client/wire/header_writer.h"
 #include "common/text/number_format.h"
 
 namespace segue::client {

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "client/publish_batch.h"
+#include "client/wire/publish_batch.h"
 #include "segue/options.h"
 #include "segue/publisher.h"
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "client/connection_core.h"
-#include "client/header_writer.h"
+#include "client/wire/header_writer.h"
 
 namespace segue::client {
 

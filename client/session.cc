@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "client/convert.h"
-#include "client/frame_reader.h"
+#include "client/wire/convert.h"
+#include "client/wire/frame_reader.h"
 
 namespace segue::client {
 

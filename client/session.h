@@ -7,9 +7,9 @@
 #include <string_view>
 
 #include "client/consumer_set.h"
-#include "client/link_writer.h"
+#include "client/link/link_writer.h"
+#include "client/link/request_table.h"
 #include "client/publish_sender.h"
-#include "client/request_table.h"
 #include "segue/options.h"
 
 namespace segue::client {

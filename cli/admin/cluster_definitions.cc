@@ -3,7 +3,7 @@
 #include <set>
 #include <utility>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue::cli {

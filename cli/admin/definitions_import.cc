@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "cli/terminal/table_output.h"
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/base/random.h"
 #include "common/rules/catalog_rules.h"
 #include "common/rules/queue_arguments.h"

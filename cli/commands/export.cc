@@ -16,7 +16,7 @@
 #include "cli/messages/message_filter.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "client/header_writer.h"
+#include "client/wire/header_writer.h"
 #include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/protocol/export_stream.h"

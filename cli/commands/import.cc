@@ -11,7 +11,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/input_file.h"
 #include "cli/terminal/table_output.h"
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/protocol/export_stream.h"
 
 namespace segue::cli {

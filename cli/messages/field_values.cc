@@ -5,7 +5,7 @@
 #include <charconv>
 #include <utility>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/protocol/field_json.h"
 #include "common/protocol/message_ids.h"
 

@@ -7,8 +7,8 @@
 
 #include "cli/messages/drained.h"
 #include "cli/terminal/table_output.h"
-#include "client/convert.h"
-#include "client/header_writer.h"
+#include "client/wire/convert.h"
+#include "client/wire/header_writer.h"
 
 namespace segue::cli {
 

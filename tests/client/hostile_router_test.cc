@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <random>
 
-#include "client/frame_reader.h"
+#include "client/wire/frame_reader.h"
 #include "tests/client/client_fixture.h"
 
 namespace segue::client {

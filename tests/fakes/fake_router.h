@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/router_transport.h"
+#include "client/link/router_transport.h"
 #include "common/net/zmq_socket.h"
 #include "common/protocol/message_batch.h"
 #include "segue/v1/client.pb.h"

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "client/buffer_pool.h"
+#include "client/wire/buffer_pool.h"
 #include "common/base/bytes.h"
 #include "segue/publisher.h"
 

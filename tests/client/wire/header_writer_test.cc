@@ -1,10 +1,10 @@
-#include "client/header_writer.h"
+#include "client/wire/header_writer.h"
 
 #include <gtest/gtest.h>
 
 #include <limits>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 
 namespace segue::client {
 namespace {

@@ -1,4 +1,4 @@
-#include "client/publish_batch.h"
+#include "client/wire/publish_batch.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -6,7 +6,7 @@
 
 #include <set>
 
-#include "client/frame_writer.h"
+#include "client/wire/frame_writer.h"
 #include "common/protocol/message_batch.h"
 #include "segue/v1/client.pb.h"
 

@@ -2,8 +2,8 @@
 
 #include <cstdint>
 
-#include "client/publish_batch.h"
-#include "client/router_transport.h"
+#include "client/link/router_transport.h"
+#include "client/wire/publish_batch.h"
 #include "common/net/link.h"
 #include "segue/v1/client.pb.h"
 

@@ -1,4 +1,4 @@
-#include "client/client_keys.h"
+#include "client/link/client_keys.h"
 
 #include "common/process/key_file.h"
 

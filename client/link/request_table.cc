@@ -1,4 +1,4 @@
-#include "client/request_table.h"
+#include "client/link/request_table.h"
 
 #include <fmt/core.h>
 
@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 
 namespace segue::client {
 

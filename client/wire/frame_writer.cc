@@ -1,4 +1,4 @@
-#include "client/frame_writer.h"
+#include "client/wire/frame_writer.h"
 
 #include <span>
 

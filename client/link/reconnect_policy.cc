@@ -1,4 +1,4 @@
-#include "client/reconnect_policy.h"
+#include "client/link/reconnect_policy.h"
 
 #include <algorithm>
 

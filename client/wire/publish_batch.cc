@@ -1,4 +1,4 @@
-#include "client/publish_batch.h"
+#include "client/wire/publish_batch.h"
 
 #include <algorithm>
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "client/publish_batch.h"
+#include "client/wire/publish_batch.h"
 
 namespace segue::client {
 

@@ -1,6 +1,6 @@
-#include "client/link_writer.h"
+#include "client/link/link_writer.h"
 
-#include "client/frame_writer.h"
+#include "client/wire/frame_writer.h"
 
 namespace segue::client {
 

@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "client/client_keys.h"
-#include "client/router_transport.h"
+#include "client/link/client_keys.h"
+#include "client/link/router_transport.h"
 #include "common/net/outgoing_connection.h"
 
 namespace segue::client {

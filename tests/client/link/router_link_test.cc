@@ -1,4 +1,4 @@
-#include "client/router_link.h"
+#include "client/link/router_link.h"
 
 #include <gtest/gtest.h>
 

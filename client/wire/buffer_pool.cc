@@ -1,4 +1,4 @@
-#include "client/buffer_pool.h"
+#include "client/wire/buffer_pool.h"
 
 #include <utility>
 

@@ -1,10 +1,10 @@
-#include "client/header_writer.h"
+#include "client/wire/header_writer.h"
 
 #include <fmt/core.h>
 
 #include <bit>
 
-#include "client/convert.h"
+#include "client/wire/convert.h"
 #include "common/base/utf8.h"
 #include "common/protocol/wire_write.h"
 

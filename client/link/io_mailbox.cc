@@ -1,4 +1,4 @@
-#include "client/io_mailbox.h"
+#include "client/link/io_mailbox.h"
 
 #include <utility>
 

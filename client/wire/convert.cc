@@ -1,4 +1,4 @@
-#include "client/convert.h"
+#include "client/wire/convert.h"
 
 #include <fmt/core.h>
 

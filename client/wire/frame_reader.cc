@@ -1,4 +1,4 @@
-#include "client/frame_reader.h"
+#include "client/wire/frame_reader.h"
 
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/wire_format_lite.h>

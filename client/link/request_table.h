@@ -7,7 +7,7 @@
 #include <set>
 #include <utility>
 
-#include "client/link_writer.h"
+#include "client/link/link_writer.h"
 #include "common/base/bytes.h"
 #include "common/base/clock.h"
 #include "segue/result.h"
