@@ -1,5 +1,6 @@
 #include "common/protocol/redrive.h"
 
+#include <algorithm>
 #include <iterator>
 
 namespace segue {
@@ -92,6 +93,22 @@ void strip_deaths(HeaderMap& headers) {
 }
 
 }  // namespace
+
+std::vector<Rejections> rejections_of(const v1::MessageHeader& header) {
+  std::vector<Rejections> found;
+  if (header.republished() || header.properties().headers().empty()) return found;
+  for (const v1::FieldValue& entry : array_in(header.properties().headers(), "x-death")) {
+    const HeaderMap& death = entry.table_value().fields();
+    const std::string* queue = text_in(death, "queue");
+    const std::string* reason = text_in(death, "reason");
+    const auto count = death.find("count");
+    if (queue == nullptr || reason == nullptr || *reason != "rejected" || count == death.end()) {
+      continue;
+    }
+    found.push_back({*queue, std::clamp<std::int64_t>(count->second.int_value(), 0, UINT32_MAX)});
+  }
+  return found;
+}
 
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan,
                                           const v1::MessageHeader& header) {

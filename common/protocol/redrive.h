@@ -1,7 +1,10 @@
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "segue/v1/types.pb.h"
 
@@ -28,5 +31,14 @@ struct RedrivePlan {
 /// nullopt if that queue is unknown. Unless `keep_headers` is set, such a message's original route
 /// is saved in x-original-exchange and x-original-routing-key.
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan, const v1::MessageHeader& header);
+
+/// How often the consumers of one queue have rejected a message.
+struct Rejections {
+  std::string_view queue;
+  std::int64_t count;
+};
+
+/// Returns the rejections since the message was last published. The result refers to `header`.
+std::vector<Rejections> rejections_of(const v1::MessageHeader& header);
 
 }  // namespace segue

@@ -148,7 +148,8 @@ bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
 void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
   const Tags& tags = work.tags[work.next];
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
-    subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.paused);
+    subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms),
+                           /*requested=*/!tags.unseen, work.paused);
   }
   // A release requeues messages without raising their delivery counts. It needs no log record,
   // because a restart requeues unsettled messages anyway.

@@ -463,7 +463,7 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
       std::vector<Unacked::Run> runs;
       all->messages += take(consumer, all->numbers[all->next], budget, runs);
       if (all->numbers[all->next].first <= last_counted) {
-        requeue(runs, 0, all->queues);
+        requeue(runs, 0, /*requested=*/false, all->queues);
       } else {
         release(runs, all->queues);
       }
@@ -494,12 +494,12 @@ Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
 }
 
 void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
-                            PausedQueues& queues) {
+                            bool requested, PausedQueues& queues) {
   for (const Unacked::Run& run : runs) {
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
     lane->queue.end_unacked(run.count);
-    shards_.of(*lane).settler.requeue(*lane, run.sequences(), backoff_ms);
+    shards_.of(*lane).settler.requeue(*lane, run.sequences(), backoff_ms, requested);
   }
 }
 

@@ -110,8 +110,8 @@ class Subscriptions {
   /// overtaking those being requeued.
   using PausedQueues = std::set<QueueId>;
   /// Requeues the deliveries obtained from take(). Pauses the affected queues and records them in
-  /// `queues`, which the caller must pass to end_requeue().
-  void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
+  /// `queues`, which the caller must pass to end_requeue(). For `requested`, see ShardSettler.
+  void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms, bool requested,
                PausedQueues& queues);
   /// Acts like requeue(), but does not increment the delivery counts. The messages are flagged as
   /// redelivered unless `unseen` is set.

@@ -14,6 +14,12 @@ bool priorities_compete(const HostedQueue& hosted) {
          hosted.lanes.front()->queue.ready() > 0;
 }
 
+/// Returns true if `lane` has requeued messages that need not wait for their priority's turn.
+/// Without a delivery limit they must wait, or one message could block the other priority forever.
+bool skips_turns(const Lane& lane) {
+  return lane.queue.has_requeued() && !lane.queue_settings().requeues_at_back;
+}
+
 /// Returns when the next undelivered message arrived, or 0 if that is unknown.
 std::int64_t next_arrival_ms(const Queue& queue) {
   return queue.window().arrival_ms(queue.cursor()).value_or(0);
@@ -53,16 +59,18 @@ HostedQueue::Turn HostedQueue::next_priority_turn() {
   }
   Lane& high = *lanes.front();
   // As in RabbitMQ, requeued messages come first, and a normal message overtakes no older one.
-  if (high.queue.has_requeued()) return {high};
-  if (queue.has_requeued()) return {*this};
+  if (skips_turns(high)) return {high};
+  if (skips_turns(*this)) return {*this};
   if (round_position < kHighDeliveriesPerNormal) {
     return {high, kHighDeliveriesPerNormal - round_position};
   }
-  return next_arrival_ms(high.queue) < next_arrival_ms(queue) ? Turn{high, 1} : Turn{*this, 1};
+  const bool older =
+      high.queue.undelivered() > 0 && next_arrival_ms(high.queue) < next_arrival_ms(queue);
+  return {older ? high : *this, 1};
 }
 
 void HostedQueue::count_turn(const Lane& lane, std::uint32_t count) {
-  if (!settings.quorum_priorities || lane.queue.has_requeued()) return;
+  if (!settings.quorum_priorities || skips_turns(lane)) return;
   round_position = (round_position + count) % (kHighDeliveriesPerNormal + 1);
 }
 

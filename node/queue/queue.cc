@@ -64,8 +64,10 @@ void Queue::track_ready_bytes(const storage::MessageStore* disk) {
   sizes_ = disk;
   ready_bytes_ = 0;
   if (disk == nullptr) return;
-  for (const auto& [first, last] : sets_->requeued.ranges()) {
-    ready_bytes_ += window_.body_bytes(id_, {first, last}, *disk);
+  for (const RangeSet* requeued : {&sets_->requeued, &sets_->back.messages()}) {
+    for (const auto& [first, last] : requeued->ranges()) {
+      ready_bytes_ += window_.body_bytes(id_, {first, last}, *disk);
+    }
   }
   if (cursor_ >= window_.end()) return;
   ready_bytes_ += window_.body_bytes(id_, {cursor_.value, window_.end().value - 1}, *disk);
@@ -79,8 +81,10 @@ void Queue::track_ready_bytes(const storage::MessageStore* disk) {
 
 std::optional<Sequence> Queue::oldest_ready(const storage::MessageStore& disk) const {
   if (ready_ == 0) return {};
-  const std::optional<NumberRange> head =
+  std::optional<NumberRange> head =
       sets_->requeued.empty() ? undelivered_head(disk) : sets_->requeued.front();
+  const RangeSet& back = sets_->back.messages();
+  if (!back.empty() && (!head || back.front().first < head->first)) head = back.front();
   if (!head) return {};
   return Sequence{head->first};
 }
@@ -205,6 +209,7 @@ void Queue::hand_over(v1::LaneHandover& saved) {
   saved.set_id(id_.value);
   saved.set_cursor(cursor_.value);
   saved.set_unacked(unacked_);
+  restore_positions({1, cursor_.value});
   for (const auto& [first, last] : sets_->requeued.ranges()) {
     v1::Range& range = *saved.add_requeued();
     range.set_first(first);
@@ -270,8 +275,28 @@ void Queue::start_empty() {
 // ---- Delivering
 
 Queue::Next Queue::next(std::uint32_t max_count, std::int64_t now_ms) {
-  if (by_sequence_ || sets_->requeued.empty()) return next_undelivered(max_count, now_ms);
-  return next_requeued(sets_->requeued.front(), max_count, now_ms);
+  if (by_sequence_ || requeued_count() == 0) return next_undelivered(max_count, now_ms);
+  if (has_requeued()) return next_requeued(sets_->requeued.front(), max_count, now_ms);
+  Next next = next_undelivered(max_count, now_ms);
+  const std::uint64_t position = sets_->back.position();
+  if (next.wait == Wait::kEmpty || cursor_.value >= position) {
+    return next_requeued(advance_back(), max_count, now_ms);
+  }
+  next.run.count =
+      static_cast<std::uint32_t>(std::min<std::uint64_t>(next.run.count, position - cursor_.value));
+  return next;
+}
+
+NumberRange Queue::advance_back() {
+  const NumberRange range = sets_.edit().back.pop();
+  sets_.edit().requeued.add(range);
+  return range;
+}
+
+void Queue::restore_positions(NumberRange range) {
+  if (sets_->back.empty()) return;
+  Sets& sets = sets_.edit();
+  while (const auto part = sets.back.extract(range)) sets.requeued.add(*part);
 }
 
 Queue::Next Queue::next_at(Sequence sequence, std::uint32_t max_count, std::int64_t now_ms) {
@@ -306,7 +331,7 @@ Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms
     cursor_ = std::max(cursor_, through.next());
     window_.reset_read_ahead();
     if (window_.has_gap()) return {Wait::kDisk, {}};
-    on_lost(ready_ - std::min(sets_->requeued.count(), ready_));
+    on_lost(undelivered());
     return {};
   }
   // Skip settled messages now, even if nothing can be delivered yet. The delivery limit,
@@ -407,6 +432,11 @@ void Queue::make_ready(NumberRange range) {
   on_requeued(range);
 }
 
+void Queue::make_ready_at_back(NumberRange range) {
+  sets_.edit().back.push(range, window_.end().value);
+  on_requeued(range);
+}
+
 void Queue::on_requeued(NumberRange range) {
   set_ready(ready_ + range.count());
   if (sizes_ != nullptr) ready_bytes_ += window_.body_bytes(id_, range, *sizes_);
@@ -443,6 +473,7 @@ std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& bu
 Queue::ReadyRanges Queue::take_all_ready() {
   ReadyRanges taken;
   taken.count = ready_;
+  restore_positions({1, cursor_.value});
   if (sets_.allocated()) taken.ranges = std::exchange(sets_.edit().requeued, {});
   if (ready_ > 0 && cursor_ < window_.end()) {
     taken.ranges.add({cursor_.value, window_.end().value - 1});
@@ -481,10 +512,19 @@ void Queue::skip_to(Sequence sequence) {
   }
 }
 
+std::optional<NumberRange> Queue::find_head(const storage::MessageStore& disk) {
+  if (has_requeued()) return sets_->requeued.front();
+  std::optional<NumberRange> head = undelivered_head(disk);
+  if (sets_->back.empty()) return head;
+  if (!head || head->first >= sets_->back.position()) return advance_back();
+  head->last = std::min(head->last, sets_->back.position() - 1);
+  return head;
+}
+
 std::optional<NumberRange> Queue::seek_head(const storage::MessageStore& disk) {
   if (ready_ == 0) return {};
-  if (!sets_->requeued.empty()) return sets_->requeued.front();
-  const std::optional<NumberRange> head = undelivered_head(disk);
+  const std::optional<NumberRange> head = find_head(disk);
+  if (has_requeued()) return head;
   // If every expiry discarded the read in progress, a consumer would never get a message.
   if (head && !window_.loading()) skip_to(Sequence{head->first});
   return head;
@@ -493,8 +533,7 @@ std::optional<NumberRange> Queue::seek_head(const storage::MessageStore& disk) {
 std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
                                             const storage::MessageStore& disk) {
   if (ready_ == 0 || max_count == 0) return {};
-  const bool requeued = !sets_->requeued.empty();
-  std::optional<NumberRange> head = requeued ? sets_->requeued.front() : undelivered_head(disk);
+  std::optional<NumberRange> head = find_head(disk);
   if (!head) return {};
   head->last = std::min(head->last, head->first + std::min(max_count, ready_) - 1);
   std::uint64_t bytes = window_.body_bytes(id_, *head, disk);
@@ -512,7 +551,7 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
       }
     }
   }
-  if (requeued) {
+  if (has_requeued()) {
     sets_.edit().requeued.remove(*head);
   } else {
     window_.consume_read_ahead(bytes);
@@ -537,6 +576,7 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
     count += last - first + 1;
   };
   for (const NumberRange& range : found) {
+    restore_positions(range);
     // Before the delivery position (`cursor_`), only requeued messages are ready.
     NumberRange ready;
     std::uint64_t at = range.first;

@@ -14,6 +14,7 @@
 #include "node/messages/expiry_state.h"
 #include "node/messages/lazy.h"
 #include "node/messages/message_window.h"
+#include "node/messages/requeue_line.h"
 #include "node/messages/retry_schedule.h"
 #include "node/queue/proposal_state.h"
 #include "node/queue/queue_stats.h"
@@ -30,9 +31,9 @@ enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 /// sub-queue for one priority, or for delayed messages; HostedQueue is the queue that clients see.
 ///
 /// The cursor separates messages that were handed out from those that were not. A message before
-/// the cursor is ready only if it was requeued, and is then delivered first. A message at or after
-/// the cursor is ready unless it is unavailable: dead-lettered, in retry backoff, or waiting for
-/// its removal to commit.
+/// the cursor is ready only if it was requeued, and is then delivered first, unless it was
+/// requeued at the back. A message at or after the cursor is ready unless it is unavailable:
+/// dead-lettered, in retry backoff, or waiting for its removal to commit.
 ///
 /// Knows nothing about consumers, the log or clocks. Times are Unix milliseconds. An idle queue
 /// holds no heap memory. Reactor thread only.
@@ -68,6 +69,8 @@ class Queue {
   std::uint64_t ready() const { return ready_; }
   std::uint64_t unacked() const { return unacked_; }
   bool has_requeued() const { return !sets_->requeued.empty(); }
+  /// Returns the number of ready messages that were never handed out.
+  std::uint64_t undelivered() const { return ready_ - std::min(requeued_count(), ready_); }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
   /// Returns when the earliest retry backoff ends, or kNever.
   std::int64_t next_retry_ms() const { return sets_->backoff.next_ms(); }
@@ -160,6 +163,9 @@ class Queue {
   void end_unacked(std::uint64_t count);
   /// Requeues delivered messages. They keep their original positions in the queue.
   void make_ready(NumberRange range);
+  /// Requeues delivered messages behind all ready messages. After a restart or a shard move, they
+  /// have their original positions again.
+  void make_ready_at_back(NumberRange range);
   /// Postpones the redelivery of the messages in `range` until the time `until_ms`. Log replay
   /// passes 0 to cancel an earlier postponement.
   void schedule_retry(NumberRange range, std::int64_t until_ms);
@@ -222,6 +228,7 @@ class Queue {
   /// others are ready. These sets hold the exceptions.
   struct Sets {
     RangeSet requeued;  // requeued or skipped messages that are waiting for delivery
+    RequeueLine back;   // messages requeued at the back; they move to `requeued` in their turn
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     RangeSet dying;
     DeadLetters dead;
@@ -231,13 +238,22 @@ class Queue {
     Sequence wanted{0};
 
     bool empty() const {
-      return requeued.empty() && removing.empty() && dying.empty() && dead.empty() &&
-             backoff.empty();
+      return requeued.empty() && back.empty() && removing.empty() && dying.empty() &&
+             dead.empty() && backoff.empty();
     }
   };
 
   MessageWindow::Appended append(Sequence first, const MessageBatchPtr& batch,
                                  std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
+  std::uint64_t requeued_count() const {
+    return sets_->requeued.count() + sets_->back.messages().count();
+  }
+  /// Moves the first messages that were requeued at the back to the head of the queue.
+  NumberRange advance_back();
+  /// Returns the messages in `range` that were requeued at the back to their original positions.
+  void restore_positions(NumberRange range);
+  /// Returns the first range of ready messages in delivery order, including messages on disk.
+  std::optional<NumberRange> find_head(const storage::MessageStore& disk);
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   Next check_expiry(MessageRun run, std::int64_t now_ms) const;

@@ -50,6 +50,8 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
     settings.delivery_limit =
         static_cast<std::uint32_t>(std::min<std::int64_t>(*limit, UINT32_MAX));
   }
+  settings.requeues_at_back =
+      is_quorum(definition) && !settings.delivery_limit && !settings.message_groups;
   settings.ttl_ms = number_of(definition, kMessageTtl).value_or(kNoExpiration);
   if (const auto messages = number_of(definition, kMaxLength)) {
     settings.limits.messages = static_cast<std::uint64_t>(*messages);

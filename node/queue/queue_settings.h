@@ -55,6 +55,8 @@ struct QueueSettings {
   std::uint8_t max_priority = 0;         // 0 disables priorities
   /// True if the queue has a normal and a high priority, which share the deliveries.
   bool quorum_priorities = false;
+  /// True if a message that a consumer requeues waits behind the other ready messages.
+  bool requeues_at_back = false;
   Duration expires{};           // the queue is deleted if unused for this long; 0 means never
   Duration consumer_timeout{};  // a message is requeued if unacked for this long; 0 means never
   std::unique_ptr<const DeadLettering> dead_letters;  // null disables dead-lettering

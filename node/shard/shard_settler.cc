@@ -137,14 +137,16 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   context_.queues.note_memory(lane);
 }
 
-void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms) {
+void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
+                           bool requested) {
   // Queues with message groups use no retry backoff, because later messages of a group would
   // overtake the requeued ones.
   if (lane.groups) backoff_ms = 0;
   const auto& limit = lane.queue_settings().delivery_limit;
   const RetryBackoff& retry = lane.queue_settings().retry;
   const bool backs_off = backoff_ms == 0 && retry.any() && !lane.groups;
-  if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms);
+  const bool at_back = requested && lane.queue_settings().requeues_at_back;
+  if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms, at_back);
   const auto count_at = [&](std::uint64_t sequence) {
     return lane.queue.history().delivery_count(Sequence{sequence});
   };
@@ -156,13 +158,14 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
       lane.queue.stats().settled += end - at;
       remove(lane, {at, end - 1}, RemovalReason::kDeliveryLimit);
     } else {
-      requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(count) : backoff_ms);
+      requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(count) : backoff_ms, at_back);
     }
     at = end;
   }
 }
 
-void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms) {
+void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
+                                 bool at_back) {
   const bool logged = lane.logged();
   std::int64_t until_ms = 0;
   if (logged) {
@@ -175,7 +178,7 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
     lane.queue.schedule_retry(sequences, until_ms);
     context_.queues.note_backoff(lane);
   } else {
-    lane.queue.make_ready(sequences);
+    at_back ? lane.queue.make_ready_at_back(sequences) : lane.queue.make_ready(sequences);
     on_requeued(lane, {&sequences, 1});
   }
   if (!logged) return;

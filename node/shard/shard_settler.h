@@ -53,8 +53,9 @@ class ShardSettler {
 
   /// Requeues delivered messages and increments their delivery counts. Removes those over the
   /// delivery limit. The others become ready after `backoff_ms`. If `backoff_ms` is 0, the queue's
-  /// retry backoff applies.
-  void requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms = 0);
+  /// retry backoff applies. `requested` is true if the application asked for the requeue, and false
+  /// if it abandoned the messages, which then always keep their positions.
+  void requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool requested);
   /// Requeues delivered messages immediately. Does not increment their delivery counts or write a
   /// log record.
   void release(Lane& lane, NumberRange sequences);
@@ -87,7 +88,7 @@ class ShardSettler {
   };
 
   void dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason);
-  void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms);
+  void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool at_back);
   void on_requeued(Lane& lane, std::span<const NumberRange> ranges);
   void schedule_flush();
   template <typename Command>

@@ -178,11 +178,12 @@ void Consumers::write(Delivery& delivery, std::uint32_t count) {
   for (const std::uint32_t end = delivery.next + count; delivery.next < end; ++delivery.next) {
     const std::uint32_t message = delivery.next;
     const auto header = context_.services.deliveries.convert(
-        messages.header(message), consumer.reports_count ? delivery.delivery_count(message) : 0,
+        messages.header(message), context_.client.vhost,
+        consumer.reports_count ? std::optional(delivery.delivery_count(message)) : std::nullopt,
         output.max_property_bytes());
-    output.method(
-        channel_, MethodId::kBasicDeliver,
-        {consumer.tag, tag++, delivery.redelivered(message), header.exchange, header.routing_key});
+    output.method(channel_, MethodId::kBasicDeliver,
+                  {consumer.tag, tag++, header.counted || delivery.redelivered(message),
+                   header.exchange, header.routing_key});
     output.content(channel_, header.properties, messages.body(message));
   }
   context_.link.on_delivered(delivery.consumer, first + count - 1, {start, output.offset() - 1});

@@ -33,7 +33,7 @@ struct Services {
   const LoopTime& time;
   Logger& log;
   PublishConverter publishes{core};
-  DeliveryConverter deliveries{log};
+  DeliveryConverter deliveries{catalog, log};
 };
 
 /// The client's identity and capabilities, from the handshake.

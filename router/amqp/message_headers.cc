@@ -3,7 +3,9 @@
 #include <fmt/core.h>
 
 #include "common/base/utf8.h"
+#include "common/protocol/redrive.h"
 #include "common/protocol/reply_queue.h"
+#include "common/rules/queue_arguments.h"
 #include "router/amqp/errors.h"
 #include "router/amqp/fields.h"
 #include "router/amqp/properties.h"
@@ -72,17 +74,28 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
 }
 
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
-                                                        std::uint32_t delivery_count,
+                                                        std::string_view vhost,
+                                                        std::optional<std::uint32_t> delivery_count,
                                                         std::size_t max_bytes) {
-  if (max_bytes != max_bytes_ || header != serialized_ || delivery_count != delivery_count_) {
+  if (uses_catalog_ || max_bytes != max_bytes_ || header != serialized_ ||
+      delivery_count != delivery_count_) {
     max_bytes_ = max_bytes;
     serialized_ = header;
     delivery_count_ = delivery_count;
     // The publisher's router has checked that the header can be parsed.
     if (!header_.ParseFromString(serialized_)) header_.Clear();
-    if (delivery_count > 0) {
-      (*header_.mutable_properties()->mutable_headers())["x-delivery-count"].set_int_value(
-          delivery_count);
+    std::int64_t count = delivery_count.value_or(0);
+    uses_catalog_ = false;
+    if (delivery_count == 0u) {
+      for (const Rejections& rejections : rejections_of(header_)) {
+        uses_catalog_ = true;
+        const auto* queue = catalog_.state().find_queue(vhost, rejections.queue);
+        if (queue != nullptr && is_quorum(*queue)) count += rejections.count;
+      }
+    }
+    counted_ = count > 0;
+    if (counted_) {
+      (*header_.mutable_properties()->mutable_headers())["x-delivery-count"].set_int_value(count);
     }
     properties_.clear();
     append_properties(properties_, header_.properties());
@@ -96,7 +109,7 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
                  {"advice", "send smaller headers, or raise the consumer's frame_max"}});
     }
   }
-  return {header_.exchange(), header_.routing_key(), properties_};
+  return {header_.exchange(), header_.routing_key(), properties_, counted_};
 }
 
 }  // namespace segue::router::amqp

@@ -1,10 +1,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "router/amqp/methods.h"
+#include "router/catalog/catalog_view.h"
 #include "router/lifecycle/session_core.h"
 
 namespace segue::router::amqp {
@@ -47,19 +49,27 @@ class DeliveryConverter {
     std::string_view exchange;
     std::string_view routing_key;
     std::string_view properties;
+    bool counted;  // has x-delivery-count, so the delivery must be flagged as redelivered
   };
 
-  explicit DeliveryConverter(Logger& log) : log_(log) {}
+  DeliveryConverter(const CatalogView& catalog, Logger& log) : catalog_(catalog), log_(log) {}
 
-  /// Converts a serialized MessageHeader. A nonzero `delivery_count` is added as the header
-  /// x-delivery-count. Leaves out the largest headers, with a warning, if the properties exceed
-  /// `max_bytes`. The result is valid until the next call.
-  Converted convert(std::string_view header, std::uint32_t delivery_count, std::size_t max_bytes);
+  /// Converts a serialized MessageHeader. Leaves out the largest headers, with a warning, if the
+  /// properties exceed `max_bytes`. The result is valid until the next call.
+  ///
+  /// `delivery_count` is set for a delivery from a quorum queue of `vhost`, and becomes the header
+  /// x-delivery-count unless it is 0. As in RabbitMQ, the first delivery of a dead letter reports
+  /// instead how often consumers of quorum queues have rejected it.
+  Converted convert(std::string_view header, std::string_view vhost,
+                    std::optional<std::uint32_t> delivery_count, std::size_t max_bytes);
 
  private:
+  const CatalogView& catalog_;
   Logger& log_;
   std::string serialized_;
-  std::uint32_t delivery_count_ = 0;
+  std::optional<std::uint32_t> delivery_count_;
+  bool uses_catalog_ = false;  // the result depends on the catalog, so it cannot be reused
+  bool counted_ = false;
   std::size_t max_bytes_ = 0;
   v1::MessageHeader header_;
   std::string properties_;

@@ -191,14 +191,16 @@ Result<bool> OpenChannel::get(const Method& method) {
     if (!got.found()) return answer(method, MethodId::kBasicGetEmpty, {""});
     const v1::DeliveryBatch& batch = got.batch();
     SEGUE_CHECK(batch.messages().headers_size() == 1);
-    const bool counted = !batch.delivery_count().empty() && reports_delivery_count(context_, queue);
+    const std::uint32_t count = batch.delivery_count().empty() ? 0 : batch.delivery_count(0);
     const auto header = context_.services.deliveries.convert(
-        batch.messages().headers(0).SerializeAsString(), counted ? batch.delivery_count(0) : 0,
+        batch.messages().headers(0).SerializeAsString(), context_.client.vhost,
+        reports_delivery_count(context_, queue) ? std::optional(count) : std::nullopt,
         context_.output.max_property_bytes());
-    answer(method, MethodId::kBasicGetOk,
-           {tags_.add(0, {got.tag(), got.tag()}, !no_ack),
-            !batch.redelivered().empty() && batch.redelivered(0), header.exchange,
-            header.routing_key, std::min<std::uint64_t>(got.remaining(), UINT32_MAX)});
+    answer(
+        method, MethodId::kBasicGetOk,
+        {tags_.add(0, {got.tag(), got.tag()}, !no_ack),
+         header.counted || (!batch.redelivered().empty() && batch.redelivered(0)), header.exchange,
+         header.routing_key, std::min<std::uint64_t>(got.remaining(), UINT32_MAX)});
     context_.output.content(number_, header.properties, answered.body.view());
     return true;
   });
@@ -220,15 +222,15 @@ void OpenChannel::settle_marked() {
   if (consumers_.has_shared_limit()) context_.runnable.insert(number_);
 }
 
-void OpenChannel::requeue_unmarked() {
+void OpenChannel::requeue_unmarked(bool closing) {
   for (const DeliveryTags::Run& run : tags_.take_unmarked()) {
-    context_.link.settle(run.consumer, run.tags, v1::OUTCOME_REQUEUE);
+    context_.link.settle(run.consumer, run.tags, v1::OUTCOME_REQUEUE, /*unseen=*/closing);
   }
 }
 
 Result<bool> OpenChannel::recover(const Method& method) {
   if (!method.flag("requeue")) return Status(Code::kNotImplemented, "requeue=false");
-  requeue_unmarked();
+  requeue_unmarked(/*closing=*/false);
   return method.id() == MethodId::kBasicRecoverAsync || answer(method, MethodId::kBasicRecoverOk);
 }
 
@@ -260,7 +262,7 @@ bool OpenChannel::tear_down() {
   publisher_.rollback();
   if (!consumers_.cancel_all()) return false;
   tags_.unmark();
-  requeue_unmarked();
+  requeue_unmarked(/*closing=*/true);
   return publisher_.idle();
 }
 

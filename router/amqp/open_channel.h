@@ -69,7 +69,7 @@ class OpenChannel {
   Result<bool> commit(const Method& method);
   Status check_transactional() const;
   void settle_marked();
-  void requeue_unmarked();
+  void requeue_unmarked(bool closing);
 
   Context& context_;
   const ChannelNumber number_;

@@ -86,8 +86,9 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
 
 void Publisher::on_return(const v1::Return& returned, std::string_view body) {
   flush_confirms();
-  const auto header = context_.services.deliveries.convert(returned.header().SerializeAsString(), 0,
-                                                           context_.output.max_property_bytes());
+  const auto header =
+      context_.services.deliveries.convert(returned.header().SerializeAsString(), {}, std::nullopt,
+                                           context_.output.max_property_bytes());
   context_.output.method(
       channel_, MethodId::kBasicReturn,
       {static_cast<int>(Code::kNoRoute), "NO_ROUTE", header.exchange, header.routing_key});

@@ -78,6 +78,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   auto& ranges = *part->settle.mutable_settled();
   if (!ranges.empty() && ranges.rbegin()->outcome() == settled.outcome() &&
       ranges.rbegin()->delay_ms() == settled.delay_ms() &&
+      ranges.rbegin()->unseen() == settled.unseen() &&
       ranges.rbegin()->tags().last() + 1 == delivery.number) {
     ranges.rbegin()->mutable_tags()->set_last(delivery.number);
     return;
@@ -87,6 +88,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   added.mutable_tags()->set_last(delivery.number);
   added.set_outcome(settled.outcome());
   added.set_delay_ms(settled.delay_ms());
+  added.set_unseen(settled.unseen());
 }
 
 void GetDeliveries::on_lost(const RouteFilter& lost) {

@@ -60,6 +60,112 @@ def test_a_queue_without_a_limit_keeps_none_through_an_export(cluster, channel):
         channel.declare("limited", arguments=QUORUM | {LIMIT: -1})
 
 
+def fill(channel, bodies, **arguments):
+    """Publishes one message per letter to a queue without a delivery limit. Capital letters have high priority."""
+    channel.declare("jobs", arguments=QUORUM | {LIMIT: -1} | arguments)
+    for body in bodies:
+        channel.publish("jobs", body.encode(), encoded=properties(priority=9 * body.isupper()))
+    eventually(lambda: channel.ready("jobs") == len(bodies))
+
+
+def drain(channel, queue="jobs"):
+    return "".join(message.body.decode() for message in iter(lambda: channel.get(queue), None))
+
+
+@pytest.mark.parametrize("consume", [False, True], ids=["get", "consume"])
+def test_without_a_limit_only_a_requested_requeue_goes_to_the_back(channel, consume):
+    for methods, expected in [
+        ([spec.Basic.Nack(2, False, True), spec.Basic.Reject(1, True)], "cdbae"),
+        ([spec.Basic.Nack(2, True, True)], "cdabe"),
+        ([spec.Basic.Reject(1, True)], "bcdae"),
+        ([], "abcde"),
+    ]:
+        fill(channel, "abcd")
+        worker = channel.connection.channel()
+        if consume:
+            worker.call(spec.Basic.Qos(0, 2))
+            tag = worker.consume("jobs")
+        assert [(worker.receive() if consume else worker.get("jobs", False)).body for _ in "ab"] == [b"a", b"b"]
+        if consume:
+            worker.call(spec.Basic.Cancel(tag))
+        for method in methods:
+            worker.send(method)
+        worker.close()
+        eventually(lambda: channel.ready("jobs") == 4)
+        channel.publish("jobs", b"e")
+        eventually(lambda: channel.ready("jobs") == 5)
+        assert drain(channel) == expected
+
+
+@pytest.mark.parametrize("bodies", ["xyabc", "XYabc", "xyABC", "XyaBc"])
+@pytest.mark.parametrize("ttl", [{}, {"x-message-ttl": 3_600_000}], ids=["plain", "ttl"])
+def test_poison_messages_block_no_others(channel, bodies, ttl):
+    fill(channel, bodies, **ttl)
+    channel.call(spec.Basic.Qos(0, 1))
+    channel.consume("jobs")
+    seen = ""
+    for _ in range(UNLIMITED):
+        message = channel.receive()
+        seen += message.body.decode().lower()
+        channel.send(spec.Basic.Reject(message.method.delivery_tag, requeue=seen[-1] in "xy"))
+    assert [seen.count(body) for body in "abc"] == [1, 1, 1]
+    assert {"x", "y"} == set(seen[-6:])
+
+
+def requeue_first(channel):
+    ready = channel.ready("jobs")
+    channel.send(spec.Basic.Reject(channel.get("jobs", no_ack=False).method.delivery_tag, True))
+    eventually(lambda: channel.ready("jobs") == ready)
+
+
+def test_a_message_at_the_back_is_purged_and_dropped_in_its_turn(channel):
+    fill(channel, "abc", **{"x-max-length": 3, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
+    requeue_first(channel)
+    for body in b"d", b"e", b"f", b"g":
+        channel.publish("jobs", body)
+    eventually(lambda: channel.ready("q") == 4)
+    assert sorted(drain(channel, "q")) == list("abcd")
+    requeue_first(channel)
+    assert channel.call(spec.Queue.Purge(queue="jobs")).message_count == 3
+    assert drain(channel) == ""
+
+
+def test_a_message_at_the_back_survives_a_restart_and_expires(cluster, channel):
+    fill(channel, "abc")
+    requeue_first(channel)
+    for node in "n1", "n2":
+        cluster.restart(node)
+    requeue_first(channel)
+    assert channel.ready("jobs") == 3
+    cluster.api("PUT", "policies/%2F/ttl", {"pattern": "^jobs$", "definition": {"message-ttl": 1}})
+    eventually(lambda: channel.ready("jobs") == 0)
+    assert drain(channel) == ""
+
+
+def test_the_first_delivery_of_a_dead_letter_counts_the_rejections_in_quorum_queues(channel):
+    def take(queue, requeue=False):
+        message = eventually(lambda: channel.get(queue, no_ack=False))
+        channel.send(spec.Basic.Reject(message.method.delivery_tag, requeue))
+        return message
+
+    def counted(message):
+        return (message.properties.headers or {}).get("x-delivery-count"), message.method.redelivered
+
+    channel.declare("jobs", arguments=QUORUM | {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "wait"})
+    channel.declare("wait", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "jobs"})
+    channel.publish("jobs")
+    for expected in (None, False), (1, True), (2, True):
+        assert counted(take("jobs")) == expected
+        assert counted(letter := take("wait")) == (None, False)
+    assert counted(take("jobs", requeue=True)) == (3, True)
+    assert counted(take("jobs")) == (1, True)
+    take("wait")
+    channel.consume("jobs", no_ack=True)
+    assert counted(channel.receive()) == (4, True)
+    channel.connection.channel().publish("jobs", encoded=letter.encoded_properties)
+    assert counted(channel.receive()) == (None, False)
+
+
 def publish_priorities(channel, priorities):
     channel.declare("jobs", arguments=QUORUM)
     for number, priority in enumerate(priorities):

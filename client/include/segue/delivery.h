@@ -37,7 +37,8 @@ class Delivery {
   void ack() const;
   /// Rejects the message without requeueing. It is dead-lettered or dropped.
   void reject() const;
-  /// Returns the message to its original position and increments its delivery count.
+  /// Returns the message to its original position and increments its delivery count. A quorum queue
+  /// without a delivery limit puts the message at the back instead.
   void requeue() const;
   /// Like requeue(), but postpones redelivery by `delay` (at most ten years) instead of the queue's
   /// retry backoff.
