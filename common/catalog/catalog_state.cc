@@ -92,11 +92,12 @@ void CatalogState::remove_vhost(const std::string& name) {
 
 void CatalogState::add_predeclared(const std::string& vhost) {
   for (const auto& [name, type] : kPredeclared) {
-    v1::ExchangeDefinition& exchange = exchanges_[{vhost, name}];
+    v1::ExchangeDefinition exchange;
     exchange.set_vhost(vhost);
     exchange.set_name(name);
     exchange.set_type(type);
     exchange.set_durable(true);
+    add_exchange(exchange);
   }
 }
 
@@ -260,14 +261,14 @@ VhostObjects& CatalogState::refund(const Definition& object) {
 void CatalogState::add_exchange(const v1::ExchangeDefinition& definition) {
   const Key key(definition.vhost(), definition.name());
   remove_exchange(key);
-  exchanges_[key] = definition;
+  exchanges_[key] = std::make_shared<v1::ExchangeDefinition>(definition);
   if (!is_predeclared(definition)) ++charge(definition).exchanges;
 }
 
 void CatalogState::remove_exchange(const Key& key) {
   const auto found = exchanges_.find(key);
   if (found == exchanges_.end()) return;
-  if (!is_predeclared(found->second)) --refund(found->second).exchanges;
+  if (!is_predeclared(*found->second)) --refund(*found->second).exchanges;
   exchanges_.erase(found);
 }
 
@@ -312,7 +313,7 @@ void CatalogState::remove_queue(QueueId id) {
 void CatalogState::add_binding(const v1::BindingDefinition& definition) {
   const std::uint64_t number = definition.number();
   remove_binding(number);
-  bindings_[number] = definition;
+  bindings_[number] = std::make_shared<v1::BindingDefinition>(definition);
   charge(definition).bindings.insert(number);
   binding_numbers_[binding_identity(definition)] = number;
   bindings_by_exchange_[{definition.vhost(), definition.exchange()}].insert(number);
@@ -327,7 +328,7 @@ void CatalogState::add_binding(const v1::BindingDefinition& definition) {
 void CatalogState::remove_binding(std::uint64_t number) {
   const auto found = bindings_.find(number);
   if (found == bindings_.end()) return;
-  const v1::BindingDefinition& binding = found->second;
+  const v1::BindingDefinition& binding = *found->second;
   refund(binding).bindings.erase(number);
   binding_numbers_.erase(binding_identity(binding));
   erase_number(bindings_by_exchange_, Key{binding.vhost(), binding.exchange()}, number);
@@ -355,11 +356,11 @@ PackedEntries CatalogState::snapshot(std::size_t changes_each) const {
     if (!is_default) *writer.add()->mutable_vhost_set() = vhost;
   }
   for (const auto& [key, exchange] : exchanges_) {
-    if (!is_predeclared(exchange)) *writer.add()->mutable_exchange_created() = exchange;
+    if (!is_predeclared(*exchange)) *writer.add()->mutable_exchange_created() = *exchange;
   }
   for (const auto& [key, queue] : queues_) *writer.add()->mutable_queue_created() = *queue;
   for (const auto& [number, binding] : bindings_) {
-    *writer.add()->mutable_binding_created() = binding;
+    *writer.add()->mutable_binding_created() = *binding;
   }
   for (const v1::PolicyDefinition* policy : policies_.all()) {
     *writer.add()->mutable_policy_set() = *policy;
@@ -407,7 +408,7 @@ bool CatalogState::expects_data_on(const std::string& node) const {
 const v1::ExchangeDefinition* CatalogState::find_exchange(std::string_view vhost,
                                                           std::string_view name) const {
   const auto found = exchanges_.find({std::string(vhost), std::string(name)});
-  return found == exchanges_.end() ? nullptr : &found->second;
+  return found == exchanges_.end() ? nullptr : found->second.get();
 }
 
 const v1::QueueDefinition* CatalogState::find_queue(std::string_view vhost,
@@ -423,7 +424,7 @@ const v1::QueueDefinition* CatalogState::find_queue(QueueId id) const {
 
 const v1::BindingDefinition* CatalogState::find_binding(std::uint64_t number) const {
   const auto found = bindings_.find(number);
-  return found == bindings_.end() ? nullptr : &found->second;
+  return found == bindings_.end() ? nullptr : found->second.get();
 }
 
 const v1::BindingDefinition* CatalogState::find_binding(const v1::BindingDefinition& like) const {
@@ -463,7 +464,7 @@ std::vector<const v1::ExchangeDefinition*> CatalogState::list_exchanges(std::str
   std::vector<const v1::ExchangeDefinition*> listed;
   for (auto at = exchanges_.upper_bound({std::string(vhost), std::string(after)});
        at != exchanges_.end() && at->first.first == vhost && listed.size() < limit; ++at) {
-    listed.push_back(&at->second);
+    listed.push_back(at->second.get());
   }
   return listed;
 }

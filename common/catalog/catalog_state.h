@@ -209,10 +209,11 @@ class CatalogState {
   std::uint64_t memory_bytes_ = 0;
   Policies policies_;
   Users users_;
-  std::map<Key, v1::ExchangeDefinition> exchanges_;
+  // Copies of the state share the definitions, whose arguments would take long to copy.
+  std::map<Key, std::shared_ptr<const v1::ExchangeDefinition>> exchanges_;
   std::map<Key, std::shared_ptr<v1::QueueDefinition>> queues_;
   std::unordered_map<QueueId, std::shared_ptr<v1::QueueDefinition>> queues_by_id_;
-  std::map<std::uint64_t, v1::BindingDefinition> bindings_;
+  std::map<std::uint64_t, std::shared_ptr<const v1::BindingDefinition>> bindings_;
   // Finds a binding's id from its contents, as encoded by binding_identity().
   std::unordered_map<std::string, std::uint64_t> binding_numbers_;
   Numbers bindings_by_exchange_;

@@ -220,5 +220,20 @@ TEST(CatalogState, IgnoresInvalidChanges) {
   EXPECT_EQ(state.queue_count(), 2u);
 }
 
+// A node copies the state within one loop iteration when it becomes the catalog leader.
+TEST(CatalogState, CopiesShareTheDefinitions) {
+  const CatalogState original = filled();
+  CatalogState copy = original;
+  EXPECT_EQ(copy.find_queue("/", "a"), original.find_queue("/", "a"));
+  EXPECT_EQ(copy.find_exchange("/", "e"), original.find_exchange("/", "e"));
+  EXPECT_EQ(copy.find_binding(1), original.find_binding(1));
+
+  v1::CatalogEntry deletion = entry(copy.index().value + 1);
+  deletion.add_changes()->set_binding_deleted(1);
+  ASSERT_TRUE(copy.apply(deletion));
+  EXPECT_EQ(copy.find_binding(1), nullptr);
+  EXPECT_EQ(original.find_binding(1)->routing_key(), "x.*");
+}
+
 }  // namespace
 }  // namespace segue
