@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "common/catalog/replica_sets.h"
 #include "node/base/status_error.h"
@@ -15,6 +16,24 @@ namespace {
 
 // A restarted node gets its shards back within this time, unless it has to be rebuilt.
 constexpr Duration kDefinitionsWindow = std::chrono::seconds(30);
+// A restarted node learns within this time whether the end of its log has committed, unless the
+// shard has no leader or no longer has a replica here.
+constexpr Duration kCarrierWait = std::chrono::seconds(5);
+
+/// Returns how far `log` continues a catalog at `index`. Includes the uncommitted entries.
+CatalogIndex last_carried_index(const ReplicaLog& log, CatalogIndex index) {
+  const auto extend = [&index](const CatalogCommand& command) {
+    if (command.index == index.value + 1) index = CatalogIndex(command.index);
+  };
+  std::ranges::for_each(log.state().catalog, extend);
+  for (std::uint64_t at = log.applied() + 1; at <= log.last().index; ++at) {
+    const Result<ShardCommand> command =
+        decode_command(log.entry(at).command, log.entry(at).bodies);
+    if (const auto* entry = command ? std::get_if<CatalogCommand>(&*command) : nullptr)
+      extend(*entry);
+  }
+  return index;
+}
 
 }  // namespace
 
@@ -81,6 +100,10 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
     membership_ = Membership::kMember;
   if (is_leader) return start_leader();
   if (!is_carried()) options_.definitions.clear();
+  if (const ReplicaLog* log = parts_.memory.replicas().log(kCatalogCarrier)) {
+    carrier_end_ = last_carried_index(*log, state_.index());
+    carrier_due_ = parts_.clock.now() + kCarrierWait;
+  }
   if (leader_id() != options_.node_id) follow(leader_id(), parts_.clock.now());
   return {};
 }
@@ -101,7 +124,7 @@ void NodeCatalog::set_carrier_leader(const std::string& node, const std::string&
   role_outdated_ = true;
 }
 
-void NodeCatalog::read_carrier() {
+void NodeCatalog::read_carrier(TimePoint now) {
   ReplicaLog* log = parts_.memory.replicas().log(kCatalogCarrier);
   role_outdated_ |= serves_carrier() ? !leads() : carried_epoch_ != 0;
   if (log == nullptr) return;
@@ -113,7 +136,7 @@ void NodeCatalog::read_carrier() {
     return leadership_->leader().on_committed(LogIndex(committed.back().index));
   }
   // Other nodes get the entries from the feed.
-  if (carrier_leader_ != options_.node_id) return;
+  if (carrier_leader_ != options_.node_id && !awaits_carrier(now)) return;
   for (const CatalogCommand& command : committed) {
     v1::CatalogEntry entry;
     if (command.index == state_.index().value + 1 && entry.ParseFromString(command.entry)) {
@@ -238,6 +261,7 @@ void NodeCatalog::take_over(TimePoint now) {
 }
 
 void NodeCatalog::follow(const std::string& node, TimePoint now) {
+  if (awaits_carrier(now)) return;
   const std::string endpoint = endpoint_of(node);
   if (follower_.has_value() && is_carried()) follower_->accept_any_source();
   if (link_.has_value() && link_->node_id() == node && link_->endpoint() == endpoint) return;
@@ -409,7 +433,7 @@ void NodeCatalog::propose(TimePoint now) {
 }
 
 void NodeCatalog::publish(TimePoint now) {
-  if (is_carried()) read_carrier();
+  if (is_carried()) read_carrier(now);
   // A follower may have subscribed while this node was behind it.
   if (!leads() && serves_carrier()) feed_->end_iteration();
   if (std::exchange(role_index_, state_.index()) != state_.index()) {

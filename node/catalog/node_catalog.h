@@ -150,7 +150,12 @@ class NodeCatalog {
   bool is_carried() const;
   bool serves_carrier() const;
   /// Applies the catalog entries that have committed in the log of kCatalogCarrier.
-  void read_carrier();
+  void read_carrier(TimePoint now);
+  /// Returns true while a restarted node waits for its log of kCatalogCarrier to supply the entries
+  /// that catalog.db lacks. The other nodes may have restarted too, and could only send a snapshot.
+  bool awaits_carrier(TimePoint now) const {
+    return state_.index() < carrier_end_ && now < carrier_due_;
+  }
   /// Returns true once a leader that must stop has finished or abandoned its entries.
   bool step_down();
   Status start_leader();
@@ -185,6 +190,8 @@ class NodeCatalog {
   CatalogIndex saved_index_;
   std::string carrier_leader_;
   std::string carrier_source_;
+  CatalogIndex carrier_end_;  // the last catalog entry in the shard's log at startup
+  TimePoint carrier_due_;
   std::uint64_t carried_epoch_ = 0;  // the shard's epoch while this node leads through it, or 0
   std::optional<CatalogLeadership> leadership_;
   std::optional<CatalogFollower> follower_;

@@ -163,6 +163,34 @@ def test_a_returning_node_catches_up_and_leads_again(make):
         cluster.wait_until_in_sync()
 
 
+def test_a_crash_of_all_nodes_needs_no_snapshot_of_the_catalog(make, tmp_path):
+    cluster = make()
+
+    def crash(meanwhile):
+        for node in NODES:
+            cluster.kill(node)
+        meanwhile()
+        for node in NODES:
+            cluster.start(node)
+        cluster.wait_until_in_sync()
+
+    def copy_catalog(source, target):
+        for path in target.glob("catalog.db*"):
+            path.unlink()
+        for path in source.glob("catalog.db*"):
+            shutil.copy(path, target)
+
+    # An earlier catalog.db stands for one whose last changes were not yet written.
+    crash(lambda: copy_catalog(cluster.data_dir("n3"), tmp_path))
+    queues = Queues(cluster)
+    queues.publish()
+    cluster.wait_until_in_sync()
+    crash(lambda: copy_catalog(tmp_path, cluster.data_dir("n3")))
+    cluster.segue("queue", "declare", "later")
+    queues.check()
+    assert not logged(cluster, "catalog_replaced")
+
+
 def test_a_cluster_converts_to_three_replicas_under_load(make):
     cluster = make(replicas=None)
     traffic = Traffic(Queues(cluster))
