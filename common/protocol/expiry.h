@@ -5,6 +5,9 @@
 #include <limits>
 #include <optional>
 #include <string_view>
+#include <vector>
+
+#include "common/base/ids.h"
 
 namespace segue {
 
@@ -41,22 +44,53 @@ struct MessageTimes {
 };
 MessageTimes find_times(std::string_view header);
 
-/// Computes message expiry times for one queue.
-struct ExpiryRule {
-  std::int64_t ttl_ms = kNoExpiration;  // the queue's x-message-ttl
-  /// A message that was stored without an arrival time has its TTL counted from this time.
-  std::int64_t unknown_arrival_ms = 0;
+/// Returns the shorter of two TTLs, either of which may be kNoExpiration.
+inline std::int64_t shorter_ttl(std::int64_t one, std::int64_t other) {
+  return one < 0 || (other >= 0 && other < one) ? other : one;
+}
 
-  /// Returns when a message expires, or kNever. The shorter of the message's TTL (`own`) and the
-  /// queue's TTL applies. `arrived` is the enqueue time in Unix milliseconds, or 0 if unknown.
-  std::int64_t due(std::int64_t arrived, std::int64_t own) const {
-    std::int64_t left = own;
-    if (left < 0 || (ttl_ms >= 0 && ttl_ms < left)) left = ttl_ms;
-    if (left < 0) return kNever;
-    const std::int64_t from = arrived == 0 ? unknown_arrival_ms : arrived;
-    return from > kNever - left ? kNever : from + left;
+/// Returns when a TTL ends that began at `arrived_ms`, or kNever for kNoExpiration. A message that
+/// cannot expire is stored without an arrival time, so an `arrived_ms` of 0 also gives kNever.
+inline std::int64_t expiry_time(std::int64_t arrived_ms, std::int64_t ttl_ms) {
+  return ttl_ms < 0 || arrived_ms == 0 || arrived_ms > kNever - ttl_ms ? kNever
+                                                                       : arrived_ms + ttl_ms;
+}
+
+/// Computes message expiry times for one lane of a queue. Each message keeps the x-message-ttl that
+/// the queue had when the message was enqueued.
+struct ExpiryRule {
+  /// A former TTL, which applies to the messages from the previous entry's `end` up to, but not
+  /// including, `end`.
+  struct Earlier {
+    Sequence end;
+    std::int64_t ttl_ms = kNoExpiration;
+  };
+
+  std::int64_t ttl_ms = kNoExpiration;  // applies to the messages after those of `earlier`
+  std::vector<Earlier> earlier = {};    // ascending; empty unless the TTL has changed
+
+  /// Returns the shortest queue TTL among the messages in [first, last].
+  std::int64_t shortest_ttl(Sequence first, Sequence last) const {
+    std::int64_t shortest = kNoExpiration;
+    for (const Earlier& span : earlier) {
+      if (first >= span.end) continue;
+      shortest = shorter_ttl(shortest, span.ttl_ms);
+      if (last < span.end) return shortest;
+    }
+    return shorter_ttl(shortest, ttl_ms);
   }
-  bool operator==(const ExpiryRule&) const = default;
+  /// Returns the queue TTL of one message.
+  std::int64_t ttl_of(Sequence sequence) const { return shortest_ttl(sequence, sequence); }
+  /// Returns true if the TTL changed between the enqueues of `first` and `last`.
+  bool changes_between(Sequence first, Sequence last) const {
+    return std::any_of(earlier.begin(), earlier.end(),
+                       [&](const Earlier& span) { return first < span.end && span.end <= last; });
+  }
+  /// Returns when a message expires, or kNever. The shorter of its own TTL and its queue TTL
+  /// applies.
+  std::int64_t due(Sequence sequence, std::int64_t arrived_ms, std::int64_t own_ttl_ms) const {
+    return expiry_time(arrived_ms, shorter_ttl(ttl_of(sequence), own_ttl_ms));
+  }
 };
 
 }  // namespace segue

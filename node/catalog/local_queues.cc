@@ -147,12 +147,14 @@ void LocalQueues::define(const v1::QueueDefinition& queue) {
   const Policies::Matches& matches = matches_of(QueueId(queue.id()));
   queues_[QueueId(queue.id())] = identity_of(matches);
   if (matches.undecided != nullptr) {
-    parts_.log.warn("policy_undecided",
-                    {{"vhost", queue.vhost()},
-                     {"queue", queue.name()},
-                     {"policy", matches.undecided->name()},
-                     {"reason", "its pattern reached the backtracking limit; simplify it"},
-                     {"effect", "the queue's TTL, expiry and delivery limit are suspended"}});
+    parts_.log.warn(
+        "policy_undecided",
+        {{"vhost", queue.vhost()},
+         {"queue", queue.name()},
+         {"policy", matches.undecided->name()},
+         {"reason", "its pattern reached the backtracking limit; simplify it"},
+         {"effect",
+          "the TTL of new messages, the queue's expiry and its delivery limit are suspended"}});
   }
   if (matches.generation == 0) return parts_.add(queue);
   parts_.add(with_policies(queue, matches));

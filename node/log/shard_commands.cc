@@ -68,6 +68,7 @@ void write(const EnqueueCommand& command, v1::ShardCommand& out) {
       entry.set_dedupe_max(target.dedupe.max_entries);
     }
     entry.set_first_dead_number(target.first_dead_number);
+    if (target.ttl_ms) entry.set_ttl_ms(*target.ttl_ms);
   }
   for (const PartialRefusal& refusal : command.refusals) {
     v1::PartialRefusal& entry = *to.add_refusals();
@@ -148,6 +149,7 @@ Status read_target(const v1::EnqueueTarget& from, std::uint32_t count, EnqueueTa
         fmt::format("invalid deduplication window of {} ms", from.dedupe_window_ms()));
   }
   to->dedupe = {from.dedupe_window_ms(), from.dedupe_max()};
+  if (from.has_ttl_ms()) to->ttl_ms = from.ttl_ms();
   to->positions.assign(from.messages().begin(), from.messages().end());
   to->first_dead_number = from.first_dead_number();
   if (to->first_dead_number > kMaxLoggedNumber - count)

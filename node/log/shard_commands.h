@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -29,6 +30,8 @@ struct EnqueueTarget {
   /// Nonzero if the messages are dead-lettered at once because the queue is full. Each queue
   /// numbers its dead letters, and the first of these messages gets this number.
   std::uint64_t first_dead_number = 0;
+  /// The queue's x-message-ttl or kNoExpiration, if the leader knew it. The messages keep this TTL.
+  std::optional<std::int64_t> ttl_ms = {};
 
   std::uint32_t count(const MessageBatch& batch) const {
     return positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());

@@ -2,17 +2,41 @@
 
 #include <algorithm>
 
+#include "segue/v1/shard_state.pb.h"
+
 namespace segue::node {
 
-void ExpiryState::set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end) {
-  if (rule_.unknown_arrival_ms == 0 || (knows_ttl_ && rule_.ttl_ms < 0 && ttl_ms >= 0)) {
-    rule_.unknown_arrival_ms = std::max<std::int64_t>(now_ms, 1);
-  }
-  // With a TTL of 0, a new message gets one chance at immediate delivery before it expires.
-  // Messages that are already queued get no such chance and expire now.
-  if (ttl_ms == 0 && rule_.ttl_ms != 0) end_zero_ttl_grace(end);
+void ExpiryState::set_ttl(Sequence first, std::int64_t ttl_ms) {
+  constexpr std::size_t kMaxEarlierTtls = 16;
+  set_initial_ttl(ttl_ms);
+  if (ttl_ms == rule_.ttl_ms) return;
+  std::vector<ExpiryRule::Earlier>& earlier = rule_.earlier;
+  if (first > Sequence{1}) earlier.push_back({first, rule_.ttl_ms});
   rule_.ttl_ms = ttl_ms;
-  knows_ttl_ = true;
+  if (earlier.size() <= kMaxEarlierTtls) return;
+  // Merge the two oldest spans. They get the longer TTL, so that no message expires too early.
+  if (shorter_ttl(earlier[0].ttl_ms, earlier[1].ttl_ms) == earlier[1].ttl_ms) {
+    earlier[1].ttl_ms = earlier[0].ttl_ms;
+  }
+  earlier.erase(earlier.begin());
+}
+
+void ExpiryState::save(v1::QueueState& state) const {
+  if (!knows_ttl_) return;
+  for (const ExpiryRule::Earlier& span : rule_.earlier) {
+    v1::TtlSpan& saved = *state.add_ttls();
+    saved.set_ttl_ms(span.ttl_ms);
+    saved.set_end(span.end.value);
+  }
+  state.add_ttls()->set_ttl_ms(rule_.ttl_ms);
+}
+
+void ExpiryState::restore(const v1::QueueState& state) {
+  Sequence first{1};
+  for (const v1::TtlSpan& saved : state.ttls()) {
+    set_ttl(first, saved.ttl_ms());
+    first = Sequence{saved.end()};
+  }
 }
 
 void ExpiryState::schedule_rescan(NumberRange range) {
@@ -23,13 +47,14 @@ void ExpiryState::schedule_rescan(NumberRange range) {
 }
 
 bool ExpiryState::trim_at_boundary(MessageRun& run, std::int64_t now_ms) const {
-  if (!applies_to(*run.batch)) return false;
+  if (!applies_to(run)) return false;
   const auto expired_at = [&](std::uint32_t at) {
     return has_expired(run.first.next(at), run.arrived_ms, run.batch->expiration(run.begin + at),
                        now_ms);
   };
   const bool expired = expired_at(0);
-  if (run.batch->can_expire() || rule_.ttl_ms == 0) {
+  if (run.batch->can_expire() || rule_.ttl_of(run.first) == 0 ||
+      rule_.changes_between(run.first, run.last())) {
     std::uint32_t count = 1;
     while (count < run.count && expired_at(count) == expired) ++count;
     run.count = count;

@@ -9,6 +9,10 @@
 #include "common/protocol/expiry.h"
 #include "common/protocol/message_batch.h"
 
+namespace segue::v1 {
+class QueueState;
+}
+
 namespace segue::node {
 
 /// Decides which messages have expired in a lane: the sub-queue for one priority, or for delayed
@@ -24,17 +28,17 @@ class ExpiryState {
 
   bool in_delay_lane() const { return delay_lane_; }
   const ExpiryRule& rule() const { return rule_; }
-  /// Sets the queue's message TTL, which also applies to existing messages. Pass kNoExpiration for
-  /// no TTL. `end` is the sequence number that the next enqueued message will get. Messages without
-  /// a stored arrival time start aging when the TTL is enabled.
-  void set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end);
-  /// Returns false until set_ttl() is called. A follower does not know its queues' settings.
-  bool knows_ttl() const { return knows_ttl_; }
-  /// Forgets the queue's TTL. If nonzero, `unknown_arrival_ms` survives the next set_ttl().
-  void forget_ttl(std::int64_t unknown_arrival_ms) {
-    rule_ = {kNoExpiration, unknown_arrival_ms};
-    knows_ttl_ = false;
+  /// Sets the queue TTL of the messages from `first` on, which must be new. Earlier messages keep
+  /// theirs (docs/decisions/0045). Pass kNoExpiration for no TTL.
+  void set_ttl(Sequence first, std::int64_t ttl_ms);
+  /// Sets the queue TTL of all messages, unless it is known from the log or the checkpoint.
+  void set_initial_ttl(std::int64_t ttl_ms) {
+    if (!std::exchange(knows_ttl_, true)) rule_.ttl_ms = ttl_ms;
   }
+  bool knows_ttl() const { return knows_ttl_; }
+  /// Writes the TTLs to a checkpoint, and reads them back.
+  void save(v1::QueueState& state) const;
+  void restore(const v1::QueueState& state);
 
   void on_enqueued(const MessageBatch& batch) {
     has_message_ttl_ = has_message_ttl_ || batch.can_expire();
@@ -44,19 +48,21 @@ class ExpiryState {
   bool has_message_ttl() const { return has_message_ttl_; }
 
   /// Returns false if none of the queue's messages can expire.
-  bool may_expire() const { return !delay_lane_ && (rule_.ttl_ms >= 0 || has_message_ttl_); }
-  /// Returns true if the queue or any message in `batch` has a TTL.
-  bool applies_to(const MessageBatch& batch) const {
-    return rule_.ttl_ms >= 0 || batch.can_expire();
+  bool may_expire() const {
+    return !delay_lane_ && (rule_.ttl_ms >= 0 || !rule_.earlier.empty() || has_message_ttl_);
+  }
+  /// Returns false if no message of `run` can expire.
+  bool applies_to(const MessageRun& run) const {
+    return rule_.shortest_ttl(run.first, run.last()) >= 0 || run.batch->can_expire();
   }
   bool has_expired(Sequence sequence, std::int64_t arrived_ms, std::int64_t message_ttl_ms,
                    std::int64_t now_ms) const {
-    if (rule_.due(arrived_ms, message_ttl_ms) > now_ms) return false;
-    return sequence < grace_from_ || (message_ttl_ms != 0 && rule_.ttl_ms != 0);
+    const std::int64_t ttl_ms = shorter_ttl(rule_.ttl_of(sequence), message_ttl_ms);
+    return expiry_time(arrived_ms, ttl_ms) <= now_ms && (sequence < grace_from_ || ttl_ms != 0);
   }
   /// Returns when the first message of `run` expires, or kNever.
   std::int64_t due_ms(const MessageRun& run) const {
-    return rule_.due(run.arrived_ms, run.batch->expiration(run.begin));
+    return rule_.due(run.first, run.arrived_ms, run.batch->expiration(run.begin));
   }
   /// Shortens `run` so that either all or none of its messages have expired. Returns true if all
   /// have.

@@ -135,7 +135,7 @@ std::vector<MessageRun> MessageWindow::begin_store(std::uint64_t max_bytes,
     run.delayed = expiry.in_delay_lane();
     if (!run.delayed && run.arrived_ms != 0) arrivals_.edit().add(run.first, run.arrived_ms);
     // Messages that cannot expire are stored without an arrival time.
-    if (!run.delayed && expiry.knows_ttl() && !expiry.applies_to(*run.batch)) run.arrived_ms = 0;
+    if (!run.delayed && expiry.knows_ttl() && !expiry.applies_to(run)) run.arrived_ms = 0;
   }
   storing_ = !runs.empty();
   if (runs.empty()) written_through_ = stored_through_;

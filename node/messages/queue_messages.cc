@@ -253,7 +253,8 @@ std::uint64_t QueueMessages::evict(NumberRange range) {
 
 void QueueMessages::scan_block(const Block& block, Sequence from, const ExpiryState& expiry,
                                std::int64_t now_ms, Expired& expired) {
-  const bool uniform = !block.batch->can_expire();
+  const bool uniform =
+      !block.batch->can_expire() && !expiry.rule().changes_between(block.first, block.last());
   block.next_expiry_ms = kNever;
   const auto skip = from > block.first ? static_cast<std::uint32_t>(from.value - block.first.value)
                                        : std::uint32_t{0};
@@ -279,10 +280,9 @@ void QueueMessages::scan_block(const Block& block, Sequence from, const ExpirySt
       } else {
         expired.ranges.push_back({sequence.value, last});
       }
-    } else if (message_ttl_ms >= 0) {
-      const ExpiryRule message_rule{kNoExpiration, expiry.rule().unknown_arrival_ms};
+    } else {
       block.next_expiry_ms =
-          std::min(block.next_expiry_ms, message_rule.due(block.arrived_ms, message_ttl_ms));
+          std::min(block.next_expiry_ms, expiry_time(block.arrived_ms, message_ttl_ms));
     }
     at = end;
   }
@@ -302,7 +302,8 @@ QueueMessages::Expired QueueMessages::find_expired(Sequence from, const ExpirySt
     }
     ++expired.examined;
     if (!block.batch) continue;
-    const std::int64_t queue_due_ms = expiry.rule().due(block.arrived_ms, kNoExpiration);
+    const std::int64_t queue_due_ms =
+        expiry_time(block.arrived_ms, expiry.rule().shortest_ttl(block.first, block.last()));
     if (std::min(queue_due_ms, block.next_expiry_ms) <= now_ms) {
       scan_block(block, from, expiry, now_ms, expired);
     }

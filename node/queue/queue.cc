@@ -154,6 +154,7 @@ bool Queue::save(v1::QueueState& state) const {
   state.set_queue_id(id_.value);
   state.set_next_sequence(window_.end().value);
   history_.save(state);
+  expiry_.save(state);
   for (auto range = dead().from_number(0); range;
        range = dead().from_number(range->last_number() + 1)) {
     v1::DeadRange& saved = *state.add_dead();
@@ -170,6 +171,7 @@ bool Queue::save(v1::QueueState& state) const {
 void Queue::restore(const v1::QueueState& state) {
   window_.restore_end(Sequence{state.next_sequence()});
   history_.restore(state);
+  expiry_.restore(state);
   proposed_.mark = history_.mark();
   for (const v1::DeadRange& saved : state.dead()) {
     apply_dead({{saved.first_sequence(), saved.last_sequence()},
@@ -217,12 +219,10 @@ void Queue::hand_over(v1::LaneHandover& saved) {
   }
   save_backoff(sets_->backoff, *saved.mutable_resting());
   history_.hand_over(saved);
-  if (expiry_.rule().ttl_ms >= 0) saved.set_unknown_arrival_ms(expiry_.rule().unknown_arrival_ms);
 
   end_unacked(unacked_);
   if (sets_.allocated()) sets_.edit().requeued = sets_.edit().removing = sets_.edit().dying = {};
   track_ready_bytes(nullptr);
-  expiry_.forget_ttl(0);
   // The result of an expiry scan that is in progress will be ignored.
   expiry_.schedule_rescan({1, window_.applied_through().value});
 }
@@ -254,7 +254,6 @@ void Queue::resume(const v1::LaneHandover& saved) {
   cursor_ = std::max(cursor_, Sequence{saved.cursor()});
   if (window_.has_gap()) window_.shrink_gap(cursor_);
   history_.resume(saved);
-  expiry_.forget_ttl(saved.unknown_arrival_ms());
 }
 
 void Queue::forget_proposed() {

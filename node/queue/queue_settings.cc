@@ -52,7 +52,10 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   }
   settings.requeues_at_back =
       is_quorum(definition) && !settings.delivery_limit && !settings.message_groups;
-  settings.ttl_ms = number_of(definition, kMessageTtl).value_or(kNoExpiration);
+  settings.ttl_ms = number_of(definition, kMessageTtl);
+  if (!settings.ttl_ms && text_of(definition, kDeadLetterExchange) != kUnknownDeadLetterExchange) {
+    settings.ttl_ms = kNoExpiration;
+  }
   if (const auto messages = number_of(definition, kMaxLength)) {
     settings.limits.messages = static_cast<std::uint64_t>(*messages);
   }

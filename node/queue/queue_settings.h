@@ -62,7 +62,8 @@ struct QueueSettings {
   std::unique_ptr<const DeadLettering> dead_letters;  // null disables dead-lettering
   /// The max number of times a message is requeued. One more failed delivery removes the message.
   std::optional<std::uint32_t> delivery_limit;
-  std::int64_t ttl_ms = kNoExpiration;
+  /// The TTL of new messages, or kNoExpiration. Unknown until the queue's policies are matched.
+  std::optional<std::int64_t> ttl_ms = kNoExpiration;
   QueueLimits limits;
   DedupeLimits dedupe;
   RetryBackoff retry;

@@ -94,6 +94,7 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   SEGUE_CHECK(proposed.next_sequence >= queue.window().end());
   logged_.push_back({queue.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
   EnqueueTarget& target = logged_.back();
+  target.ttl_ms = lane.queue_settings().ttl_ms;
   const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
   // Always fsync dead letters. Each one gets a number, which the target queue uses to detect
@@ -170,6 +171,7 @@ void EnqueuePlan::apply_transient(bool was_delayed) {
     const ProposalState& proposed = lane->queue.proposed();
     EnqueueTarget target{lane->queue.id(), proposed.next_sequence, std::move(positions),
                          Sequence{0}};
+    target.ttl_ms = lane->queue_settings().ttl_ms;
     if (dead) target.first_dead_number = proposed.next_dead_number;
     state_.enqueue(*lane, target, batch_, now_ms, was_delayed);
     DedupeWindow* const window = lane->parent->dedupe.get();

@@ -345,7 +345,7 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   if (first_time) queue.attach_totals(totals, context_.disk.stored(queue.id()).body_bytes);
   if (!first_time || !settings.gc.empty()) context_.disk.set_gc(queue.id(), settings.gc);
   if (lane.schedule) return context_.queues.note_delay(lane);
-  queue.expiry().set_ttl(settings.ttl_ms, context_.clock.wall_ms, queue.window().end());
+  if (settings.ttl_ms) queue.expiry().set_initial_ttl(*settings.ttl_ms);
   if (queue.ready() > 0) context_.queues.note_expiring(lane, context_.clock.wall_ms);
   queue.track_ready_bytes(settings.limits.counts_bytes() ? &context_.disk : nullptr);
 }
@@ -412,10 +412,11 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
     context_.queues.note_dead(lane);
     return;
   }
+  if (target.ttl_ms && !lane.schedule) lane.queue.expiry().set_ttl(target.first, *target.ttl_ms);
   lane.queue.apply_enqueue(target.first, batch, target.positions, time_ms);
   lane.queue.apply_mark(target.mark);
-  context_.queues.note_ready(lane,
-                             lane.queue.expiry().rule().due(time_ms, batch->min_expiration()));
+  context_.queues.note_ready(
+      lane, lane.queue.expiry().rule().due(target.first, time_ms, batch->min_expiration()));
   if (following_ || !lane.schedule) return;
   for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];

@@ -33,7 +33,7 @@ const editPolicy = (kind, policy) => openForm({
   title: `${policy ? 'Edit' : 'Add'} ${kind === OPERATOR ? 'an' : 'a'} ${kind.noun}`,
   text: [
     policy && h('p.subject', policy.name),
-    h('p', 'It applies to existing queues at once. A TTL or length limit can delete messages.'),
+    h('p', 'It applies to existing queues at once. A length limit can delete queued messages.'),
   ],
   fields: [
     ...(policy ? [] : [input('name', 'Name', {required: true}), vhostField()]),

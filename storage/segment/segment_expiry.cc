@@ -9,30 +9,24 @@
 namespace segue::storage {
 
 void SegmentExpiry::add(std::int64_t arrived_ms, std::int64_t expiration_ms) {
-  if (arrived_ms == 0) {
-    unknown = true;
-    return;
-  }
+  if (arrived_ms == 0) return;
   arrival = std::min(arrival, arrived_ms);
-  own = std::min(own, ExpiryRule().due(arrived_ms, expiration_ms));
+  own = std::min(own, expiry_time(arrived_ms, expiration_ms));
 }
 
 void SegmentExpiry::add(const SegmentExpiry& other) {
   arrival = std::min(arrival, other.arrival);
   own = std::min(own, other.own);
-  unknown = unknown || other.unknown;
 }
 
-std::int64_t SegmentExpiry::due(const ExpiryRule& rule) const {
-  std::int64_t due = own;
-  if (arrival != kNever) due = std::min(due, rule.due(arrival, kNoExpiration));
-  if (unknown) due = std::min(due, rule.due(0, kNoExpiration));
-  return due;
+std::int64_t SegmentExpiry::due(std::int64_t queue_ttl_ms) const {
+  return std::min(own, expiry_time(arrival, queue_ttl_ms));
 }
 
 std::int64_t Segment::expires_ms(const ExpiryRule& rule) const {
   if (validity.valid() == 0) return kNever;
-  return std::min(expiry.due(rule), expiry_before.due(rule));
+  const std::int64_t ttl_ms = rule.shortest_ttl(first, last());
+  return std::min(expiry.due(ttl_ms), expiry_before.due(ttl_ms));
 }
 
 SegmentTable::Iterator SegmentTable::next_expired(const ExpiryScan& scan,

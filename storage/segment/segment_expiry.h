@@ -14,12 +14,11 @@ namespace segue::storage {
 /// index corrects it.
 struct SegmentExpiry {
   std::int64_t arrival = kNever;  // earliest message arrival time, used to apply the queue's TTL
-  std::int64_t own = kNever;      // earliest deadline from a per-message TTL
-  bool unknown = false;           // some messages have no arrival time
+  std::int64_t own = kNever;      // earliest deadline that does not depend on `arrival`
 
   void add(std::int64_t arrived_ms, std::int64_t expiration_ms);
   void add(const SegmentExpiry& other);
-  std::int64_t due(const ExpiryRule& rule) const;
+  std::int64_t due(std::int64_t queue_ttl_ms) const;
 };
 
 /// The part of one segment to scan for expired messages, or for delayed messages that are due.

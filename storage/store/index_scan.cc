@@ -31,9 +31,16 @@ bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
 
 bool ExpiredIndexScan::visit(std::uint32_t ordinal, const IndexEntry& entry) {
   ++findings.examined;
-  const std::int64_t due_ms = request.rule.due(entry.arrived_ms, entry.expiration_ms);
+  const std::int64_t due_ms = request.rule.due(plan.segment.first.next(entry.sequence_offset),
+                                               entry.arrived_ms, entry.expiration_ms);
   if (due_ms > request.now_ms) {
-    findings.remaining.add(entry.arrived_ms, entry.expiration_ms);
+    // If the queue has had several TTLs, an arrival time combined with the shortest of them could
+    // keep the segment due. Remember the deadline instead.
+    if (request.rule.earlier.empty()) {
+      findings.remaining.add(entry.arrived_ms, entry.expiration_ms);
+    } else {
+      findings.remaining.own = std::min(findings.remaining.own, due_ms);
+    }
     if (request.head_only) findings.head_ms = due_ms;
     return !request.head_only;
   }
@@ -48,7 +55,7 @@ bool ExpiredIndexScan::visit(std::uint32_t ordinal, const IndexEntry& entry) {
 
 bool DueIndexScan::visit(std::uint32_t /*ordinal*/, const IndexEntry& entry) {
   remaining.add(entry.arrived_ms, entry.expiration_ms);
-  const DueMessage message{ExpiryRule().due(entry.arrived_ms, entry.expiration_ms),
+  const DueMessage message{expiry_time(entry.arrived_ms, entry.expiration_ms),
                            plan.segment.first.next(entry.sequence_offset)};
   if (message >= request.from && message < request.below) found.messages.push_back(message);
   if (found.messages.size() >= 2 * request.max_messages) finish();

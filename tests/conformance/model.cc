@@ -348,7 +348,7 @@ std::optional<Outcome> Model::perform(const Browse& op) {
   Outcome outcome;
   for (const ModelMessage& message : all.ready) {
     // Browsing hides an expired message, even if it is still unacked.
-    if (!all.expires_at_once(message)) outcome.messages.push_back(message.seen);
+    if (!ModelQueue::expires_at_once(message)) outcome.messages.push_back(message.seen);
   }
   return outcome;
 }

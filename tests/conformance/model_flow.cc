@@ -94,7 +94,8 @@ bool Model::dispatch(ModelQueue& queue) {
     }
     // A requeued message with a TTL of 0 may be redelivered or may expire first.
     const ModelMessage& next = queue.ready[at];
-    if (queue.expires_at_once(next) && next.seen.redelivered != Flag::kNo) nondeterministic_ = true;
+    if (ModelQueue::expires_at_once(next) && next.seen.redelivered != Flag::kNo)
+      nondeterministic_ = true;
     deliver(queue, at, *consumer);
     any = true;
   }
@@ -208,7 +209,7 @@ void Model::dead_letter(ModelQueue& queue, ModelMessage message, const char* rea
 bool Model::expire(ModelQueue& queue) {
   std::vector<ModelMessage> expired;
   std::erase_if(queue.ready, [&](const ModelMessage& message) {
-    if (!queue.expires_at_once(message)) return false;
+    if (!ModelQueue::expires_at_once(message)) return false;
     expired.push_back(message);
     return true;
   });

@@ -126,8 +126,8 @@ bool ModelQueue::is_over_limit() const {
          (max_bytes && static_cast<std::int64_t>(ready_bytes()) > *max_bytes);
 }
 
-bool ModelQueue::expires_at_once(const ModelMessage& message) const {
-  return number("x-message-ttl") == 0 || message.seen.expiration == 0;
+bool ModelQueue::expires_at_once(const ModelMessage& message) {
+  return message.zero_ttl || message.seen.expiration == 0;
 }
 
 // The retry backoff grows exponentially up to x-retry-delay-max (semantics rule 31).
@@ -154,6 +154,7 @@ void ModelQueue::append(ObservedMessage seen) {
 
 void ModelQueue::append(ModelMessage message) {
   message.position = next_position++;
+  message.zero_ttl = number("x-message-ttl") == 0;
   put(std::move(message));
 }
 

@@ -24,6 +24,8 @@ struct ModelMessage {
   bool delivered = false;
   /// Whether the message's delay or backoff is short enough to elapse during the current operation.
   bool due = false;
+  /// Whether the queue's TTL was 0 when the message was enqueued.
+  bool zero_ttl = false;
   /// Ids of the queues that have dead-lettered the message since it was published or rejected.
   std::set<std::uint64_t> died_in{};
 };
@@ -84,7 +86,7 @@ struct ModelQueue {
   /// Returns true if another message of `bytes` fits within the length limits.
   bool has_room(std::size_t bytes) const;
   bool is_over_limit() const;
-  bool expires_at_once(const ModelMessage& message) const;
+  static bool expires_at_once(const ModelMessage& message);
   /// Returns the retry backoff in milliseconds after `deliveries` failed deliveries.
   std::int64_t back_off(std::uint32_t deliveries) const;
   std::size_t ready_bytes() const;

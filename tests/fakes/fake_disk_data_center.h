@@ -491,7 +491,7 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
       // Ignore the TTL of a message that has no arrival time, as the real storage engine does.
       const std::int64_t own =
           entry.arrived_ms == 0 ? kNoExpiration : entry.batch->expiration(entry.message);
-      const std::int64_t due_ms = scan.rule.due(entry.arrived_ms, own);
+      const std::int64_t due_ms = scan.rule.due(sequence, entry.arrived_ms, own);
       if (due_ms > scan.now_ms) {
         found.next_ms = std::min(found.next_ms, due_ms);
         if (scan.head_only) return found;

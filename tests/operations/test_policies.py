@@ -6,7 +6,7 @@ from urllib.parse import quote
 import pytest
 from pika import spec
 
-from amqp_client import Closed, method_frame, properties
+from amqp_client import Closed, Connection, method_frame, properties
 from cluster import eventually
 
 # Lookahead selects the backtracking matcher, which cannot decide whether this name matches.
@@ -58,6 +58,32 @@ def test_a_higher_policy_exempts_a_queue_unless_it_inherits(cluster, channel):
     assert channel.get("q")
     put(cluster, "keep", "^q", {"max-length": 9}, priority=1, inherit=True)
     assert settings(cluster, "q") == {"max-length": 9, "message-ttl": 0}
+
+
+@pytest.mark.parametrize("replicas", [None, 3])
+def test_a_ttl_policy_applies_only_to_later_messages(make_cluster, replicas):
+    cluster = make_cluster(nodes=3, replicas=replicas, settings={"shards": 3})
+
+    def open_channel():
+        return Connection(cluster.address(listener="amqp")).channel()
+
+    channel = open_channel()
+    channel.declare("dead")
+    channel.declare("q", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+    publish(channel, "q", 2)
+    for ttl in [3_600_000, 1]:
+        put(cluster, "ttl", "^q$", {"message-ttl": ttl})
+        publish(channel, "q", 1)
+    eventually(lambda: channel.ready("dead"))
+    assert channel.ready("q") == 3
+
+    for node in cluster.config["nodes"]:
+        cluster.kill(node["id"])
+    for node in cluster.config["nodes"]:
+        cluster.start(node["id"])
+    eventually(lambda: all(queue["state"] == "running" for queue in cluster.get("queues?allow_down=true")))
+    channel = open_channel()
+    assert [bool(channel.get("q")) for _ in range(4)] == [True, True, True, False]
 
 
 @pytest.mark.parametrize("target", ["quorum_queues", "queues"])

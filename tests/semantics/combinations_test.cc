@@ -17,6 +17,12 @@ class Combinations : public Semantics {
     message.header.properties.expiration = expiration;
     return Semantics::publish(std::move(message));
   }
+  /// Publishes a message while a consumer waits, so that even a TTL of 0 lets it be delivered.
+  Delivery deliver_at_once(const std::string& name) {
+    auto consumer = connection().subscribe(name);
+    publish_to(name, "1", 0);
+    return consumer.value().next(kLong).value();
+  }
   static std::string reason_of(const Delivery& letter) {
     const Table& headers = letter.properties().headers;
     const auto found = headers.find("x-last-death-reason");
@@ -128,21 +134,15 @@ TEST_F(Combinations, SingleActiveConsumerAndConsumerTimeout) {
 }
 
 TEST_F(Combinations, TtlAndRequeue) {
-  queue("q");
-  publish_to("q", "1", 0);
-  const Delivery out = next_of("q");
-  update("q", {{"x-message-ttl", 1}});
-  out.requeue();  // the requeued message expires under the new 1 ms TTL
+  queue("q", {{"x-message-ttl", 0}});
+  deliver_at_once("q").requeue();
   wait_for("q", [](const QueueDescription& status) { return status.ready + status.unacked == 0; });
 }
 
 TEST_F(Combinations, RetryBackOffAndTtl) {
   queue("dead");
-  queue("q", with(with(kToDead, "x-retry-delay", 300), "x-message-ttl", 600'000));
-  publish_to("q", "1", 0);
-  const Delivery out = next_of("q");
-  out.requeue();
-  update("q", with(with(kToDead, "x-retry-delay", 300), "x-message-ttl", 1));
+  queue("q", with(with(kToDead, "x-retry-delay", 300), "x-message-ttl", 0));
+  deliver_at_once("q").requeue();
   EXPECT_EQ(reason_of(next_of("dead")), "expired");
   EXPECT_EQ(take("q"), Bodies{});
 }

@@ -81,20 +81,22 @@ TEST_F(Expiry, Line25TtlKeepsRunningAcrossRestartsAndRequeues) {
 }
 
 TEST_F(Expiry, Line25UnackedMessagesExpireWhenRequeued) {
-  queue("q");
+  queue_with_ttl("q", 0);
+  auto consumer = connection().subscribe("q");
+  ASSERT_TRUE(consumer);
   publish_routed("", "q", "first");
   publish_routed("", "q", "second");
-  const auto first = connection().get("q");
-  const auto second = connection().get("q");
-  ASSERT_TRUE(first && *first && second && *second);
-  update("q", {{"x-message-ttl", 1}});
+  const auto first = consumer->next(kLong);
+  const auto second = consumer->next(kLong);
+  ASSERT_TRUE(first && second);
+  consumer->close();
   // When a third message expires, the two older ones are past their TTL too. They must survive
   // because they are unacked.
   publish_routed("", "q", "third");
   ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));
   EXPECT_EQ(admin().queue_status("q")->unacked, 2u);
-  (*first)->ack();
-  (*second)->requeue();
+  first->ack();
+  second->requeue();
   EXPECT_TRUE(eventually([&] { return admin().queue_status("q")->unacked == 0; }));
   EXPECT_TRUE(take("q").empty());
   EXPECT_EQ(admin().queue_status("q")->expired_total, 2u);

@@ -72,16 +72,17 @@ TEST_F(Semantics, Line13AnUpdateChangesAQueueInPlace) {
   EXPECT_EQ(refused.error().code, ErrorCode::kPreconditionFailed);
 }
 
-TEST_F(Semantics, Line13UpdatedLimitsAndTtlApplyToExistingMessages) {
+TEST_F(Semantics, Line13UpdatedLimitsApplyToExistingMessagesButTheTtlDoesNot) {
   queue("q");
   for (const char* body : {"1", "2", "3", "4"}) publish_routed("", "q", body);
   update("q", {{"x-max-length", 2}});
   wait_for_ready("q", 2);
   update("q", {{"x-message-ttl", 1}});
-  wait_for_ready("q", 0);
+  publish_routed("", "q", "expires");
+  wait_for_ready("q", 2);
   update("q", {});
-  for (const char* body : {"5", "6", "7"}) publish_routed("", "q", body);
-  EXPECT_EQ(take("q"), (Bodies{"5", "6", "7"}));
+  for (const char* body : {"5", "6"}) publish_routed("", "q", body);
+  EXPECT_EQ(take("q"), (Bodies{"3", "4", "5", "6"}));
 }
 
 TEST_F(Semantics, Line14UnusedQueueExpires) {

@@ -70,16 +70,27 @@ TEST(Expiration, ScanSurvivesTruncatedAndCorruptHeaders) {
 }
 
 TEST(ExpiryRule, UsesTheShorterOfQueueAndMessageTtl) {
+  const Sequence any{1};
   const ExpiryRule none;
-  EXPECT_EQ(none.due(1000, kNoExpiration), kNever);
-  EXPECT_EQ(none.due(1000, 5), 1005);
-  const ExpiryRule queue{100, 50};
-  EXPECT_EQ(queue.due(1000, kNoExpiration), 1100);
-  EXPECT_EQ(queue.due(1000, 5), 1005);
-  EXPECT_EQ(queue.due(1000, 500), 1100);
-  // Arrival time 0 means unknown. The TTL (100) then counts from `unknown_arrival_ms` (50).
-  EXPECT_EQ(queue.due(0, kNoExpiration), 150);
-  EXPECT_EQ(queue.due(kNever - 1, kNoExpiration), kNever);
+  EXPECT_EQ(none.due(any, 1000, kNoExpiration), kNever);
+  EXPECT_EQ(none.due(any, 1000, 5), 1005);
+  const ExpiryRule queue{100};
+  EXPECT_EQ(queue.due(any, 1000, kNoExpiration), 1100);
+  EXPECT_EQ(queue.due(any, 1000, 5), 1005);
+  EXPECT_EQ(queue.due(any, 1000, 500), 1100);
+  // A message without an arrival time was stored while no TTL applied.
+  EXPECT_EQ(queue.due(any, 0, kNoExpiration), kNever);
+  EXPECT_EQ(queue.due(any, kNever - 1, kNoExpiration), kNever);
+}
+
+TEST(ExpiryRule, FindsTheTtlOfEachSpan) {
+  const ExpiryRule rule{300, {{Sequence{5}, kNoExpiration}, {Sequence{8}, 100}}};
+  EXPECT_EQ(rule.ttl_of(Sequence{4}), kNoExpiration);
+  EXPECT_EQ(rule.ttl_of(Sequence{5}), 100);
+  EXPECT_EQ(rule.ttl_of(Sequence{8}), 300);
+  EXPECT_EQ(rule.shortest_ttl(Sequence{1}, Sequence{9}), 100);
+  EXPECT_FALSE(rule.changes_between(Sequence{5}, Sequence{7}));
+  EXPECT_TRUE(rule.changes_between(Sequence{7}, Sequence{8}));
 }
 
 TEST(MessageBatch, ReportsMessageTtls) {

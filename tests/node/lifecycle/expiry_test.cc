@@ -4,6 +4,7 @@
 
 #include <iostream>
 
+#include "segue/v1/shard_state.pb.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
 namespace segue::node {
@@ -23,6 +24,13 @@ class Expiry : public MemoryDataCenterTest {
       definitions.back() = definition;
     }
     center->add_queue(definition);
+  }
+  /// Changes the TTL of the queue that was declared last, or removes it if `ttl_ms` is -1.
+  void change_ttl(std::int64_t ttl_ms) {
+    auto& arguments = *definitions.back().mutable_arguments();
+    arguments.erase("x-message-ttl");
+    if (ttl_ms >= 0) arguments["x-message-ttl"].set_int_value(ttl_ms);
+    center->add_queue(definitions.back());
   }
   /// Publishes one batch of (body, expiration in ms) pairs. -1 means no expiration.
   void publish_timed(const std::vector<std::pair<std::string, std::int64_t>>& messages,
@@ -250,35 +258,50 @@ TEST_F(Expiry, BrowseOmitsExpiredMessages) {
   EXPECT_EQ(browse(), (Bodies{"1", "3"}));
 }
 
-TEST_F(Expiry, ChangedTtlAppliesToExistingMessages) {
+TEST_F(Expiry, MessagesKeepTheTtlWithWhichTheyWereEnqueued) {
+  enum Restart { kNone, kFromCheckpoint, kFromLog };
+  for (const Restart restart : {kNone, kFromCheckpoint, kFromLog}) {
+    const std::uint64_t queue = 1 + restart;
+    declare_with_ttl(queue, -1);
+    publish_timed({{"none", -1}, {"own", 100'000}}, queue);
+    for (const std::int64_t ttl_ms : {50'000, 600, 20'000}) {
+      change_ttl(ttl_ms);
+      publish_timed({{std::to_string(ttl_ms), -1}}, queue);
+    }
+    change_ttl(0);
+    if (restart == kFromCheckpoint) reopen();
+    if (restart == kFromLog) open();
+    wait(milliseconds(2000));
+    EXPECT_EQ(status(queue).ready(), 4u);
+    EXPECT_EQ(browse(queue), (Bodies{"none", "own", "50000", "20000"}));
+    change_ttl(-1);
+    wait(seconds(20));
+    EXPECT_EQ(status(queue).ready(), 3u);
+    EXPECT_EQ(drain(queue), (Bodies{"none", "own", "50000"}));
+  }
+}
+
+TEST_F(Expiry, NoMessageExpiresEarlyAfterManyTtlChanges) {
   declare_with_ttl(1, 100'000);
-  publish_timed({{"a", -1}, {"b", 700}});
-  reopen();
-  publish_timed({{"c", -1}, {"d", 700}});
-  pass(milliseconds(500));
-  v1::QueueDefinition changed = definitions[0];
-  (*changed.mutable_arguments())["x-message-ttl"].set_int_value(600);
-  center->add_queue(changed);
-  pass(milliseconds(99));
-  EXPECT_EQ(drain(), (Bodies{"a", "b", "c", "d"}));
-  publish_timed({{"e", -1}});
+  publish_timed({{"kept", -1}});
+  for (std::int64_t ttl_ms = 100; ttl_ms < 150; ++ttl_ms) {
+    change_ttl(ttl_ms);
+    publish_timed({{"short", -1}});
+  }
   wait(milliseconds(2000));
+  EXPECT_EQ(browse().front(), "kept");
+  wait(seconds(100));
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(Expiry, NewZeroTtlAppliesToExistingMessages) {
-  for (const bool reopened : {false, true}) {
-    const std::uint64_t queue = reopened ? 2 : 1;
-    declare_with_ttl(queue, -1);
-    publish_timed({{"a", -1}, {"b", 100'000}}, queue);
-    if (reopened) reopen();
-    v1::QueueDefinition changed = definitions.back();
-    (*changed.mutable_arguments())["x-message-ttl"].set_int_value(0);
-    center->add_queue(changed);
-    wait(milliseconds(2000));
-    EXPECT_EQ(status(queue).ready(), 0u);
-    EXPECT_EQ(status(queue).expired_total(), 2u);
-  }
+TEST(ExpiryState, MessagesOfAnOlderCheckpointGetTheFirstKnownTtl) {
+  ExpiryState expiry(false);
+  expiry.restore(v1::QueueState());
+  expiry.set_initial_ttl(500);
+  expiry.set_initial_ttl(100);
+  expiry.set_ttl(Sequence{7}, 100);
+  EXPECT_EQ(expiry.rule().ttl_of(Sequence{6}), 500);
+  EXPECT_EQ(expiry.rule().ttl_of(Sequence{7}), 100);
 }
 
 TEST_F(Expiry, PurgeDoesNotCountExpiringMessages) {
@@ -310,7 +333,8 @@ TEST_F(Expiry, MatchesReferenceModel) {
     std::mt19937 random(seed);
     const auto below = [&](std::uint32_t limit) { return random() % limit; };
     const std::uint64_t queue = seed;
-    const std::int64_t ttl = below(3) == 0 ? -1 : 200 + below(3000);
+    const auto any_ttl = [&]() -> std::int64_t { return below(3) == 0 ? -1 : 200 + below(3000); };
+    std::int64_t ttl = any_ttl();
     const bool durable = below(4) != 0;
     declare_with_ttl(queue, ttl, durable);
     struct Message {
@@ -327,6 +351,7 @@ TEST_F(Expiry, MatchesReferenceModel) {
       return bodies;
     };
     for (int step = 0; step < 40; ++step) {
+      if (below(8) == 0) change_ttl(ttl = any_ttl());
       switch (below(6)) {
         case 0:
         case 1: {

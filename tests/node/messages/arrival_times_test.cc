@@ -28,7 +28,7 @@ TEST(ArrivalTimes, MessagesKeepTheirArrivalTimeWhenTheyLeaveMemory) {
   ExpiryState expiry(false);
   MessageWindow window;
   window.restore_stored(Sequence{10});
-  expiry.set_ttl(kNoExpiration, 0, window.end());
+  expiry.set_initial_ttl(kNoExpiration);
   window.append(Sequence{11}, make_batch(2, 10), {}, 5000);
   window.append(Sequence{13}, make_batch(2, 10), {}, 9000);
   window.begin_store(1 << 20, expiry);

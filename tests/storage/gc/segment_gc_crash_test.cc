@@ -114,11 +114,11 @@ std::string verify_segment(const Segment& segment, const std::string& directory,
       valid == 0 ? 0 : fixed + record_bytes + IndexEntry::file_offset(valid, segment.timed);
   problems.compare("valid bytes", copied, segment_usage(segment).valid_bytes);
   valid_bytes += copied;
-  const ExpiryRule rule;
   const bool rebuilt = table == Table::kRebuilt;
   problems.compare("earliest expiry",
-                   rebuilt ? first.due(rule) : std::min(first.due(rule), segment.expiry.due(rule)),
-                   segment.expiry.due(rule));
+                   rebuilt ? first.due(kNoExpiration)
+                           : std::min(first.due(kNoExpiration), segment.expiry.due(kNoExpiration)),
+                   segment.expiry.due(kNoExpiration));
   problems.compare("earliest arrival",
                    rebuilt ? first.arrival : std::min(first.arrival, segment.expiry.arrival),
                    segment.expiry.arrival);

@@ -37,7 +37,7 @@ MessageRun timed_run(std::uint64_t first, std::int64_t arrived_ms,
 ExpiryScan scan_at(std::int64_t now_ms, std::int64_t ttl_ms = kNoExpiration,
                    std::uint64_t from = 1) {
   ExpiryScan scan;
-  scan.rule = {ttl_ms, 1'000'000};
+  scan.rule = {ttl_ms};
   scan.now_ms = now_ms;
   scan.from = Sequence{from};
   return scan;
@@ -177,6 +177,16 @@ TEST(SegmentExpiry, UsesTheQueueTtlInEffectAtScanTime) {
   EXPECT_EQ(expired(harness, scan_at(600, 100)), (std::vector<std::uint64_t>{1, 2, 3}));
 }
 
+TEST(SegmentExpiry, ASegmentWithSeveralQueueTtlsDoesNotStayDue) {
+  FaultyFileSystem files;
+  StoreHarness harness(files);
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, -1, -1})}).is_ok());
+  ExpiryScan scan = scan_at(600, 5000);
+  scan.rule.earlier = {{Sequence{2}, 9000}, {Sequence{3}, 100}};
+  EXPECT_EQ(expired(harness, scan), (std::vector<std::uint64_t>{2}));
+  EXPECT_EQ(harness.store().table(kQueue)->next_expiry_ms(scan), 5500);
+}
+
 TEST(SegmentExpiry, TracksALowerBoundOnTheNextExpiry) {
   FaultyFileSystem files;
   StoreHarness harness(files);
@@ -296,7 +306,9 @@ TEST(SegmentExpiry, MatchesAModelUnderRandomOperations) {
           scan.rescan_last = Sequence{below(4) == 0 ? next : 0};
           std::vector<std::uint64_t> expected;
           for (const auto& [sequence, message] : model) {
-            if (scan.rule.due(message.arrived, message.own) <= now) expected.push_back(sequence);
+            if (scan.rule.due(Sequence{sequence}, message.arrived, message.own) <= now) {
+              expected.push_back(sequence);
+            }
           }
           EXPECT_EQ(expired(*harness, scan), expected) << "seed " << seed << ", step " << step;
           for (const std::uint64_t sequence : expected) {
