@@ -108,6 +108,9 @@ Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
                                                    const ShardsReady& shards_ready,
                                                    const Replay& replay) {
   options.reserves_on_demand = true;
+  // With several replicas, an old copy catches up from the others.
+  if (config_.replication.factor == 1) options.outer_log_ends = self_.marker_path("log_ends");
+  options.accepts_old_copy = accepts_loss_;
   options.wakeup = [this] { wakeup_.signal(); };
   options.wal_synced = [this](Duration duration) { wal_syncs_.observe(duration); };
   return storage::open_disk_data_center(files_, std::move(options), shards_ready, replay);
@@ -160,6 +163,7 @@ Status NodeProcess::start(StartFailure& failure) {
 }
 
 Status NodeProcess::recover(bool accept_loss, StartFailure& failure) {
+  accepts_loss_ = accept_loss;
   Status recovered = recover_data(accept_loss);
   failure = failure_of(recovered);
   return recovered;
@@ -282,6 +286,13 @@ void NodeProcess::run(ConfigReloader& reloader) {
   reactor.finish();
   listener_.set_linger(std::chrono::milliseconds(200));
   if (!node_.catalog().was_removed()) return;
+  if (const std::string path = self_.data_dir + "/quarantine"; files_.exists(path)) {
+    log_.warn("quarantine_left_behind",
+              {{"path", path},
+               {"advice",
+                "this file holds damaged messages and did not move with the shards; copy it before "
+                "you delete the data directory"}});
+  }
   if (const Status marked = write_removed_marker(files_, self_); !marked) {
     log_.warn("removed_marker_not_written", {{"reason", marked}});
   }

@@ -80,6 +80,7 @@ class NodeProcess final : private NodePlatform {
   Listener listener_;
   ZmqServerTransport transport_;
   bool bound_ = false;
+  bool accepts_loss_ = false;
   bool has_reached_etcd_ = false;
   metrics::Histogram wal_syncs_;
   Node node_;

@@ -1,5 +1,8 @@
 #include "cli/admin/change_command.h"
 
+#include <fmt/core.h>
+
+#include <algorithm>
 #include <cstdint>
 
 #include "cli/admin/change_report.h"
@@ -22,6 +25,21 @@ bool is_caused_by_outage(const client::Error& error) {
   using enum client::ErrorCode;
   return error.code == kTimeout || error.code == kDisconnected || error.code == kConnectionForced ||
          error.code == kCatalogUnavailable || error.code == kShardUnavailable;
+}
+
+/// Warns of `quarantine` files on the nodes `ids`, which are leaving the cluster.
+void warn_of_quarantine(Console& console, const client::ClusterDescription& cluster,
+                        const std::vector<std::string>& ids) {
+  for (const client::NodeDescription& node : cluster.nodes) {
+    if (std::ranges::count(ids, node.id) == 0) continue;
+    if (node.connected && node.quarantined == 0) continue;
+    console.note(fmt::format(
+        "segue: warning: node {} {} in the file `quarantine`, which does not move with the shards. "
+        "Copy that file before you delete the node's data directory",
+        printable(node.id),
+        node.connected ? "has " + counted(node.quarantined, "damaged message")
+                       : "is down and may have damaged messages"));
+  }
 }
 
 }  // namespace
@@ -61,6 +79,8 @@ int ChangeCommand::run_with(Console& console, client::Connection& connection) {
   for (const std::string& node : underfilled_nodes(*cluster, change_, moves_)) {
     console.note("segue: note: node " + printable(node) + " has no disk space for more shards");
   }
+  warn_of_quarantine(console, *cluster, change_.remove);
+  if (!wait_) warn_of_quarantine(console, *cluster, change_.drain);
 
   int code = kExitOk;
   if (wait_) {
@@ -131,6 +151,8 @@ int ChangeCommand::follow(Console& console, client::Admin& admin,
       continue;
     }
     console.end_progress();
+    // Use the latest counts, because a node can find damage while it drains.
+    if (wait_) warn_of_quarantine(console, *cluster, change_.drain);
     for (const std::string& failure : progress.failures)
       console.note("segue: " + printable(failure));
     return progress.failures.empty() ? kExitOk : kExitRefused;

@@ -131,8 +131,8 @@ CommandEntry node_drain_command() {
 CommandEntry node_remove_command() {
   return {"node remove", "remove a drained node from the cluster",
           "Refuses a node that owns shards, has replicas or leads the catalog. The removed node "
-          "exits, and its "
-          "data directory can then be deleted.\n\n"
+          "exits. Its data directory can then be deleted, except for a file `quarantine`, which "
+          "holds damaged messages. The command warns of that file.\n\n"
           "Example:\n"
           "  segue node remove n1\n",
           [] { return std::make_unique<NodeRemove>(); }};

@@ -49,6 +49,7 @@ struct NodeConfig {
 
   /// Returns the absolute path `<data_dir>.<name>`. A marker file there outlives the directory.
   /// "started" records that the node has run, and "removed" that it has left the cluster.
+  /// "log_ends" records how far its log has reached.
   std::string marker_path(std::string_view name) const;
 };
 

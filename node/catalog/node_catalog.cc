@@ -321,10 +321,8 @@ void NodeCatalog::update_own_membership() {
     membership_ = Membership::kMember;
   } else if (membership_ == Membership::kMember) {
     membership_ = Membership::kRemoved;
-    parts_.log.info(
-        "node_removed",
-        {{"detail",
-          "this node was removed from the cluster and stops; its data directory can be deleted"}});
+    parts_.log.info("node_removed",
+                    {{"detail", "this node was removed from the cluster and stops"}});
   } else if (membership_ == Membership::kUnknown) {
     membership_ = Membership::kWaiting;
     parts_.log.warn("waiting_to_be_added", {{"detail",

@@ -76,6 +76,10 @@ struct DiskOptions {
   std::string cluster;
   std::string node_id;
   std::uint32_t shard_count = 32;
+  /// The path of a second `log_ends` file outside `directory`, or empty. Startup refuses a
+  /// directory that is older than this file, unless it was restored or `accepts_old_copy` is set.
+  std::string outer_log_ends;
+  bool accepts_old_copy = false;
   /// How long to wait for the directory lock. A process that was just killed holds the lock until
   /// the kernel has cleaned it up.
   std::chrono::milliseconds lock_timeout{0};

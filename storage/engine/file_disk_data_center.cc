@@ -73,6 +73,9 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
       copies_(CopyContext{context_, files_, *executor_, segments_, copy_table_, wal_,
                           [this](QueueId queue) { drop_queue(queue); }}),
       log_ends_(tolerant_files_, directory_->path()) {
+  if (!options_.outer_log_ends.empty()) {
+    outer_log_ends_.emplace(tolerant_files_, directory_->path(), options_.outer_log_ends);
+  }
   context_.report_damage = [this](SegmentDamage damage) {
     const std::lock_guard lock(damage_mutex_);
     if (options_.damage_found) damage_.push_back(std::move(damage));
@@ -120,6 +123,8 @@ void FileDiskDataCenter::write_log_ends() {
 FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(
     const WalMarks& note, std::uint64_t marked_file) const {
   LogEndsWritten written{log_ends_.write(note)};
+  // After a failure, the outer file keeps earlier positions, which remain valid lower bounds.
+  if (written.status && outer_log_ends_) (void)outer_log_ends_->write(note);
   // A WAL file cannot be recycled while the `log_ends` file refers to it. If `log_ends` cannot be
   // updated, delete it. Otherwise a full disk could stop WAL recycling forever.
   if (!written.status && note.last_file != marked_file) {

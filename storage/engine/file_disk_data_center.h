@@ -103,7 +103,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void end_checkpoint(ShardId shard, const CheckpointJob& job, CheckpointCall& call);
   TimePoint now() const;
   void prepare_wal_files();
-  Status load_log_ends();
+  /// Returns false if the `log_ends` file is missing or damaged.
+  Result<bool> load_log_ends();
   /// Saves the current WAL file number and each shard's last durable log index in the `log_ends`
   /// file. The next startup uses them to detect lost records. Writes in the background, once per
   /// second and for each new WAL file, unless nothing has changed.
@@ -148,6 +149,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   CopyTable copy_table_;
   FileShardCopies copies_;
   WalHighWaterMarks log_ends_;
+  std::optional<WalHighWaterMarks> outer_log_ends_;  // see DiskOptions::outer_log_ends
   std::uint64_t last_marked_file_ = 0;
   // The number of the WAL file that the next startup expects to find, as saved in `log_ends`. 0 if
   // none is saved.

@@ -22,7 +22,8 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   // Measure the free space now, or the disk would look full until the first background refresh.
   const auto free = files_.free_bytes(directory_->path());
   if (free.is_ok()) set_free_bytes(*free);
-  SEGUE_RETURN_IF_ERROR(load_log_ends());
+  const Result<bool> has_log_ends = load_log_ends();
+  if (!has_log_ends) return has_log_ends.status();
   SEGUE_RETURN_IF_ERROR(segments_.worker().quarantine.load());
   std::optional<WalPrefetch> prefetch(std::in_place, files_, directory_->path_of("wal"),
                                       options_.segments_read_ahead ? executor_.get() : nullptr);
@@ -38,6 +39,15 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   readings.verifying = now() - verifying;
   for (const WalFileUse& file : log->files) readings.bytes += file.used_bytes;
   SEGUE_RETURN_IF_ERROR(log_ends_.check(options_.shard_count, *shards, *log));
+  std::map<ShardId, LogIndex> ends;
+  for (const RecoveredShard& shard : *shards) ends[shard.shard] = shard.applied;
+  for (const Committed& end : log->ends) ends[end.shard] = std::max(ends[end.shard], end.up_to);
+  // A restore, a repair that drops `log_ends`, and an accepted loss go back in the log on purpose.
+  const bool may_go_back = !*has_log_ends || options_.accepts_old_copy ||
+                           files_.exists(directory_->path_of(kRestoredMarkerName));
+  if (outer_log_ends_ && !may_go_back && outer_log_ends_->load()) {
+    SEGUE_RETURN_IF_ERROR(outer_log_ends_->check_not_old_copy(options_.shard_count, ends));
+  }
   auto live = copy_table_.load(files_, directory_->path(), *shards);
   if (!live.is_ok()) return live.status();
   SEGUE_RETURN_IF_ERROR(shards_ready(*this, *live));
@@ -45,6 +55,9 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   if (options_.log_verified) SEGUE_RETURN_IF_ERROR(options_.log_verified(verified));
 
   // All checks passed. Files are modified from here on.
+  if (outer_log_ends_ && may_go_back && files_.exists(options_.outer_log_ends)) {
+    SEGUE_RETURN_IF_ERROR(outer_log_ends_->remove());
+  }
   SEGUE_RETURN_IF_ERROR(remove_tree(files_, directory_->path_of(kBackupLinksName)));
   SEGUE_RETURN_IF_ERROR(remove_tree(files_, directory_->path_of(kExportLinksName)));
   SEGUE_RETURN_IF_ERROR(segment_recovery.apply());
@@ -71,9 +84,6 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
     scrubber_.emplace(context_, *executor_, segments_, options_.scrub);
   }
 
-  std::map<ShardId, LogIndex> ends;
-  for (const RecoveredShard& shard : *shards) ends[shard.shard] = shard.applied;
-  for (const Committed& end : log->ends) ends[end.shard] = std::max(ends[end.shard], end.up_to);
   OpenedDisk opened;
   opened.log = readings;
   for (const auto& [shard, index] : ends) {
@@ -169,19 +179,21 @@ Status FileDiskDataCenter::replay_log(const std::vector<RecoveredShard>& shards,
                   directory_->path_of("wal"), counted(verified.records, "record"), log->records));
 }
 
-Status FileDiskDataCenter::load_log_ends() {
-  if (!directory_->is_new() && !files_.exists(directory_->path_of("log_ends"))) {
+Result<bool> FileDiskDataCenter::load_log_ends() {
+  const bool exists = files_.exists(directory_->path_of("log_ends"));
+  if (!directory_->is_new() && !exists) {
     context_.log.warn(
         "log_ends_missing",
         {{"path", directory_->path_of("log_ends")},
          {"effect", "this start may not detect missing or outdated checkpoints and WAL files"}});
   }
   Status loaded = log_ends_.load();
+  if (loaded.is_ok()) return exists;
   if (loaded.code() != Code::kCorruption) return loaded;
   // The `log_ends` file only serves to detect lost files, so the node can start without it.
   context_.log.error("log_ends_damaged",
                      {{"reason", loaded}, {"effect", "this start may not detect missing files"}});
-  return {};
+  return false;
 }
 
 }  // namespace segue::storage

@@ -8,7 +8,9 @@
 #include <string_view>
 #include <utility>
 
+#include "common/text/number_format.h"
 #include "storage/directory/checksummed_text.h"
+#include "storage/directory/data_directory.h"
 #include "storage/wal/wal_format.h"
 
 namespace segue::storage {
@@ -79,13 +81,13 @@ Result<WalMarks> parse(const std::string& path, std::string_view text) {
 }  // namespace
 
 Status WalHighWaterMarks::load() {
-  if (!files_.exists(path())) return {};
-  auto file = files_.open(path(), OpenMode::kRead);
+  if (!files_.exists(path_)) return {};
+  auto file = files_.open(path_, OpenMode::kRead);
   if (!file) return file.status();
   std::string text(kMaxMarksBytes, '\0');
   auto size = (*file)->read(0, text.data(), text.size());
   if (!size) return size.status();
-  auto note = parse(path(), std::string_view(text).substr(0, *size));
+  auto note = parse(path_, std::string_view(text).substr(0, *size));
   if (!note) return note.status();
   marks_ = std::move(*note);
   return {};
@@ -105,7 +107,7 @@ Status WalHighWaterMarks::check(std::uint32_t shard_count,
                            log.last_written == 0 ? "none" : wal_file_name(log.last_written));
   }
   if (problem.empty()) return {};
-  return Status(Code::kCorruption, fmt::format("{}{} {}", problem, kLostWalHint, path()));
+  return Status(Code::kCorruption, fmt::format("{}{} {}", problem, kLostWalHint, path_));
 }
 
 std::string WalHighWaterMarks::lost_records(std::uint32_t shard_count,
@@ -142,6 +144,22 @@ std::string WalHighWaterMarks::lost_records(std::uint32_t shard_count,
   return problem + ". ";
 }
 
+Status WalHighWaterMarks::check_not_old_copy(std::uint32_t shard_count,
+                                             const std::map<ShardId, LogIndex>& found) const {
+  std::uint64_t records = 0;
+  for (const auto& [shard, index] : marks_.ends) {
+    const LogIndex end = found.contains(shard) ? found.at(shard) : LogIndex{0};
+    if (shard.value < shard_count && end < index) records += index.value - end.value;
+  }
+  if (records == 0) return {};
+  return Status(
+      Code::kInvalidConfig,
+      fmt::format("data directory {0} is an old copy: {1} shows that it lacks {2}, which may hold "
+                  "confirmed messages. Put the latest directory back. To accept the loss instead, "
+                  "create the empty file {0}/{3} (docs/how-to/recover-the-catalog.md)",
+                  directory_, path_, counted(records, "log record"), kRestoredMarkerName));
+}
+
 Status WalHighWaterMarks::lower_file_mark(const RecoveredWal& log) {
   const std::uint64_t last_used = log.files.empty() ? 0 : log.files.back().number;
   if (marks_.last_file <= last_used) return {};
@@ -151,8 +169,8 @@ Status WalHighWaterMarks::lower_file_mark(const RecoveredWal& log) {
 }
 
 Status WalHighWaterMarks::remove() const {
-  SEGUE_RETURN_IF_ERROR(files_.remove(path()));
-  return files_.sync_directory(directory_);
+  SEGUE_RETURN_IF_ERROR(files_.remove(path_));
+  return files_.sync_directory(parent_of(path_));
 }
 
 bool WalHighWaterMarks::note(const WalMarks& now) {
@@ -166,7 +184,7 @@ bool WalHighWaterMarks::note(const WalMarks& now) {
 }
 
 Status WalHighWaterMarks::write(const WalMarks& noted) const {
-  const std::string temporary = path() + ".new";
+  const std::string temporary = path_ + ".new";
   SEGUE_RETURN_IF_ERROR(files_.remove(temporary));
   auto file = files_.open(temporary, OpenMode::kReadWrite);
   if (!file) return file.status();
@@ -174,8 +192,8 @@ Status WalHighWaterMarks::write(const WalMarks& noted) const {
   const std::string_view bytes = text;
   SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
   SEGUE_RETURN_IF_ERROR((*file)->sync());
-  SEGUE_RETURN_IF_ERROR(files_.rename(temporary, path()));
-  return files_.sync_directory(directory_);
+  SEGUE_RETURN_IF_ERROR(files_.rename(temporary, path_));
+  return files_.sync_directory(parent_of(path_));
 }
 
 }  // namespace segue::storage

@@ -35,7 +35,10 @@ struct WalMarks {
 class WalHighWaterMarks {
  public:
   WalHighWaterMarks(FileSystem& files, std::string directory)
-      : files_(files), directory_(std::move(directory)) {}
+      : WalHighWaterMarks(files, directory, directory + "/log_ends") {}
+  /// Uses the file `file` instead of `log_ends`.
+  WalHighWaterMarks(FileSystem& files, std::string directory, std::string file)
+      : files_(files), directory_(std::move(directory)), path_(std::move(file)) {}
 
   /// Loads the recorded WAL positions from `log_ends`, if that file exists. Fails with CORRUPTION,
   /// IO_ERROR, or INVALID_CONFIG for a newer format version. A failure loads nothing.
@@ -46,6 +49,11 @@ class WalHighWaterMarks {
   /// index. Checks only the first `shard_count` shards.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
+  /// Returns INVALID_CONFIG if the data directory, whose shards end at `found`, is an old copy. For
+  /// positions that were recorded outside the directory. Checks only the first `shard_count`
+  /// shards.
+  Status check_not_old_copy(std::uint32_t shard_count,
+                            const std::map<ShardId, LogIndex>& found) const;
   /// Stops expecting the empty files at the end of the WAL to exist. Call before recycling them, or
   /// a later startup could report them as lost. Updates the `log_ends` file, or deletes it if the
   /// write fails.
@@ -66,10 +74,10 @@ class WalHighWaterMarks {
   std::string lost_records(std::uint32_t shard_count,
                            const std::vector<RecoveredShard>& checkpoints,
                            const std::vector<Committed>& log) const;
-  std::string path() const { return directory_ + "/log_ends"; }
 
   FileSystem& files_;
   const std::string directory_;
+  const std::string path_;
   WalMarks marks_;
 };
 

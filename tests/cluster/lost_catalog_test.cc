@@ -106,6 +106,7 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   fs::copy(cluster.data_dir("n2") + "/catalog.db", newest);
   fs::remove_all(data);
   fs::rename(copy, data);
+  fs::remove(data.string() + ".log_ends");  // as in an image of the volume
 
   for (const std::string& node : cluster.node_ids()) cluster.start(node);
   ASSERT_TRUE(cluster.process("n2").wait_for_stderr("catalog_leader_is_behind")) << cluster.logs();

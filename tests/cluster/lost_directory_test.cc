@@ -52,7 +52,9 @@ class LostDirectory : public testing::Test {
     fs::copy(cluster_.data_dir(node), cluster_.directory() + "/copy", fs::copy_options::recursive);
     start_healthy({node});
   }
+  /// Puts the copy back like an image of the volume, which leaves no evidence of the later run.
   void restore(const std::string& node) {
+    fs::remove(cluster_.data_dir(node) + ".log_ends");
     fs::remove_all(cluster_.data_dir(node));
     fs::rename(cluster_.directory() + "/copy", cluster_.data_dir(node));
   }

@@ -166,7 +166,7 @@ TEST_F(Membership, DeclaresContinueWhileTheLeadershipLeavesAndReturns) {
 TEST_F(Membership, RemovedLeaderExitsAndCanJoinAgainEmpty) {
   start(2);
   ASSERT_TRUE(cluster_->remove_node("n1"));
-  EXPECT_TRUE(logs("n1", "its data directory can be deleted"));
+  EXPECT_TRUE(logs("n1", "event=node_removed"));
   EXPECT_TRUE(std::filesystem::exists(cluster_->data_dir("n1") + ".removed"));
   EXPECT_EQ(status().nodes.size(), 1u);
 
@@ -255,6 +255,7 @@ TEST_F(Membership, LeaderRestoredFromBeforeItsHandoverStepsDown) {
   stop("n1");
   std::filesystem::remove_all(cluster_->data_dir("n1"));
   std::filesystem::rename(copy, cluster_->data_dir("n1"));
+  std::filesystem::remove(cluster_->data_dir("n1") + ".log_ends");  // as in a disk image
   cluster_->start("n1");
   ASSERT_TRUE(logs("n1", "event=link_up node=n2"));
   ASSERT_TRUE(cluster_->succeeds({"node", "remove", "n1"}));
