@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers wire link)
+set(layers wire link . cli)
 
 segue_library(segue_client LIBRARIES $<BUILD_INTERFACE:segue_common>)
 # Applications link segue_common but do not see its internal headers.
@@ -11,3 +11,5 @@ set_target_properties(segue_client PROPERTIES EXPORT_NAME client)
 add_library(Segue::client ALIAS segue_client)
 
 segue_install(client segue_client)
+
+add_subdirectory(cli)

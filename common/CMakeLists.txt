@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers base text process protocol config net catalog routing rules definitions)
+set(layers base text process protocol config net catalog routing rules definitions http metrics)
 
 # Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/proto/segue/v1/*.proto)
@@ -22,7 +22,7 @@ target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING})
 target_link_libraries(segue_proto PUBLIC protobuf::libprotobuf)
 if(SEGUE_SANITIZE MATCHES "thread")
   # Keeps class layouts compatible with the uninstrumented libprotobuf.
-  target_include_directories(segue_proto SYSTEM BEFORE PUBLIC $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/cmake/tsan>)
+  target_include_directories(segue_proto SYSTEM BEFORE PUBLIC $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/scripts/cmake/tsan>)
 endif()
 
 segue_library(segue_common
@@ -36,3 +36,7 @@ endif()
 target_include_directories(segue_common PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 segue_install_common()
+
+# These are separate libraries, so that clients link neither OpenSSL nor Prometheus.
+add_subdirectory(http)
+add_subdirectory(metrics)

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "cli/local_cluster/cluster_plan.h"
+#include "client/cli/local_cluster/cluster_plan.h"
 
 namespace segue::demo {
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/local_cluster/local_cluster.h"
+#include "client/cli/local_cluster/local_cluster.h"
 #include "segue/client.h"
 
 namespace segue::demo {

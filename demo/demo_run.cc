@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <set>
 
-#include "cli/terminal/exit_codes.h"
-#include "cli/terminal/table_output.h"
+#include "client/cli/terminal/exit_codes.h"
+#include "client/cli/terminal/table_output.h"
 
 namespace segue::demo {
 

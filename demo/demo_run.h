@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/terminal/console.h"
+#include "client/cli/terminal/console.h"
 #include "demo/consumer.h"
 #include "demo/demo_cluster.h"
 #include "demo/producer.h"

@@ -1,8 +1,8 @@
 #include <chrono>
 
-#include "cli/args/command.h"
-#include "cli/local_cluster/local_cluster.h"
-#include "cli/terminal/exit_codes.h"
+#include "client/cli/args/command.h"
+#include "client/cli/local_cluster/local_cluster.h"
+#include "client/cli/terminal/exit_codes.h"
 #include "common/net/zmq_socket.h"
 #include "demo/demo_run.h"
 

@@ -1,5 +1,5 @@
 #include "demo/record_file.h"
-#include "cli/terminal/table_output.h"
+#include "client/cli/terminal/table_output.h"
 
 #include <fcntl.h>
 #include <fmt/core.h>

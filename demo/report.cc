@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "cli/terminal/table_output.h"
+#include "client/cli/terminal/table_output.h"
 
 namespace segue::demo {
 

@@ -4,9 +4,9 @@
 
 #include <map>
 
-#include "cli/admin/cluster_report.h"
-#include "cli/admin/layout_change.h"
-#include "cli/terminal/exit_codes.h"
+#include "client/cli/admin/cluster_report.h"
+#include "client/cli/admin/layout_change.h"
+#include "client/cli/terminal/exit_codes.h"
 
 namespace segue::demo {
 

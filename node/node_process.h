@@ -4,12 +4,12 @@
 #include <string>
 
 #include "common/config/config_reloader.h"
+#include "common/http/mailbox.h"
+#include "common/http/server.h"
+#include "common/metrics/exporter.h"
+#include "common/metrics/histogram.h"
 #include "common/net/listener.h"
 #include "common/net/zmq_socket.h"
-#include "http/mailbox.h"
-#include "http/server.h"
-#include "metrics/exporter.h"
-#include "metrics/histogram.h"
 #include "node/catalog/catalog_fetcher.h"
 #include "node/node.h"
 #include "node/node_platform.h"

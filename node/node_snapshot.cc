@@ -8,7 +8,7 @@
 #include <tuple>
 #include <utility>
 
-#include "metrics/report.h"
+#include "common/metrics/report.h"
 #include "storage/directory/data_directory.h"
 
 namespace segue::node {

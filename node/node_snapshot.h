@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "common/config/config.h"
-#include "metrics/histogram.h"
-#include "metrics/snapshot.h"
+#include "common/metrics/histogram.h"
+#include "common/metrics/snapshot.h"
 #include "node/host/host_statistics.h"
 #include "node/node.h"
 #include "node/replication_health.h"

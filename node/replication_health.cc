@@ -4,7 +4,7 @@
 #include <string>
 
 #include "common/catalog/replica_sets.h"
-#include "metrics/report.h"
+#include "common/metrics/report.h"
 
 namespace segue::node {
 

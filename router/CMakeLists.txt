@@ -9,8 +9,8 @@ file(GLOB embedded CONFIGURE_DEPENDS console/*.html console/*.css console/*.js c
 list(APPEND embedded ${SEGUE_CHART_JS})
 list(JOIN embedded "," embedded_list)
 add_custom_command(OUTPUT embedded_files.cc
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded_files.cc -DFILES=${embedded_list} -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
-  DEPENDS ${embedded} ${CMAKE_SOURCE_DIR}/cmake/embed.cmake COMMENT "Embedding the console")
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded_files.cc -DFILES=${embedded_list} -P ${CMAKE_SOURCE_DIR}/scripts/cmake/embed.cmake
+  DEPENDS ${embedded} ${CMAKE_SOURCE_DIR}/scripts/cmake/embed.cmake COMMENT "Embedding the console")
 target_sources(segue_router_core PRIVATE embedded_files.cc)
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/embedded_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 

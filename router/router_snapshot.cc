@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "metrics/report.h"
+#include "common/metrics/report.h"
 
 namespace segue::router {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "metrics/snapshot.h"
+#include "common/metrics/snapshot.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/delivery_path.h"
 #include "router/login/authenticator.h"

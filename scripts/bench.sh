@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds and runs the broker benchmarks. The arguments are passed to broker_matrix, to
-# bench/replication.py if the first is "replication", or to bench/peers.py if the first is "--peers".
+# tests/bench/replication.py if the first is "replication", or to tests/bench/peers.py if the first is "--peers".
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 commit=$(git rev-parse --short HEAD)
 generated=(RESULTS.md results.json scaling.svg PEERS.md peers.json peers.svg)
-if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!bench/}")" ]; then
+if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
   commit+=' with uncommitted changes'
 fi
 
@@ -17,14 +17,14 @@ if [ "${1:-}" = replication ]; then
   scripts/deps.sh --quiet test bench
   build release segue segue-router segue-node
   printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
-  exec /usr/bin/python3 -B bench/replication.py "${@:2}"
+  exec /usr/bin/python3 -B tests/bench/replication.py "${@:2}"
 fi
 if [ "${1:-}" = --peers ]; then
   scripts/deps.sh --quiet peers
   # CMake must run again if it last ran before the client libraries were installed.
-  grep -qs peer_load build/release/build.ninja || touch bench/CMakeLists.txt
+  grep -qs peer_load build/release/build.ninja || touch tests/bench/CMakeLists.txt
   build release segue-router segue-node peer_load
-  exec /usr/bin/python3 -B bench/peers.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
+  exec /usr/bin/python3 -B tests/bench/peers.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
 fi
 build release segue segue-router segue-node pipeline_ceiling broker_matrix
 exec build/release/bin/broker_matrix --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "$@"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the Spin models in models/. See usage() below.
+# Checks the Spin models in tests/models/. See usage() below.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -12,11 +12,11 @@ Usage: scripts/check_model.sh [--soak]
 
 The first form checks that the models are safe within small bounds, or larger ones with --soak, and that the
 planted errors are found. The second form runs one search, and prints the counterexample if there is one.
-MODEL is replication or lease. models/README.md explains the other arguments.
+MODEL is replication or lease. tests/models/README.md explains the other arguments.
 END
 }
 
-models=$PWD/models
+models=$PWD/tests/models
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 hash_bits=22
@@ -27,7 +27,7 @@ compile() {
   [ ! -d "$work/$1" ] || return 0
   mkdir "$work/$1"
   (cd "$work/$1" && spin -a "$models/$1.pml" && gcc -O1 -w -DSAFETY -DNOREDUCE -DMEMLIM=3900 -o pan pan.c) ||
-    die "cannot compile models/$1.pml" "./dev deps installs Spin"
+    die "cannot compile tests/models/$1.pml" "./dev deps installs Spin"
 }
 
 # search MODEL MIN_IN_SYNC CHANGES ENTRIES LOSSES [PLANTED_ERROR...]: sets `verdict` to safe, unsafe or incomplete.
@@ -36,7 +36,7 @@ search() {
   export MIN_IN_SYNC=$2 CHANGES=$3 ENTRIES=$4 LOSSES=$5 ERRORS=0
   for name in "${@:6}"; do
     bit=$(awk -v name="$name" '$1 == "#define" && $2 == name { print $3 }' "$models/$model.pml")
-    [[ $bit =~ ^[0-9]+$ ]] || die "models/$model.pml has no planted error '$name'"
+    [[ $bit =~ ^[0-9]+$ ]] || die "tests/models/$model.pml has no planted error '$name'"
     ERRORS=$((ERRORS | 1 << bit))
   done
   compile "$model"

@@ -15,7 +15,7 @@ END
 }
 
 # Files that cannot share a translation unit with the rest of their folder.
-standalone='/examples/|^bench/[^/]*$|_avx2'
+standalone='/examples/|^tests/bench/[^/]*$|_avx2'
 style_only=false
 files=()
 for word in "$@"; do
@@ -49,12 +49,12 @@ if ! $style_only; then
   if [ ${#files[@]} -eq 0 ]; then
     # Check each folder as one translation unit, so that library headers are parsed only once. Clang's
     # static analyzer follows included .cc files only if the file name contains "UnifiedSource".
-    for folder in storage node common http metrics cli router client demo bench/{matrix,ceiling,pauses}; do
+    for folder in storage node common router client demo tests/bench/{matrix,ceiling,pauses}; do
       files+=("build/release/UnifiedSource-${folder##*/}.cc")
       git ls-files -- "$folder/*.cc" | grep -Ev "$standalone" |
         sed 's|.*|#include "&"  // NOLINT(bugprone-suspicious-include)|' >"${files[-1]}"
     done
-    mapfile -t -O ${#files[@]} files < <(git ls-files -- '*.cc' | grep -E "$standalone")
+    mapfile -t -O ${#files[@]} files < <(git ls-files -- '*.cc' | grep -E "$standalone" | grep -v _test)
   fi
   say "clang-tidy over ${#files[@]} files"
   printf '%s\0' "${files[@]}" |

@@ -177,7 +177,7 @@ phase_faults() {
 
 phase_tenants() {
   step 'build programs' build release segue segue-router segue-node &&
-    step tenants /usr/bin/python3 -B bench/tenants.py
+    step tenants /usr/bin/python3 -B tests/bench/tenants.py
 }
 
 # The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
@@ -194,8 +194,8 @@ phase_asan() { step 'build asan' build asan && step 'asan tests' run_sanitized a
 phase_tsan() {
   # The node and router cores are single-threaded; the cluster tests cover their processes. The
   # excluded recovery sweeps are single-threaded too, and very slow under ThreadSanitizer.
-  step 'build tsan' build tsan segue_{common,storage,http,client,cli,demo,cluster}_tests &&
-    step 'tsan tests' run_sanitized tsan -R '^(common|storage|http|client|cli|demo|cluster)/|^operations/test_(api|metrics)' \
+  step 'build tsan' build tsan segue_{common,storage,client,demo,cluster}_tests &&
+    step 'tsan tests' run_sanitized tsan -R '^(common|storage|client|demo|cluster)/|^operations/test_(api|metrics)' \
       -E '/(WalRecovery|SegmentRecovery|SegmentGcCrash|RepairShardsInterrupted)'
 }
 

@@ -6,8 +6,8 @@
 #include <unordered_map>
 #include <utility>
 
+#include "common/http/stream.h"
 #include "common/net/connection_guard.h"
-#include "http/stream.h"
 #include "router/amqp/context.h"
 
 namespace segue::router::amqp {

@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "http/stream.h"
+#include "common/http/stream.h"
 #include "router/amqp/channel_table.h"
 #include "router/amqp/context.h"
 #include "router/amqp/handshake.h"

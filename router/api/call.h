@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
+#include "common/http/message.h"
 #include "common/text/json_input.h"
 #include "common/text/json_output.h"
-#include "http/message.h"
 #include "router/api/api_session.h"
 #include "router/api/request_budget.h"
 #include "router/api/url.h"

@@ -6,7 +6,7 @@
 namespace segue::router::api {
 
 /// Returns the console's files and the OpenAPI description, by file name. The build generates this
-/// function; see cmake/embed.cmake.
+/// function; see scripts/cmake/embed.cmake.
 const std::map<std::string_view, std::string_view>& embedded_files();
 
 }  // namespace segue::router::api

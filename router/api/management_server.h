@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "common/config/config.h"
+#include "common/http/server.h"
 #include "common/process/logging.h"
-#include "http/server.h"
 #include "router/api/api_session.h"
 #include "router/api/request_budget.h"
 #include "router/api/route_table.h"

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "http/message.h"
+#include "common/http/message.h"
 #include "router/login/credentials.h"
 
 namespace segue::router::api {

@@ -10,9 +10,9 @@
 
 #include "common/base/loop_time.h"
 #include "common/config/config.h"
+#include "common/metrics/histogram.h"
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
-#include "metrics/histogram.h"
 #include "router/audit/audit_log.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"

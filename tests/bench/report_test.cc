@@ -1,4 +1,4 @@
-#include "bench/matrix/report.h"
+#include "tests/bench/matrix/report.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 SOURCE = Path(__file__).resolve().parents[2]
-sys.path += [str(SOURCE / "tests/operations"), str(SOURCE / "bench")]
+sys.path += [str(SOURCE / "tests/operations"), str(SOURCE / "tests/bench")]
 
 import servers  # noqa: E402
 from cluster import Cluster  # noqa: E402

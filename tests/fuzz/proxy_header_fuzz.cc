@@ -2,7 +2,7 @@
 // whichever bytes follow it.
 #include <cstdint>
 
-#include "http/proxy.h"
+#include "common/http/proxy.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   namespace http = segue::http;

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <chrono>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/cli/connection/session.h"
+#include "segue/placement.h"
+
+namespace segue::cli {
+
+/// Base class of the commands that change nodes or move shards. Submits one ClusterChange, prints
+/// its plan and optionally waits for it. The cluster does the work, so the command keeps no state.
+class ChangeCommand : public SessionCommand {
+ public:
+  Status check(const OptionTable& options) override;
+
+ protected:
+  /// `action` completes the phrase "cannot ..." in error messages.
+  explicit ChangeCommand(std::string action) : action_(std::move(action)) {}
+
+  /// Declares --wait, --rate, --cancel and --json.
+  void declare_move_options(OptionTable& options, std::string cancel_help);
+  /// Fills in `change_`, given the current state of the cluster.
+  virtual client::Status prepare(const client::ClusterDescription& cluster) = 0;
+  int run_with(Console& console, client::Connection& connection) final;
+
+  client::ClusterChange change_;
+  bool wait_ = false;
+  bool cancel_ = false;
+  bool json_ = false;
+  /// Makes --wait remove the drained nodes at the end.
+  bool remove_drained_ = false;
+
+ private:
+  /// Sends `change`. With --wait, retries while a process that the change needs is down.
+  client::Result<std::vector<client::PlannedMove>> submit(Console& console, client::Admin& admin,
+                                                          const client::ClusterChange& change);
+  /// Polls until the change has ended or `deadline` has passed, and returns an exit code. Outlasts
+  /// restarts of any process.
+  int follow(Console& console, client::Admin& admin,
+             std::chrono::steady_clock::time_point deadline);
+  void show_progress(Console& console, const std::string& line);
+  int wait_and_finish(Console& console, client::Admin& admin);
+  const char* state(int exit_code) const;
+
+  const std::string action_;
+  std::vector<client::PlannedMove> moves_;
+  std::chrono::steady_clock::time_point next_note_;
+};
+
+}  // namespace segue::cli

@@ -1,0 +1,499 @@
+#include "client/cli/admin/cluster_report.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <string_view>
+#include <utility>
+
+#include "client/cli/terminal/table_output.h"
+#include "common/text/json_output.h"
+
+namespace segue::cli {
+
+namespace {
+
+std::uint64_t in_ms(std::chrono::milliseconds duration) {
+  return static_cast<std::uint64_t>(std::max<std::int64_t>(0, duration.count()));
+}
+
+std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
+  std::size_t count = 0;
+  for (const client::ShardDescription& shard : cluster.shards) count += shard.available ? 0 : 1;
+  return count;
+}
+
+bool replicates(const client::ClusterDescription& cluster) {
+  return !cluster.shards.empty() && cluster.shards.front().replication.has_value();
+}
+
+std::vector<std::string> in_sync_nodes(const client::ShardReplication& replication) {
+  std::vector<std::string> nodes;
+  for (const client::ReplicaDescription& replica : replication.replicas) {
+    if (replica.in_sync) nodes.push_back(replica.node);
+  }
+  std::ranges::sort(nodes);
+  return nodes;
+}
+
+bool lacks_replicas(const client::ShardDescription& shard) {
+  return shard.replication && shard.replication->under_replicated;
+}
+
+std::vector<std::uint32_t> under_replicated_shards(const client::ClusterDescription& cluster) {
+  std::vector<std::uint32_t> numbers;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (lacks_replicas(shard)) numbers.push_back(shard.shard);
+  }
+  return numbers;
+}
+
+/// Returns the part of the status heading that counts replicas. Routers do not know the settings.
+std::string replica_counts(const client::ClusterDescription& cluster) {
+  std::set<std::size_t> counts;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.replication && shard.replication->version > 0)
+      counts.insert(shard.replication->replicas.size());
+  }
+  if (counts.empty()) return {};
+  std::string most = counted(*counts.rbegin(), "replica") + " per shard\n";
+  if (counts.size() == 1) return most;
+  return fmt::format(
+      "{} to {}If this difference lasts, the nodes' replication settings may disagree.\n",
+      *counts.begin(), most);
+}
+
+std::string entry_count(std::uint64_t count) {
+  return grouped(count) + (count == 1 ? " entry" : " entries");
+}
+
+/// Describes the replicas that are down or not in sync, or else the largest lag of the others.
+std::string lag_cell(const client::ClusterDescription& cluster,
+                     const client::ShardReplication& replication) {
+  std::vector<std::string> parts;
+  std::uint64_t largest = 0;
+  for (const client::ReplicaDescription& replica : replication.replicas) {
+    largest = std::max(largest, replica.lag_entries);
+    const client::NodeDescription* node = find_node(cluster, replica.node);
+    const bool down = node != nullptr && !node->connected;
+    if (replica.in_sync && !down) continue;
+    parts.push_back(replica.node + " " +
+                    (down                      ? "down"
+                     : replica.rebuilding      ? "rebuilding"
+                     : replica.lag_entries > 0 ? entry_count(replica.lag_entries) + " behind"
+                                               : "out of sync"));
+  }
+  return parts.empty() ? entry_count(largest) : fmt::format("{}", fmt::join(parts, ", "));
+}
+
+/// Returns why the shard is not served, or why its move is waiting.
+const std::string& problem_of(const client::ShardDescription& shard) {
+  return shard.problem.empty() && shard.report ? shard.report->problem : shard.problem;
+}
+
+std::string membership_state(const client::ClusterDescription& cluster,
+                             const client::NodeDescription& node) {
+  if (!node.draining) return "active";
+  return is_drained(cluster, node) ? "drained" : "draining";
+}
+
+/// Returns the total size of the node's shards, or nullopt if one of them has no report.
+std::optional<std::uint64_t> shard_bytes_on(const client::ClusterDescription& cluster,
+                                            const std::string& node) {
+  std::uint64_t bytes = 0;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.node != node) continue;
+    if (!shard.report) return std::nullopt;
+    bytes += shard.report->bytes;
+  }
+  return bytes;
+}
+
+std::string_view replicated_move_phase(const client::ShardDescription& shard) {
+  if (shard.node == shard.move_target) return "finishing";
+  for (const client::ReplicaDescription& replica : shard.replication->replicas) {
+    if (replica.node != shard.move_target) continue;
+    return replica.in_sync ? "switching" : replica.rebuilding ? "copying" : "catching up";
+  }
+  return "queued";
+}
+
+std::string_view move_phase(const client::ShardDescription& shard) {
+  if (shard.move_target.empty()) return shard.previous_node.empty() ? "" : "finishing";
+  if (shard.replication) return replicated_move_phase(shard);
+  if (!shard.report) return "pending";
+  switch (shard.report->phase) {
+    case client::ShardReport::Phase::kCopying:
+      return "copying";
+    case client::ShardReport::Phase::kCatchingUp:
+      return "catching up";
+    case client::ShardReport::Phase::kSealed:
+      return "switching";
+    default:
+      return "queued";
+  }
+}
+
+std::string move_cell(const client::ShardDescription& shard) {
+  if (!shard.move_failure.empty()) return "FAILED: " + shard.move_failure;
+  if (shard.move_target.empty()) return std::string(move_phase(shard));
+  std::string cell = fmt::format("to {}, {}", shard.move_target, move_phase(shard));
+  if (shard.report && shard.report->total_bytes > 0) {
+    cell += fmt::format(", {} of {}", human_bytes(shard.report->copied_bytes),
+                        human_bytes(shard.report->total_bytes));
+  }
+  return cell;
+}
+
+std::string move_summary(const client::ClusterDescription& cluster) {
+  std::vector<std::uint32_t> moving;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.moving()) moving.push_back(shard.shard);
+  }
+  if (moving.empty()) return {};
+  return fmt::format("\nmoving {} ({}); see `segue shard list`\n", counted(moving.size(), "shard"),
+                     ranges(moving));
+}
+
+std::string shard_state(const client::ShardDescription& shard) {
+  if (!shard.available) return "DOWN";
+  if (!shard.blocked_reason.empty()) return "BLOCKED";
+  return lacks_replicas(shard) ? "DEGRADED" : "up";
+}
+
+/// Returns a table with a row per shard. `moves` adds the sizes and the progress of moves.
+Table shard_table(const client::ClusterDescription& cluster, bool moves) {
+  constexpr auto kRight = Table::Align::kRight;
+  const bool replicated = replicates(cluster);
+  std::vector<Table::Column> columns{
+      {"SHARD", kRight}, {replicated ? "LEADER" : "NODE"}, {"STATE"}, {"QUEUES", kRight}};
+  if (replicated) columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
+  if (moves) columns.insert(columns.end(), {{"SIZE", kRight}, {"MOVE"}});
+  Table table(std::move(columns));
+  for (const client::ShardDescription& shard : cluster.shards) {
+    std::vector<std::string> row{std::to_string(shard.shard), shard.node, shard_state(shard),
+                                 grouped(shard.queues)};
+    if (replicated) {
+      const auto replication = shard.replication.value_or(client::ShardReplication{});
+      row.push_back(shard.home());
+      row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(replication), ",")));
+      row.push_back(lag_cell(cluster, replication));
+    }
+    if (moves) {
+      row.push_back(shard.report ? human_bytes(shard.report->bytes) : "-");
+      row.push_back(move_cell(shard));
+    }
+    table.add(std::move(row));
+  }
+  return table;
+}
+
+Table router_table(const client::ClusterDescription& cluster) {
+  Table table({{"ROUTER"},
+               {"STATE"},
+               {"ENDPOINT"},
+               {"SESSIONS", Table::Align::kRight},
+               {"MEMORY", Table::Align::kRight},
+               {"LIMIT", Table::Align::kRight},
+               {"UP"}});
+  for (const client::RouterDescription& router : cluster.routers) {
+    // The figures are known only for the router that answered the query (`self`).
+    table.add({router.id, router.down ? "DOWN" : "up", router.endpoint,
+               router.self ? grouped(router.sessions) : "-",
+               router.self ? human_bytes(router.memory_bytes) : "-",
+               router.self ? human_bytes(router.memory_limit) : "-",
+               router.self ? human_duration(in_ms(router.uptime)) : "-"});
+  }
+  return table;
+}
+
+Table node_table(const client::ClusterDescription& cluster) {
+  constexpr auto kRight = Table::Align::kRight;
+  Table table({{"NODE"},
+               {"STATE"},
+               {"SHARDS", kRight},
+               {"QUEUES", kRight},
+               {"READY", kRight},
+               {"UNACKED", kRight},
+               {"MEMORY", kRight},
+               {"LIMIT", kRight},
+               {"DISK FREE", kRight},
+               {"UP"}});
+  for (const client::NodeDescription& node : cluster.nodes) {
+    const std::string silent = human_duration(in_ms(node.silent));
+    if (!node.connected) {
+      table.add(
+          {node.id, "DOWN for " + silent, grouped(node.shards), "-", "-", "-", "-", "-", "-", "-"});
+      continue;
+    }
+    std::string state = node.blocked_reason.empty() ? "up" : "BLOCKED";
+    if (node.draining) state += ", " + membership_state(cluster, node);
+    if (node.silent > cluster.link_heartbeat) state += ", silent for " + silent;
+    table.add({node.id, std::move(state), grouped(node.shards), grouped(node.queues),
+               grouped(node.ready), grouped(node.unacked), human_bytes(node.memory_bytes),
+               human_bytes(node.memory_limit), human_bytes(node.disk_free_bytes),
+               human_duration(in_ms(node.uptime))});
+  }
+  return table;
+}
+
+// Returns the warnings that `segue status` prints below the node table: nodes and shards that block
+// publishes, damaged messages and degraded replication. Shards are grouped by node and reason. A
+// shard is omitted if the same reason was already printed for its node.
+std::string reasons(const client::ClusterDescription& cluster) {
+  std::string out;
+  for (const client::NodeDescription& node : cluster.nodes) {
+    if (!node.blocked_reason.empty()) {
+      out += fmt::format("\n{} is blocking publishes: {}", printable(node.id),
+                         printable(node.blocked_reason));
+    }
+  }
+  for (const client::NodeDescription& node : cluster.nodes) {
+    if (node.clock_skew.count() != 0) {
+      out += fmt::format(
+          "\nthe clock of {} differs from the router's by {}; synchronize the clocks, because TTLs "
+          "and delays depend on them",
+          printable(node.id), human_duration(in_ms(std::chrono::abs(node.clock_skew))));
+    }
+    if (!node.etcd_problem.empty()) {
+      out += fmt::format("\nNode {}: {}", printable(node.id), printable(node.etcd_problem));
+    }
+    if (node.quarantined == 0) continue;
+    out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
+                       printable(node.id), counted(node.quarantined, "damaged message"));
+  }
+  std::map<std::pair<std::string, std::string>, std::vector<std::uint32_t>> shards;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.blocked_reason.empty()) continue;
+    const client::NodeDescription* node = find_node(cluster, shard.node);
+    const bool already_reported = node != nullptr && !node->blocked_reason.empty() &&
+                                  shard.blocked_reason.ends_with(node->blocked_reason);
+    if (!already_reported) shards[{shard.node, shard.blocked_reason}].push_back(shard.shard);
+  }
+  for (const auto& [key, numbers] : shards) {
+    out += fmt::format("\npublishes to {} {} on {} are blocked: {}",
+                       numbers.size() == 1 ? "shard" : "shards", ranges(numbers),
+                       printable(key.first), printable(key.second));
+  }
+  if (const auto numbers = under_replicated_shards(cluster); !numbers.empty()) {
+    out += fmt::format("\n{} under-replicated ({}); see `segue shard list`",
+                       counted(numbers.size(), "shard"), ranges(numbers));
+  }
+  return out.empty() ? out : out + "\n";
+}
+
+void write_routers(JsonWriter& json, const client::ClusterDescription& cluster) {
+  json.key("routers").begin_array();
+  for (const client::RouterDescription& router : cluster.routers) {
+    json.begin_object().field("id", router.id).field("endpoint", router.endpoint);
+    json.field("self", router.self).field("sessions", router.sessions);
+    json.field("unconfirmed", router.unconfirmed).field("down", router.down);
+    json.field("memory_bytes", router.memory_bytes).field("memory_limit", router.memory_limit);
+    json.field("uptime_ms", in_ms(router.uptime));
+    json.field("pid", router.pid).end_object();
+  }
+  json.end_array();
+}
+
+void write_nodes(JsonWriter& json, const client::ClusterDescription& cluster) {
+  json.begin_array();
+  for (const client::NodeDescription& node : cluster.nodes) {
+    json.begin_object().field("id", node.id).field("endpoint", node.endpoint);
+    json.field("connected", node.connected).field("shards", node.shards);
+    json.field("queues", node.queues).field("ready", node.ready).field("unacked", node.unacked);
+    json.field("memory_bytes", node.memory_bytes).field("memory_limit", node.memory_limit);
+    json.field("disk_free_bytes", node.disk_free_bytes).field("wal_bytes", node.wal_bytes);
+    json.field("blocked_reason", node.blocked_reason);
+    json.field("state", membership_state(cluster, node));
+    json.field("catalog_leader", node.id == cluster.catalog_leader);
+    if (const auto bytes = shard_bytes_on(cluster, node.id)) json.field("bytes", *bytes);
+    json.field("clock_skew_ms", std::int64_t{node.clock_skew.count()});
+    json.field("quarantined", node.quarantined);
+    json.field("zone", node.zone).field("etcd_problem", node.etcd_problem);
+    json.field("uptime_ms", in_ms(node.uptime));
+    json.field("silent_ms", in_ms(node.silent)).field("pid", node.pid).end_object();
+  }
+  json.end_array();
+}
+
+void write_replication(JsonWriter& json, const client::ShardDescription& shard) {
+  json.field("home", shard.home()).key("in_sync").begin_array();
+  for (const std::string& node : in_sync_nodes(*shard.replication)) json.value(node);
+  json.end_array().key("replicas").begin_array();
+  for (const client::ReplicaDescription& replica : shard.replication->replicas) {
+    json.begin_object().field("node", replica.node).field("in_sync", replica.in_sync);
+    json.field("rebuilding", replica.rebuilding).field("lag_entries", replica.lag_entries);
+    json.field("lag_bytes", replica.lag_bytes).end_object();
+  }
+  json.end_array();
+}
+
+void write_shards(JsonWriter& json, const client::ClusterDescription& cluster) {
+  json.begin_array();
+  for (const client::ShardDescription& shard : cluster.shards) {
+    json.begin_object().field("shard", shard.shard).field("node", shard.node);
+    json.field("available", shard.available).field("queues", shard.queues);
+    json.field("blocked_reason", shard.blocked_reason).field("epoch", shard.epoch);
+    json.field("move_target", shard.move_target).field("move_phase", move_phase(shard));
+    json.field("move_failure", shard.move_failure);
+    if (shard.report) {
+      json.field("bytes", shard.report->bytes).field("copied_bytes", shard.report->copied_bytes);
+      json.field("total_bytes", shard.report->total_bytes);
+    }
+    if (shard.report || shard.replication) json.field("problem", problem_of(shard));
+    if (shard.replication) write_replication(json, shard);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace
+
+const client::NodeDescription* find_node(const client::ClusterDescription& cluster,
+                                         const std::string& id) {
+  const auto found =
+      std::find_if(cluster.nodes.begin(), cluster.nodes.end(),
+                   [&](const client::NodeDescription& node) { return node.id == id; });
+  return found == cluster.nodes.end() ? nullptr : &*found;
+}
+
+std::size_t replicas_on(const client::ClusterDescription& cluster, const std::string& node) {
+  return static_cast<std::size_t>(std::ranges::count_if(cluster.shards, [&](const auto& shard) {
+    return shard.replication &&
+           (shard.home() == node || shard.replication->needed_nodes.contains(node));
+  }));
+}
+
+bool is_drained(const client::ClusterDescription& cluster, const client::NodeDescription& node) {
+  return node.draining && node.shards == 0 && cluster.catalog_leader != node.id &&
+         replicas_on(cluster, node.id) == 0 &&
+         std::ranges::count(cluster.shards, node.id, &client::ShardDescription::previous_node) == 0;
+}
+
+bool healthy(const client::ClusterDescription& cluster) {
+  for (const client::RouterDescription& router : cluster.routers) {
+    if (router.down) return false;
+  }
+  for (const client::NodeDescription& node : cluster.nodes) {
+    if (!node.connected) return false;
+  }
+  return cluster.catalog_available && unavailable_shards(cluster) == 0;
+}
+
+bool degraded(const client::ClusterDescription& cluster) {
+  return std::ranges::any_of(cluster.shards, lacks_replicas) ||
+         std::ranges::any_of(cluster.nodes,
+                             [](const auto& node) { return !node.etcd_problem.empty(); });
+}
+
+MemberHealth member_health(const client::ClusterDescription& cluster, const std::string& id) {
+  std::string all;
+  for (const client::RouterDescription& router : cluster.routers) {
+    all += (all.empty() ? "" : ", ") + printable(router.id);
+    if (router.id != id) continue;
+    if (router.down) return {true, false, fmt::format("router {} is DOWN", printable(id))};
+    if (!router.self)
+      return {true, false,
+              fmt::format("router {} is not the connected router; select it with --router",
+                          printable(id))};
+    return {
+        true, true,
+        fmt::format("router {} is up for {}", printable(id), human_duration(in_ms(router.uptime)))};
+  }
+  for (const client::NodeDescription& node : cluster.nodes) {
+    all += (all.empty() ? "" : ", ") + printable(node.id);
+    if (node.id != id) continue;
+    const std::string name = "node " + printable(id);
+    if (!node.connected) {
+      return {true, false,
+              fmt::format("{} is DOWN for {}", name, human_duration(in_ms(node.silent)))};
+    }
+    return {true, true,
+            fmt::format("{} is up for {}{}", name, human_duration(in_ms(node.uptime)),
+                        node.blocked_reason.empty()
+                            ? ""
+                            : "; it is blocking publishes: " + printable(node.blocked_reason))};
+  }
+  return {false, false,
+          fmt::format("unknown router or node '{}'; the members are {}", printable(id), all)};
+}
+
+std::string cluster_json(const client::ClusterDescription& cluster) {
+  JsonWriter json;
+  json.begin_object().field("cluster", cluster.cluster).field("version", cluster.version);
+  json.field("healthy", healthy(cluster) && !degraded(cluster));
+  json.field("shard_count", cluster.shard_count);
+  json.field("under_replicated_shards", under_replicated_shards(cluster).size());
+  json.field("catalog_index", cluster.catalog_index);
+  json.field("catalog_leader", cluster.catalog_leader);
+  json.field("catalog_available", cluster.catalog_available);
+  write_routers(json, cluster);
+  write_nodes(json.key("nodes"), cluster);
+  write_shards(json.key("shards"), cluster);
+  json.end_object();
+  return json.take() + "\n";
+}
+
+std::string cluster_text(const client::ClusterDescription& cluster, bool shards) {
+  const std::size_t down = unavailable_shards(cluster);
+  std::string out = fmt::format(
+      "Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n\n",
+      printable(cluster.cluster), printable(cluster.version), counted(cluster.shard_count, "shard"),
+      down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "", replica_counts(cluster),
+      grouped(cluster.catalog_index), printable(cluster.catalog_leader),
+      cluster.catalog_available ? "" : " (catalog UNAVAILABLE: declarations fail)");
+  out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
+                     reasons(cluster));
+  out += move_summary(cluster);
+  if (shards) out += "\n" + shard_table(cluster, false).text();
+  return out;
+}
+
+std::string nodes_text(const client::ClusterDescription& cluster) {
+  constexpr auto kRight = Table::Align::kRight;
+  Table table({{"NODE"},
+               {"STATE"},
+               {"ENDPOINT"},
+               {"SHARDS", kRight},
+               {"SIZE", kRight},
+               {"DISK FREE", kRight},
+               {"CATALOG"}});
+  for (const client::NodeDescription& node : cluster.nodes) {
+    const auto bytes = shard_bytes_on(cluster, node.id);
+    table.add({node.id, membership_state(cluster, node) + (node.connected ? "" : ", DOWN"),
+               node.endpoint, grouped(node.shards), bytes ? human_bytes(*bytes) : "-",
+               node.connected ? human_bytes(node.disk_free_bytes) : "-",
+               node.id == cluster.catalog_leader ? "leader" : ""});
+  }
+  return table.text() + move_summary(cluster);
+}
+
+std::string nodes_json(const client::ClusterDescription& cluster) {
+  JsonWriter json;
+  write_nodes(json, cluster);
+  return json.take() + "\n";
+}
+
+std::string shards_text(const client::ClusterDescription& cluster) {
+  std::map<std::string, std::vector<std::uint32_t>> shards;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (!problem_of(shard).empty()) shards[problem_of(shard)].push_back(shard.shard);
+  }
+  std::string problems;
+  for (const auto& [problem, numbers] : shards) {
+    problems += fmt::format("{} {}: {}\n", numbers.size() == 1 ? "shard" : "shards",
+                            ranges(numbers), printable(problem));
+  }
+  return shard_table(cluster, true).text() + (problems.empty() ? "" : "\n" + problems);
+}
+
+std::string shards_json(const client::ClusterDescription& cluster) {
+  JsonWriter json;
+  write_shards(json, cluster);
+  return json.take() + "\n";
+}
+
+}  // namespace segue::cli

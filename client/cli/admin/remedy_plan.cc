@@ -1,0 +1,171 @@
+#include "client/cli/admin/remedy_plan.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "client/cli/admin/cluster_report.h"
+#include "client/cli/terminal/table_output.h"
+
+namespace segue::cli {
+
+namespace {
+
+client::Error unsafe_remedy(std::string text) {
+  return {client::ErrorCode::kPreconditionFailed, {}, std::move(text)};
+}
+
+client::Error unknown_member(const std::string& node) {
+  return unsafe_remedy(fmt::format("node {} is not a member of the cluster; see `segue node list`",
+                                   printable(node)));
+}
+
+std::vector<client::ReplicaDescription> all_copies(const client::ShardReplication& replication) {
+  std::vector<client::ReplicaDescription> copies = replication.replicas;
+  copies.insert(copies.end(), replication.unlisted.begin(), replication.unlisted.end());
+  return copies;
+}
+
+Table copy_table(const std::vector<client::ReplicaDescription>& copies, std::int64_t now_ms) {
+  constexpr auto kRight = Table::Align::kRight;
+  Table table({{"NODE"},
+               {"IN SYNC"},
+               {"COPY"},
+               {"EPOCH", kRight},
+               {"LAST ENTRY", kRight},
+               {"COMMITTED", kRight},
+               {"LAST MESSAGE"}});
+  for (const client::ReplicaDescription& copy : copies) {
+    const char* in_sync = copy.in_sync ? "yes" : "no";
+    if (!copy.position) {
+      table.add({copy.node, in_sync, copy.answered ? "none" : "no answer", "-", "-", "-", "-"});
+      continue;
+    }
+    const auto [epoch, index, committed, last_message_ms] = *copy.position;
+    const auto age =
+        static_cast<std::uint64_t>(std::max<std::int64_t>(0, now_ms - last_message_ms));
+    table.add({copy.node, in_sync, "usable", grouped(epoch), grouped(index), grouped(committed),
+               last_message_ms == 0 ? "-" : human_duration(age) + " ago"});
+  }
+  return table;
+}
+
+bool has_longer_log(const client::ReplicaDescription& a, const client::ReplicaDescription& b) {
+  if (!a.position || !b.position) return a.position.has_value();
+  return std::pair(a.position->epoch, a.position->index) >
+         std::pair(b.position->epoch, b.position->index);
+}
+
+}  // namespace
+
+client::Status check_forced_leader(const client::ClusterDescription& cluster, std::uint32_t shard,
+                                   const std::string& node) {
+  if (shard >= cluster.shards.size()) {
+    return unsafe_remedy(fmt::format("there is no shard {}; the cluster has {}, numbered from 0",
+                                     shard, counted(cluster.shards.size(), "shard")));
+  }
+  const client::ShardDescription& described = cluster.shards[shard];
+  if (!described.replication) return unsafe_remedy("the cluster is not replicated");
+  if (described.available) {
+    return unsafe_remedy(
+        fmt::format("shard {} is served by node {}; use `segue shard move` to change its leader",
+                    shard, described.node));
+  }
+  const client::NodeDescription* target = find_node(cluster, node);
+  if (target == nullptr) return unknown_member(node);
+  if (!target->connected) {
+    return unsafe_remedy(fmt::format("node {} is down; start it, or choose another node", node));
+  }
+  if (target->etcd_problem.empty()) return {};
+  return unsafe_remedy(
+      fmt::format("node {} cannot use etcd, so fix that first: {}", node, target->etcd_problem));
+}
+
+std::string forced_leader_text(const client::ShardDescription& shard, const std::string& node,
+                               std::int64_t now_ms) {
+  const auto copies = all_copies(*shard.replication);
+  const auto found = std::ranges::find(copies, node, &client::ReplicaDescription::node);
+  const auto chosen = found == copies.end() ? client::ReplicaDescription{node} : *found;
+  std::string out = fmt::format("Shard {} is not served{}{}\n\n{}\n", shard.shard,
+                                shard.problem.empty() ? "." : ": ", printable(shard.problem),
+                                copy_table(copies, now_ms).text());
+  if (shard.problem.empty() && std::ranges::any_of(copies, [](const auto& copy) {
+        return copy.in_sync && copy.position.has_value();
+      })) {
+    out +=
+        "No replica reports a problem, so a failover may be under way, or only the router may be "
+        "cut off from the leader.\n";
+  }
+  const std::string name = printable(node);
+  if (!chosen.position) {
+    out += fmt::format(
+        "Node {} has no copy, so the shard starts EMPTY. All messages in its {} are lost.\n", name,
+        counted(shard.queues, "queue"));
+  } else if (chosen.in_sync) {
+    out += fmt::format(
+        "Node {} was in sync. Confirmed messages are lost only if its disk has lost "
+        "data, or if the table is out of date.\n",
+        name);
+  } else {
+    out += fmt::format(
+        "Node {} is NOT in sync. Messages confirmed after its last entry are lost, and "
+        "messages acknowledged since then are delivered again.\n",
+        name);
+  }
+  if (shard.shard == 0) {
+    out +=
+        "Shard 0 also stores the catalog, so recent changes to queues, bindings and users may be "
+        "lost. Restart the routers afterwards. A node that has those changes can only return "
+        "with an empty data directory.\n";
+  }
+  const auto longest = std::ranges::min_element(copies, has_longer_log);
+  if (longest != copies.end() && has_longer_log(*longest, chosen)) {
+    out += fmt::format("Node {} has more of the log, and is the better choice.\n",
+                       printable(longest->node));
+  }
+  return out + "All other copies are discarded, including those on nodes that return later.\n";
+}
+
+client::Result<RecoveryPlan> plan_recovery(const client::ClusterDescription& cluster,
+                                           const std::vector<std::string>& lost) {
+  for (const std::string& node : lost) {
+    if (find_node(cluster, node) == nullptr) return unknown_member(node);
+  }
+  RecoveryPlan plan;
+  std::set<std::string> answered;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (!shard.replication) return unsafe_remedy("the cluster is not replicated");
+    if (shard.replication->version > 0) plan.records.push_back(shard.replication->record);
+    for (const client::ReplicaDescription& copy : all_copies(*shard.replication)) {
+      if (copy.answered) answered.insert(copy.node);
+    }
+  }
+  for (const std::string& node : lost) {
+    if (!find_node(cluster, node)->connected && !answered.contains(node)) continue;
+    return unsafe_remedy(
+        fmt::format("node {0} is running, so it is not lost; omit --lost {0}", node));
+  }
+  if (std::ranges::any_of(cluster.nodes, &client::NodeDescription::connected) &&
+      std::ranges::all_of(cluster.nodes,
+                          [](const auto& node) { return node.etcd_problem.empty(); })) {
+    return RecoveryPlan{};
+  }
+  for (const client::NodeDescription& node : cluster.nodes) {
+    // A node without replicas has nothing to report.
+    if (node.connected && (answered.contains(node.id) || replicas_on(cluster, node.id) == 0)) {
+      if (plan.node.empty()) plan.node = node.id;
+    } else if (std::ranges::count(lost, node.id) == 0) {
+      return unsafe_remedy(
+          fmt::format("node {0} did not answer, and may know newer records; start "
+                      "it, or add --lost {0} if its data is gone for good",
+                      node.id));
+    }
+  }
+  if (plan.node.empty()) return unsafe_remedy("no node is running; start one");
+  if (plan.records.empty()) return unsafe_remedy("no shard has had a record in etcd yet");
+  return plan;
+}
+
+}  // namespace segue::cli

@@ -1,0 +1,106 @@
+#include <fmt/core.h>
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "client/cli/admin/change_command.h"
+#include "client/cli/admin/cluster_report.h"
+#include "client/cli/admin/move_progress.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/terminal/exit_codes.h"
+#include "common/config/config.h"
+
+namespace segue::cli {
+
+namespace {
+
+class ClusterApply final : public ChangeCommand {
+ public:
+  ClusterApply() : ChangeCommand("apply the configuration") { remove_drained_ = true; }
+
+  int run(Console& console) override {
+    Result<ClusterConfig> loaded = load_cluster_config(path_, process_environment());
+    if (!loaded) {
+      console.note("segue: " + loaded.status().message());
+      return loaded.status().code() == Code::kIoError ? kExitInputOutput : kExitUsage;
+    }
+    config_ = std::move(*loaded);
+    return ChangeCommand::run(console);
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(path_, {"FILE", "the cluster's YAML configuration"});
+    options.flag(change_.dry_run, {"plan", 0, "", "show the difference without changing anything"});
+    declare_move_options(options, "cancel all moves and drains; added nodes stay");
+  }
+
+  client::Status prepare(const client::ClusterDescription& cluster) override {
+    if (config_.cluster != cluster.cluster) {
+      return mismatch(fmt::format("cluster '{}', but the router serves '{}'; check --router",
+                                  config_.cluster, cluster.cluster));
+    }
+    if (config_.shards != cluster.shard_count) {
+      return mismatch(fmt::format(
+          "a cluster with {} shards, but this one has {}; the shard count cannot change",
+          config_.shards, cluster.shard_count));
+    }
+    if (!cancel_) return compare(cluster);
+    for (const client::PlannedMove& move : pending_moves(cluster))
+      change_.cancel_move.push_back(move.shard);
+    for (const client::NodeDescription& node : cluster.nodes) {
+      if (node.draining) change_.cancel_drain.push_back(node.id);
+    }
+    return {};
+  }
+
+ private:
+  client::Error mismatch(const std::string& text) const {
+    return {
+        client::ErrorCode::kPreconditionFailed, {}, fmt::format("{} describes {}", path_, text)};
+  }
+
+  client::Status compare(const client::ClusterDescription& cluster) {
+    change_.rebalance = true;
+    for (const NodeConfig& wanted : config_.nodes) {
+      const client::NodeDescription* node = find_node(cluster, wanted.id);
+      if (node == nullptr) {
+        change_.add[wanted.id] = wanted.endpoint;
+      } else if (node->endpoint != wanted.endpoint) {
+        return mismatch(
+            fmt::format("node {} at {}, but the router uses {}; to change an endpoint, restart the "
+                        "processes with the new file",
+                        wanted.id, wanted.endpoint, node->endpoint));
+      } else if (node->draining) {
+        change_.cancel_drain.push_back(wanted.id);
+      }
+    }
+    for (const client::NodeDescription& node : cluster.nodes) {
+      if (config_.find_node(node.id) != nullptr) continue;
+      (is_drained(cluster, node) ? change_.remove : change_.drain).push_back(node.id);
+    }
+    return {};
+  }
+
+  std::string path_;
+  ClusterConfig config_;
+};
+
+}  // namespace
+
+CommandEntry cluster_apply_command() {
+  return {"cluster apply", "add, rebalance and drain nodes to match a file",
+          "Prints the difference between FILE and the running cluster. Then adds the new nodes, "
+          "drains those that FILE omits, and rebalances, all in one plan. Drained nodes are "
+          "removed at the end of --wait, or when the command is repeated. Drains of nodes that "
+          "FILE lists are cancelled.\n\n"
+          "This command starts no processes and changes no other settings. Routers join and leave "
+          "simply by starting and stopping.\n\n"
+          "Examples:\n"
+          "  segue cluster apply cluster.yaml --plan\n"
+          "  segue cluster apply cluster.yaml --wait\n",
+          [] { return std::make_unique<ClusterApply>(); }};
+}
+
+}  // namespace segue::cli

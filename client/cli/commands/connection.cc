@@ -1,0 +1,239 @@
+// `segue connection list`, `segue connection close` and `segue consumer list`.
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <chrono>
+#include <limits>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "client/cli/commands/commands.h"
+#include "client/cli/connection/every_router_command.h"
+#include "client/cli/terminal/exit_codes.h"
+#include "client/cli/terminal/outcome.h"
+#include "client/cli/terminal/table_output.h"
+#include "common/text/json_output.h"
+
+namespace segue::cli {
+
+namespace {
+
+std::string connection_id(const std::string& router, const client::SessionDescription& session) {
+  return fmt::format("{}/{}", router, session.id);
+}
+
+std::string or_dash(const std::string& text) {
+  return text.empty() ? "-" : text;
+}
+
+void write_client(JsonWriter& json, const std::string& router,
+                  const client::SessionDescription& session) {
+  json.field("router", router).field("client_name", session.client_name);
+  json.field("user", session.user).field("vhost", session.vhost).field("address", session.address);
+}
+
+class ConnectionList final : public EveryRouterCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.flag(json_, {"json", 0, "", "print a JSON array"});
+  }
+
+  int run_with(Console& console, std::vector<Router>& routers, int exit_code) override {
+    array_.begin_array();
+    for (Router& router : routers) {
+      const auto sessions = router.connection.admin().list_all_sessions();
+      if (!sessions) {
+        exit_code = report(console, "list the connections of " + router.id, sessions.error());
+        continue;
+      }
+      for (const client::SessionDescription& session : *sessions) {
+        if (session.id == router.own_session) continue;
+        json_ ? add_object(router.id, session) : add_row(router.id, session);
+      }
+    }
+    console.write(json_ ? array_.end_array().take() + "\n" : table_.text());
+    note_other_routers(console, routers);
+    return exit_code;
+  }
+
+ private:
+  void add_row(const std::string& router, const client::SessionDescription& session) {
+    const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(
+        std::chrono::system_clock::now() - session.opened);
+    table_.add({connection_id(router, session), or_dash(session.user), session.vhost,
+                session.address, human_duration(std::max<std::int64_t>(0, age.count())),
+                grouped(session.consumers), grouped(session.published), grouped(session.delivered),
+                grouped(session.unconfirmed), or_dash(session.client_name)});
+  }
+  void add_object(const std::string& router, const client::SessionDescription& session) {
+    array_.begin_object().field("id", connection_id(router, session));
+    write_client(array_, router, session);
+    array_.field("protocol", session.protocol);
+    array_.field("opened_ms", std::int64_t{session.opened.time_since_epoch().count()});
+    array_.field("consumers", session.consumers).field("published", session.published);
+    array_.field("delivered", session.delivered).field("unconfirmed", session.unconfirmed);
+    array_.end_object();
+  }
+
+  static constexpr auto kRight = Table::Align::kRight;
+  bool json_ = false;
+  JsonWriter array_;
+  Table table_{{{"ID"},
+                {"USER"},
+                {"VHOST"},
+                {"ADDRESS"},
+                {"AGE"},
+                {"CONSUMERS", kRight},
+                {"PUBLISHED", kRight},
+                {"DELIVERED", kRight},
+                {"UNCONFIRMED", kRight},
+                {"CLIENT"}}};
+};
+
+class ConnectionClose final : public EveryRouterCommand {
+ public:
+  Status check(const OptionTable& /*options*/) override {
+    const std::size_t slash = id_.rfind('/');
+    const auto session =
+        parse_number(id_.substr(slash + 1), 1, std::numeric_limits<std::uint64_t>::max());
+    if (slash == 0 || !session) {
+      return usage_error(fmt::format("{} is not an id from `segue connection list`, such as r1/17",
+                                     quote_argument(id_)));
+    }
+    if (slash != std::string::npos) router_ = id_.substr(0, slash);
+    session_ = *session;
+    return {};
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(
+        id_, {"ID", "the connection's id, such as r1/17; without r1/, the first router is used"});
+    options.text(reason_, {"reason", 0, "TEXT", "an explanation for the client, up to 200 bytes"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+  }
+
+  int run_with(Console& console, std::vector<Router>& routers, int connect_code) override {
+    const auto router =
+        router_.empty() ? routers.begin() : std::ranges::find(routers, router_, &Router::id);
+    if (router == routers.end()) {
+      console.note(fmt::format("segue: cannot close connection {}: not connected to router {}",
+                               printable(id_), printable(router_)));
+      note_other_routers(console, routers);
+      return connect_code == kExitOk ? kExitRefused : connect_code;
+    }
+    const client::Status closed =
+        session_ == router->own_session
+            ? client::Error{client::ErrorCode::kNotFound, {}, "it does not exist"}
+            : router->connection.admin().close_session(session_, reason_);
+    if (!closed) return report(console, "close connection " + id_, closed.error());
+    print_outcome(console, json_, "connection", id_, "closed");
+    return kExitOk;
+  }
+
+ private:
+  std::string id_;
+  std::string router_;
+  std::uint64_t session_ = 0;
+  std::string reason_;
+  bool json_ = false;
+};
+
+class ConsumerList final : public EveryRouterCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(queue_, {"QUEUE", "list only the consumers of this queue", false,
+                                OptionTable::Names::kQueues});
+    options.flag(json_, {"json", 0, "", "print a JSON array"});
+  }
+
+  int run_with(Console& console, std::vector<Router>& routers, int exit_code) override {
+    array_.begin_array();
+    for (Router& router : routers) {
+      const auto consumers = router.connection.admin().list_all_consumers(queue_);
+      if (!consumers) {
+        exit_code = report(console, "list the consumers of " + router.id, consumers.error());
+        continue;
+      }
+      for (const client::ConsumerDescription& consumer : *consumers) {
+        json_ ? add_object(router.id, consumer) : add_row(router.id, consumer);
+      }
+    }
+    console.write(json_ ? array_.end_array().take() + "\n" : table_.text());
+    note_other_routers(console, routers);
+    return exit_code;
+  }
+
+ private:
+  void add_row(const std::string& router, const client::ConsumerDescription& consumer) {
+    std::string state = consumer.active ? "active" : "inactive";
+    if (consumer.exclusive) state += ", exclusive";
+    if (consumer.no_ack) state += ", no-ack";
+    table_.add({consumer.queue, consumer.session.vhost, connection_id(router, consumer.session),
+                std::move(state),
+                consumer.prefetch_count == 0 ? "-" : grouped(consumer.prefetch_count),
+                grouped(consumer.unacked), grouped(consumer.delivered),
+                or_dash(consumer.session.client_name)});
+  }
+  void add_object(const std::string& router, const client::ConsumerDescription& consumer) {
+    array_.begin_object().field("queue", consumer.queue);
+    array_.field("connection", connection_id(router, consumer.session));
+    write_client(array_, router, consumer.session);
+    array_.field("active", consumer.active).field("exclusive", consumer.exclusive);
+    array_.field("no_ack", consumer.no_ack).field("priority", consumer.priority);
+    array_.field("prefetch_count", consumer.prefetch_count).field("unacked", consumer.unacked);
+    array_.field("delivered", consumer.delivered).end_object();
+  }
+
+  static constexpr auto kRight = Table::Align::kRight;
+  std::string queue_;
+  bool json_ = false;
+  JsonWriter array_;
+  Table table_{{{"QUEUE"},
+                {"VHOST"},
+                {"CONNECTION"},
+                {"STATE"},
+                {"PREFETCH", kRight},
+                {"UNACKED", kRight},
+                {"DELIVERED", kRight},
+                {"CLIENT"}}};
+};
+
+constexpr const char* kAboutConnections =
+    "Each router knows only its own connections, so this command asks every router in --router, "
+    "SEGUE_ROUTER or the configuration file. It names the cluster's other routers on standard "
+    "error. Administrators see all connections, and other users see their own.\n\n";
+
+}  // namespace
+
+CommandEntry connection_list_command() {
+  return {"connection list", "list client connections",
+          std::string(kAboutConnections) +
+              "Examples:\n"
+              "  segue connection list\n"
+              "  segue connection list --router broker1:5680,broker2:5680 --json\n",
+          [] { return std::make_unique<ConnectionList>(); }};
+}
+
+CommandEntry connection_close_command() {
+  return {"connection close", "close a client connection",
+          "Requeues the connection's unacknowledged messages and deletes its exclusive queues. "
+          "Most clients reconnect immediately; to keep one out, change its password or revoke its "
+          "permissions. The connection's router must be one of the configured routers.\n\n"
+          "Example:\n"
+          "  segue connection close r1/17 --reason 'stuck consumer'\n",
+          [] { return std::make_unique<ConnectionClose>(); }};
+}
+
+CommandEntry consumer_list_command() {
+  return {"consumer list", "list consumers",
+          std::string("Lists the consumers in all virtual hosts, or those of one queue.\n\n") +
+              kAboutConnections +
+              "Examples:\n"
+              "  segue consumer list\n"
+              "  segue consumer list orders --json\n",
+          [] { return std::make_unique<ConsumerList>(); }};
+}
+
+}  // namespace segue::cli

@@ -1,0 +1,223 @@
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <charconv>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/cli/admin/policy_json.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/connection/session.h"
+#include "client/cli/messages/field_values.h"
+#include "client/cli/terminal/exit_codes.h"
+#include "client/cli/terminal/outcome.h"
+#include "client/cli/terminal/table_output.h"
+#include "common/catalog/policies.h"
+#include "common/config/config_problems.h"
+#include "common/text/json_output.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr const char* kSetHelp =
+    "A policy applies settings to all current and future queues or exchanges whose names match a "
+    "pattern. It takes effect immediately and replaces any policy with the same name. The pattern "
+    "is a regular expression that can match anywhere in a name; anchor it with ^ and $.\n\n"
+    "Queue keys are the updatable queue arguments without the x- prefix, such as message-ttl, "
+    "expires, max-length, max-length-bytes, overflow, dead-letter-exchange, "
+    "dead-letter-routing-key, delivery-limit and consumer-timeout. Exchanges support "
+    "alternate-exchange.\n\n"
+    "If several policies match, only the one with the highest priority applies. With --inherit, it "
+    "takes the keys that it lacks from the next one. A queue argument overrides a policy, except "
+    "for limits, where the lower value applies. An operator policy (--operator) caps the limits of "
+    "queues on top of their ordinary policy. `segue queue show` prints the effective settings and "
+    "their sources.\n\n"
+    "Examples:\n"
+    "  segue policy set short --pattern '^tmp\\.' message-ttl=60000 expires=3600000\n"
+    "  segue policy set bounded --pattern . --apply-to queues --priority -1 max-length=1000000\n"
+    "  segue policy set cap --operator --pattern '^(?!audit)' max-length-bytes=1000000000\n"
+    "  segue policy set dead --pattern '^orders' --definition "
+    "'{\"dead-letter-exchange\":\"dlx\"}'\n"
+    "  segue policy set caught --pattern '^events$' --apply-to exchanges alternate-exchange=lost\n";
+
+/// Returns the policy called `name`, or nullopt if it does not exist.
+client::Result<std::optional<client::PolicyDescription>> find_policy(client::Connection& connection,
+                                                                     const std::string& name,
+                                                                     bool is_operator) {
+  const auto policies = connection.admin().list_all_policies(is_operator);
+  if (!policies) return policies.error();
+  for (const client::PolicyDescription& policy : *policies) {
+    if (policy.name == name) return std::optional(policy);
+  }
+  return std::optional<client::PolicyDescription>();
+}
+
+class PolicySet final : public SessionCommand {
+ public:
+  Status check(const OptionTable& options) override {
+    if (!options.given("pattern")) {
+      return usage_error("--pattern is required");
+    }
+    for (const std::string& assignment : assignments_) {
+      if (assignment.starts_with('{')) {
+        return usage_error("use --definition to pass a JSON object");
+      }
+      if (assignment.find('=') == std::string::npos) {
+        return usage_error("expected KEY=VALUE, got " + in_quotes(assignment));
+      }
+      if (Status status = add_assignment(policy_.definition, assignment); !status.is_ok()) {
+        return status;
+      }
+    }
+    if (policy_.definition.empty()) {
+      return usage_error("the policy has no settings; specify KEY=VALUE or --definition");
+    }
+    return Status::ok();
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(policy_.name, {"NAME", "the policy's name"});
+    options.positional(assignments_,
+                       {"KEY=VALUE", "a setting; VALUE is an integer or a string", false});
+    options.text(policy_.pattern,
+                 {"pattern", 0, "RE", "a regular expression that selects names (required)"});
+    options.custom({"priority", 0, "N", "the highest matching policy applies (default: 0)"},
+                   [this](std::string_view text) { return set_priority(text); });
+    options.choice(
+        policy_.apply_to,
+        {"apply-to", 0, "WHAT",
+         "queues, classic_queues, quorum_queues, streams, exchanges or all (default: all)"},
+        {std::begin(kApplyTo), std::end(kApplyTo)});
+    options.flag(policy_.inherit,
+                 {"inherit", 0, "", "take missing keys from the next lower matching policy"});
+    options.flag(policy_.is_operator, {"operator", 0, "", "set an operator policy"});
+    options.custom({"definition", 0, "JSON", "the settings as a JSON object"},
+                   [this](std::string_view text) { return set_definition(text); });
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    const auto before = find_policy(connection, policy_.name, policy_.is_operator);
+    if (!before)
+      return report(console, fmt::format("look up policy '{}'", policy_.name), before.error());
+    const auto status = connection.admin().set_policy(policy_);
+    if (!status)
+      return report(console, fmt::format("set policy '{}'", policy_.name), status.error());
+    const bool equal =
+        *before && (*before)->pattern == policy_.pattern &&
+        (*before)->apply_to == policy_.apply_to && (*before)->priority == policy_.priority &&
+        (*before)->inherit == policy_.inherit && (*before)->definition == policy_.definition;
+    print_outcome(console, json_, "policy", policy_.name,
+                  !*before ? "created" : (equal ? "unchanged" : "replaced"));
+    return kExitOk;
+  }
+
+ private:
+  Status set_priority(std::string_view text) {
+    const auto [end, error] =
+        std::from_chars(text.data(), text.data() + text.size(), policy_.priority);
+    if (error == std::errc() && end == text.data() + text.size()) return Status::ok();
+    return usage_error(fmt::format("expected a 32-bit integer, got {}", in_quotes(text)));
+  }
+  Status set_definition(std::string_view text) {
+    const Result<JsonValue> json = parse_json(text);
+    if (!json) return usage_error(json.status().message());
+    Result<client::Table> table = table_of(*json);
+    if (!table) return usage_error(table.status().message());
+    for (auto& [key, value] : *table) policy_.definition[key] = std::move(value);
+    return Status::ok();
+  }
+
+  client::PolicyDescription policy_;
+  std::vector<std::string> assignments_;
+  bool json_ = false;
+};
+
+class PolicyDelete final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(name_, {"NAME", "the policy's name"});
+    options.flag(is_operator_, {"operator", 0, "", "delete an operator policy"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    const auto before = find_policy(connection, name_, is_operator_);
+    if (!before) return report(console, fmt::format("look up policy '{}'", name_), before.error());
+    const auto status = connection.admin().delete_policy(name_, is_operator_);
+    if (!status) return report(console, fmt::format("delete policy '{}'", name_), status.error());
+    print_outcome(console, json_, "policy", name_, *before ? "deleted" : "absent");
+    return kExitOk;
+  }
+
+ private:
+  bool json_ = false;
+  bool is_operator_ = false;
+  std::string name_;
+};
+
+class PolicyList final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.flag(is_operator_, {"operator", 0, "", "list the operator policies"});
+    options.flag(json_, {"json", 0, "", "print a JSON array"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    const auto policies = connection.admin().list_all_policies(is_operator_);
+    if (!policies) return report(console, "list the policies", policies.error());
+    if (json_) {
+      JsonWriter json;
+      json.begin_array();
+      for (const client::PolicyDescription& policy : *policies) write_policy(json, policy);
+      console.write(json.end_array().take() + "\n");
+      return kExitOk;
+    }
+    Table table({{"POLICY"},
+                 {"PATTERN"},
+                 {"APPLIES TO"},
+                 {"PRIORITY", Table::Align::kRight},
+                 {"INHERITS"},
+                 {"DEFINITION"}});
+    for (const client::PolicyDescription& policy : *policies) {
+      JsonWriter definition;
+      write_table(definition, policy.definition);
+      table.add({policy.name, policy.pattern, policy.apply_to, std::to_string(policy.priority),
+                 policy.inherit ? "yes" : "no", definition.take()});
+    }
+    console.write(table.text());
+    return kExitOk;
+  }
+
+ private:
+  bool json_ = false;
+  bool is_operator_ = false;
+};
+
+}  // namespace
+
+CommandEntry policy_set_command() {
+  return {"policy set", "apply settings to queues or exchanges that match a pattern", kSetHelp,
+          [] { return std::make_unique<PolicySet>(); }};
+}
+
+CommandEntry policy_delete_command() {
+  return {"policy delete", "delete a policy",
+          "The policy's settings stop applying immediately. Deleting an unknown policy succeeds "
+          "and prints \"absent\".\n\n"
+          "Example:\n"
+          "  segue policy delete short\n",
+          [] { return std::make_unique<PolicyDelete>(); }};
+}
+
+CommandEntry policy_list_command() {
+  return {"policy list", "list the policies", "Example:\n  segue policy list --json\n",
+          [] { return std::make_unique<PolicyList>(); }};
+}
+
+}  // namespace segue::cli

@@ -1,0 +1,437 @@
+#include <fmt/core.h>
+
+#include <chrono>
+#include <set>
+#include <utility>
+
+#include "client/cli/args/durability_option.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/connection/session.h"
+#include "client/cli/messages/field_values.h"
+#include "client/cli/terminal/exit_codes.h"
+#include "client/cli/terminal/table_output.h"
+#include "common/text/json_output.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr const char* kDeclareHelp =
+    "Declaring an existing queue succeeds if the settings match. Otherwise it fails and lists the "
+    "differences. --update replaces all updatable arguments and removes any that you omit; "
+    "messages and consumers are kept. The arguments are documented in "
+    "docs/reference/semantics/.\n\n"
+    "Examples:\n"
+    "  segue queue declare orders\n"
+    "  segue queue declare scratch --transient --auto-delete\n"
+    "  segue queue declare metrics --durability 50ms\n"
+    "  segue queue declare orders -a x-dead-letter-exchange=dead -a x-delivery-limit=5\n"
+    "  segue queue declare quotes -a x-message-ttl=60000    # expire messages after a minute\n"
+    "  segue queue declare jobs -a x-max-priority=5\n"
+    "  segue queue declare orders --update -a x-consumer-timeout=60000\n"
+    "  segue queue declare                                  # prints a generated name\n";
+
+void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
+  json.begin_object().field("name", queue.name).field("id", queue.id);
+  json.field("shard", queue.shard).field("node", queue.node).field("durable", queue.durable);
+  json.field("exclusive", queue.exclusive).field("auto_delete", queue.auto_delete);
+  json.key("arguments");
+  write_table(json, queue.arguments);
+  json.field("available", queue.available);
+  if (queue.available) {
+    json.field("ready", queue.ready).field("unacked", queue.unacked);
+    json.field("consumers", queue.consumers).field("bytes", queue.bytes);
+    json.field("disk_bytes", queue.disk_bytes).field("memory_bytes", queue.memory_bytes);
+    json.field("enqueued_total", queue.enqueued_total);
+    json.field("delivered_total", queue.delivered_total);
+    json.field("settled_total", queue.settled_total);
+    json.field("dead_lettering", queue.dead_lettering);
+    json.field("dead_letter_dropped", queue.dead_letter_dropped);
+    json.field("expired_total", queue.expired_total);
+    json.field("dropped_total", queue.dropped_total);
+    json.field("deduplicated_total", queue.deduplicated_total);
+    json.field("dedupe_entries", queue.dedupe_entries);
+    json.field("dedupe_bytes", queue.dedupe_bytes);
+    json.field("groups", queue.groups);
+    json.key("effective").begin_array();
+    for (const client::EffectiveSetting& setting : queue.effective) {
+      json.begin_object().field("name", setting.name).key("value");
+      write_value(json, setting.value);
+      json.field("origin", setting.origin).end_object();
+    }
+    json.end_array();
+    json.field("delayed", queue.delayed);
+    json.key("discards").begin_object();
+    for (const client::DiscardCount& count : queue.discards) {
+      json.key(count.reason).begin_object().field("dropped", count.dropped);
+      json.field("dead_lettered", count.dead_lettered).end_object();
+    }
+    json.end_object();
+  }
+  json.end_object();
+}
+
+/// Formats one kind of discard like "3 expired, 1 rejected".
+std::string discards_of(const client::QueueDescription& queue,
+                        std::uint64_t client::DiscardCount::*field) {
+  std::string text;
+  for (const client::DiscardCount& count : queue.discards) {
+    if (count.*field == 0) continue;
+    text += fmt::format("{}{} {}", text.empty() ? "" : ", ", grouped(count.*field), count.reason);
+  }
+  return text.empty() ? "0" : text;
+}
+
+std::string kind_of(const client::QueueDescription& queue) {
+  std::string kind = queue.durable ? "durable" : "transient";
+  if (queue.exclusive) kind += ", exclusive";
+  if (queue.auto_delete) kind += ", auto-delete";
+  return kind;
+}
+
+/// Formats each effective setting like "x-message-ttl 60000 (policy short)".
+std::string effective_settings(const client::QueueDescription& queue, const char* separator) {
+  std::string text;
+  for (const client::EffectiveSetting& setting : queue.effective) {
+    JsonWriter value;
+    write_value(value, setting.value);
+    text += fmt::format("{}{} {} ({})", text.empty() ? "" : separator, setting.name, value.take(),
+                        setting.origin);
+  }
+  return text;
+}
+
+/// Returns the names of the policies that supply at least one effective setting.
+std::string policies_of(const client::QueueDescription& queue) {
+  constexpr std::string_view kPolicy = "policy ";
+  std::set<std::string> names;
+  for (const client::EffectiveSetting& setting : queue.effective) {
+    if (setting.origin.starts_with(kPolicy))
+      names.insert(setting.origin.substr(kPolicy.size()));
+    else if (setting.origin.find(kPolicy) != std::string::npos)
+      names.insert(setting.origin);
+  }
+  std::string text;
+  for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
+  return text;
+}
+
+class QueueDeclare final : public SessionCommand {
+ public:
+  Status check(const OptionTable& options) override {
+    if (!name_.empty() || !options.argument_given("NAME")) return Status::ok();
+    // An empty name is probably an unset shell variable, so do not generate a name for it.
+    return usage_error("the queue's name is empty; omit NAME to have the server generate one");
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(name_,
+                       {"NAME", "the queue's name (default: generated by the server)", false});
+    options.flag(transient_,
+                 {"transient", 0, "", "keep the queue in memory; a node restart loses it"});
+    options.flag(exclusive_,
+                 {"exclusive", 0, "",
+                  "tie the queue to this connection, so it is deleted when the command exits"});
+    options.flag(auto_delete_,
+                 {"auto-delete", 0, "", "delete the queue when its last consumer unsubscribes"});
+    options.custom(
+        {"durability", 0, kDurabilityValue,
+         "sync confirms after fsync; an interval from 1ms to 60s confirms after the write and "
+         "syncs periodically; a plain number means milliseconds (default: the cluster setting)"},
+        [this](std::string_view value) {
+          Result<client::Value> parsed = parse_durability(value);
+          if (parsed) settings_.arguments["x-durability"] = std::move(*parsed);
+          return parsed.status();
+        });
+    options.custom(
+        {"argument", 'a', "NAME=VALUE",
+         "a queue argument (repeatable); VALUE is an integer, true, false or a string; double "
+         "quotes force a string"},
+        [this](std::string_view value) { return add_assignment(settings_.arguments, value); });
+    options.repeatable("argument");
+    options.flag(update_,
+                 {"update", 0, "", "replace the updatable arguments of an existing queue"});
+    options.flag(json_, {"json", 0, "", "print JSON"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    settings_.update = update_;
+    settings_.durable = !transient_;
+    settings_.exclusive = exclusive_;
+    settings_.auto_delete = auto_delete_;
+    const auto queue = connection.admin().declare_queue(name_, settings_);
+    if (!queue) return report(console, fmt::format("declare queue '{}'", name_), queue.error());
+    if (json_) {
+      JsonWriter json;
+      json.begin_object().field("name", queue->name).field("created", queue->created);
+      json.field("updated", queue->updated);
+      json.field("ready", queue->ready).field("consumers", queue->consumers);
+      json.field("shard", queue->shard).field("node", queue->node).end_object();
+      console.write(json.take() + "\n");
+    } else {
+      console.write(fmt::format("queue {}{}, shard {} on node {}, {} ready\n",
+                                printable(queue->name),
+                                queue->created   ? " created"
+                                : queue->updated ? " changed"
+                                                 : " already exists",
+                                queue->shard, printable(queue->node), grouped(queue->ready)));
+    }
+    return kExitOk;
+  }
+
+ private:
+  std::string name_;
+  client::QueueOptions settings_;
+  bool transient_ = false;
+  bool exclusive_ = false;
+  bool auto_delete_ = false;
+  bool update_ = false;
+  bool json_ = false;
+};
+
+class QueueList final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(prefix_,
+                       {"PREFIX", "list only queues whose names start with PREFIX", false});
+    options.flag(names_,
+                 {"names", 0, "", "print only names, one per line, without querying the nodes"});
+    options.flag(json_, {"json", 0, "", "print a JSON array"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    client::Admin::ListOptions page_options;
+    page_options.names_only = names_;
+    std::vector<client::QueueDescription> queues;
+    for (bool more = true; more;) {
+      auto page = connection.admin().list_queues(page_options);
+      if (!page) return report(console, "list the queues", page.error());
+      more = page->more && !page->queues.empty();
+      if (more) page_options.after = page->queues.back().name;
+      for (client::QueueDescription& queue : page->queues) {
+        if (queue.name.starts_with(prefix_)) queues.push_back(std::move(queue));
+      }
+      console.progress(counted(queues.size(), "queue"));
+      if (console.stop_requested()) return kExitInterrupted;
+    }
+    console.end_progress();
+    print(console, queues);
+    return kExitOk;
+  }
+
+ private:
+  void print(Console& console, const std::vector<client::QueueDescription>& queues) const {
+    if (json_) {
+      JsonWriter json;
+      json.begin_array();
+      for (const client::QueueDescription& queue : queues) {
+        if (names_)
+          json.value(queue.name);
+        else
+          write_queue(json, queue);
+      }
+      json.end_array();
+      console.write(json.take() + "\n");
+      return;
+    }
+    if (names_) {
+      for (const client::QueueDescription& queue : queues) {
+        console.write(name_line(queue.name) + "\n");
+      }
+      return;
+    }
+    constexpr auto kRight = Table::Align::kRight;
+    Table table({{"QUEUE"},
+                 {"READY", kRight},
+                 {"UNACKED", kRight},
+                 {"DELAYED", kRight},
+                 {"LEAVING", kRight},
+                 {"CONSUMERS", kRight},
+                 {"BYTES", kRight},
+                 {"DISK", kRight},
+                 {"SHARD", kRight},
+                 {"NODE"},
+                 {"KIND"},
+                 {"POLICIES"}});
+    for (const client::QueueDescription& queue : queues) {
+      const auto count = [&](std::uint64_t number) {
+        return queue.available ? grouped(number) : std::string("?");
+      };
+      table.add({queue.name, count(queue.ready), count(queue.unacked), count(queue.delayed),
+                 count(queue.dead_lettering), count(queue.consumers),
+                 queue.available ? human_bytes(queue.bytes) : "?",
+                 queue.available ? human_bytes(queue.disk_bytes) : "?", std::to_string(queue.shard),
+                 queue.node, kind_of(queue), policies_of(queue)});
+    }
+    console.write(table.text());
+  }
+
+  std::string prefix_;
+  bool names_ = false;
+  bool json_ = false;
+};
+
+class QueueShow final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(name_, {"NAME", "the queue's name", true, OptionTable::Names::kQueues});
+    options.flag(json_, {"json", 0, "", "print JSON"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    const auto queue = connection.admin().queue_status(name_);
+    if (!queue) return report(console, fmt::format("show queue '{}'", name_), queue.error());
+    JsonWriter json;
+    if (json_) {
+      write_queue(json, *queue);
+      console.write(json.take() + "\n");
+      return kExitOk;
+    }
+    write_table(json, queue->arguments);
+    Table table({{"queue"}, {printable(queue->name)}});
+    table.add({"kind", kind_of(*queue)});
+    table.add({"arguments", queue->arguments.empty() ? "none" : json.take()});
+    if (queue->available) {
+      table.add({"effective",
+                 queue->effective.empty() ? "no arguments" : effective_settings(*queue, ", ")});
+    }
+    table.add({"id", std::to_string(queue->id)});
+    table.add({"shard", fmt::format("{} on node {}", queue->shard, queue->node)});
+    if (queue->available) {
+      table.add({"ready", grouped(queue->ready)});
+      table.add({"unacked", grouped(queue->unacked)});
+      table.add({"delayed", grouped(queue->delayed)});
+      table.add({"dead-lettering", grouped(queue->dead_lettering)});
+      table.add({"consumers", grouped(queue->consumers)});
+      table.add({"bodies", human_bytes(queue->bytes)});
+      table.add({"disk", human_bytes(queue->disk_bytes)});
+      table.add({"memory", human_bytes(queue->memory_bytes)});
+      table.add({"enqueued", grouped(queue->enqueued_total)});
+      table.add({"delivered", grouped(queue->delivered_total)});
+      table.add({"settled", grouped(queue->settled_total)});
+      table.add({"dropped", discards_of(*queue, &client::DiscardCount::dropped)});
+      table.add({"dead-lettered", discards_of(*queue, &client::DiscardCount::dead_lettered)});
+      table.add({"in the dedupe window", grouped(queue->dedupe_entries)});
+      table.add({"assigned groups", grouped(queue->groups)});
+    } else {
+      table.add({"counts", fmt::format("unknown: node {} does not answer", queue->node)});
+    }
+    console.write(table.text());
+    return kExitOk;
+  }
+
+ private:
+  std::string name_;
+  bool json_ = false;
+};
+
+class QueueDelete final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(names_, {"NAME", "the queue names", true, OptionTable::Names::kQueues});
+    options.flag(settings_.if_unused, {"if-unused", 0, "", "fail if the queue has consumers"});
+    options.flag(settings_.if_empty, {"if-empty", 0, "", "fail if messages are waiting"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    int code = kExitOk;
+    for (const std::string& name : names_) {
+      const auto present = connection.admin().queue_status(name);
+      if (!present && present.error().code == client::ErrorCode::kNotFound) {
+        console.write(fmt::format("queue {} does not exist\n", printable(name)));
+        continue;
+      }
+      const auto messages = connection.admin().delete_queue(name, settings_);
+      if (!messages) {
+        code = report(console, fmt::format("delete queue '{}'", name), messages.error());
+        continue;
+      }
+      const std::optional<std::uint64_t> count = *messages;
+      console.write(fmt::format(
+          "queue {} deleted with {}\n", printable(name),
+          count ? counted(*count, "message") : "an unknown number of messages: its node is down"));
+    }
+    return code;
+  }
+
+ private:
+  std::vector<std::string> names_;
+  client::Admin::DeleteQueueOptions settings_;
+};
+
+class Purge final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
+    options.flag(json_, {"json", 0, "", "print JSON"});
+  }
+
+  std::string queue() const override { return name_; }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    check_queue_node(connection);
+    const auto messages = connection.admin().purge_queue(name_);
+    if (!messages) return report(console, fmt::format("purge queue '{}'", name_), messages.error());
+    if (json_) {
+      JsonWriter json;
+      json.begin_object().field("queue", name_).field("messages", *messages).end_object();
+      console.write(json.take() + "\n");
+      return kExitOk;
+    }
+    console.write(
+        fmt::format("{} purged from {}\n", counted(*messages, "message"), printable(name_)));
+    return kExitOk;
+  }
+
+ private:
+  std::string name_;
+  bool json_ = false;
+};
+
+}  // namespace
+
+CommandEntry queue_declare_command() {
+  return {"queue declare", "create a queue", kDeclareHelp,
+          [] { return std::make_unique<QueueDeclare>(); }};
+}
+
+CommandEntry queue_list_command() {
+  return {"queue list", "list the queues with their counts",
+          "LEAVING counts dead letters still being forwarded to their exchange. Counts are shown "
+          "as ? if the queue's node is down.\n\n"
+          "--names escapes unprintable bytes as \\xNN and a backslash as \\\\. Decode a name with "
+          "`printf %b`.\n\n"
+          "Examples:\n"
+          "  segue queue list\n"
+          "  segue queue list bench- --names\n"
+          "  segue queue list --json | jq 'map(.ready) | add'\n",
+          [] { return std::make_unique<QueueList>(); }};
+}
+
+CommandEntry queue_show_command() {
+  return {"queue show", "show a queue's settings and counters",
+          "Example:\n  segue queue show orders --json\n",
+          [] { return std::make_unique<QueueShow>(); }};
+}
+
+CommandEntry queue_delete_command() {
+  return {"queue delete", "delete queues and their messages",
+          "Deleting an unknown queue succeeds and prints a notice.\n\n"
+          "Examples:\n"
+          "  segue queue delete orders\n"
+          "  segue queue delete old-1 old-2 --if-empty\n",
+          [] { return std::make_unique<QueueDelete>(); }};
+}
+
+CommandEntry purge_command(std::string path) {
+  const bool alias = path == "queue purge";
+  return {std::move(path),
+          alias ? "alias for `segue purge`" : "remove the ready messages of a queue",
+          "Messages that are delivered but unacknowledged are kept.\n\n"
+          "Example:\n"
+          "  segue purge orders\n",
+          [] { return std::make_unique<Purge>(); }};
+}
+
+}  // namespace segue::cli

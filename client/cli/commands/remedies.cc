@@ -1,0 +1,187 @@
+#include <fmt/core.h>
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/cli/admin/remedy_plan.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/connection/session.h"
+#include "client/cli/terminal/exit_codes.h"
+#include "client/cli/terminal/table_output.h"
+#include "common/base/clock.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr int kRemedyPollMs = 100;
+constexpr std::chrono::seconds kRemedyWait{60};
+
+/// Polls until `obstacle` returns an empty string, and returns an exit code.
+int wait_for_remedy(Console& console, client::Admin& admin,
+                    const std::function<std::string(const client::ClusterDescription&)>& obstacle) {
+  const auto deadline = std::chrono::steady_clock::now() + kRemedyWait;
+  for (;; console.wait_readable(-1, kRemedyPollMs)) {
+    const auto cluster = admin.shard_status();
+    const std::string reason = printable(cluster ? obstacle(*cluster) : cluster.error().text);
+    const bool expired = std::chrono::steady_clock::now() >= deadline;
+    if (!reason.empty() && !expired && !console.stop_requested()) {
+      console.progress("waiting: " + reason);
+      continue;
+    }
+    console.end_progress();
+    if (reason.empty()) return kExitOk;
+    console.note("segue: stopped waiting, but the request may still take effect: " + reason);
+    return expired ? kExitTimeout : kExitInterrupted;
+  }
+}
+
+class ForceLeader final : public SessionCommand {
+ public:
+  Status check(const OptionTable& /*options*/) override {
+    const Result<std::uint64_t> number = parse_number(shard_text_, 0, UINT32_MAX);
+    if (!number) return usage_error("argument SHARD: " + number.status().message());
+    shard_ = static_cast<std::uint32_t>(*number);
+    return Status::ok();
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(shard_text_, {"SHARD", "the shard's number"});
+    options.positional(node_, {"NODE", "the node that will lead the shard"});
+    options.flag(yes_, {"yes", 0, "", "accept the loss without being asked"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    constexpr const char* kAction = "force a leader";
+    client::Admin& admin = connection.admin();
+    auto shard = unserved_shard(admin);
+    if (!shard) return report(console, kAction, shard.error());
+    console.write(forced_leader_text(*shard, node_, SystemClock().wall_ms()));
+    console.flush();
+    if (!yes_) {
+      if (!ask(console)) return console.stop_requested() ? kExitInterrupted : kExitRefused;
+      // The shard may have recovered while the operator was reading.
+      shard = unserved_shard(admin);
+      if (!shard) return report(console, kAction, shard.error());
+    }
+    if (const auto sent = admin.force_leader(shard_, node_); !sent)
+      return report(console, kAction, sent.error());
+    return wait_for_remedy(console, admin, [&](const client::ClusterDescription& cluster) {
+      if (shard_ >= cluster.shards.size()) return std::string("the router has no catalog");
+      const client::ShardDescription& now = cluster.shards[shard_];
+      if (!now.available || now.epoch <= shard->epoch) {
+        return now.problem.empty() ? "the shard has no new leader yet" : now.problem;
+      }
+      console.end_progress();
+      console.write(fmt::format("Shard {} is served by node {}.\n", shard_, printable(now.node)));
+      return std::string();
+    });
+  }
+
+ private:
+  client::Result<client::ShardDescription> unserved_shard(client::Admin& admin) const {
+    const auto cluster = admin.shard_status();
+    if (!cluster) return cluster.error();
+    if (const auto allowed = check_forced_leader(*cluster, shard_, node_); !allowed)
+      return allowed.error();
+    return cluster->shards[shard_];
+  }
+
+  /// Returns true if the operator confirms at a terminal.
+  static bool ask(Console& console) {
+    if (::isatty(console.input()) == 1) {
+      console.note("Type yes to continue:");
+      std::array<char, 64> line{};
+      if (console.wait_readable(console.input(), -1) &&
+          ::read(console.input(), line.data(), line.size() - 1) > 0 &&
+          std::string_view(line.data()) == "yes\n") {
+        return true;
+      }
+      console.note("segue: nothing was changed");
+      return false;
+    }
+    console.note("segue: nothing was changed; add --yes to accept the loss");
+    return false;
+  }
+
+  std::string shard_text_;
+  std::uint32_t shard_ = 0;
+  std::string node_;
+  bool yes_ = false;
+};
+
+class ClusterRecover final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.list(lost_, {"lost", 0, "NODE", "a node whose data is gone for good (repeatable)"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    constexpr const char* kAction = "recover the placement records";
+    client::Admin& admin = connection.admin();
+    const auto cluster = admin.shard_status();
+    if (!cluster) return report(console, kAction, cluster.error());
+    const auto plan = plan_recovery(*cluster, lost_);
+    if (!plan) return report(console, kAction, plan.error());
+    if (plan->records.empty()) {
+      console.write("There is nothing to recover: no running node reports a problem with etcd.\n");
+      return kExitOk;
+    }
+    if (const auto sent = admin.restore_placement(plan->node, plan->records); !sent)
+      return report(console, kAction, sent.error());
+    console.write(fmt::format("Node {} is writing the records of {} to etcd.\n",
+                              printable(plan->node), counted(plan->records.size(), "shard")));
+    console.flush();
+    const int code = wait_for_remedy(console, admin, first_etcd_problem);
+    if (code == kExitOk) console.write("Done.\n");
+    return code;
+  }
+
+ private:
+  static std::string first_etcd_problem(const client::ClusterDescription& cluster) {
+    for (const client::NodeDescription& node : cluster.nodes) {
+      if (!node.etcd_problem.empty()) return fmt::format("node {}: {}", node.id, node.etcd_problem);
+    }
+    return {};
+  }
+
+  std::vector<std::string> lost_;
+};
+
+}  // namespace
+
+CommandEntry force_leader_command() {
+  return {"shard force-leader", "serve a shard from one copy, at the risk of losing messages",
+          "The last resort for a replicated shard that cannot get a leader because too many of its "
+          "replicas are gone for good. NODE leads the shard with whatever data it has, and all "
+          "other copies are rebuilt from it. A node without a copy starts the shard EMPTY.\n\n"
+          "Lists the copies, states what may be lost, and asks for confirmation. Without a "
+          "terminal, changes nothing unless --yes is given. Refuses a shard that is being served. "
+          "Waits up to 60 s until the shard is served.\n\n"
+          "Example:\n"
+          "  segue shard force-leader 7 n2\n",
+          [] { return std::make_unique<ForceLeader>(); }};
+}
+
+CommandEntry cluster_recover_command() {
+  return {"cluster recover", "rebuild the placement records after etcd has lost data",
+          "Writes each shard's newest record, as known to the nodes, to an etcd that is empty or "
+          "was restored from a backup. Current records stay unchanged, so the command is safe to "
+          "repeat. Waits up to 60 s until no node reports a problem with etcd.\n\n"
+          "Every node must answer or be named with --lost, because it may know a newer record. "
+          "Delete the data directory of a lost node before you start it again.\n\n"
+          "Examples:\n"
+          "  segue cluster recover\n"
+          "  segue cluster recover --lost n3\n",
+          [] { return std::make_unique<ClusterRecover>(); }};
+}
+
+}  // namespace segue::cli

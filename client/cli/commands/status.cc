@@ -1,0 +1,82 @@
+#include <chrono>
+#include <optional>
+#include <utility>
+
+#include "client/cli/admin/cluster_report.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/connection/session.h"
+#include "client/cli/terminal/exit_codes.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr const char* kStatusDescription =
+    "Shows the cluster as seen by the connected router. Suitable as a health check: exits with 0 "
+    "if all routers, nodes and shards are available, 1 if any is down, and 69 if no router is "
+    "reachable. A replicated cluster also gives 1 while a shard is under-replicated or a node "
+    "reports a problem with etcd or with the start of replication, so 0 means that it is safe to "
+    "restart a node.\n\n"
+    "Counts come from each node's latest heartbeat (timeouts.link_heartbeat), and their age is "
+    "shown if a heartbeat is overdue. Use `segue queue list` for current counts. A killed node is "
+    "DOWN immediately; a machine or network failure is detected after two heartbeats.\n\n"
+    "--member checks one process, for example in a container health check. A node is up if it is "
+    "connected to the router, even while it blocks publishes. A router is up if it is the one that "
+    "this command connects to.\n\n"
+    "Examples:\n"
+    "  segue status\n"
+    "  segue status --shards\n"
+    "  segue status --member n1\n"
+    "  segue status --json | jq '.nodes[] | select(.connected | not) | .id'\n";
+
+class StatusCommand final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.flag(json_, {"json", 0, "", "print JSON of the whole cluster, shards included"});
+    options.text(member_, {"member", 'm', "ID", "check only this router or node"});
+    options.flag(shards_, {"shards", 0, "", "list the shards too"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    auto cluster = connection.admin().cluster_status();
+    if (!cluster) return report(console, "get the cluster status", cluster.error());
+    if (member_) return report_member(console, *cluster);
+    add_unserved_shards(connection.admin(), *cluster);
+    console.write(json_ ? cluster_json(*cluster) : cluster_text(*cluster, shards_));
+    return healthy(*cluster) && !degraded(*cluster) ? kExitOk : kExitRefused;
+  }
+
+ private:
+  // Only a node knows that it cannot serve one of its shards. The router's view stands if the user
+  // is no administrator, the router has an older version or a node is slow.
+  static void add_unserved_shards(client::Admin& admin, client::ClusterDescription& cluster) {
+    admin.set_timeout(std::chrono::milliseconds(500));
+    auto detailed = admin.shard_status();
+    if (!detailed) return;
+    cluster.shards = std::move(detailed->shards);
+    for (client::ShardDescription& shard : cluster.shards) shard.report.reset();
+  }
+
+  int report_member(Console& console, const client::ClusterDescription& cluster) const {
+    const MemberHealth health = member_health(cluster, *member_);
+    if (!health.known) {
+      console.note("segue: " + health.text);
+      return kExitUsage;
+    }
+    console.write(json_ ? cluster_json(cluster) : health.text + "\n");
+    return health.up ? kExitOk : kExitRefused;
+  }
+
+  std::optional<std::string> member_;
+  bool json_ = false;
+  bool shards_ = false;
+};
+
+}  // namespace
+
+CommandEntry status_command() {
+  return {"status", "show the cluster: routers, nodes, shards", kStatusDescription,
+          [] { return std::make_unique<StatusCommand>(); }};
+}
+
+}  // namespace segue::cli

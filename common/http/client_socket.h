@@ -1,0 +1,125 @@
+#pragma once
+
+// Only server.cc includes this file, because Asio compiles slowly.
+
+#include <array>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/post.hpp>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "common/http/proxy.h"
+#include "common/http/socket_io.h"
+
+namespace segue::http {
+
+/// An accepted connection. Used only on the server's thread.
+///
+/// Each callback must keep this object alive. After close(), callbacks are dropped without a call.
+class ClientSocket {
+ public:
+  using Socket = boost::asio::ip::tcp::socket;
+  using Next = SocketIo::Next;
+
+  struct Accepted {
+    Socket socket;
+    /// Comes from accept(), because a socket forgets its peer once that has reset the connection.
+    Socket::endpoint_type peer;
+  };
+
+  explicit ClientSocket(Accepted accepted)
+      : socket_(std::move(accepted.socket)), io_(socket_.native_handle()) {
+    boost::system::error_code ignored;
+    socket_.set_option(boost::asio::ip::tcp::no_delay(true), ignored);
+    socket_.set_option(Socket::keep_alive(true), ignored);
+    const std::string peer = accepted.peer.address().to_string();
+    address_ = IpAddress::parse(peer.substr(0, peer.find('%'))).value_or(IpAddress());
+  }
+
+  /// Returns the address in the PROXY header, or else that of the peer.
+  const IpAddress& address() const { return address_; }
+  /// Returns true if a PROXY header has declared that address() is not the source of the input.
+  bool is_anonymous() const { return anonymous_; }
+  const SSL* tls() const { return io_.tls(); }
+  bool is_open() const { return open_; }
+  Socket::executor_type executor() { return socket_.get_executor(); }
+
+  /// Consumes the PROXY header, if the connection starts with one. Passes the problem with a
+  /// malformed header to `done`. Requires that the peer is trusted, and that nothing has been read.
+  void read_proxy_header(std::function<void(const Status&)> done, std::string input = {}) {
+    when(Next::kReadable, [this, report = std::move(done), seen = std::move(input)]() mutable {
+      std::array<char, ProxyHeader::kMaxBytes> space;
+      const auto [bytes, next] = io_.read({space.data(), space.size() - seen.size()});
+      // The owner's first read notices the end too.
+      if (next == Next::kEnded) return report({});
+      const Result<std::optional<ProxyHeader>> parsed =
+          parse_proxy_header(seen.append(space.data(), bytes));
+      if (!parsed) return report(parsed.status());
+      if (!*parsed) return read_proxy_header(std::move(report), std::move(seen));
+      const ProxyHeader& header = **parsed;
+      address_ = header.client.value_or(address_);
+      anonymous_ = header.bytes > 0 && !header.client;
+      if (seen.size() > header.bytes) before_read_ = Next::kNothing;
+      io_.put_back(seen.substr(header.bytes));
+      report({});
+    });
+  }
+
+  /// Calls `ready` once read() may have input, or has reached the end.
+  void await_input(std::function<void()> ready) { when(before_read_, std::move(ready)); }
+  /// Returns the number of bytes, which can be 0, or nullopt at the end of the input.
+  std::optional<std::size_t> read(std::span<char> space) {
+    if (before_read_ == Next::kEnded) return std::nullopt;
+    const SocketIo::Progress done = io_.read(space);
+    before_read_ = done.next;
+    return done.bytes;
+  }
+
+  /// Writes at least one of `bytes`, which must stay valid, and passes their number to `done`.
+  /// Passes 0 if the connection has failed.
+  void write(std::string_view bytes, std::function<void(std::size_t)> done) {
+    const SocketIo::Progress sent = io_.write(bytes);
+    if (sent.bytes > 0 || sent.next == Next::kEnded) {
+      return when(Next::kNothing, std::bind_front(std::move(done), sent.bytes));
+    }
+    when(sent.next, std::bind_front(&ClientSocket::write, this, bytes, std::move(done)));
+  }
+  /// Tells the client that no output follows. Later input is only fit to be discarded.
+  void end_output() {
+    io_.end_tls();
+    boost::system::error_code ignored;
+    socket_.shutdown(Socket::shutdown_send, ignored);
+  }
+
+  void close() {
+    open_ = false;
+    boost::system::error_code ignored;
+    if (!lent_) socket_.close(ignored);
+  }
+
+ private:
+  friend class HandshakeQueue;
+
+  void when(Next next, std::function<void()> step) {
+    auto run = [this, then = std::move(step)](boost::system::error_code = {}) {
+      if (open_) then();
+    };
+    if (next == Next::kNothing || next == Next::kEnded) {
+      return boost::asio::post(socket_.get_executor(), std::move(run));
+    }
+    socket_.async_wait(next == Next::kReadable ? Socket::wait_read : Socket::wait_write,
+                       std::move(run));
+  }
+
+  Socket socket_;
+  SocketIo io_;
+  IpAddress address_;
+  Next before_read_ = Next::kReadable;
+  bool anonymous_ = false;
+  bool open_ = true;
+  bool lent_ = false;  // the handshake thread is using io_ and the descriptor
+};
+
+}  // namespace segue::http

@@ -1,0 +1,39 @@
+# segue_library(NAME LIBRARIES library... [COLD subfolder...])
+#
+# Builds a static library from all sources below the current folder, except main.cc, examples/ and
+# subfolders that have a CMakeLists.txt of their own.
+# COLD lists subfolders that no message passes through. Release builds compile them with -O1, which
+# shortens the build.
+function(segue_library name)
+  cmake_parse_arguments(arg "" "" "LIBRARIES;COLD" ${ARGN})
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cc)
+  list(FILTER sources EXCLUDE REGEX "^(main\\.cc|examples/)")
+  file(GLOB own_builds RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */CMakeLists.txt)
+  foreach(file ${own_builds})
+    get_filename_component(folder ${file} DIRECTORY)
+    list(FILTER sources EXCLUDE REGEX "^${folder}/")
+  endforeach()
+  if(arg_COLD)
+    list(JOIN arg_COLD "|" cold)
+    set(cold_sources ${sources})
+    list(FILTER cold_sources INCLUDE REGEX "^(${cold})/")
+    list(FILTER sources EXCLUDE REGEX "^(${cold})/")
+    add_library(${name}_cold OBJECT ${cold_sources})
+    target_link_libraries(${name}_cold PRIVATE ${arg_LIBRARIES} segue_options)
+    target_include_directories(${name}_cold PRIVATE include)
+    target_compile_options(${name}_cold PRIVATE ${SEGUE_HARDENING} $<$<CONFIG:RelWithDebInfo>:-O1>)
+    list(APPEND sources $<TARGET_OBJECTS:${name}_cold>)
+  endif()
+  add_library(${name} STATIC ${sources})
+  target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} PRIVATE $<BUILD_INTERFACE:segue_options>)
+  target_compile_options(${name} PRIVATE ${SEGUE_HARDENING})
+endfunction()
+
+# segue_program(NAME library...) builds and installs the program in the current folder's main.cc.
+function(segue_program name)
+  add_executable(${name} main.cc)
+  target_link_libraries(${name} PRIVATE ${ARGN} segue_options)
+  target_compile_options(${name} PRIVATE ${SEGUE_HARDENING} $<$<CONFIG:RelWithDebInfo>:-O1>)
+  target_link_options(${name} PRIVATE -pie)
+  install(TARGETS ${name} RUNTIME DESTINATION bin)
+endfunction()

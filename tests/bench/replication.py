@@ -1,0 +1,310 @@
+#!/usr/bin/python3
+"""Measures what replication costs, and how it behaves under stress. tests/bench/README.md describes the parts."""
+
+import argparse
+import collections
+import contextlib
+import json
+import os
+import re
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import pika
+from pika import frame, spec
+
+from servers import free_ports, rabbitmq, rabbitmq_version
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+from cluster import SOURCE, Cluster, eventually  # noqa: E402
+from monitoring import Scrape  # noqa: E402
+
+NODES = ["n1", "n2", "n3"]
+SIZE = 1024
+WINDOW = 1000
+MEMORY_LIMIT = 256 << 20
+QUEUE = "bench"
+
+
+class Table:
+    """The value of each metric in every round."""
+
+    def __init__(self):
+        self._rows = {}
+
+    def record(self, name, value, at_least=None, at_most=None):
+        print(f"    {name}: {self._rounded(value)}", file=sys.stderr)
+        self._rows.setdefault(name, (at_least, at_most, []))[2].append(value)
+
+    @staticmethod
+    def _rounded(value):
+        return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+    def print(self):
+        print("| metric | median | every round | target | verdict |\n| --- | ---: | --- | --- | --- |")
+        for name, (low, high, values) in self._rows.items():
+            target = verdict = ""
+            if low is not None or high is not None:
+                target = f">= {low}" if high is None else f"<= {high}"
+                reached = [value >= low if high is None else value <= high for value in values]
+                verdict = "met" if all(reached) else "inconclusive" if any(reached) else "missed"
+            median, *rounds = map(self._rounded, (statistics.median(values), *values))
+            print(f"| {name} | {median} | {'; '.join(rounds)} | {target} | {verdict} |")
+
+
+@contextlib.contextmanager
+def segue_cluster(parent, factor=3, **settings):
+    """Runs a new cluster with the default configuration, except for `settings`."""
+    with tempfile.TemporaryDirectory(dir=parent) as directory:
+        cluster = Cluster(Path(directory) / "cluster", nodes=len(NODES), replicas=factor if factor > 1 else None)
+        with contextlib.closing(cluster):
+            config = cluster.config
+            del config["shards"], config["limits"]
+            config |= {"storage": {"data_dir": config["storage"]["data_dir"]}} | settings
+            members = config["routers"] + config["nodes"]
+            for member, port in zip(members, free_ports(len(members))):
+                member["endpoint"] = f"tcp://127.0.0.1:{port}"
+            cluster.write_config()
+            cluster.start_all()
+            wait_until_settled(cluster)
+            yield cluster
+
+
+def wait_until_settled(cluster):
+    """Waits until all replicas are in sync, and each shard is led by its home."""
+    if cluster.etcd:
+        cluster.wait_until_in_sync()
+        cluster.wait_for_shards(lambda shard: shard["available"] and shard["node"] == shard["home"])
+
+
+class Load:
+    """A run of `segue bench`."""
+
+    def __init__(self, cluster, seconds, *options):
+        self._cluster = cluster
+        self._process = cluster.spawn("bench", "--json", "--size", SIZE, "--durability", "sync", "--timeout", "2m",
+                                      "--seconds", f"{seconds}s", *options, stdout=subprocess.PIPE)
+
+    def wait_until_publishing(self):
+        eventually(lambda: Scrape(self._cluster, "r1")("segue_router_confirmed_messages_total") > 0)
+
+    def check_running(self):
+        assert self._process.poll() is None, f"the load ended early: {self._process.stdout.read()}"
+
+    def finish(self):
+        """Waits for the end, and returns the report."""
+        output = self._process.communicate()[0]
+        assert self._process.returncode == 0, f"the load failed: {output}"
+        return json.loads(output)
+
+    def interrupt(self):
+        """Ends the run now, and returns the report."""
+        self.check_running()
+        self._process.send_signal(signal.SIGINT)
+        report = json.loads(self._process.communicate()[0])
+        assert report["rejected"] == 0, report
+        return report
+
+
+class AmqpPublisher:
+    """Publishes batches of prebuilt frames, because pika would limit the rate and compete for the CPU."""
+
+    def __init__(self, connection):
+        self._socket, self._input = connection, b""
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._request(frame.ProtocolHeader())
+        tune = self._request(frame.Method(0, spec.Connection.StartOk({}, "PLAIN", "\0guest\0guest")))
+        connection.sendall(frame.Method(0, spec.Connection.TuneOk(tune.channel_max, tune.frame_max, 0)).marshal())
+        for channel, method in (0, spec.Connection.Open()), (1, spec.Channel.Open()), (1, spec.Confirm.Select()):
+            self._request(frame.Method(channel, method))
+
+    def _request(self, request):
+        self._socket.sendall(request.marshal())
+        return self._receive()[0]
+
+    def _receive(self):
+        """Returns the methods that have arrived, after waiting for at least one."""
+        methods = []
+        while True:
+            length, decoded = frame.decode_frame(self._input)
+            if decoded:
+                self._input = self._input[length:]
+                methods.append(decoded.method)
+            elif methods:
+                return methods
+            else:
+                data = self._socket.recv(1 << 16)
+                assert data, "RabbitMQ closed the connection"
+                self._input += data
+
+    def run(self, seconds):
+        """Publishes for that long, waits for all confirms, and returns the number of messages."""
+        parts = (frame.Method(1, spec.Basic.Publish(routing_key=QUEUE)),
+                 frame.Header(1, SIZE, pika.BasicProperties(delivery_mode=2)), frame.Body(1, os.urandom(SIZE)))
+        message = b"".join(part.marshal() for part in parts)
+        sent, unconfirmed, end = 0, set(), time.monotonic() + seconds
+        while (publishing := time.monotonic() < end) or unconfirmed:
+            count = WINDOW - len(unconfirmed) if publishing else 0
+            self._socket.sendall(message * count)
+            unconfirmed.update(range(sent + 1, sent + count + 1))
+            sent += count
+            for ack in self._receive():
+                assert isinstance(ack, spec.Basic.Ack), ack
+                unconfirmed.discard(ack.delivery_tag)
+                if ack.multiple:
+                    unconfirmed = {tag for tag in unconfirmed if tag > ack.delivery_tag}
+        return sent
+
+
+def publish_to_quorum_queue(options, port):
+    """Returns the rate of confirms, and the publisher's share of one core."""
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port, heartbeat=0)) as connection:
+        channel = connection.channel()
+        channel.queue_declare(QUEUE, durable=True, arguments={"x-queue-type": "quorum"})
+        # Each member of a quorum queue has a directory on its node.
+        members = {path.parent for path in options.directory.glob("rabbitmq/*/quorum/*/*/")}
+        assert len(members) == len(NODES), f"the quorum queue has members only in {members}"
+        with socket.create_connection(("127.0.0.1", port), timeout=120) as raw:
+            publisher = AmqpPublisher(raw)
+            start, cpu = time.monotonic(), time.process_time()
+            count = publisher.run(options.seconds)
+            elapsed, cpu = time.monotonic() - start, time.process_time() - cpu
+        assert channel.queue_delete(QUEUE).method.message_count == count
+    return count / elapsed, cpu / elapsed
+
+
+def measure_throughput(options, table):
+    def segue(factor):
+        with segue_cluster(options.directory, factor) as cluster:
+            return Load(cluster, options.seconds, "--window", WINDOW).finish()["publish_per_s"]
+
+    with rabbitmq(options.rabbitmq_server, options.directory, len(NODES)) as port:
+        peer = f"RabbitMQ {rabbitmq_version(port)}"
+        publish_to_quorum_queue(options, port)  # warm-up
+        runs = collections.deque([(1, lambda: segue(1)), (3, lambda: segue(3)),
+                                  (peer, lambda: publish_to_quorum_queue(options, port))])
+        for _ in range(options.rounds):
+            rates = {}
+            for name, run in runs:
+                os.sync()  # the previous run's writes must not slow this one down
+                rates[name] = run()
+            runs.rotate()
+            quorum_rate, publisher_cpu = rates[peer]
+            table.record("factor 1: messages/s", rates[1])
+            table.record("factor 3: messages/s", rates[3])
+            table.record(f"{peer} quorum queue: messages/s", quorum_rate)
+            table.record(f"{peer} quorum queue: publisher's CPU time, % of one core", 100 * publisher_cpu)
+            table.record("factor 3: ratio to factor 1", rates[3] / rates[1], at_least=0.3)
+            table.record("factor 3: ratio to the quorum queue", rates[3] / quorum_rate, at_least=4)
+
+
+def peak_resident_bytes(process):
+    return int(re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())[1]) << 10
+
+
+def measure_memory(options, table):
+    producers = 16
+    window = 2 * MEMORY_LIMIT // SIZE // producers
+    for _ in range(options.rounds):
+        for name, absent in ("third replica in sync", []), ("set at min_in_sync", ["n3"]):
+            with segue_cluster(options.directory, memory_limit=MEMORY_LIMIT) as cluster:
+                for node in absent:
+                    cluster.stop(node)
+                    cluster.wait_for_shards(lambda shard: shard["available"] and node not in shard["in_sync"])
+                load = Load(cluster, 3600, "--queues", 64, "--producers", producers, "--window", window)
+                load.wait_until_publishing()
+                cluster.pause("n2")
+                time.sleep(options.stall_seconds)
+                load.check_running()
+                running = set(NODES) - {"n2", *absent}
+                peak = max(peak_resident_bytes(cluster.processes[node]) for node in running)
+                table.record(f"stalled follower, {name}: peak memory / memory_limit", peak / MEMORY_LIMIT, at_most=1)
+
+
+def count_events(cluster, event):
+    return sum(cluster.log(node).count(f"event={event} ") for node in NODES)
+
+
+def measure_failovers(options, table):
+    with segue_cluster(options.directory) as cluster:
+        before = {event: count_events(cluster, event) for event in ("shard_claimed", "replica_out_of_sync")}
+        report = Load(cluster, round(60 * options.minutes), "--queues", 64, "--producers", 4, "--consumers", 4,
+                      "--window", 10 * WINDOW).finish()
+        during = {event: count_events(cluster, event) - count for event, count in before.items()}
+        name = f"saturated for {options.minutes:g} min"
+        table.record(f"{name}: messages/s", report["consume_per_s"])
+        table.record(f"{name}: failovers", during["shard_claimed"], at_most=0)
+        table.record(f"{name}: followers that left an in-sync set", during["replica_out_of_sync"])
+
+
+def measure_restart(options, table):
+    shards, rate = 16, 2000
+
+    def run(cluster, during):
+        # Eight queues per shard leave no shard without one. Each shard gets a message every 8 ms on average.
+        load = Load(cluster, 3600, "--queues", 8 * shards, "--rate", rate, "--window", 50_000, "--consumers", 1)
+        load.wait_until_publishing()
+        start = time.monotonic()
+        during(cluster)
+        time.sleep(1)  # for the messages that the last pause delayed
+        seconds, report = time.monotonic() - start, load.interrupt()
+        assert report["published"] - report["consumed"] < rate / 2, f"a shard is still paused: {report}"
+        return report, seconds
+
+    def restart_all(cluster):
+        for node in NODES:
+            cluster.restart(node)
+            cluster.wait_for_log(node, "event=node_ready ")
+            wait_until_settled(cluster)
+
+    for _ in range(options.rounds):
+        with segue_cluster(options.directory, shards=shards) as cluster:
+            restarted, seconds = run(cluster, restart_all)
+        with segue_cluster(options.directory, shards=shards) as cluster:
+            quiet, _ = run(cluster, lambda _: time.sleep(seconds - 1))
+        for field, name in ("confirm_latency_us", "confirms"), ("end_to_end_latency_us", "deliveries"):
+            table.record(f"rolling restart: longest pause of {name}, ms", restarted[field]["max"] / 1000, at_most=100)
+            table.record(f"no restart: longest pause of {name}, ms", quiet[field]["max"] / 1000)
+
+
+PARTS = {"throughput": measure_throughput, "memory": measure_memory, "failovers": measure_failovers,
+         "restart": measure_restart}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    add = parser.add_argument
+    add("parts", nargs="*", default=list(PARTS), metavar="PART", help="the parts to run")
+    add("--rounds", type=int, default=5, help="rounds of each part except failovers")
+    add("--seconds", type=int, default=5, help="the duration of each throughput run")
+    add("--stall-seconds", type=int, default=15, help="how long the memory part stops a node")
+    add("--minutes", type=float, default=10, help="the duration of the failovers part")
+    add("--rabbitmq-server", type=Path, default=SOURCE / "build/rabbitmq/bin/rabbitmq-server",
+        help="RabbitMQ's start script")
+    add("--data-dir", type=Path, default=SOURCE / "build/bench", help="a directory on the disk to measure")
+    options = parser.parse_args()
+    if unknown := set(options.parts) - set(PARTS):
+        parser.error(f"unknown part {unknown.pop()}; expected one of {', '.join(PARTS)}")
+    options.rabbitmq_server = options.rabbitmq_server.absolute()
+    if "throughput" in options.parts and not options.rabbitmq_server.exists():
+        parser.error(f"{options.rabbitmq_server} does not exist; tests/bench/README.md shows how to install RabbitMQ")
+    options.data_dir.mkdir(parents=True, exist_ok=True)
+    table = Table()
+    with tempfile.TemporaryDirectory(dir=options.data_dir) as directory:
+        options.directory = Path(directory).absolute()
+        try:
+            for part in options.parts:
+                print(f"==> {part}", file=sys.stderr)
+                PARTS[part](options, table)
+        finally:
+            table.print()
+
+
+if __name__ == "__main__":
+    main()
