@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers base peer dedupe log messages consumer queue shard paging lifecycle delivery dead_letter
+set(layers base peer dedupe log messages consumer queue shard paging retention delivery dead_letter
            host catalog move replication etcd tools)
 
 segue_library(segue_node_core LIBRARIES segue_storage segue_metrics CURL::libcurl COLD catalog etcd tools)

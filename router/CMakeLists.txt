@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers base nodes session catalog audit login publish delivery memory requests lifecycle zmq amqp api)
+set(layers base nodes session catalog audit login publish delivery memory requests core zmq amqp api)
 
 segue_library(segue_router_core LIBRARIES segue_common segue_metrics COLD api)
 

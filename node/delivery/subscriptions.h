@@ -16,10 +16,10 @@
 #include "node/consumer/ack_deadlines.h"
 #include "node/consumer/consumer.h"
 #include "node/delivery/held_subscriptions.h"
-#include "node/lifecycle/auto_delete.h"
-#include "node/lifecycle/unused_queues.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/queue_table.h"
+#include "node/retention/auto_delete.h"
+#include "node/retention/unused_queues.h"
 #include "node/shard/shard_table.h"
 #include "segue/v1/peer.pb.h"
 

@@ -10,10 +10,10 @@
 #include "node/delivery/shard_gate.h"
 #include "node/host/replica_host.h"
 #include "node/host/shard_host.h"
-#include "node/lifecycle/auto_delete.h"
-#include "node/lifecycle/delay_scheduler.h"
 #include "node/paging/checkpointer.h"
 #include "node/queue/policy_source.h"
+#include "node/retention/auto_delete.h"
+#include "node/retention/delay_scheduler.h"
 #include "node/shard/shard_table.h"
 
 namespace segue::node {

@@ -7,7 +7,7 @@
 
 #include "router/amqp/methods.h"
 #include "router/catalog/catalog_view.h"
-#include "router/lifecycle/session_core.h"
+#include "router/core/session_core.h"
 
 namespace segue::router::amqp {
 

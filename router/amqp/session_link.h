@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/base/range_set.h"
-#include "router/lifecycle/session_core.h"
+#include "router/core/session_core.h"
 
 namespace segue::router::amqp {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "router/base/errors.h"
-#include "router/lifecycle/session_core.h"
+#include "router/core/session_core.h"
 
 namespace segue::router::api {
 

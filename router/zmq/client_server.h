@@ -7,7 +7,7 @@
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
-#include "router/lifecycle/session_core.h"
+#include "router/core/session_core.h"
 #include "router/zmq/client_output.h"
 #include "router/zmq/zmq_session.h"
 

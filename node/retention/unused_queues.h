@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "common/base/clock.h"
-#include "node/lifecycle/absence_clock.h"
-#include "node/lifecycle/auto_delete.h"
 #include "node/queue/queue_table.h"
+#include "node/retention/absence_clock.h"
+#include "node/retention/auto_delete.h"
 
 namespace segue::node {
 

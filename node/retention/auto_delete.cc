@@ -1,4 +1,4 @@
-#include "node/lifecycle/auto_delete.h"
+#include "node/retention/auto_delete.h"
 
 #include <chrono>
 #include <iterator>

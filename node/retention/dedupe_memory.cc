@@ -1,4 +1,4 @@
-#include "node/lifecycle/dedupe_memory.h"
+#include "node/retention/dedupe_memory.h"
 
 #include <algorithm>
 #include <chrono>

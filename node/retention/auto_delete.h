@@ -6,8 +6,8 @@
 #include "common/base/ids.h"
 #include "common/base/loop_time.h"
 #include "common/process/logging.h"
-#include "node/lifecycle/absence_clock.h"
 #include "node/queue/queue_table.h"
+#include "node/retention/absence_clock.h"
 
 namespace segue::node {
 

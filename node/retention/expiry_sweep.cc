@@ -1,4 +1,4 @@
-#include "node/lifecycle/expiry_sweep.h"
+#include "node/retention/expiry_sweep.h"
 
 #include <algorithm>
 #include <chrono>

@@ -1,4 +1,4 @@
-#include "node/lifecycle/head_expiry.h"
+#include "node/retention/head_expiry.h"
 
 #include <algorithm>
 #include <functional>

@@ -1,4 +1,4 @@
-#include "router/lifecycle/session_core.h"
+#include "router/core/session_core.h"
 
 #include <fmt/core.h>
 

@@ -1,4 +1,4 @@
-#include "node/lifecycle/delay_scheduler.h"
+#include "node/retention/delay_scheduler.h"
 
 #include <algorithm>
 #include <limits>

@@ -1,4 +1,4 @@
-#include "node/lifecycle/producer_memory.h"
+#include "node/retention/producer_memory.h"
 
 #include "tests/node/host/memory_data_center_fixture.h"
 

@@ -1,4 +1,4 @@
-#include "node/lifecycle/unused_queues.h"
+#include "node/retention/unused_queues.h"
 
 #include <algorithm>
 

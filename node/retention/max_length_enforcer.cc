@@ -1,4 +1,4 @@
-#include "node/lifecycle/max_length_enforcer.h"
+#include "node/retention/max_length_enforcer.h"
 
 #include <limits>
 

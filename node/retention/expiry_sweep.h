@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
-#include "node/lifecycle/head_expiry.h"
 #include "node/queue/queue_table.h"
+#include "node/retention/head_expiry.h"
 #include "node/shard/shard_table.h"
 #include "storage/api/message_store.h"
 
