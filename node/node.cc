@@ -202,7 +202,7 @@ Status Node::open_disk() {
 Status Node::check_catalog(const storage::VerifiedLog& log) {
   for (const storage::ReplayedRecord& record : log.elsewhere) {
     v1::CatalogEntry entry;
-    if (record.shard != kCatalogShard ||
+    if (record.shard != kCatalogLogId ||
         !entry.ParseFromArray(record.command.data(), static_cast<int>(record.command.size()))) {
       return Status(Code::kCorruption,
                     fmt::format("cannot parse entry {} of the catalog log (shard {})",
@@ -211,7 +211,7 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
     catalog_start_.logged.push_back(entry);
   }
   for (const storage::Committed& end : log.durable_elsewhere) {
-    if (end.shard == kCatalogShard) catalog_start_.durable_end = end.up_to;
+    if (end.shard == kCatalogLogId) catalog_start_.durable_end = end.up_to;
   }
   const ClusterConfig& config = environment_.config;
   catalog_start_.leads = leader_of(config).id == self_.id && !environment_.joins;
@@ -232,7 +232,7 @@ Status Node::load_catalog() {
   if (!db.is_ok()) return db.status();
   LogIndex log_end;
   for (const storage::Committed& end : opened_.log_ends) {
-    if (end.shard == kCatalogShard) log_end = end.up_to;
+    if (end.shard == kCatalogLogId) log_end = end.up_to;
   }
   catalog_ = std::make_unique<NodeCatalog>(
       catalog_options(), NodeCatalog::Parts{*opened_.disk, memory_, links_, connect_, clock_,

@@ -81,7 +81,7 @@ bool Reactor::read_frames() {
 bool Reactor::take_commits() {
   const std::vector<storage::Committed> commits = parts_.disk.poll();
   for (const storage::Committed& committed : commits) {
-    if (committed.shard == kCatalogShard) {
+    if (committed.shard == kCatalogLogId) {
       parts_.catalog.on_committed(committed.up_to);
     } else {
       parts_.memory.on_committed(committed.shard, committed.up_to);

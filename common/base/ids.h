@@ -68,7 +68,7 @@ constexpr bool is_delay_lane(QueueId lane) {
 }
 
 /// The reserved shard id under which changes to the catalog (the cluster's metadata) are logged.
-inline constexpr ShardId kCatalogShard{0xFFFF};
+inline constexpr ShardId kCatalogLogId{0xFFFF};
 /// Maximum number of shards in a cluster.
 inline constexpr std::uint16_t kMaxShards = 4096;
 

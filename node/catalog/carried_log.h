@@ -2,7 +2,7 @@
 
 #include "common/catalog/catalog_state.h"
 #include "node/host/memory_data_center.h"
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 
 namespace segue::node {
 
@@ -11,7 +11,7 @@ bool is_catalog_replicated(const CatalogState& catalog);
 
 /// Appends the catalog's entries to the replicated log of kCatalogCarrier (docs/decisions/0039).
 /// Reactor thread only.
-class CarriedLog final : public ReplicatedLog {
+class CarriedLog final : public CommandLog {
  public:
   /// Requires that the node serves the shard. `end` is the catalog's index. `memory` must outlive
   /// the log.

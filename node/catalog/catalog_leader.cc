@@ -202,7 +202,7 @@ Status check_catalog_matches(const CatalogState& state, const std::string& clust
   return {};
 }
 
-CatalogLeader::CatalogLeader(Options options, ReplicatedLog& log, Random& random, Logger& logger,
+CatalogLeader::CatalogLeader(Options options, CommandLog& log, Random& random, Logger& logger,
                              Apply apply)
     : options_(std::move(options)),
       log_(log),

@@ -13,7 +13,7 @@
 #include "common/process/logging.h"
 #include "common/rules/catalog_rules.h"
 #include "node/catalog/router_incarnations.h"
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue::node {
@@ -44,7 +44,7 @@ class CatalogLeader final : public LogFollower {
   using Apply = std::function<void(const v1::CatalogEntry&)>;
 
   /// `log` is the catalog's log. The references must outlive this object.
-  CatalogLeader(Options options, ReplicatedLog& log, Random& random, Logger& logger, Apply apply);
+  CatalogLeader(Options options, CommandLog& log, Random& random, Logger& logger, Apply apply);
 
   /// Starts leading from the `committed` state. If the catalog is empty, creates the cluster and
   /// assigns its shards. Returns INVALID_CONFIG if the cluster name or shard count differs from the
@@ -159,7 +159,7 @@ class CatalogLeader final : public LogFollower {
                         const char* reason);
 
   Options options_;
-  ReplicatedLog& log_;
+  CommandLog& log_;
   Random& random_;
   Logger& logger_;
   Apply apply_;

@@ -9,7 +9,7 @@
 namespace segue::node {
 
 CatalogLeadership::CatalogLeadership(const Options& options, Parts parts,
-                                     std::unique_ptr<ReplicatedLog> log)
+                                     std::unique_ptr<CommandLog> log)
     : options_(options),
       parts_(parts),
       log_(std::move(log)),

@@ -9,7 +9,7 @@
 #include "node/catalog/definitions_at_start.h"
 #include "node/catalog/member_keeper.h"
 #include "node/catalog/stale_leader_detector.h"
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 
 namespace segue::node {
 
@@ -31,7 +31,7 @@ class CatalogLeadership {
   };
 
   /// `log` must continue the replica. The objects in `parts` must outlive this object.
-  CatalogLeadership(const Options& options, Parts parts, std::unique_ptr<ReplicatedLog> log);
+  CatalogLeadership(const Options& options, Parts parts, std::unique_ptr<CommandLog> log);
 
   /// Starts leading, and begins to apply `definitions`. Fails like CatalogLeader::start().
   Status start(std::vector<DefinitionsDocument> definitions, TimePoint now);
@@ -54,7 +54,7 @@ class CatalogLeadership {
 
   const Options options_;
   Parts parts_;
-  const std::unique_ptr<ReplicatedLog> log_;
+  const std::unique_ptr<CommandLog> log_;
   CatalogLeader leader_;
   MemberKeeper members_;
   std::optional<StaleLeaderDetector> stale_detector_;

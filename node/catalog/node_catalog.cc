@@ -54,7 +54,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
     // logged as a leader. Check and repair would otherwise mistake it for the leader.
     const LogIndex stored_to(durable.value);
     parts_.disk.release_log(
-        kCatalogShard, leads() && carried_epoch_ == 0 ? stored_to : std::min(stored_to, log_end_));
+        kCatalogLogId, leads() && carried_epoch_ == 0 ? stored_to : std::min(stored_to, log_end_));
   });
   feed_.emplace(CatalogFeed::Options(), state_, parts_.output);
   replica_.emplace(state_, *file_, *feed_);
@@ -89,7 +89,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
                                               {"reason", unusable.why}});
   }
   // Let the WAL delete the catalog records that are in catalog.db.
-  parts_.disk.release_log(kCatalogShard, std::min(LogIndex(saved_index_.value), log_end));
+  parts_.disk.release_log(kCatalogLogId, std::min(LogIndex(saved_index_.value), log_end));
   log_end_ = log_end;
   if (options_.recovered) {
     parts_.memory.end_of_catalog_load();
@@ -147,7 +147,7 @@ void NodeCatalog::read_carrier(TimePoint now) {
 
 Status NodeCatalog::start_leader() {
   const LogIndex end(state_.index().value);
-  std::unique_ptr<ReplicatedLog> log;
+  std::unique_ptr<CommandLog> log;
   if (is_carried()) {
     log = std::make_unique<CarriedLog>(parts_.memory, end);
     carried_epoch_ = log->epoch().value;
@@ -155,7 +155,7 @@ Status NodeCatalog::start_leader() {
     SEGUE_RETURN_IF_ERROR(
         check_reaches_durable_end(state_, std::max(options_.durable_end, log_end_)));
     SEGUE_RETURN_IF_ERROR(check_knows_queues());
-    log = std::make_unique<LocalLog>(parts_.disk, kCatalogShard, end);
+    log = std::make_unique<LocalLog>(parts_.disk, kCatalogLogId, end);
   }
   leadership_.emplace(
       options_.leadership,

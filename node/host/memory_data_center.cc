@@ -217,7 +217,7 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
                                                       parts.memory, parts.gate, parts.queues,
                                                       parts.clock, parts.auto_delete, parts.unused);
   for (const storage::RecoveredShard& shard : shards) {
-    if (shard.shard == kCatalogShard) continue;
+    if (shard.shard == kCatalogLogId) continue;
     SEGUE_RETURN_IF_ERROR(parts.open().roles.open(shard));
   }
   return {};
@@ -240,7 +240,7 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
   Parts& parts = *parts_;
   parts.set_time(now, wall_ms);
   for (const storage::Committed& end : log_ends) {
-    if (end.shard == kCatalogShard) continue;
+    if (end.shard == kCatalogLogId) continue;
     Shard& shard = parts.recovering(end.shard);
     shard.replica.finish_replay(end.up_to);
     if (!shard.replica.is_active()) shard.state.finish_replay(end.up_to);

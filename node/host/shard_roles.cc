@@ -15,7 +15,7 @@ namespace segue::node {
 namespace {
 
 /// Passes a ShardLeader's proposals to a ReplicaLog. Its indexes are those of the WAL.
-class ReplicaProposals final : public ReplicatedLog {
+class ReplicaProposals final : public CommandLog {
  public:
   explicit ReplicaProposals(Shard& shard) : shard_(shard) {}
   Result<LogIndex> propose(Proposal proposal) override {

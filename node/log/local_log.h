@@ -1,13 +1,13 @@
 #pragma once
 
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 #include "storage/api/disk_log.h"
 
 namespace segue::node {
 
 /// The log of an unreplicated shard, kept in the node's write-ahead log. A command commits after
 /// fsync if Proposal::sync is set, and otherwise as soon as it is written.
-class LocalLog final : public ReplicatedLog {
+class LocalLog final : public CommandLog {
  public:
   /// `end` is the index of the shard's last record. `disk` must outlive the log.
   LocalLog(storage::DiskLog& disk, ShardId shard, LogIndex end, Epoch epoch = Epoch{1})

@@ -29,7 +29,7 @@ bool Rebuild::is_best_source() {
   return *verified_ && !context_.host.log(shard_)->defect();
 }
 
-Result<bool> Rebuild::step(Leadership& leadership) {
+Result<bool> Rebuild::step(ReplicaLeader& leadership) {
   const FollowerStream* target = leadership.find_copy(copy_);
   if (target == nullptr || target->state() == FollowerStream::State::kStreaming) return true;
   SEGUE_RETURN_IF_ERROR(link_.poll());

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "node/move/shard_sender.h"
-#include "node/replication/leadership.h"
+#include "node/replication/replica_leader.h"
 
 namespace segue::node {
 
@@ -23,7 +23,7 @@ class Rebuild {
   const std::string& node() const { return node_; }
   /// Advances the transfer. Returns true once it is complete or no longer needed. An error is
   /// final.
-  Result<bool> step(Leadership& leadership);
+  Result<bool> step(ReplicaLeader& leadership);
   TimePoint next_timer() const { return link_.next_timer(); }
 
  private:

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "node/replication/election.h"
-#include "node/replication/following.h"
-#include "node/replication/leadership.h"
+#include "node/replication/replica_follower.h"
+#include "node/replication/replica_leader.h"
 
 namespace segue::node {
 
@@ -25,7 +25,7 @@ class Replica {
   /// Stops leading for good.
   void close();
 
-  /// These handle untrusted messages from `node`. See Following::on_append().
+  /// These handle untrusted messages from `node`. See ReplicaFollower::on_append().
   std::optional<v1::AppendReply> on_append(const std::string& node, const v1::Append& append,
                                            std::span<const SharedBytes> parts);
   v1::Vote on_poll(const std::string& node, const v1::Poll& poll);
@@ -33,7 +33,7 @@ class Replica {
   std::optional<v1::AppendReply> take_acknowledgement();
 
   /// Returns null unless this node leads the shard.
-  Leadership* leadership() { return leadership_ ? &*leadership_ : nullptr; }
+  ReplicaLeader* leadership() { return leadership_ ? &*leadership_ : nullptr; }
   /// Returns the id of the copy that may arrive as a snapshot, or 0.
   std::uint64_t awaited_copy() const;
   /// Makes this node the only replica, with whatever data it has.
@@ -83,9 +83,9 @@ class Replica {
   bool forcing_ = false;
   bool counted_damage_ = false;
   bool closed_ = false;
-  std::optional<Following> following_;  // set while the node has a usable copy
+  std::optional<ReplicaFollower> following_;  // set while the node has a usable copy
   std::optional<Election> election_;
-  std::optional<Leadership> leadership_;
+  std::optional<ReplicaLeader> leadership_;
 };
 
 }  // namespace segue::node

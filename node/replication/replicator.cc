@@ -196,7 +196,7 @@ void Replicator::step_replica(ShardId shard) {
   Replica& replica = replicas_[shard.value];
   const bool led = replica.leadership() != nullptr;
   replica.step();
-  const Leadership* leadership = replica.leadership();
+  const ReplicaLeader* leadership = replica.leadership();
   state_changed_ |= leadership != nullptr && (!led || !leadership->is_serving());
   if (leadership != nullptr && leadership->has_unsent() &&
       std::ranges::count(unsent_, shard) == 0) {
@@ -214,7 +214,7 @@ void Replicator::send_entries() {
   for (std::size_t waiting = 0; waiting < unsent_.size();) {
     const ShardId shard = unsent_.front();
     unsent_.pop_front();
-    Leadership* leadership = replicas_[shard.value].leadership();
+    ReplicaLeader* leadership = replicas_[shard.value].leadership();
     if (leadership == nullptr) continue;
     const bool sent = leadership->send();
     if (!leadership->has_unsent()) continue;
@@ -253,7 +253,7 @@ TimePoint Replicator::next_timer() const {
 
 void Replicator::step_rebuild() {
   if (rebuild_) {
-    Leadership* leadership = replicas_[rebuild_->shard().value].leadership();
+    ReplicaLeader* leadership = replicas_[rebuild_->shard().value].leadership();
     const Result<bool> done = leadership != nullptr ? rebuild_->step(*leadership) : true;
     if (done && !*done) return;
     if (done) {
@@ -275,7 +275,7 @@ void Replicator::step_rebuild() {
   const std::uint64_t start = context_.node.random.below(shards);
   for (std::uint32_t count = 0; count < 2 * shards; ++count) {
     const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shards));
-    const Leadership* leadership = replicas_[shard.value].leadership();
+    const ReplicaLeader* leadership = replicas_[shard.value].leadership();
     if (leadership == nullptr || (count < shards && leadership->is_serving())) continue;
     if (const FollowerStream* target = leadership->find_snapshot_target()) {
       rebuild_.emplace(context_, shard, *target,
@@ -286,7 +286,7 @@ void Replicator::step_rebuild() {
 }
 
 void Replicator::end_rebuild() {
-  if (Leadership* leadership = replicas_[rebuild_->shard().value].leadership()) {
+  if (ReplicaLeader* leadership = replicas_[rebuild_->shard().value].leadership()) {
     leadership->set_rebuilding(0, false);
   }
   rebuild_.reset();

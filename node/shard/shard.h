@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "node/shard/move_target_log.h"
 #include "node/shard/replica_log.h"
-#include "node/shard/shard_follower.h"
 #include "node/shard/shard_leader.h"
 #include "node/shard/shard_publisher.h"
 #include "node/shard/shard_settler.h"
@@ -27,7 +27,7 @@ struct Shard {
   LogIndex last_index() const { return std::max(follower.last_index(), leader.last_index()); }
 
   ShardStateMachine state;
-  ShardFollower follower;
+  MoveTargetLog follower;
   ShardLeader leader;
   ReplicaLog replica;
   ShardPublisher publisher;

@@ -8,7 +8,7 @@
 
 namespace segue::node {
 
-void ShardLeader::start(std::unique_ptr<ReplicatedLog> log) {
+void ShardLeader::start(std::unique_ptr<CommandLog> log) {
   SEGUE_CHECK(pending_.empty() && log->last_index() == state_.applied());
   log_ = std::move(log);
   time_ms_ = state_.time_ms();

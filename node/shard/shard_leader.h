@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_state_machine.h"
 #include "segue/v1/peer.pb.h"
@@ -40,7 +40,7 @@ class ShardLeader final : public LogFollower {
       : state_(state), context_(context) {}
 
   /// Starts leading. Requires that the state machine has applied all of `log`.
-  void start(std::unique_ptr<ReplicatedLog> log);
+  void start(std::unique_ptr<CommandLog> log);
   /// Passes each entry that commits from now on to `listener`, unless that is empty.
   void set_listener(std::function<void(storage::ReplayedRecord)> listener) {
     listener_ = std::move(listener);
@@ -89,8 +89,8 @@ class ShardLeader final : public LogFollower {
 
   ShardStateMachine& state_;
   const ShardContext& context_;
-  std::unique_ptr<ReplicatedLog> log_;  // null until start()
-  std::deque<Pending> pending_;         // commands waiting to commit, in log order
+  std::unique_ptr<CommandLog> log_;  // null until start()
+  std::deque<Pending> pending_;      // commands waiting to commit, in log order
   std::vector<QueueId> mark_retries_;
   std::int64_t time_ms_ = 0;  // the time of the last proposal
   std::function<void(storage::ReplayedRecord)> listener_;

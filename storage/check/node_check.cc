@@ -277,7 +277,7 @@ void NodeCheck::check_log() {
     options.node_hash = node_hash_in_wal(files_, options.directory).value_or(0);
   }
   log_ = check_wal(disk_, report_, options, [this](const ReplayedRecord& record) {
-    if (record.shard == kCatalogShard) return;
+    if (record.shard == kCatalogLogId) return;
     if (options_.interpret && !losses_.empty()) options_.interpret(record, losses_);
     if (options_.content && !(unlisted_.empty() && damaged_.empty())) {
       options_.content(record, content_);
@@ -291,11 +291,11 @@ void NodeCheck::check_ends() {
     const Status reached = log_ends_.check(identity_->shard_count, shards_, *log_);
     if (!reached.is_ok()) report_.problem(path_of("log_ends"), reached);
   }
-  const auto noted = log_ends_.noted().ends.find(kCatalogShard);
+  const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
   if (!catalog_ || noted == log_ends_.noted().ends.end()) return;
   std::uint64_t end = catalog_->applied;
   for (const Committed& in_log : log_->ends) {
-    if (in_log.shard == kCatalogShard) end = std::max(end, in_log.up_to.value);
+    if (in_log.shard == kCatalogLogId) end = std::max(end, in_log.up_to.value);
   }
   if (end >= noted->second.value) return;
   report_.problem(path_of("catalog.db"),
@@ -358,10 +358,10 @@ void NodeCheck::report_unlisted(UnlistedFiles& files) {
 
 /// Returns true if this node is or was the catalog leader. Only a leader logs catalog changes.
 bool NodeCheck::leads_catalog() const {
-  const auto noted = log_ends_.noted().ends.find(kCatalogShard);
+  const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
   if (noted != log_ends_.noted().ends.end() && noted->second > LogIndex{0}) return true;
   return log_ && std::any_of(log_->ends.begin(), log_->ends.end(),
-                             [](const Committed& end) { return end.shard == kCatalogShard; });
+                             [](const Committed& end) { return end.shard == kCatalogLogId; });
 }
 
 void NodeCheck::check_catalog() {

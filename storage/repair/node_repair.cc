@@ -28,7 +28,7 @@ constexpr const char* kCompleteMarker = "/whole";
 constexpr const char* kInstallingMarker = "/in-place";
 
 std::string shard_text(ShardId shard) {
-  return shard == kCatalogShard ? "the catalog" : "shard " + std::to_string(shard.value);
+  return shard == kCatalogLogId ? "the catalog" : "shard " + std::to_string(shard.value);
 }
 
 std::string holes_text(const std::vector<WalHole>& holes) {
@@ -87,8 +87,8 @@ Status NodeRepair::run() {
 
 /// Returns true if this node is or was the catalog leader. Only a leader logs catalog changes.
 bool NodeRepair::leads_catalog() const {
-  const auto noted = log_ends_.noted().ends.find(kCatalogShard);
-  return survey_.records.contains(kCatalogShard) ||
+  const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
+  return survey_.records.contains(kCatalogLogId) ||
          (noted != log_ends_.noted().ends.end() && noted->second > LogIndex{0});
 }
 
@@ -269,11 +269,11 @@ Status NodeRepair::rebuild_checkpoint(ShardId shard, const LogCoverage& coverage
 
 Status NodeRepair::repair_log_ends() {
   Status reached = log_ends_.check(identity_.shard_count, shards_, log_);
-  const auto noted = log_ends_.noted().ends.find(kCatalogShard);
+  const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
   if (reached.is_ok() && catalog_ && noted != log_ends_.noted().ends.end()) {
     LogIndex end = *catalog_;
     for (const Committed& in_log : log_.ends) {
-      if (in_log.shard == kCatalogShard) end = std::max(end, in_log.up_to);
+      if (in_log.shard == kCatalogLogId) end = std::max(end, in_log.up_to);
     }
     if (end < noted->second) {
       reached = Status(Code::kCorruption,
@@ -415,7 +415,7 @@ Status NodeRepair::repair_log() {
       recover_wal(context_.disk(), log_options(), [](const ReplayedRecord&) { return Status(); });
   if (!log.is_ok() && log.status().code() != Code::kCorruption) return log.status();
   if (!log.is_ok()) return rewrite_log(log.status().message());
-  const auto changes = survey_.records.find(kCatalogShard);
+  const auto changes = survey_.records.find(kCatalogLogId);
   if (catalog_ && changes != survey_.records.end() &&
       changes->second.front().first > catalog_->next().value) {
     return rewrite_log(
@@ -429,8 +429,8 @@ Status NodeRepair::repair_log() {
 Status NodeRepair::rewrite_log(const std::string& reason) {
   const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   const std::uint64_t first_file = std::max(survey_.highest_file + 1, log_ends_.noted().last_file);
-  WalSalvage::Rules rules{applied_, options_.filler, {kCatalogShard}};
-  if (catalog_) rules.applied[kCatalogShard] = *catalog_;
+  WalSalvage::Rules rules{applied_, options_.filler, {kCatalogLogId}};
+  if (catalog_) rules.applied[kCatalogLogId] = *catalog_;
   const std::uint64_t file_bytes =
       std::clamp(survey_.largest_file, kSmallestLogFile, kLargestLogFile);
   auto written = salvage_->write(rebuilt, first_file, file_bytes, rules);
@@ -466,7 +466,7 @@ Status NodeRepair::rewrite_log(const std::string& reason) {
   }
   for (const WalHole& hole : written->holes) {
     // Count only lost catalog records. rebuild_checkpoint() has counted those of the other shards.
-    if (hole.shard != kCatalogShard) continue;
+    if (hole.shard != kCatalogLogId) continue;
     loss.log_records += hole.last.value - hole.first.value + 1;
     loss.uncounted = true;
   }

@@ -187,7 +187,7 @@ Result<WalSurvey> WalSalvage::survey(const std::map<ShardId, LogIndex>& applied,
     survey.records[record.shard].add({record.index.value, record.index.value});
     const auto covered = applied.find(record.shard);
     const bool needed = covered == applied.end() || record.index > covered->second;
-    if (needed && interpret && record.shard != kCatalogShard) {
+    if (needed && interpret && record.shard != kCatalogLogId) {
       survey.content.set_shard(record.shard);
       interpret(record, survey.content);
     }

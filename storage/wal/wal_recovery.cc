@@ -158,7 +158,7 @@ Status Recovery::check_index(const WalRecordHeader& record) const {
   const std::uint64_t last = known ? end->second.value : 0;
   // The catalog's log has a gap if catalog.db was ahead of it at an earlier start. The node checks
   // that catalog.db covers the gap.
-  if (shard == kCatalogShard && record.index > last) return Status::ok();
+  if (shard == kCatalogLogId && record.index > last) return Status::ok();
   const std::uint64_t needed = std::max(last, applied(shard).value);
   if (record.index > last && record.index <= needed + 1) return Status::ok();
   const std::string cause = known        ? "records between them are missing"

@@ -6,7 +6,7 @@
 #include "common/protocol/sharding.h"
 #include "tests/common/catalog/catalog_fixture.h"
 #include "tests/fakes/capture_logger.h"
-#include "tests/fakes/fake_replicated_log.h"
+#include "tests/fakes/fake_command_log.h"
 
 namespace segue::node {
 namespace {
@@ -74,7 +74,7 @@ class CatalogLeaderTest : public testing::Test {
   ManualClock clock_;
   NullLogger lines_;
   SeededRandom random_{3};
-  FakeReplicatedLog log_;
+  FakeCommandLog log_;
   CatalogState committed_;
   std::optional<CatalogLeader> leader_;
   std::vector<v1::CatalogOutcome> outcomes_;

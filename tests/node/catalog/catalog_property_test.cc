@@ -12,8 +12,8 @@
 #include "node/catalog/catalog_leader.h"
 #include "tests/common/catalog/catalog_fixture.h"
 #include "tests/fakes/capture_logger.h"
+#include "tests/fakes/fake_command_log.h"
 #include "tests/fakes/fake_peer_output.h"
-#include "tests/fakes/fake_replicated_log.h"
 
 namespace segue::node {
 namespace {
@@ -158,7 +158,7 @@ RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
   NullLogger lines;
   ManualClock clock;
   SeededRandom random(1);
-  FakeReplicatedLog log;
+  FakeCommandLog log;
   FakePeerOutput output;
   CatalogState committed;
   CatalogFeed::Options feed_options;

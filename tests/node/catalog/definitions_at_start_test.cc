@@ -4,7 +4,7 @@
 
 #include "tests/common/catalog/catalog_fixture.h"
 #include "tests/fakes/capture_logger.h"
-#include "tests/fakes/fake_replicated_log.h"
+#include "tests/fakes/fake_command_log.h"
 #include "tests/fakes/process.h"
 
 namespace segue::node {
@@ -50,7 +50,7 @@ class DefinitionsAtStartTest : public testing::Test {
   ManualClock clock_;
   CaptureLogger lines_;
   SeededRandom random_{3};
-  FakeReplicatedLog log_;
+  FakeCommandLog log_;
   CatalogState committed_;
   CatalogLeader leader_;
   std::optional<DefinitionsAtStart> definitions_;

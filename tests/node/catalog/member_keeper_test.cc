@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "tests/fakes/capture_logger.h"
+#include "tests/fakes/fake_command_log.h"
 #include "tests/fakes/fake_peer_output.h"
-#include "tests/fakes/fake_replicated_log.h"
 
 namespace segue::node {
 namespace {
@@ -49,7 +49,7 @@ class MemberKeeperTest : public testing::Test {
   std::string lagging_;
   NullLogger lines_;
   SeededRandom random_{1};
-  FakeReplicatedLog log_;
+  FakeCommandLog log_;
   FakePeerOutput output_;
   CatalogState state_;
   CatalogPeers peers_;

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "node/shard/enqueue_plan.h"
-#include "tests/fakes/fake_replicated_log.h"
+#include "tests/fakes/fake_command_log.h"
 #include "tests/node/host/batches.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -31,7 +31,7 @@ struct ShardReplica {
 class ShardLeaderTest : public ::testing::Test {
  protected:
   ShardLeaderTest() {
-    auto owned = std::make_unique<FakeReplicatedLog>();
+    auto owned = std::make_unique<FakeCommandLog>();
     log = owned.get();
     replica.state.start_serving(nullptr);
     leader.start(std::move(owned));
@@ -48,7 +48,7 @@ class ShardLeaderTest : public ::testing::Test {
   ShardReplica replica;
   ShardLeader leader{replica.state, replica.context};
   HostedQueue& hosted = *replica.state.add_lane(QueueId{1}).as_queue();
-  FakeReplicatedLog* log = nullptr;
+  FakeCommandLog* log = nullptr;
 };
 
 TEST_F(ShardLeaderTest, AppliesAndRepliesOnlyAfterCommit) {

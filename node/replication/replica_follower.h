@@ -12,10 +12,10 @@ namespace segue::node {
 
 /// The follower's side of the protocol for one copy of a shard: appends the leader's entries,
 /// acknowledges them and keeps the promise that the leader's lease rests on. Reactor thread only.
-class Following {
+class ReplicaFollower {
  public:
   /// The references must outlive this object, and the shard must stay open.
-  Following(ReplicationContext& context, ReplicaLog& log);
+  ReplicaFollower(ReplicationContext& context, ReplicaLog& log);
 
   /// Handles an untrusted request from the leader of `record`. `parts` has the command and the
   /// bodies of each entry. Returns the reply, unless it should wait for take_acknowledgement().

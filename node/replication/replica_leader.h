@@ -10,17 +10,17 @@ namespace segue::node {
 
 /// Leads one shard for one epoch: commits its log, serves it while the lease holds, changes its
 /// record and hands it over. Reactor thread only.
-class Leadership {
+class ReplicaLeader {
  public:
   /// `record` is the node's current record, and names it as the leader. `handover` comes from the
   /// previous leader, whose entire log this node has. The references must outlive this object, and
   /// the shard must stay open.
-  Leadership(ReplicationContext& context, ReplicaLog& log, const v1::ReplicaSet& record,
-             std::optional<v1::ShardHandover> handover);
+  ReplicaLeader(ReplicationContext& context, ReplicaLog& log, const v1::ReplicaSet& record,
+                std::optional<v1::ShardHandover> handover);
   /// Stops serving, and makes the shard a follower.
-  ~Leadership();
-  Leadership(const Leadership&) = delete;
-  Leadership& operator=(const Leadership&) = delete;
+  ~ReplicaLeader();
+  ReplicaLeader(const ReplicaLeader&) = delete;
+  ReplicaLeader& operator=(const ReplicaLeader&) = delete;
 
   std::uint64_t epoch() const { return epoch_; }
   /// Call when the record has changed within the epoch.

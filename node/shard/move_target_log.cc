@@ -1,4 +1,4 @@
-#include "node/shard/shard_follower.h"
+#include "node/shard/move_target_log.h"
 
 #include <fmt/core.h>
 
@@ -8,7 +8,7 @@
 
 namespace segue::node {
 
-Status ShardFollower::append(const storage::ReplayedRecord& entry) {
+Status MoveTargetLog::append(const storage::ReplayedRecord& entry) {
   if (!state_.following() || entry.index != last_index().next()) {
     return Status(Code::kCorruption,
                   fmt::format("unexpected entry {} for shard {}, whose log ends at {}",
@@ -36,12 +36,12 @@ Status ShardFollower::append(const storage::ReplayedRecord& entry) {
   return {};
 }
 
-Status ShardFollower::shortage() const {
+Status MoveTargetLog::shortage() const {
   return Status(context_.admission.out_of_space() ? Code::kNoSpace : Code::kShardBlocked,
                 context_.admission.reason());
 }
 
-void ShardFollower::on_committed(LogIndex index) {
+void MoveTargetLog::on_committed(LogIndex index) {
   for (; !pending_.empty() && state_.applied() < index; pending_.pop_front()) {
     state_.apply(state_.applied().next(), pending_.front());
   }

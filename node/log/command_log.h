@@ -21,9 +21,9 @@ struct Proposal {
 
 /// The log of one shard. The leader proposes commands. Committed commands are applied in order on
 /// every replica, and only then confirmed. Reactor thread only.
-class ReplicatedLog {
+class CommandLog {
  public:
-  virtual ~ReplicatedLog() = default;
+  virtual ~CommandLog() = default;
   /// Appends a command and returns its index. LogFollower::on_committed() reports the commit later.
   /// On failure (NO_SPACE, STALE_EPOCH) nothing is logged.
   virtual Result<LogIndex> propose(Proposal proposal) = 0;

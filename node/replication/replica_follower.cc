@@ -1,4 +1,4 @@
-#include "node/replication/following.h"
+#include "node/replication/replica_follower.h"
 
 #include <algorithm>
 #include <utility>
@@ -17,7 +17,7 @@ v1::AppendReply reply_to(const v1::Append& append, v1::AppendReply::Result resul
   return reply;
 }
 
-Following::Following(ReplicationContext& context, ReplicaLog& log)
+ReplicaFollower::ReplicaFollower(ReplicationContext& context, ReplicaLog& log)
     : context_(context), log_(log), answered_epoch_(log.newest_record().epoch()) {
   // An earlier run of this node may have made promises just before it ended.
   for (const v1::ReplicaSet::Replica& replica : log.newest_record().replicas()) {
@@ -26,12 +26,12 @@ Following::Following(ReplicationContext& context, ReplicaLog& log)
   start_session();
 }
 
-void Following::start_session() {
+void ReplicaFollower::start_session() {
   session_ = context_.node.random.next_u64() | 1;
   reply_.Clear();
 }
 
-bool Following::may_support(const v1::ReplicaSet& record) const {
+bool ReplicaFollower::may_support(const v1::ReplicaSet& record) const {
   // An earlier leader that is in the set stops serving before it lets the new one commit.
   return !is_in_sync(record, context_.self()) ||
          std::ranges::all_of(promises_, [&](const auto& promise) {
@@ -39,7 +39,7 @@ bool Following::may_support(const v1::ReplicaSet& record) const {
          });
 }
 
-bool Following::may_answer(const v1::ReplicaSet& record) {
+bool ReplicaFollower::may_answer(const v1::ReplicaSet& record) {
   const bool same_leader = record.epoch() == answered_epoch_;
   if (same_leader ? context_.now() < quiet_until_ : !may_support(record)) return false;
   quiet_until_ = {};
@@ -48,9 +48,9 @@ bool Following::may_answer(const v1::ReplicaSet& record) {
   return true;
 }
 
-std::optional<v1::AppendReply> Following::on_append(const v1::ReplicaSet& record,
-                                                    const v1::Append& append,
-                                                    std::span<const SharedBytes> parts) {
+std::optional<v1::AppendReply> ReplicaFollower::on_append(const v1::ReplicaSet& record,
+                                                          const v1::Append& append,
+                                                          std::span<const SharedBytes> parts) {
   // An old disk image does not show that the leader has been replaced, but etcd does.
   const bool usable =
       append.session() == session_ && context_.records.has_tried() && may_answer(record);
@@ -69,8 +69,8 @@ std::optional<v1::AppendReply> Following::on_append(const v1::ReplicaSet& record
   return reply_;
 }
 
-v1::AppendReply::Result Following::accept(const std::string& leader, const v1::Append& append,
-                                          std::span<const SharedBytes> parts) {
+v1::AppendReply::Result ReplicaFollower::accept(const std::string& leader, const v1::Append& append,
+                                                std::span<const SharedBytes> parts) {
   if (!log_.matches({append.previous_epoch(), append.previous_index()})) {
     return v1::AppendReply::RESULT_MISMATCHED;
   }
@@ -101,7 +101,7 @@ v1::AppendReply::Result Following::accept(const std::string& leader, const v1::A
   return v1::AppendReply::RESULT_MATCHED;
 }
 
-void Following::on_handover(const v1::Append& append) {
+void ReplicaFollower::on_handover(const v1::Append& append) {
   const LogPosition end{append.previous_epoch(), append.previous_index()};
   if (append.session() != session_ || !log_.matches(end)) return;
   handover_token_ = append.handover_token();
@@ -109,14 +109,14 @@ void Following::on_handover(const v1::Append& append) {
   handover_position_ = end;
 }
 
-std::optional<v1::AppendReply> Following::take_acknowledgement() {
+std::optional<v1::AppendReply> ReplicaFollower::take_acknowledgement() {
   const std::uint64_t synced = std::min(matched_, log_.synced());
   if (reply_.result() != v1::AppendReply::RESULT_MATCHED || synced <= acknowledged_) return {};
   reply_.set_synced(acknowledged_ = synced);
   return reply_;
 }
 
-std::optional<v1::ShardHandover> Following::take_handover() {
+std::optional<v1::ShardHandover> ReplicaFollower::take_handover() {
   const std::string bytes = std::exchange(handover_, {});
   v1::ShardHandover handover;
   if (bytes.empty() || handover_position_ != log_.last() || !handover.ParseFromString(bytes)) {

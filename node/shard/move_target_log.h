@@ -2,7 +2,7 @@
 
 #include <deque>
 
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_state_machine.h"
 
@@ -10,9 +10,9 @@ namespace segue::node {
 
 /// Writes the entries that another node has committed to this node's WAL, under the same indexes.
 /// Applies each entry once it has committed here too. Reactor thread only.
-class ShardFollower final : public LogFollower {
+class MoveTargetLog final : public LogFollower {
  public:
-  ShardFollower(ShardStateMachine& state, const ShardContext& context)
+  MoveTargetLog(ShardStateMachine& state, const ShardContext& context)
       : state_(state), context_(context) {}
 
   /// Validates and logs `entry`. See ShardHost::append() for the errors.

@@ -3,12 +3,12 @@
 #include <string>
 #include <vector>
 
-#include "node/log/replicated_log.h"
+#include "node/log/command_log.h"
 
 namespace segue::node {
 
 /// A log that records proposals and leaves committing to the test. Not thread-safe.
-class FakeReplicatedLog final : public ReplicatedLog {
+class FakeCommandLog final : public CommandLog {
  public:
   /// Simulates a full disk: propose() accepts only proposals marked as freeing space.
   bool full = false;

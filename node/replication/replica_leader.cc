@@ -1,4 +1,4 @@
-#include "node/replication/leadership.h"
+#include "node/replication/replica_leader.h"
 
 #include <fmt/core.h>
 
@@ -11,8 +11,9 @@
 
 namespace segue::node {
 
-Leadership::Leadership(ReplicationContext& context, ReplicaLog& log, const v1::ReplicaSet& record,
-                       std::optional<v1::ShardHandover> handover)
+ReplicaLeader::ReplicaLeader(ReplicationContext& context, ReplicaLog& log,
+                             const v1::ReplicaSet& record,
+                             std::optional<v1::ShardHandover> handover)
     : context_(context),
       log_(log),
       record_(record),
@@ -26,13 +27,13 @@ Leadership::Leadership(ReplicationContext& context, ReplicaLog& log, const v1::R
   if (is_serving()) handover_ = context_.host.pause(shard_);
 }
 
-Leadership::~Leadership() {
+ReplicaLeader::~ReplicaLeader() {
   stop_serving();
   log_.lead(0);
   context_.node.host.throttle(shard_, false);
 }
 
-void Leadership::stop_serving() {
+void ReplicaLeader::stop_serving() {
   if (is_serving()) {
     handover_ = context_.host.pause(shard_);
     paused_at_ = context_.now();
@@ -40,11 +41,11 @@ void Leadership::stop_serving() {
   if (!context_.host.follow(shard_)) handover_.reset();
 }
 
-void Leadership::follow_record() {
+void ReplicaLeader::follow_record() {
   if (followers_) followers_->follow_record();
 }
 
-void Leadership::on_reply(const std::string& node, const v1::AppendReply& reply) {
+void ReplicaLeader::on_reply(const std::string& node, const v1::AppendReply& reply) {
   FollowerStream* follower = followers_ ? followers_->find(node) : nullptr;
   if (follower == nullptr || reply.epoch() != epoch_ || !follower->on_reply(reply)) return;
   // The follower has restarted or granted a poll, so another member may be about to lead with a log
@@ -55,7 +56,7 @@ void Leadership::on_reply(const std::string& node, const v1::AppendReply& reply)
 
 // ---- The log
 
-bool Leadership::begin() {
+bool ReplicaLeader::begin() {
   if (first_index_ == 0) {
     const ShardStatus status = *context_.node.host.status(shard_);
     if (!status.replicated && status.applied < status.last_index) return false;
@@ -70,7 +71,7 @@ bool Leadership::begin() {
   return true;
 }
 
-void Leadership::step() {
+void ReplicaLeader::step() {
   if (resigned_ || (!followers_ && !begin())) return;
   if (log_.newest_record().version() < record_.version() || must_revoke_handover_) {
     // Repeated if the WAL is full.
@@ -94,14 +95,14 @@ void Leadership::step() {
   context_.node.log.info("shard_serving", {{"shard", shard_}, {"epoch", epoch_}});
 }
 
-bool Leadership::can_serve() const {
+bool ReplicaLeader::can_serve() const {
   return !must_revoke_handover_ && log_.applied() == log_.last().index && followers_->has_lease() &&
          followers_->synced_everywhere() >= first_index_ &&
          context_.catalog.position().index.value >= log_.state().catalog_index &&
          !context_.catalog.position().is_empty();
 }
 
-bool Leadership::send() {
+bool ReplicaLeader::send() {
   if (!followers_ || resigned_) return false;
   bool sent = false;
   const std::uint64_t keep_after = followers_->keep_after();
@@ -109,14 +110,14 @@ bool Leadership::send() {
   return sent;
 }
 
-bool Leadership::has_unsent() const {
+bool ReplicaLeader::has_unsent() const {
   return followers_ && !resigned_ &&
          std::ranges::any_of(followers_->all(), &FollowerStream::has_unsent);
 }
 
 // ---- Timers
 
-void Leadership::on_tick() {
+void ReplicaLeader::on_tick() {
   if (!followers_) {
     resigned_ |= count_in_sync(record_) > record_.min_in_sync() &&
                  context_.now() - began_ >= context_.timeouts.failure;
@@ -154,7 +155,7 @@ void Leadership::on_tick() {
   if (context_.records.can_swap(shard_)) start_handover();
 }
 
-bool Leadership::predecessors_have_stopped() {
+bool ReplicaLeader::predecessors_have_stopped() {
   if (log_.applied() >= first_index_ || count_in_sync(record_) == 1 ||
       context_.now() - began_ >= context_.timeouts.predecessor()) {
     return true;
@@ -166,7 +167,7 @@ bool Leadership::predecessors_have_stopped() {
          predecessor->reached() >= first_index_;
 }
 
-void Leadership::change_record() {
+void ReplicaLeader::change_record() {
   // An earlier leader may be serving with the help of a member that has not answered.
   if (!predecessors_have_stopped()) return;
   if (std::optional<v1::ReplicaSet> next = followers_->plan(rebuilding_)) {
@@ -176,7 +177,7 @@ void Leadership::change_record() {
 
 // ---- Handover
 
-std::string Leadership::choose_successor() const {
+std::string ReplicaLeader::choose_successor() const {
   if (!followers_ || !is_serving()) return {};
   const v1::ShardPlacement& placement = context_.placement(shard_);
   const std::vector<std::string> wanted = followers_->wanted_nodes();
@@ -214,7 +215,7 @@ std::string Leadership::choose_successor() const {
   return best != nullptr ? best->node() : std::string();
 }
 
-void Leadership::start_handover() {
+void ReplicaLeader::start_handover() {
   const bool at_home = preferred_leader(context_.placement(shard_)) == context_.self();
   const bool urgent = context_.health.leaving() || context_.health.disk_full();
   // A handover would restart the snapshot that this node is sending.
@@ -225,7 +226,7 @@ void Leadership::start_handover() {
   paused_at_ = context_.now();
 }
 
-void Leadership::continue_handover() {
+void ReplicaLeader::continue_handover() {
   FollowerStream* successor = followers_->find(successor_);
   if (successor == nullptr || log_.applied() < log_.last().index ||
       successor->synced() < log_.last().index || !context_.records.can_swap(shard_)) {
@@ -241,26 +242,26 @@ void Leadership::continue_handover() {
 
 // ---- Snapshots
 
-const FollowerStream* Leadership::find_snapshot_target() const {
+const FollowerStream* ReplicaLeader::find_snapshot_target() const {
   if (!followers_ || !successor_.empty()) return nullptr;
   const auto found = std::ranges::find_if(followers_->all(), &FollowerStream::needs_snapshot);
   return found != followers_->all().end() ? &*found : nullptr;
 }
 
-const FollowerStream* Leadership::find_copy(std::uint64_t copy) const {
+const FollowerStream* ReplicaLeader::find_copy(std::uint64_t copy) const {
   if (!followers_) return nullptr;
   const auto found = std::ranges::find(followers_->all(), copy, &FollowerStream::copy);
   return found != followers_->all().end() ? &*found : nullptr;
 }
 
-void Leadership::set_rebuilding(std::uint64_t copy, bool holds_publishers) {
+void ReplicaLeader::set_rebuilding(std::uint64_t copy, bool holds_publishers) {
   rebuilding_ = copy;
   holds_publishers_ = holds_publishers;
 }
 
 // ---- Reports
 
-std::string Leadership::problem() const {
+std::string ReplicaLeader::problem() const {
   if (is_serving() || !successor_.empty()) return {};
   const std::uint32_t in_sync = count_in_sync(record_);
   std::string reason;
@@ -289,7 +290,7 @@ std::string Leadership::problem() const {
   return reason.empty() || store.empty() ? reason : fmt::format("{}; {}", reason, store);
 }
 
-void Leadership::describe(v1::ReplicaReport& report) const {
+void ReplicaLeader::describe(v1::ReplicaReport& report) const {
   report.set_role(v1::ReplicaReport::ROLE_LEADER);
   report.set_serving(is_serving());
   if (!followers_) return;
