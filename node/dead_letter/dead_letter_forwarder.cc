@@ -39,11 +39,11 @@ constexpr std::size_t kMinHoldsPerStream = 64;
 /// binding that this node has not learned about yet.
 constexpr std::int64_t kUnroutableGraceMs = 1000;
 
-/// Returns the prefix of the producer id that `queue` uses to publish dead letters. The caller
+/// Returns the prefix of the producer id that `messages` uses to publish dead letters. The caller
 /// appends the target queue's id, so that each target detects duplicates separately.
-std::string producer_of(const Queue& queue, std::uint64_t transient_id) {
-  std::string id = kDeadLetterProducerPrefix + std::to_string(queue.id().value);
-  if (!queue.durable()) id += " in life " + std::to_string(transient_id);
+std::string producer_of(const LaneMessages& messages, std::uint64_t transient_id) {
+  std::string id = kDeadLetterProducerPrefix + std::to_string(messages.id().value);
+  if (!messages.durable()) id += " in life " + std::to_string(transient_id);
   return id + " to number ";
 }
 
@@ -70,14 +70,14 @@ void DeadLetterForwarder::start(DeadLetterTransport& transport) {
 // ---- Scheduling
 
 const DeadLetterForwarder::StreamPtr& DeadLetterForwarder::stream_of(const Lane& lane) {
-  StreamPtr& stream = streams_[lane.queue.id()];
+  StreamPtr& stream = streams_[lane.messages.id()];
   if (stream) return stream;
   const auto& to = lane.queue_settings().dead_letters;
   TenantPtr& tenant = tenants_[to != nullptr ? to->vhost : std::string()];
   if (!tenant) tenant = std::make_shared<DeadLetterTenant>();
   ++tenant->streams;
   stream = std::make_shared<DeadLetterStream>();
-  stream->lane = lane.queue.id();
+  stream->lane = lane.messages.id();
   stream->tenant = tenant;
   return stream;
 }
@@ -114,9 +114,9 @@ void DeadLetterForwarder::on_tick() {
   for (auto at = streams_.begin(); at != streams_.end();) {
     const StreamPtr stream = (at++)->second;
     const Lane* lane = queues_.find(stream->lane);
-    if (lane == nullptr || (lane->queue.dead().empty() && stream->unanswered.empty())) {
+    if (lane == nullptr || (lane->messages.dead().empty() && stream->unanswered.empty())) {
       restart(stream->lane);
-    } else if (has_retries(*stream) || lane->queue.dead().from_number(stream->next)) {
+    } else if (has_retries(*stream) || lane->messages.dead().from_number(stream->next)) {
       wake(stream);
     }
   }
@@ -154,10 +154,10 @@ void DeadLetterForwarder::take_turn(DeadLetterTenant& tenant) {
     if (stream) stream->in_line = false;
   }
   Lane* const lane = stream && !stream->closed ? queues_.find(stream->lane) : nullptr;
-  if (lane == nullptr || lane->queue.dead().empty()) return;
-  stream->settled_below = lane->queue.dead().from_number(0)->first_number;
+  if (lane == nullptr || lane->messages.dead().empty()) return;
+  stream->settled_below = lane->messages.dead().from_number(0)->first_number;
   stream->done.remove_below(stream->settled_below);
-  stream->producer_prefix = producer_of(lane->queue, shards_.of(*lane).transient_id);
+  stream->producer_prefix = producer_of(lane->messages, shards_.of(*lane).transient_id);
   // The scans alternate, because the first may use up the budget or the virtual host's room.
   const bool first = suspended ? suspended->is_retry : !stream->retry_went_first;
   stream->retry_went_first = first;
@@ -187,7 +187,7 @@ bool DeadLetterForwarder::advance(const Turn& turn) {
     }
     if (!sender_.has_room(*stream.tenant)) return true;
     MessageRun run;
-    const auto found = scan.reader.find(turn.lane.queue, range->sequences, &run);
+    const auto found = scan.reader.find(turn.lane.messages, range->sequences, &run);
     if (found == DeadLetterReader::Found::kLoading) {
       load(turn, *range);
       return false;
@@ -209,7 +209,7 @@ bool DeadLetterForwarder::advance(const Turn& turn) {
 
 std::optional<DeadLetters::Range> DeadLetterForwarder::next_letters(const Turn& turn) {
   DeadLetterStream& stream = *turn.stream;
-  const DeadLetters& dead = turn.lane.queue.dead();
+  const DeadLetters& dead = turn.lane.messages.dead();
   if (const auto& attempt = turn.scan.attempt) {
     auto range = stream.find_from(dead, attempt->number);
     if (range && range->first_number == attempt->number) return range;
@@ -284,7 +284,7 @@ bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
   if (to == nullptr || !header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return true;
   }
-  add_death({lane.queue_name(), queue_of_lane(lane.queue.id()), range.reason, range.time_ms},
+  add_death({lane.queue_name(), queue_of_lane(lane.messages.id()), range.reason, range.time_ms},
             header);
   header.set_exchange(to->exchange);
   if (to->routing_key) {
@@ -428,7 +428,7 @@ void DeadLetterForwarder::on_failed(const DeadLetterSender::Batch& batch, HoldCa
 void DeadLetterForwarder::load(const Turn& turn, const DeadLetters::Range& range) {
   DeadLetterReader& reader = turn.scan.reader;
   if (clock_.now < reader.load_retry_at() || memory_.above_block_mark()) return;
-  const NumberRange plan = DeadLetterReader::plan_load(turn.lane.queue, range);
+  const NumberRange plan = DeadLetterReader::plan_load(turn.lane.messages, range);
   reader.begin_load(plan);
   budget_.spend(kLoadWork);
   DeadLetterTenant& tenant = *turn.stream->tenant;
@@ -457,7 +457,7 @@ void DeadLetterForwarder::discard_unreadable(const Turn& turn, const DeadLetters
   const Sequence sequence{range.sequences.first};
   log_.error("messages_lost",
              {{"queue", lane.queue_name()},
-              {"queue_id", lane.queue.id()},
+              {"queue_id", lane.messages.id()},
               {"messages", 1},
               {"from", sequence},
               {"through", sequence},

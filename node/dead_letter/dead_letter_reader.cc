@@ -13,9 +13,9 @@ constexpr std::uint64_t kMaxDeadLettersPerLoad = 16'384;
 
 }  // namespace
 
-DeadLetterReader::Found DeadLetterReader::find(const Queue& queue, NumberRange range,
+DeadLetterReader::Found DeadLetterReader::find(const LaneMessages& messages, NumberRange range,
                                                MessageRun* run) const {
-  if (auto here = queue.window().find_in_memory(range)) {
+  if (auto here = messages.window().find_in_memory(range)) {
     *run = *std::move(here);
     return Found::kHere;
   }
@@ -29,17 +29,18 @@ DeadLetterReader::Found DeadLetterReader::find(const Queue& queue, NumberRange r
   }
   const bool scanned =
       loaded_range_ && loaded_range_->first <= range.first && range.first <= loaded_range_->last;
-  const bool written = range.first <= queue.window().written_through().value;
+  const bool written = range.first <= messages.window().written_through().value;
   return written && !scanned ? Found::kLoading : Found::kMissing;
 }
 
-NumberRange DeadLetterReader::plan_load(const Queue& queue, const DeadLetters::Range& range) {
-  const std::uint64_t written = queue.window().written_through().value;
+NumberRange DeadLetterReader::plan_load(const LaneMessages& messages,
+                                        const DeadLetters::Range& range) {
+  const std::uint64_t written = messages.window().written_through().value;
   NumberRange plan = range.sequences;
   auto last = std::optional<DeadLetters::Range>(range);
   // Include later dead letters in the same disk read if they are stored nearby.
   while (plan.count() < kMaxDeadLettersPerLoad &&
-         (last = queue.dead().from_number(last->last_number() + 1))) {
+         (last = messages.dead().from_number(last->last_number() + 1))) {
     if (last->sequences.first <= plan.last || last->sequences.first > plan.last + kMaxLoadGap)
       break;
     plan.last = last->sequences.last;

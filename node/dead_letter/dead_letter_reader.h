@@ -7,7 +7,7 @@
 #include "common/base/clock.h"
 #include "common/protocol/message_batch.h"
 #include "node/messages/dead_letters.h"
-#include "node/queue/queue.h"
+#include "node/queue/lane_messages.h"
 #include "storage/api/message_store.h"
 
 namespace segue::node {
@@ -19,10 +19,10 @@ class DeadLetterReader {
   /// Looks up the messages at the start of `range`, in the queue's memory and in the last disk
   /// read. Returns kHere and sets `run` if they are found. Returns kLoading if the caller must
   /// first read them from disk (see plan_load()).
-  Found find(const Queue& queue, NumberRange range, MessageRun* run) const;
+  Found find(const LaneMessages& messages, NumberRange range, MessageRun* run) const;
   /// Returns the range of sequence numbers to read from disk in order to forward `range`. Includes
   /// later dead letters that are stored nearby, to save reads.
-  static NumberRange plan_load(const Queue& queue, const DeadLetters::Range& range);
+  static NumberRange plan_load(const LaneMessages& messages, const DeadLetters::Range& range);
   bool loading() const { return loading_; }
   void begin_load(NumberRange range);
   void finish_load(const storage::LoadedMessages& loaded);

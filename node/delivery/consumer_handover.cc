@@ -20,7 +20,7 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Host
     queue->readers.reset();
     if (!queue->groups) continue;
     v1::MovedGroups& groups = *state.add_groups();
-    groups.set_queue_id(queue->queue.id().value);
+    groups.set_queue_id(queue->messages.id().value);
     queue->groups->move_to(groups);
   }
   return peers;
@@ -28,7 +28,7 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Host
 
 HostedQueue* ConsumerHandover::find_queue(ShardId shard, std::uint64_t id) {
   HostedQueue* hosted = queues_.find_queue(QueueId{id});
-  return hosted != nullptr && hosted->queue.shard() == shard ? hosted : nullptr;
+  return hosted != nullptr && hosted->messages.shard() == shard ? hosted : nullptr;
 }
 
 void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
@@ -36,7 +36,7 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
   for (const v1::MovedGroups& groups : state.groups()) {
     HostedQueue* hosted = find_queue(shard, groups.queue_id());
     if (hosted != nullptr && hosted->groups)
-      hosted->groups->restore(groups, hosted->queue.cursor());
+      hosted->groups->restore(groups, hosted->messages.cursor());
   }
   Restored restored;
   for (const v1::MovedConsumer& moved : state.consumers()) {
@@ -67,11 +67,11 @@ void ConsumerHandover::restore_unacked(Consumer& consumer, const v1::MovedConsum
     const NumberRange numbers{saved.first_number(), saved.first_number() + run.count - 1};
     const NumberRange sequences = run.sequences();
     Lane* lane = queues_.find(run.queue);
-    const bool fits = lane != nullptr && lane->queue.shard() == consumer.shard() &&
+    const bool fits = lane != nullptr && lane->messages.shard() == consumer.shard() &&
                       previous < numbers.first && numbers.first <= numbers.last &&
                       numbers.last < consumer.next_number() && sequences.first <= sequences.last &&
-                      sequences.last < lane->queue.cursor().value &&
-                      restored[run.queue] + run.count <= lane->queue.unacked();
+                      sequences.last < lane->messages.cursor().value &&
+                      restored[run.queue] + run.count <= lane->messages.unacked();
     if (!fits) continue;
     previous = numbers.last;
     restored[run.queue] += run.count;

@@ -71,7 +71,7 @@ std::uint64_t Delivery::slice_for(HostedQueue& hosted) {
   const std::uint64_t group = hosted.readers ? hosted.readers->ring.front_group_size() : 0;
   if (group <= 1) return kQueueMessages;
   // Spread a small backlog evenly over the consumers.
-  const std::uint64_t ready = hosted.front_lane().queue.ready();
+  const std::uint64_t ready = hosted.front_lane().messages.ready();
   return std::clamp<std::uint64_t>((ready + group - 1) / group, 1, kSlice);
 }
 
@@ -81,11 +81,11 @@ bool Delivery::serve_slice(HostedQueue& hosted) {
   const auto [lane, max_count] = hosted.next_turn();
   const std::uint64_t limit =
       std::min({slice_, kQueueMessages - queue_messages_, std::uint64_t{max_count}});
-  Queue::Next next = shards_.of(lane).settler.next(lane, static_cast<std::uint32_t>(limit));
-  if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
+  LaneMessages::Next next = shards_.of(lane).settler.next(lane, static_cast<std::uint32_t>(limit));
+  if (next.wait == LaneMessages::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
   // No message is ready at this priority, so continue with another.
-  if (next.wait == Queue::Wait::kEmpty && &lane != &hosted.front_lane()) return true;
-  if (next.wait != Queue::Wait::kNothing) return false;
+  if (next.wait == LaneMessages::Wait::kEmpty && &lane != &hosted.front_lane()) return true;
+  if (next.wait != LaneMessages::Wait::kNothing) return false;
   const std::uint64_t room = kQueueBytes - queue_bytes_;
   next.run.count = std::max(1u, messages_within(next.run, next.run.count, room));
   const std::uint32_t admitted = consumer.admits(next.run);
@@ -106,24 +106,24 @@ void Delivery::suspend(HostedQueue& hosted, Consumer& consumer) {
 }
 
 void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run) {
-  Queue& queue = lane.queue;
+  LaneMessages& messages = lane.messages;
   const std::uint64_t number = consumer.next_number();
-  add_to_frames(queue, consumer, run);
-  queue.take(run);
+  add_to_frames(messages, consumer, run);
+  messages.take(run);
   queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
   queue_messages_ += run.count;
   queue_bytes_ += run.body_bytes();
   if (!consumer.no_ack()) {
     subscriptions_.lease(consumer, lane, {number, number + run.count - 1});
   } else {
-    queue.end_unacked(run.count);
-    queue.stats().settled += run.count;
+    messages.end_unacked(run.count);
+    messages.stats().settled += run.count;
     shards_.of(lane).settler.remove(lane, {run.first.value, run.last().value},
                                     RemovalReason::kAcked);
   }
 }
 
-void Delivery::add_to_frames(const Queue& queue, Consumer& consumer, MessageRun run) {
+void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, MessageRun run) {
   Open& open = frame_of(consumer);
   const std::uint64_t limit = consumer.frame_bytes(clock_.now);
   const std::uint64_t header_bytes = run.batch->serialized().size() / run.batch->count();
@@ -133,7 +133,7 @@ void Delivery::add_to_frames(const Queue& queue, Consumer& consumer, MessageRun 
         std::max(messages_within(run, run.count, room, header_bytes), open.frame.empty() ? 1u : 0u);
     if (count > 0) {
       const MessageRun part = run.part(0, count);
-      open.frame.add(consumer.deliver(queue.id(), part, !consumer.no_ack()), queue, part);
+      open.frame.add(consumer.deliver(messages.id(), part, !consumer.no_ack()), messages, part);
       open.bytes += part.body_bytes() + count * header_bytes;
     }
     if (count == run.count) return;
@@ -194,8 +194,8 @@ bool Delivery::serve_group_slice(HostedQueue& hosted, Consumer& consumer) {
   const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
   const GroupReader::Next found = group_reader_.next_for(
       hosted, consumer, static_cast<std::uint32_t>(limit), kQueueBytes - queue_bytes_);
-  if (found.next.wait == Queue::Wait::kMark) shards_.of(hosted).leader.propose_mark(hosted);
-  if (found.next.wait != Queue::Wait::kNothing) return false;
+  if (found.next.wait == LaneMessages::Wait::kMark) shards_.of(hosted).leader.propose_mark(hosted);
+  if (found.next.wait != LaneMessages::Wait::kNothing) return false;
   Consumer& recipient = *found.recipient;
   const MessageRun& run = found.next.run;
   if (run.count > 0) {

@@ -54,7 +54,7 @@ class Delivery {
   void suspend(HostedQueue& hosted, Consumer& consumer);
   void deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run);
   /// Numbers the messages and adds them to the consumer's frame, sending it whenever it is full.
-  void add_to_frames(const Queue& queue, Consumer& consumer, MessageRun run);
+  void add_to_frames(const LaneMessages& messages, Consumer& consumer, MessageRun run);
   Open& frame_of(Consumer& consumer);
   void send_frame(Open& open);
   void send_frames();

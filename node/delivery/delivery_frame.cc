@@ -6,17 +6,18 @@
 
 namespace segue::node {
 
-void DeliveryFrame::add(std::uint64_t first_number, const Queue& queue, const MessageRun& run) {
+void DeliveryFrame::add(std::uint64_t first_number, const LaneMessages& messages,
+                        const MessageRun& run) {
   if (builder_.empty()) first_number_ = first_number;
-  if (queue.history().any_redelivered(run)) {
+  if (messages.history().any_redelivered(run)) {
     for (std::uint32_t i = 0; i < run.count; ++i) {
       const std::uint32_t at = builder_.count() + i;
       const Sequence sequence = run.first.next(i);
-      if (queue.history().redelivered(sequence)) {
+      if (messages.history().redelivered(sequence)) {
         redelivered_.resize(at);
         redelivered_.push_back(true);
       }
-      if (const std::uint32_t count = queue.history().delivery_count(sequence); count > 0) {
+      if (const std::uint32_t count = messages.history().delivery_count(sequence); count > 0) {
         counts_.resize(at);
         counts_.push_back(count);
       }

@@ -5,7 +5,7 @@
 
 #include "common/protocol/message_batch.h"
 #include "node/consumer/consumer.h"
-#include "node/queue/queue.h"
+#include "node/queue/lane_messages.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::node {
@@ -19,8 +19,8 @@ class DeliveryFrame {
   std::uint64_t body_bytes() const { return builder_.body_bytes(); }
 
   /// Appends the messages in `run`, with delivery numbers (tags) starting at `first_number`. Takes
-  /// the redelivered flags and delivery counts from `queue`.
-  void add(std::uint64_t first_number, const Queue& queue, const MessageRun& run);
+  /// the redelivered flags and delivery counts from `messages`.
+  void add(std::uint64_t first_number, const LaneMessages& messages, const MessageRun& run);
 
   struct Built {
     v1::NodeDelivery delivery;

@@ -17,7 +17,7 @@ GroupReader::Next GroupReader::next_for(HostedQueue& hosted, Consumer& consumer,
   return next(hosted, consumer, limit, room, Mode::kPush);
 }
 
-Queue::Next GroupReader::next_for_get(HostedQueue& hosted, Consumer& consumer) {
+LaneMessages::Next GroupReader::next_for_get(HostedQueue& hosted, Consumer& consumer) {
   return next(hosted, consumer, 1, 0, Mode::kGet).next;
 }
 
@@ -62,11 +62,11 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
     // of the queue. Try them first.
     if (const Sequence known = groups.first_for(consumer); known > Sequence{0}) {
       Next found{shard.settler.next_at(hosted, known, groups.run_length(known, limit)), &consumer};
-      if (found.next.wait == Queue::Wait::kEmpty) {
+      if (found.next.wait == LaneMessages::Wait::kEmpty) {
         groups.on_removed({known.value, known.value});  // the message was discarded as corrupt
         continue;
       }
-      if (found.next.wait != Queue::Wait::kNothing) return found;
+      if (found.next.wait != LaneMessages::Wait::kNothing) return found;
       keys_.assign(found.next.run.count, groups.key_at(known));
       admit(found, room, mode);
       return found;
@@ -74,7 +74,7 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
     if (groups.is_full()) return {};
     Next found{shard.settler.next(hosted, kGroupScanMessages)};
     MessageRun& run = found.next.run;
-    if (found.next.wait != Queue::Wait::kNothing) return found;
+    if (found.next.wait != LaneMessages::Wait::kNothing) return found;
     keys_.push_back(MessageGroups::key_of(run.batch->header(run.begin)));
     found.recipient = recipient_of(hosted, keys_[0], consumer, mode);
     if (found.recipient != nullptr) {
@@ -84,7 +84,7 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
       return found;
     }
     truncate_to_recipient(hosted, found, consumer, mode);
-    hosted.queue.skip(run);
+    hosted.messages.skip(run);
     for (std::uint32_t i = 0; i < run.count; ++i) groups.hold(keys_[i], run.first.next(i));
     // This Get request could not take these messages. Schedule a delivery, so that the queue's
     // consumers can receive them.

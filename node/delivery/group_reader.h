@@ -18,7 +18,7 @@ class GroupReader {
   explicit GroupReader(ShardTable& shards) : shards_(shards) {}
 
   struct Next {
-    Queue::Next next;               // the messages to deliver, or the reason why there are none
+    LaneMessages::Next next;        // the messages to deliver, or the reason why there are none
     Consumer* recipient = nullptr;  // the consumer that must receive the messages
     /// True if the recipient lacked the credit for some or all of the available messages.
     bool cut = false;
@@ -28,7 +28,7 @@ class GroupReader {
   /// size. The first message may exceed `room`.
   Next next_for(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit, std::uint64_t room);
   /// Returns one message for a get, skipping all groups owned by other consumers.
-  Queue::Next next_for_get(HostedQueue& hosted, Consumer& consumer);
+  LaneMessages::Next next_for_get(HostedQueue& hosted, Consumer& consumer);
   /// Assigns the message groups in `run` to `consumer`. The consumer owns them until it settles
   /// these messages. `run` must be the last result of next_for() or next_for_get(), or a prefix of
   /// it.

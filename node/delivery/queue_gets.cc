@@ -33,12 +33,13 @@ bool QueueGets::serve(HostedQueue& hosted) {
     Consumer* consumer = subscriptions_.find(get.peer, get.consumer);
     if (consumer != nullptr) {
       Lane& lane = hosted.front_lane();
-      const Queue::Next next = this->next(lane, *consumer);
+      const LaneMessages::Next next = this->next(lane, *consumer);
       // No message is ready at this priority, so continue with another.
-      if (next.wait == Queue::Wait::kEmpty && &lane != &hosted.front_lane()) continue;
-      if (next.wait == Queue::Wait::kDisk) read_ahead_.consider(lane);
-      if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
-      if (next.wait != Queue::Wait::kNothing && next.wait != Queue::Wait::kEmpty) return false;
+      if (next.wait == LaneMessages::Wait::kEmpty && &lane != &hosted.front_lane()) continue;
+      if (next.wait == LaneMessages::Wait::kDisk) read_ahead_.consider(lane);
+      if (next.wait == LaneMessages::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
+      if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
+        return false;
       hosted.count_turn(lane, next.run.count);
       deliver(get, *consumer, lane, next.run);
     }
@@ -48,7 +49,7 @@ bool QueueGets::serve(HostedQueue& hosted) {
   return true;
 }
 
-Queue::Next QueueGets::next(Lane& lane, Consumer& consumer) {
+LaneMessages::Next QueueGets::next(Lane& lane, Consumer& consumer) {
   return lane.groups ? group_reader_.next_for_get(*lane.parent, consumer)
                      : shards_.of(lane).settler.next(lane, 1);
 }
@@ -59,21 +60,21 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
   reply.set_request_id(get.request_id);
   std::vector<SharedBytes> bodies;
   if (run.count > 0) {
-    Queue& queue = lane.queue;
-    const std::uint64_t number = consumer.deliver(queue.id(), run, !get.no_ack);
+    LaneMessages& messages = lane.messages;
+    const std::uint64_t number = consumer.deliver(messages.id(), run, !get.no_ack);
     DeliveryFrame frame;
-    frame.add(number, queue, run);
+    frame.add(number, messages, run);
     DeliveryFrame::Built built = frame.take(consumer);
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
-    queue.take(run);
+    messages.take(run);
     queues_.note_new_head(lane);
     queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
     if (!get.no_ack && lane.groups) group_reader_.on_delivered(*lane.parent, consumer, run);
     if (!get.no_ack) subscriptions_.lease(consumer, lane, {number, number});
     if (get.no_ack) {
-      queue.end_unacked(1);
-      queue.stats().settled += 1;
+      messages.end_unacked(1);
+      messages.stats().settled += 1;
       shards_.of(lane).settler.remove(lane, {run.first.value, run.first.value},
                                       RemovalReason::kAcked);
     }

@@ -34,7 +34,7 @@ class QueueGets {
   void end_gets_of(HostedQueue& hosted);
 
  private:
-  Queue::Next next(Lane& lane, Consumer& consumer);
+  LaneMessages::Next next(Lane& lane, Consumer& consumer);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
 
   QueueTable& queues_;

@@ -161,15 +161,15 @@ void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& wor
     if (lane == nullptr) continue;
     Shard& shard = shards_.of(*lane);
     if (tags.outcome != v1::OUTCOME_REQUEUE) {
-      lane->queue.end_unacked(run.count);
-      lane->queue.stats().settled += run.count;
+      lane->messages.end_unacked(run.count);
+      lane->messages.stats().settled += run.count;
       shard.settler.remove(
           *lane, run.sequences(),
           tags.outcome == v1::OUTCOME_ACK ? RemovalReason::kAcked : RemovalReason::kRejected);
     }
-    if (!lane->queue.durable()) continue;
+    if (!lane->messages.durable()) continue;
     work.shard = &shard;
-    work.sync = work.sync || lane->queue.durability() == QueueDurability::kSync;
+    work.sync = work.sync || lane->messages.durability() == QueueDurability::kSync;
   }
 }
 

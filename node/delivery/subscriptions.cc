@@ -36,9 +36,10 @@ Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number,
                                        const HostedQueue& hosted) {
   auto& consumer = peer_of(peer).consumers[number];
   if (!consumer)
-    consumer = std::make_shared<Consumer>(peer, number, hosted.queue.id(), hosted.queue.shard());
-  return consumer->for_gets() && consumer->shard() == hosted.queue.shard() ? consumer.get()
-                                                                           : nullptr;
+    consumer =
+        std::make_shared<Consumer>(peer, number, hosted.messages.id(), hosted.messages.shard());
+  return consumer->for_gets() && consumer->shard() == hosted.messages.shard() ? consumer.get()
+                                                                              : nullptr;
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
@@ -154,7 +155,8 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, HostedQueue& hos
                              const v1::Subscribe& terms) {
   Peer& of = peer_of(peer);
   auto& consumer = of.consumers[number];
-  consumer = std::make_shared<Consumer>(peer, number, hosted.queue.id(), hosted.queue.shard());
+  consumer =
+      std::make_shared<Consumer>(peer, number, hosted.messages.id(), hosted.messages.shard());
   consumer->subscribe(hosted, terms);
   consumer->attach_budget(of.budget, terms.session());
   queues_.make_readers(hosted).add(*consumer, hosted.settings.single_active_consumer);
@@ -256,7 +258,7 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
   if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;
   for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()})) {
     const Lane* lane = queues_.find(part.queue);
-    if (lane == nullptr || !retimed_.contains(lane->parent->queue.id())) continue;
+    if (lane == nullptr || !retimed_.contains(lane->parent->messages.id())) continue;
     consumer.set_ack_deadline(leases_, part.numbers, TimePoint::max());
     lease(consumer, *lane, part.numbers);
   }
@@ -489,7 +491,7 @@ Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
   Lane* lane = queues_.find(queue);
   if (lane == nullptr) return nullptr;
   HostedQueue& parent = *lane->parent;
-  if (queues.insert(parent.queue.id()).second) ++parent.pending_requeues;
+  if (queues.insert(parent.messages.id()).second) ++parent.pending_requeues;
   return lane;
 }
 
@@ -498,7 +500,7 @@ void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t 
   for (const Unacked::Run& run : runs) {
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
-    lane->queue.end_unacked(run.count);
+    lane->messages.end_unacked(run.count);
     shards_.of(*lane).settler.requeue(*lane, run.sequences(), backoff_ms, requested);
   }
 }
@@ -508,8 +510,8 @@ void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues&
   for (const Unacked::Run& run : runs) {
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
-    lane->queue.end_unacked(run.count);
-    if (!unseen) lane->queue.history().on_released(run.sequences());
+    lane->messages.end_unacked(run.count);
+    if (!unseen) lane->messages.history().on_released(run.sequences());
     shards_.of(*lane).settler.release(*lane, run.sequences());
   }
 }

@@ -91,7 +91,7 @@ class Subscriptions {
   void on_received(Consumer& consumer, std::uint64_t number);
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
-  void retime(const HostedQueue& hosted) { retimed_.insert(hosted.queue.id()); }
+  void retime(const HostedQueue& hosted) { retimed_.insert(hosted.messages.id()); }
   /// Requeues deliveries whose acknowledgement timeout has passed.
   void on_tick();
 

@@ -318,7 +318,7 @@ void MemoryDataCenter::follow_policies(PolicySource& policies) {
 QueueId MemoryDataCenter::highest_queue() const {
   QueueId highest{0};
   for (const Lane* lane : parts_->queues.all_lanes())
-    highest = std::max(highest, queue_of_lane(lane->queue.id()));
+    highest = std::max(highest, queue_of_lane(lane->messages.id()));
   return highest;
 }
 

@@ -40,9 +40,9 @@ std::vector<MessageRun> page_prefix(const std::vector<MessageRun>& runs, std::ui
 }
 
 /// Returns `runs` without expired messages and pending dead letters.
-std::vector<MessageRun> visible_runs(const Queue& queue, const std::vector<MessageRun>& runs,
-                                     std::int64_t now_ms) {
-  return queue.dead().without_dead(queue.expiry().without_expired(runs, now_ms));
+std::vector<MessageRun> visible_runs(const LaneMessages& messages,
+                                     const std::vector<MessageRun>& runs, std::int64_t now_ms) {
+  return messages.dead().without_dead(messages.expiry().without_expired(runs, now_ms));
 }
 
 }  // namespace
@@ -50,28 +50,28 @@ std::vector<MessageRun> visible_runs(const Queue& queue, const std::vector<Messa
 void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const HostedQueue& hosted,
                             const v1::Browse& browse) {
   const std::uint64_t wanted = browse.max_bytes() == 0 ? kDefaultPageBytes : browse.max_bytes();
-  Page page{peer, request_id, hosted.queue.id(), Sequence{browse.after() & kSequenceMask},
+  Page page{peer, request_id, hosted.messages.id(), Sequence{browse.after() & kSequenceMask},
             std::min(wanted, kMaxPageBytes)};
   if (browse.delayed()) {
     page.delayed = true;
     if (hosted.delay_lane == nullptr) return send(page, {}, browse.after(), false);
-    page.queue = hosted.delay_lane->queue.id();
-    return read(page, hosted.delay_lane->queue);
+    page.queue = hosted.delay_lane->messages.id();
+    return read(page, hosted.delay_lane->messages);
   }
   const std::uint64_t lanes = hosted.settings.max_priority;
   for (std::uint64_t before = browse.after() >> kLanesShift; before <= lanes; ++before) {
-    page.queue = lane_id(hosted.queue.id(), static_cast<std::uint8_t>(lanes - before));
+    page.queue = lane_id(hosted.messages.id(), static_cast<std::uint8_t>(lanes - before));
     page.lanes_before = before;
     page.more_lanes = before < lanes;
-    if (const Lane* lane = queues_.find(page.queue)) return read(page, lane->queue);
+    if (const Lane* lane = queues_.find(page.queue)) return read(page, lane->messages);
     page.after = Sequence{0};
   }
   send(page, {}, browse.after(), false);
 }
 
-void QueueBrowse::read(const Page& page, const Queue& queue) {
-  const Sequence written = queue.window().written_through();
-  if (page.after >= written) return read_memory(page, queue);
+void QueueBrowse::read(const Page& page, const LaneMessages& messages) {
+  const Sequence written = messages.window().written_through();
+  if (page.after >= written) return read_memory(page, messages);
   damage_.load(page.queue, page.after.next(), written, page.max_bytes,
                [this, page, written](const Result<storage::LoadedMessages>& result) {
                  loaded(page, written, result);
@@ -84,8 +84,8 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
   if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
   if (!result.is_ok()) return fail(page, result.status());
   const Sequence through = std::min(result->scanned_through, wanted);
-  const auto runs = visible_runs(lane->queue, result->runs, clock_.wall_ms);
-  if (!runs.empty()) return finish_page(page, runs, through, lane->queue, result->corrupt);
+  const auto runs = visible_runs(lane->messages, result->runs, clock_.wall_ms);
+  if (!runs.empty()) return finish_page(page, runs, through, lane->messages, result->corrupt);
   page.corrupt += result->corrupt.size();
   // This read found no messages to show, so another read follows. Fail if the position did not
   // advance, because the same read would repeat forever.
@@ -99,30 +99,30 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
                 page.after.value)));
   }
   page.after = through;
-  read(page, lane->queue);
+  read(page, lane->messages);
 }
 
-void QueueBrowse::read_memory(const Page& page, const Queue& queue) {
+void QueueBrowse::read_memory(const Page& page, const LaneMessages& messages) {
   std::vector<MessageRun> runs;
   Sequence through = page.after;
   // Scan chunk by chunk until one has messages to show.
   do {
     runs.clear();
-    through = std::max(through, queue.window().collect(through, page.max_bytes, runs));
-    runs = visible_runs(queue, runs, clock_.wall_ms);
-  } while (runs.empty() && through < queue.window().applied_through());
-  finish_page(page, runs, through, queue);
+    through = std::max(through, messages.window().collect(through, page.max_bytes, runs));
+    runs = visible_runs(messages, runs, clock_.wall_ms);
+  } while (runs.empty() && through < messages.window().applied_through());
+  finish_page(page, runs, through, messages);
 }
 
 void QueueBrowse::finish_page(Page page, const std::vector<MessageRun>& runs, Sequence through,
-                              const Queue& queue, const std::vector<Sequence>& corrupt) {
+                              const LaneMessages& messages, const std::vector<Sequence>& corrupt) {
   const std::vector<MessageRun> kept = page_prefix(runs, page.max_bytes);
   // Report the position of the last message returned, so the client can resume from it.
   if (!kept.empty()) through = kept.back().last();
   // Corrupt messages after this page are counted on a later page.
   page.corrupt += static_cast<std::uint64_t>(
       std::count_if(corrupt.begin(), corrupt.end(), [&](Sequence at) { return at <= through; }));
-  const bool more_here = through < queue.window().applied_through();
+  const bool more_here = through < messages.window().applied_through();
   const std::uint64_t position = kept.empty() && page.more_lanes && !more_here
                                      ? (page.lanes_before + 1) << kLanesShift
                                      : page.lanes_before << kLanesShift | through.value;

@@ -39,11 +39,11 @@ class QueueBrowse {
     bool delayed = false;
   };
 
-  void read(const Page& page, const Queue& queue);
-  void read_memory(const Page& page, const Queue& queue);
+  void read(const Page& page, const LaneMessages& messages);
+  void read_memory(const Page& page, const LaneMessages& messages);
   void loaded(Page page, Sequence wanted, const Result<storage::LoadedMessages>& result);
   void finish_page(Page page, const std::vector<MessageRun>& runs, Sequence through,
-                   const Queue& queue, const std::vector<Sequence>& corrupt = {});
+                   const LaneMessages& messages, const std::vector<Sequence>& corrupt = {});
   void send(const Page& page, const std::vector<MessageRun>& runs, std::uint64_t through,
             bool more);
   void fail(const Page& page, const Status& status);

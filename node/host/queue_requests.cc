@@ -89,12 +89,12 @@ std::uint64_t microseconds(Duration duration) {
       std::chrono::duration_cast<std::chrono::microseconds>(duration).count());
 }
 
-void add_lane_memory(const Queue& lane, v1::QueueDescription& description) {
+void add_lane_memory(const LaneMessages& lane, v1::QueueDescription& description) {
   description.set_memory_bytes(description.memory_bytes() +
                                lane.window().messages().memory_bytes());
 }
 
-void add_lane_counters(const Queue& lane, v1::QueueDescription& description) {
+void add_lane_counters(const LaneMessages& lane, v1::QueueDescription& description) {
   add_lane_memory(lane, description);
   description.set_enqueued_total(description.enqueued_total() + lane.stats().enqueued);
   description.set_delivered_total(description.delivered_total() + lane.stats().delivered);
@@ -154,7 +154,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       if (request.status().declared()) unused_.touch(*hosted);
       reply.set_deleting(hosted->deleting);
       describe(*hosted, *reply.mutable_queue());
-      if (policies_ != nullptr) policies_->describe(hosted->queue.id(), *reply.mutable_queue());
+      if (policies_ != nullptr) policies_->describe(hosted->messages.id(), *reply.mutable_queue());
       break;
     case v1::QueueRequest::kCheckDelete:
       check_delete(request.check_delete(), *hosted, reply);
@@ -163,7 +163,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       list_segments(*hosted, request.list_segments(), reply);
       break;
     case v1::QueueRequest::kCollectGarbage:
-      collect_garbage(request.collect_garbage(), hosted->queue.id(), hosted->display_name(), reply);
+      collect_garbage(request.collect_garbage(), hosted->messages.id(), hosted->display_name(),
+                      reply);
       break;
     case v1::QueueRequest::kAttach:
     case v1::QueueRequest::kOverridePlacement:
@@ -195,17 +196,17 @@ struct QueueRequests::Purge {
 };
 
 void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& hosted) {
-  const auto purge = std::make_shared<Purge>(Purge{peer, hosted.queue.id(), {}});
+  const auto purge = std::make_shared<Purge>(Purge{peer, hosted.messages.id(), {}});
   std::uint64_t purged = 0;
   hosted.each_lane([&](Lane& lane) {
     // Make messages in retry backoff ready, so that they are purged too.
     std::size_t all = std::numeric_limits<std::size_t>::max();
-    lane.queue.end_backoff(std::numeric_limits<std::int64_t>::max(), all);
-    Queue::ReadyRanges taken = lane.queue.take_all_ready();
-    lane.queue.stats().settled += taken.count;
+    lane.messages.end_backoff(std::numeric_limits<std::int64_t>::max(), all);
+    LaneMessages::ReadyRanges taken = lane.messages.take_all_ready();
+    lane.messages.stats().settled += taken.count;
     purged += taken.count;
-    purge->logged = purge->logged || (lane.queue.durable() && !taken.ranges.empty());
-    purge->lanes.push_back({lane.queue.id(), std::move(taken.ranges)});
+    purge->logged = purge->logged || (lane.messages.durable() && !taken.ranges.empty());
+    purge->lanes.push_back({lane.messages.id(), std::move(taken.ranges)});
   });
   shards_.of(hosted).settler.count_dropped(hosted, DiscardReason::kPurged, purged);
   purge->reply.set_request_id(request_id);
@@ -219,7 +220,7 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
     Lane* lane = queues_.find(part.id);
     for (; lane != nullptr && !part.leaving.empty(); --budget) {
       if (budget == 0) return false;
-      const MessageWindow& window = lane->queue.window();
+      const MessageWindow& window = lane->messages.window();
       if (tasks_.may_wait() && window.find_in_memory(part.awaited)) return false;
       NumberRange range = part.leaving.front();
       if (const auto run =
@@ -239,7 +240,7 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
   HostedQueue* hosted = queues_.find_queue(purge.queue);
   if (hosted != nullptr) describe(*hosted, *purge.reply.mutable_queue());
   if (hosted != nullptr && purge.logged) {
-    const bool sync = hosted->queue.durability() == QueueDurability::kSync;
+    const bool sync = hosted->messages.durability() == QueueDurability::kSync;
     shards_.of(*hosted).settler.reply_after_removals(
         DeferredQueueReply{purge.peer, std::move(purge.reply)}, sync);
   } else {
@@ -260,8 +261,8 @@ void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request,
   }
   answer.reply.set_purged(cancelled);
   describe(hosted, *answer.reply.mutable_queue());
-  if (hosted.queue.durable() && cancelled > 0) {
-    const bool sync = hosted.queue.durability() == QueueDurability::kSync;
+  if (hosted.messages.durable() && cancelled > 0) {
+    const bool sync = hosted.messages.durability() == QueueDurability::kSync;
     shard.settler.reply_after_removals(std::move(answer), sync);
   } else {
     output_.queue_reply(peer, std::move(answer.reply), {});
@@ -273,7 +274,7 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, HostedQueue&
   const std::string name = hosted.display_name();
   const std::uint64_t ready = hosted.ready();
   std::uint64_t dead = hosted.dead();
-  hosted.each_lane([&](const Lane& lane) { dead += lane.queue.dying(); });
+  hosted.each_lane([&](const Lane& lane) { dead += lane.messages.dying(); });
   const std::uint64_t delayed = hosted.delayed();
   if (conditions.if_unused() && hosted.consumer_count() > 0) {
     *reply.mutable_error() = status_error(
@@ -302,12 +303,12 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
   std::vector<const Lane*> lanes;
   hosted.each_lane([&](const Lane& lane) { lanes.push_back(&lane); });
   for (auto lane = lanes.rbegin(); lane != lanes.rend() && !list.more(); ++lane) {
-    const QueueId id = (*lane)->queue.id();
+    const QueueId id = (*lane)->messages.id();
     const std::uint64_t priority = priority_of_lane(id);
     if (priority < wanted.priority()) continue;
     const Sequence after{priority == wanted.priority() ? wanted.after() : 0};
     const std::size_t room = limit - static_cast<std::size_t>(list.segments_size());
-    auto found = disk_.segments(id, after, room + 1, (*lane)->queue.expiry().rule());
+    auto found = disk_.segments(id, after, room + 1, (*lane)->messages.expiry().rule());
     list.set_more(found.size() > room);
     if (list.more()) found.pop_back();
     for (const storage::StoredSegment& segment : found) {
@@ -317,7 +318,7 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
     }
   }
   for (const Lane* lane : lanes) {
-    const storage::QueueGc collecting = disk_.collecting(lane->queue.id());
+    const storage::QueueGc collecting = disk_.collecting(lane->messages.id());
     list.set_paused(list.paused() || collecting.paused);
     list.set_running(list.running() || collecting.running);
   }
@@ -328,11 +329,11 @@ Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId>
   if (hosted == nullptr) return disk_.collect(command, queue);
   Status result;
   hosted->each_lane([&](const Lane& lane) {
-    const Status status = disk_.collect(command, lane.queue.id());
+    const Status status = disk_.collect(command, lane.messages.id());
     if (!status) result = status;
   });
   if (hosted->delay_lane != nullptr && result) {
-    result = disk_.collect(command, hosted->delay_lane->queue.id());
+    result = disk_.collect(command, hosted->delay_lane->messages.id());
   }
   return result;
 }
@@ -441,8 +442,8 @@ QueueStatistics QueueRequests::statistics(const HostedQueue& hosted) const {
                       .discards = *hosted.discards};
   sum.head_age_ms = hosted.head_age_ms(disk_, shards_.of(hosted).serving_since_ms, clock_.wall_ms);
   const auto add_sizes = [&](const Lane& lane) {
-    const storage::StoredQueue stored = disk_.stored(lane.queue.id());
-    sum.body_bytes += stored.body_bytes + lane.queue.window().unstored_bytes();
+    const storage::StoredQueue stored = disk_.stored(lane.messages.id());
+    sum.body_bytes += stored.body_bytes + lane.messages.window().unstored_bytes();
     sum.disk_bytes += stored.disk_bytes;
   };
   hosted.each_lane(add_sizes);
@@ -451,11 +452,11 @@ QueueStatistics QueueRequests::statistics(const HostedQueue& hosted) const {
 }
 
 void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& description) const {
-  const Queue& queue = hosted.queue;
+  const LaneMessages& messages = hosted.messages;
   description.set_name(hosted.name);
-  description.set_id(queue.id().value);
-  description.set_shard(queue.shard().value);
-  description.set_durable(queue.durable());
+  description.set_id(messages.id().value);
+  description.set_shard(messages.shard().value);
+  description.set_durable(messages.durable());
   description.set_auto_delete(hosted.auto_delete);
   description.set_available(true);
   description.set_consumers(hosted.consumer_count());
@@ -474,8 +475,8 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
   description.set_head_age_ms(sum.head_age_ms);
   add_discards(sum.discards, description);
   hosted.traffic->describe(clock_.now, *description.mutable_traffic());
-  hosted.each_lane([&](const Lane& lane) { add_lane_counters(lane.queue, description); });
-  if (hosted.delay_lane != nullptr) add_lane_memory(hosted.delay_lane->queue, description);
+  hosted.each_lane([&](const Lane& lane) { add_lane_counters(lane.messages, description); });
+  if (hosted.delay_lane != nullptr) add_lane_memory(hosted.delay_lane->messages, description);
 }
 
 }  // namespace segue::node

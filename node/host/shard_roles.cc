@@ -33,7 +33,7 @@ bool handover_matches(const v1::ShardHandover& handover, const ShardStateMachine
   if (!follows_seal && !state.is_replicated()) return false;
   return std::all_of(handover.lanes().begin(), handover.lanes().end(), [&](const auto& saved) {
     const Lane* lane = state.find_lane(QueueId{saved.id()});
-    return lane == nullptr || lane->queue.can_resume(saved);
+    return lane == nullptr || lane->messages.can_resume(saved);
   });
 }
 
@@ -53,7 +53,7 @@ std::optional<ShardStatus> ShardRoles::status(ShardId id) const {
 std::uint64_t ShardRoles::unstored_bytes(ShardId id) const {
   std::uint64_t bytes = 0;
   for (const Lane* lane : parts_.shards.at(id).state.lanes())
-    bytes += lane->queue.window().unstored_bytes();
+    bytes += lane->messages.window().unstored_bytes();
   return bytes;
 }
 
@@ -159,7 +159,7 @@ void ShardRoles::reconcile(Shard& shard) {
   report_lost_messages(shard.state.id());
   std::vector<QueueId> orphans;
   for (const Lane* lane : shard.state.lanes()) {
-    if (!lane->defined) orphans.push_back(lane->queue.id());
+    if (!lane->defined) orphans.push_back(lane->messages.id());
   }
   for (const QueueId id : orphans) {
     parts_.context.log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
@@ -173,7 +173,7 @@ void ShardRoles::report_lost_messages(ShardId id) {
   for (const storage::MissingMessages::Loss& loss : state.take_missing().losses()) {
     const Lane* lane = state.find_lane(loss.queue);
     // Missing files are expected for transient and deleted queues.
-    if (lane == nullptr || !lane->defined || !lane->queue.durable()) continue;
+    if (lane == nullptr || !lane->defined || !lane->messages.durable()) continue;
     context.queues.activity().count_dropped(*lane, DiscardReason::kDamaged, loss.messages);
     context.log.error(
         "messages_lost",
@@ -235,8 +235,8 @@ v1::ShardHandover ShardRoles::stop_serving(Shard& shard) {
   handover.set_transient_id(shard.transient_id);
   std::vector<HostedQueue*> queues;
   for (const Lane* lane : shard.state.lanes()) {
-    parts_.delays.forget(lane->queue.id());
-    parts_.dead_letters.restart(lane->queue.id());
+    parts_.delays.forget(lane->messages.id());
+    parts_.dead_letters.restart(lane->messages.id());
     if (HostedQueue* hosted = lane->as_queue()) queues.push_back(hosted);
   }
   *handover.mutable_delivery() = parts_.traffic.stop(shard.state.id(), queues);

@@ -13,7 +13,7 @@
 
 namespace segue::node {
 
-/// Tracks which messages of a Queue may have been delivered before, and how often.
+/// Tracks which messages of a lane may have been delivered before, and how often.
 ///
 /// Single deliveries are not logged. The log holds a delivery mark instead: the highest sequence
 /// that may be delivered. After a restart, every message up to the mark is flagged as redelivered

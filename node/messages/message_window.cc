@@ -10,7 +10,7 @@ namespace segue::node {
 MessageWindow::Appended MessageWindow::append(Sequence first, const MessageBatchPtr& batch,
                                               std::span<const std::uint32_t> positions,
                                               std::int64_t arrived_ms) {
-  QueueMessages& messages = messages_.edit();
+  MessageBlocks& messages = messages_.edit();
   const auto count =
       positions.empty() ? batch->count() : static_cast<std::uint32_t>(positions.size());
   std::uint64_t bytes = 0;
@@ -159,7 +159,7 @@ bool MessageWindow::is_written(Sequence through) const {
 
 std::uint64_t MessageWindow::evict_after(Sequence cursor, std::uint64_t keep) {
   if (!has_memory() || loading_) return 0;
-  QueueMessages& messages = messages_.edit();
+  MessageBlocks& messages = messages_.edit();
   std::uint64_t freed = 0;
   if (has_gap() && written_through_ >= gap_end_) {
     freed += messages.evict({gap_end_.value, written_through_.value});

@@ -12,20 +12,20 @@
 #include "node/messages/arrival_times.h"
 #include "node/messages/expiry_state.h"
 #include "node/messages/lazy.h"
-#include "node/messages/queue_messages.h"
+#include "node/messages/message_blocks.h"
 #include "storage/api/message_store.h"
 
 namespace segue::node {
 
-/// Tracks where a Queue's unsettled messages are: in memory, on disk, or both. A long queue keeps
+/// Tracks where a lane's unsettled messages are: in memory, on disk, or both. A long queue keeps
 /// only its head and its newest messages in memory. The messages in between, the gap, are only on
 /// disk.
 ///
 ///     1 ........... cursor ............ gap_begin ~~~~~~~~~~~~ gap_end ......... end
 ///       delivered          read ahead             only on disk         in memory
 ///
-/// The cursor, kept by Queue, is the next sequence to deliver. A message is "stored" once its disk
-/// write is submitted, and "written" once that write completes.
+/// The cursor, kept by LaneMessages, is the next sequence to deliver. A message is "stored" once
+/// its disk write is submitted, and "written" once that write completes.
 ///
 /// Invariant: written_through <= stored_through < end. Reactor thread only.
 class MessageWindow {
@@ -34,8 +34,8 @@ class MessageWindow {
   Sequence end() const { return end_; }
   Sequence applied_through() const { return Sequence{end_.value - 1}; }
   /// Returns the messages that are in memory.
-  const QueueMessages& messages() const { return *messages_; }
-  QueueMessages& edit_messages() { return messages_.edit(); }
+  const MessageBlocks& messages() const { return *messages_; }
+  MessageBlocks& edit_messages() { return messages_.edit(); }
 
   struct Appended {
     std::uint64_t count = 0;
@@ -127,7 +127,7 @@ class MessageWindow {
   bool has_memory() const { return messages_.allocated(); }
 
  private:
-  Lazy<QueueMessages> messages_;
+  Lazy<MessageBlocks> messages_;
   Lazy<ArrivalTimes> arrivals_;
   Sequence end_{1};
   Sequence gap_begin_{0};

@@ -75,7 +75,7 @@ void Checkpointer::step() {
     auto& stores = current_->stores;
     while (!stores.empty()) {
       const Lane* lane = queues_.find_any(stores.back().first);
-      if (lane != nullptr && !lane->queue.window().is_written(stores.back().second)) break;
+      if (lane != nullptr && !lane->messages.window().is_written(stores.back().second)) break;
       stores.pop_back();
     }
     if (stores.empty()) {
@@ -99,11 +99,11 @@ void Checkpointer::begin(ShardStateMachine& shard) {
   auto& unstored = shard.unstored();
   for (std::size_t i = unstored.size(); i-- > 0;) {
     Lane& lane = unstored[i];
-    const Sequence through = lane.queue.window().applied_through();
-    if (!lane.logged() || lane.queue.window().is_written(through)) {
+    const Sequence through = lane.messages.window().applied_through();
+    if (!lane.logged() || lane.messages.window().is_written(through)) {
       unstored.remove(lane);
     } else {
-      current_->stores.emplace_back(lane.queue.id(), through);
+      current_->stores.emplace_back(lane.messages.id(), through);
       flusher_.request_flush(lane, through);
     }
   }

@@ -17,9 +17,9 @@ constexpr Duration kFlushRetryDelay = std::chrono::seconds(1);
 }  // namespace
 
 void QueueFlusher::request_flush(Lane& lane, Sequence through) {
-  const auto [at, added] = wanted_.emplace(lane.queue.id(), through);
+  const auto [at, added] = wanted_.emplace(lane.messages.id(), through);
   at->second = std::max(at->second, through);
-  if (added && !lane.queue.window().storing()) waiting_.push_back(lane.queue.id());
+  if (added && !lane.messages.window().storing()) waiting_.push_back(lane.messages.id());
 }
 
 void QueueFlusher::step() {
@@ -29,7 +29,7 @@ void QueueFlusher::step() {
     const QueueId id = waiting_.front();
     waiting_.pop_front();
     Lane* lane = queues_.find_any(id);
-    if (lane == nullptr || lane->queue.window().is_written(wanted_[id])) {
+    if (lane == nullptr || lane->messages.window().is_written(wanted_[id])) {
       wanted_.erase(id);
     } else {
       start(*lane);
@@ -38,11 +38,11 @@ void QueueFlusher::step() {
 }
 
 void QueueFlusher::start(Lane& lane) {
-  Queue& queue = lane.queue;
-  std::vector<MessageRun> runs = queue.window().begin_store(kStoreBytes, queue.expiry());
+  LaneMessages& messages = lane.messages;
+  std::vector<MessageRun> runs = messages.window().begin_store(kStoreBytes, messages.expiry());
   if (runs.empty()) {
     // All unwritten messages have been settled in the meantime.
-    wanted_.erase(queue.id());
+    wanted_.erase(messages.id());
     return;
   }
   std::uint64_t bytes = kStoreJobBytes + runs.capacity() * sizeof(MessageRun);
@@ -50,8 +50,8 @@ void QueueFlusher::start(Lane& lane) {
   bytes_in_flight_ += bytes;
   written_runs_ += runs.size();
   disk_.store(
-      queue.shard(), queue.id(), std::move(runs),
-      [this, id = queue.id(), bytes](const Status& status) { finished(id, bytes, status); });
+      messages.shard(), messages.id(), std::move(runs),
+      [this, id = messages.id(), bytes](const Status& status) { finished(id, bytes, status); });
 }
 
 void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& status) {
@@ -61,7 +61,7 @@ void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& statu
     wanted_.erase(id);
     return step();
   }
-  MessageWindow& window = lane->queue.window();
+  MessageWindow& window = lane->messages.window();
   window.finish_store(status.is_ok());
   // A follower delivers nothing, so it has no use for messages that are on disk.
   if (lane->hidden) window.evict_before(window.end());

@@ -26,37 +26,37 @@ std::uint64_t ReadAhead::window() const {
 }
 
 void ReadAhead::consider(Lane& lane) {
-  const auto failed = failed_.find(lane.queue.id());
+  const auto failed = failed_.find(lane.messages.id());
   if (failed != failed_.end() && failed->second.ticks > 0) return;
   const std::uint64_t wanted = window();
-  const auto plan = lane.queue.plan_load(wanted);
+  const auto plan = lane.messages.plan_load(wanted);
   if (!plan) return;
   if (loads_ >= kMaxLoads) {
-    waiting_.push_back(lane.queue.id());
+    waiting_.push_back(lane.messages.id());
     return;
   }
   const bool low_memory = memory_.above_block_mark();
   if (low_memory && !may_read_on_low_memory(lane)) {
-    deferred_.insert(lane.queue.id());
+    deferred_.insert(lane.messages.id());
     return;
   }
-  lane.queue.window().set_loading(true);
+  lane.messages.window().set_loading(true);
   ++loads_;
   queues_.note_memory(lane);
   const std::uint64_t bytes =
       low_memory ? kMinWindow : std::clamp(wanted / 2, kMinWindow, kMaxLoad);
-  damage_.load(lane.queue.id(), plan->from, plan->through, bytes,
-               [this, id = lane.queue.id(), plan = *plan](
+  damage_.load(lane.messages.id(), plan->from, plan->through, bytes,
+               [this, id = lane.messages.id(), plan = *plan](
                    const Result<storage::LoadedMessages>& result) { finished(id, plan, result); });
 }
 
 // Allows one read at a time while memory is low, to avoid a deadlock. If the disk is full too, only
 // consuming frees memory. Consumers cannot proceed until their next messages are read from disk.
 bool ReadAhead::may_read_on_low_memory(const Lane& lane) const {
-  return loads_ == 0 && lane.queue.plan_load(1).has_value();
+  return loads_ == 0 && lane.messages.plan_load(1).has_value();
 }
 
-void ReadAhead::finished(QueueId id, const Queue::LoadPlan& plan,
+void ReadAhead::finished(QueueId id, const LaneMessages::LoadPlan& plan,
                          const Result<storage::LoadedMessages>& result) {
   --loads_;
   for (const QueueId waiting : std::exchange(waiting_, {})) {
@@ -64,12 +64,12 @@ void ReadAhead::finished(QueueId id, const Queue::LoadPlan& plan,
   }
   Lane* lane = queues_.find(id);
   if (lane == nullptr) {
-    if (Lane* hidden = queues_.find_any(id)) hidden->queue.window().set_loading(false);
+    if (Lane* hidden = queues_.find_any(id)) hidden->messages.window().set_loading(false);
     failed_.erase(id);
     return;
   }
   if (!result) {
-    lane->queue.window().set_loading(false);
+    lane->messages.window().set_loading(false);
     log_.error("queue_read_failed",
                {{"queue", lane->display_name()}, {"from", plan.from}, {"reason", result.status()}});
     Failed& failed = failed_[id];
@@ -77,7 +77,7 @@ void ReadAhead::finished(QueueId id, const Queue::LoadPlan& plan,
     return;
   }
   failed_.erase(id);
-  const auto lost = lane->queue.finish_load(plan, memory_.tracked(*result));
+  const auto lost = lane->messages.finish_load(plan, memory_.tracked(*result));
   if (!lost.empty()) discard_unreadable(*lane, lost, result->not_quarantined);
   queues_.wake(*lane);
   if (lane->has_waiting_readers()) consider(*lane);
@@ -90,7 +90,7 @@ void ReadAhead::discard_unreadable(Lane& lane, const std::vector<NumberRange>& l
   const std::uint64_t messages = removed.count();
   for (const Sequence sequence : not_quarantined) removed.remove({sequence.value, sequence.value});
   log_.error("messages_lost", {{"queue", lane.queue_name()},
-                               {"queue_id", lane.queue.id()},
+                               {"queue_id", lane.messages.id()},
                                {"messages", messages},
                                {"from", lost.front().first},
                                {"through", lost.back().last},

@@ -40,7 +40,7 @@ class ReadAhead {
   bool may_read_on_low_memory(const Lane& lane) const;
   /// Starts at most one of the reads that were deferred for lack of memory. Queues take turns.
   void resume_one();
-  void finished(QueueId id, const Queue::LoadPlan& plan,
+  void finished(QueueId id, const LaneMessages::LoadPlan& plan,
                 const Result<storage::LoadedMessages>& result);
   /// Logs unreadable messages and removes them permanently, so they neither reappear after a
   /// restart nor pin a segment. Corrupt messages that could not be quarantined stay on disk.

@@ -29,7 +29,7 @@ bool Spiller::spill_replayed() {
     const std::uint64_t limit = memory_.limit();
     if (memory_.used() <= std::max(limit / 3, unspillable_ + limit / 16)) return false;
     for (Lane* lane : queues_.in_memory()) {
-      const MessageWindow& window = lane->queue.window();
+      const MessageWindow& window = lane->messages.window();
       if (window.has_unstored()) flusher_.request_flush(*lane, window.applied_through());
     }
   }
@@ -47,8 +47,8 @@ std::vector<Lane*> Spiller::largest() const {
   queues.reserve(list.size());
   for (std::size_t i = 0; i < list.size(); ++i) queues.push_back(&list[i]);
   const auto larger = [](const Lane* one, const Lane* other) {
-    return one->queue.window().messages().memory_bytes() >
-           other->queue.window().messages().memory_bytes();
+    return one->messages.window().messages().memory_bytes() >
+           other->messages.window().messages().memory_bytes();
   };
   const std::size_t wanted =
       std::min(std::max(kMinSpillCandidates, queues.size() / 8), queues.size());
@@ -67,19 +67,19 @@ void Spiller::spill() {
   const std::vector<Lane*> queues = largest();
   for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
-    freed += lane->queue.window().evict_after(lane->queue.cursor(), window);
-    if (lane->queue.window().has_unstored()) {
-      flushing += lane->queue.window().unstored_bytes();
-      flusher_.request_flush(*lane, lane->queue.window().applied_through());
+    freed += lane->messages.window().evict_after(lane->messages.cursor(), window);
+    if (lane->messages.window().has_unstored()) {
+      flushing += lane->messages.window().unstored_bytes();
+      flusher_.request_flush(*lane, lane->messages.window().applied_through());
     }
   }
   for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
-    freed += lane->queue.window().evict_before(lane->queue.cursor());
+    freed += lane->messages.window().evict_before(lane->messages.cursor());
   }
   for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
-    freed += lane->queue.window().evict_after(lane->queue.cursor(), 0);
+    freed += lane->messages.window().evict_after(lane->messages.cursor(), 0);
   }
 }
 
@@ -88,8 +88,8 @@ void Spiller::on_tick() {
   for (std::size_t i = 0; i < kIdleQueuesPerTick && !list.empty(); ++i) {
     if (swept_ >= list.size()) swept_ = 0;
     Lane& lane = list[swept_];
-    lane.queue.release_if_idle();
-    if (lane.queue.has_memory()) {
+    lane.messages.release_if_idle();
+    if (lane.messages.has_memory()) {
       ++swept_;
     } else {
       // remove() fills this slot with the list's last queue. Leave `swept_` as is to visit that

@@ -10,24 +10,24 @@ constexpr std::uint32_t kHighDeliveriesPerNormal = 2;
 
 /// Returns true if both priorities of a quorum queue have ready messages.
 bool priorities_compete(const HostedQueue& hosted) {
-  return hosted.settings.quorum_priorities && !hosted.lanes.empty() && hosted.queue.ready() > 0 &&
-         hosted.lanes.front()->queue.ready() > 0;
+  return hosted.settings.quorum_priorities && !hosted.lanes.empty() &&
+         hosted.messages.ready() > 0 && hosted.lanes.front()->messages.ready() > 0;
 }
 
 /// Returns true if `lane` has requeued messages that need not wait for their priority's turn.
 /// Without a delivery limit they must wait, or one message could block the other priority forever.
 bool skips_turns(const Lane& lane) {
-  return lane.queue.has_requeued() && !lane.queue_settings().requeues_at_back;
+  return lane.messages.has_requeued() && !lane.queue_settings().requeues_at_back;
 }
 
 /// Returns when the next undelivered message arrived, or 0 if that is unknown.
-std::int64_t next_arrival_ms(const Queue& queue) {
-  return queue.window().arrival_ms(queue.cursor()).value_or(0);
+std::int64_t next_arrival_ms(const LaneMessages& messages) {
+  return messages.window().arrival_ms(messages.cursor()).value_or(0);
 }
 
 }  // namespace
 
-Lane::Lane(QueueId id, ShardId shard, QueueTotals& totals) : queue(id, shard, totals) {
+Lane::Lane(QueueId id, ShardId shard, QueueTotals& totals) : messages(id, shard, totals) {
   if (is_delay_lane(id)) schedule = std::make_unique<DelaySchedule>();
 }
 
@@ -42,7 +42,8 @@ std::string Lane::queue_name() const {
 }
 
 std::string Lane::display_name() const {
-  return defined ? fmt::format("'{}'", queue_name()) : fmt::format("number {}", queue.id().value);
+  return defined ? fmt::format("'{}'", queue_name())
+                 : fmt::format("number {}", messages.id().value);
 }
 
 bool Lane::has_waiting_readers() const {
@@ -53,7 +54,7 @@ bool Lane::has_waiting_readers() const {
 HostedQueue::Turn HostedQueue::next_priority_turn() {
   if (!priorities_compete(*this)) {
     for (Lane* lane : lanes) {
-      if (lane->queue.ready() > 0) return {*lane};
+      if (lane->messages.ready() > 0) return {*lane};
     }
     return {*this};
   }
@@ -65,7 +66,7 @@ HostedQueue::Turn HostedQueue::next_priority_turn() {
     return {high, kHighDeliveriesPerNormal - round_position};
   }
   const bool older =
-      high.queue.undelivered() > 0 && next_arrival_ms(high.queue) < next_arrival_ms(queue);
+      high.messages.undelivered() > 0 && next_arrival_ms(high.messages) < next_arrival_ms(messages);
   return {older ? high : *this, 1};
 }
 
@@ -78,10 +79,10 @@ std::uint64_t HostedQueue::head_age_ms(const storage::MessageStore& disk,
                                        std::int64_t unknown_arrival_ms, std::int64_t now_ms) const {
   std::int64_t oldest_ms = now_ms;
   each_lane([&](const Lane& lane) {
-    const std::optional<Sequence> head = lane.queue.oldest_ready(disk);
+    const std::optional<Sequence> head = lane.messages.oldest_ready(disk);
     if (!head) return;
     oldest_ms =
-        std::min(oldest_ms, lane.queue.window().arrival_ms(*head).value_or(unknown_arrival_ms));
+        std::min(oldest_ms, lane.messages.window().arrival_ms(*head).value_or(unknown_arrival_ms));
   });
   return static_cast<std::uint64_t>(now_ms - oldest_ms);
 }

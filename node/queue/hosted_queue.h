@@ -11,7 +11,7 @@
 #include "node/dedupe/dedupe_window.h"
 #include "node/messages/delay_schedule.h"
 #include "node/queue/discard_counts.h"
-#include "node/queue/queue.h"
+#include "node/queue/lane_messages.h"
 #include "node/queue/queue_readers.h"
 #include "node/queue/queue_settings.h"
 #include "node/queue/traffic_meter.h"
@@ -29,7 +29,7 @@ inline constexpr std::uint32_t kNoSlot = std::numeric_limits<std::uint32_t>::max
 struct Lane {
   Lane(QueueId id, ShardId shard, QueueTotals& totals);
 
-  Queue queue;
+  LaneMessages messages;
   /// The client-visible queue that this sub-queue belongs to. After a restart, it is null for
   /// priority and delay sub-queues until the queue's definition is loaded from the catalog.
   HostedQueue* parent = nullptr;
@@ -49,10 +49,10 @@ struct Lane {
   bool handed_over = false;  // true if the messages come from a move instead of a restart
 
   /// Returns true if changes to the messages go through the shard's log and into checkpoints.
-  bool logged() const { return queue.durable() || exported; }
+  bool logged() const { return messages.durable() || exported; }
   /// Returns this lane as a HostedQueue, or null if it is not one. Only the lane for priority 0 is
   /// a HostedQueue.
-  HostedQueue* as_queue() const { return priority_of_lane(queue.id()) == 0 ? parent : nullptr; }
+  HostedQueue* as_queue() const { return priority_of_lane(messages.id()) == 0 ? parent : nullptr; }
   /// Returns the owning queue's settings, or the defaults while `parent` is null.
   const QueueSettings& queue_settings() const;
   /// Returns the queue's name, which is empty until it is loaded from the catalog.
@@ -119,29 +119,29 @@ struct HostedQueue : Lane {
   }
   std::uint64_t ready() const {
     std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.queue.ready(); });
+    each_lane([&](const Lane& lane) { sum += lane.messages.ready(); });
     return sum;
   }
   /// Returns the number of messages that are delayed or in retry backoff.
   std::uint64_t delayed() const {
-    std::uint64_t sum = delay_lane != nullptr ? delay_lane->queue.ready() : 0;
-    each_lane([&](const Lane& lane) { sum += lane.queue.in_backoff(); });
+    std::uint64_t sum = delay_lane != nullptr ? delay_lane->messages.ready() : 0;
+    each_lane([&](const Lane& lane) { sum += lane.messages.in_backoff(); });
     return sum;
   }
   std::uint64_t unacked() const {
     std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.queue.unacked(); });
+    each_lane([&](const Lane& lane) { sum += lane.messages.unacked(); });
     return sum;
   }
   /// Returns the number of dead letters waiting to be forwarded.
   std::uint64_t dead() const {
     std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.queue.dead().count(); });
+    each_lane([&](const Lane& lane) { sum += lane.messages.dead().count(); });
     return sum;
   }
   std::uint64_t ready_bytes() const {
     std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.queue.ready_bytes(); });
+    each_lane([&](const Lane& lane) { sum += lane.messages.ready_bytes(); });
     return sum;
   }
   /// Returns how long the oldest ready message of any priority has been in the queue, or 0 if none

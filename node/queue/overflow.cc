@@ -15,9 +15,9 @@ bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch, bool 
   std::uint64_t messages = 0;
   std::uint64_t bytes = 0;
   hosted.each_lane([&](const Lane& lane) {
-    const Queue& queue = lane.queue;
-    messages += queue.ready() + queue.proposed().pending_after(queue.window().applied_through());
-    bytes += queue.ready_bytes() + queue.proposed().bytes;
+    const LaneMessages& held = lane.messages;
+    messages += held.ready() + held.proposed().pending_after(held.window().applied_through());
+    bytes += held.ready_bytes() + held.proposed().bytes;
   });
   const std::uint64_t count = positions.empty() ? batch.count() : positions.size();
   std::vector<std::uint32_t> taken;
@@ -50,9 +50,9 @@ std::uint64_t body_bytes_at(const MessageBatch& batch,
 
 void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch) {
   if (target.first_dead_number > 0) {
-    lane.queue.proposed().release_dead(target.count(batch));
+    lane.messages.proposed().release_dead(target.count(batch));
   } else if (lane.queue_settings().limits.counts_bytes()) {
-    lane.queue.proposed().release_bytes(body_bytes_at(batch, target.positions));
+    lane.messages.proposed().release_bytes(body_bytes_at(batch, target.positions));
   }
 }
 

@@ -6,7 +6,7 @@
 
 namespace segue::node {
 
-/// Message counters of one Queue since the node started. They are only reported, never acted on.
+/// Message counters of one lane since the node started. They are only reported, never acted on.
 struct QueueStats {
   std::uint64_t enqueued = 0;  // includes messages recovered at startup
   std::uint64_t delivered = 0;

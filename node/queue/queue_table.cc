@@ -15,7 +15,7 @@ Lane& QueueTable::find_or_add(QueueId id, ShardId shard) {
 
 void QueueTable::hide(Lane& lane) {
   if (std::exchange(lane.hidden, true)) return;
-  lane.queue.attach_totals(hidden_, 0);
+  lane.messages.attach_totals(hidden_, 0);
   dead_.remove(lane);
   head_timers_.remove(lane);
   sweep_timers_.remove(lane);
@@ -31,7 +31,7 @@ void QueueTable::hide(Lane& lane) {
 void QueueTable::unhide(Lane& lane) {
   SEGUE_CHECK(lane.hidden);
   lane.hidden = false;
-  lane.queue.attach_totals(undefined_, 0);
+  lane.messages.attach_totals(undefined_, 0);
   if (lane.as_queue() != nullptr) --hidden_queues_;
 }
 
@@ -43,25 +43,25 @@ void QueueTable::erase(Lane& lane) {
     dedupes_.remove(*queue);
     for (Lane* child : queue->lanes) child->parent = nullptr;
     if (queue->delay_lane != nullptr) queue->delay_lane->parent = nullptr;
-    queues_.erase(lane.queue.id());
+    queues_.erase(lane.messages.id());
     return;
   }
   if (lane.parent != nullptr) {
     std::erase(lane.parent->lanes, &lane);
     if (lane.parent->delay_lane == &lane) lane.parent->delay_lane = nullptr;
   }
-  lanes_.erase(lane.queue.id());
+  lanes_.erase(lane.messages.id());
 }
 
 void QueueTable::attach(HostedQueue& queue, Lane& lane) {
   if (lane.parent == &queue) return;
-  SEGUE_CHECK(lane.parent == nullptr && queue_of_lane(lane.queue.id()) == queue.queue.id());
+  SEGUE_CHECK(lane.parent == nullptr && queue_of_lane(lane.messages.id()) == queue.messages.id());
   lane.parent = &queue;
   if (lane.schedule) {
     queue.delay_lane = &lane;
     return;
   }
-  const auto lower = [&](const Lane* other) { return other->queue.id() < lane.queue.id(); };
+  const auto lower = [&](const Lane* other) { return other->messages.id() < lane.messages.id(); };
   queue.lanes.insert(std::find_if(queue.lanes.begin(), queue.lanes.end(), lower), &lane);
 }
 
@@ -93,14 +93,14 @@ std::size_t QueueTable::measure_overhead(const storage::MessageStore& disk) {
   for (auto& [vhost, totals] : vhosts_) totals.overhead_bytes = 0;
   std::size_t visits = 0;
   for (const Lane* lane : all_lanes()) {
-    const MessageWindow& window = lane->queue.window();
+    const MessageWindow& window = lane->messages.window();
     ++visits;
     if (!lane->defined || window.applied_through() == Sequence{0}) continue;
     visits += window.messages().block_count() / kBlocksPerVisit;
-    std::uint64_t& bytes = lane->queue.totals().overhead_bytes;
+    std::uint64_t& bytes = lane->messages.totals().overhead_bytes;
     bytes += window.unstored_overhead();
     if (!window.has_ever_stored()) continue;
-    const storage::StoredQueue stored = disk.stored(lane->queue.id());
+    const storage::StoredQueue stored = disk.stored(lane->messages.id());
     bytes += stored.overhead_bytes;
     // A queue's own thresholds can turn garbage collection off, so its garbage counts too.
     if (stored.messages > 0 && !lane->queue_settings().gc.empty()) {
@@ -110,7 +110,7 @@ std::size_t QueueTable::measure_overhead(const storage::MessageStore& disk) {
   }
   for (const HostedQueue* queue : dedupes_) {
     if (!queue->defined) continue;
-    queue->queue.totals().overhead_bytes += queue->dedupe->entries() * DedupeWindow::kEntryBytes;
+    queue->messages.totals().overhead_bytes += queue->dedupe->entries() * DedupeWindow::kEntryBytes;
   }
   return visits;
 }
@@ -123,16 +123,17 @@ std::vector<Lane*> QueueTable::all_lanes() const {
 }
 
 void QueueTable::note_expiring(Lane& lane, std::int64_t due_ms) {
-  if (lane.hidden || !lane.queue.expiry().may_expire()) return;
+  if (lane.hidden || !lane.messages.expiry().may_expire()) return;
   head_timers_.fire_by(lane, due_ms);
   sweep_timers_.fire_by(lane, due_ms);
 }
 
 void QueueTable::note_new_head(Lane& lane) {
-  const Queue& queue = lane.queue;
-  if (!queue.expiry().has_message_ttl() || queue.ready() == 0) return;
-  const auto run = queue.window().messages().first_run(queue.cursor(), queue.window().end());
-  if (run) head_timers_.fire_by(lane, queue.expiry().due_ms(*run));
+  const LaneMessages& messages = lane.messages;
+  if (!messages.expiry().has_message_ttl() || messages.ready() == 0) return;
+  const auto run =
+      messages.window().messages().first_run(messages.cursor(), messages.window().end());
+  if (run) head_timers_.fire_by(lane, messages.expiry().due_ms(*run));
 }
 
 void QueueTable::note_length(Lane& lane) {

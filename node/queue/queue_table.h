@@ -127,7 +127,7 @@ class QueueTable {
   /// them expires before `due_ms`.
   void note_ready(Lane& lane, std::int64_t due_ms);
   /// Sets the timer for the lane's earliest retry backoff, if it has any.
-  void note_backoff(Lane& lane) { backoff_timers_.fire_by(lane, lane.queue.next_retry_ms()); }
+  void note_backoff(Lane& lane) { backoff_timers_.fire_by(lane, lane.messages.next_retry_ms()); }
   void note_memory(Lane& lane) { in_memory_.add(lane); }
   void note_dead(Lane& lane) {
     if (!lane.hidden) dead_.add(lane);

@@ -15,10 +15,10 @@ constexpr Duration kDeleteRetryDelay = std::chrono::seconds(1);
 
 void AutoDelete::consumer_gone(HostedQueue& hosted, bool interrupted) {
   if (interrupted) {
-    grace_[hosted.queue.id()] = absence_.now() + kGrace;
+    grace_[hosted.messages.id()] = absence_.now() + kGrace;
     return;
   }
-  const bool consumer_may_return = absence_.stopped() && grace_.contains(hosted.queue.id());
+  const bool consumer_may_return = absence_.stopped() && grace_.contains(hosted.messages.id());
   if (hosted.has_consumers() || consumer_may_return) return;
   request_deletion(hosted, "its last consumer left");
 }
@@ -26,13 +26,13 @@ void AutoDelete::consumer_gone(HostedQueue& hosted, bool interrupted) {
 void AutoDelete::request_deletion(HostedQueue& hosted, const char* reason) {
   log_.audit("queue_auto_deleted",
              {{"queue", hosted.name},
-              {"queue_id", hosted.queue.id()},
+              {"queue_id", hosted.messages.id()},
               {"messages", hosted.ready() + hosted.unacked() + hosted.delayed()},
               {"reason", reason}});
-  grace_.erase(hosted.queue.id());
+  grace_.erase(hosted.messages.id());
   hosted.deleting = true;
-  retry_at_[hosted.queue.id()] = clock_.now + kDeleteRetryDelay;
-  if (request_) request_(hosted.queue.id());
+  retry_at_[hosted.messages.id()] = clock_.now + kDeleteRetryDelay;
+  if (request_) request_(hosted.messages.id());
 }
 
 void AutoDelete::on_tick() {

@@ -37,7 +37,7 @@ void DelayScheduler::end_iteration() {
     if (wake_ms > clock_.wall_ms || lanes.size() == kDelayLanesPerIteration) break;
     lanes.push_back(id);
   }
-  for (Lane* lane : queues_.delays().take_all()) lanes.push_back(lane->queue.id());
+  for (Lane* lane : queues_.delays().take_all()) lanes.push_back(lane->messages.id());
   std::size_t steps = 0;
   for (const QueueId id : lanes) {
     Lane* const lane = queues_.find(id);
@@ -60,11 +60,11 @@ void DelayScheduler::forget(QueueId id) {
 }
 
 void DelayScheduler::step(Lane& lane, LaneState& state) {
-  const QueueId id = lane.queue.id();
+  const QueueId id = lane.messages.id();
   DelaySchedule& schedule = *lane.schedule;
   // These delayed messages were recovered, but their queue's definition has not been loaded yet.
   if (lane.parent == nullptr || !lane.defined) return set_timer(id, state, 0);
-  if (lane.queue.ready() == 0 && !schedule.scanning()) schedule.clear();
+  if (lane.messages.ready() == 0 && !schedule.scanning()) schedule.clear();
   if (schedule.wants_scan()) begin_scan(lane, state);
   read_ahead(lane, state);
   if (state.paused_ms <= clock_.wall_ms || state.paused_ms > clock_.wall_ms + kRetryMs) {
@@ -72,7 +72,7 @@ void DelayScheduler::step(Lane& lane, LaneState& state) {
     fire(lane, state);
   }
   const bool idle = schedule.first() == nullptr && !schedule.scanning() && state.loading.empty() &&
-                    lane.queue.ready() == 0;
+                    lane.messages.ready() == 0;
   if (idle) return forget(id);
   set_timer(id, state, next_step(lane, state));
 }
@@ -93,7 +93,7 @@ std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state)
   if (next <= clock_.wall_ms) {
     if (state.paused_ms > 0) return state.paused_ms;
     if (state.loading.contains(first->sequence)) return 0;
-    if (lane.queue.pending_removal_ranges() >= kMaxUncommittedDue) return 0;
+    if (lane.messages.pending_removal_ranges() >= kMaxUncommittedDue) return 0;
     return clock_.wall_ms;
   }
   const bool room = gate_.admits_transfers() &&
@@ -109,7 +109,7 @@ std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state)
 // ---- Enqueueing due messages
 
 void DelayScheduler::fire(Lane& lane, LaneState& state) {
-  if (lane.queue.pending_removal_ranges() >= kMaxUncommittedDue) return;
+  if (lane.messages.pending_removal_ranges() >= kMaxUncommittedDue) return;
   const Due* const first = lane.schedule->first();
   if (first == nullptr || first->due_ms > clock_.wall_ms) return;
   // Prefetched messages cannot be spilled, so they may be what keeps the gate closed.
@@ -149,7 +149,7 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(Lane& lane, LaneS
       // This message is due but was not prefetched, so load it now. This happens if it was
       // published or paged out to disk just before its due time.
       if (!state.loading.contains(message.sequence)) {
-        load(lane.queue.id(), state, {message.sequence});
+        load(lane.messages.id(), state, {message.sequence});
         state.prefetched_through = message;
         read_ahead(lane, state);
       }
@@ -170,15 +170,15 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(Lane& lane, LaneS
 }
 
 bool DelayScheduler::is_still_delayed(const Lane& lane, Sequence sequence) const {
-  if (lane.queue.is_unavailable(sequence)) return false;
+  if (lane.messages.is_unavailable(sequence)) return false;
   const NumberRange one{sequence.value, sequence.value};
-  return lane.queue.window().find_in_memory(one) ||
-         disk_.valid_run(lane.queue.id(), sequence, sequence).has_value();
+  return lane.messages.window().find_in_memory(one) ||
+         disk_.valid_run(lane.messages.id(), sequence, sequence).has_value();
 }
 
 std::optional<MessageRun> DelayScheduler::find(const Lane& lane, const LaneState& state,
                                                Sequence sequence) const {
-  if (auto run = lane.queue.window().find_in_memory({sequence.value, sequence.value})) {
+  if (auto run = lane.messages.window().find_in_memory({sequence.value, sequence.value})) {
     return run->part(0, 1);
   }
   const auto loaded = state.loaded.find(sequence);
@@ -204,7 +204,7 @@ void DelayScheduler::read_ahead(Lane& lane, LaneState& state) {
     state.prefetched_through = *next;
     next = lane.schedule->after(state.prefetched_through);
   }
-  if (!wanted.empty()) load(lane.queue.id(), state, wanted);
+  if (!wanted.empty()) load(lane.messages.id(), state, wanted);
 }
 
 void DelayScheduler::load(QueueId id, LaneState& state, const std::vector<Sequence>& sequences) {
@@ -249,7 +249,7 @@ void DelayScheduler::discard_corrupt(Lane& lane, const storage::LoadedMessages& 
   std::uint64_t removed = 0;
   std::vector<NumberRange> lost;
   for (const Sequence sequence : loaded.corrupt) {
-    if (lane.queue.is_unavailable(sequence)) continue;
+    if (lane.messages.is_unavailable(sequence)) continue;
     lost.push_back({sequence.value, sequence.value});
     const auto& kept = loaded.not_quarantined;
     if (std::find(kept.begin(), kept.end(), sequence) != kept.end()) continue;
@@ -257,9 +257,9 @@ void DelayScheduler::discard_corrupt(Lane& lane, const storage::LoadedMessages& 
     shards_.of(lane).settler.remove(lane, lost.back(), RemovalReason::kDamaged);
   }
   if (lost.empty()) return;
-  lane.queue.take_delayed(lost);
+  lane.messages.take_delayed(lost);
   log_.error("messages_lost", {{"queue", lane.queue_name()},
-                               {"queue_id", queue_of_lane(lane.queue.id())},
+                               {"queue_id", queue_of_lane(lane.messages.id())},
                                {"messages", lost.size()},
                                {"from", lost.front().first},
                                {"through", lost.back().last},
@@ -272,16 +272,16 @@ void DelayScheduler::begin_scan(Lane& lane, LaneState& state) {
   lane.schedule->begin_scan();
   state.scan = ++scans_;
   // Schedule the messages that are not yet written to segment files. scan_disk() handles the rest.
-  state.scan_end = lane.queue.window().written_through();
+  state.scan_end = lane.messages.window().written_through();
   state.scanned_through = Sequence{0};
   std::vector<MessageRun> runs;
-  lane.queue.window().collect(state.scan_end, std::numeric_limits<std::uint64_t>::max(), runs);
+  lane.messages.window().collect(state.scan_end, std::numeric_limits<std::uint64_t>::max(), runs);
   for (const MessageRun& run : runs) {
     for (std::uint32_t i = 0; i < run.count; ++i) {
       lane.schedule->offer({run.batch->due(run.begin + i, run.arrived_ms), run.first.next(i)});
     }
   }
-  scan_disk(lane.queue.id(), state);
+  scan_disk(lane.messages.id(), state);
 }
 
 void DelayScheduler::scan_disk(QueueId id, LaneState& state) {

@@ -36,10 +36,10 @@ void ExpirySweep::on_tick() {
 void ExpirySweep::begin_lane(Lane& lane) {
   cost_ns_ += kQueueNs;
   // A lane gets a new timer when its TTL is loaded from the catalog, and when it gains messages.
-  if (!lane.defined || lane.queue.ready() == 0) return;
+  if (!lane.defined || lane.messages.ready() == 0) return;
   // Overtaking HeadExpiry would reorder the dead letters.
   if (heads_.is_behind(lane)) return visit_again(lane);
-  cursors_.push_back({lane.queue.id()});
+  cursors_.push_back({lane.messages.id()});
 }
 
 void ExpirySweep::visit_again(Lane& lane, std::int64_t due_ms) {
@@ -78,15 +78,15 @@ void ExpirySweep::end_iteration() {
 }
 
 void ExpirySweep::scan_memory(Cursor cursor, Lane& lane) {
-  const auto found = lane.queue.window().messages().find_expired(cursor.from, lane.queue.expiry(),
-                                                                 clock_.wall_ms, kMaxExpiredRanges);
+  const auto found = lane.messages.window().messages().find_expired(
+      cursor.from, lane.messages.expiry(), clock_.wall_ms, kMaxExpiredRanges);
   cost_ns_ += kQueueNs + found.examined * kMemoryScanNs;
   expire(lane, found.ranges);
   cursor.next_ms = std::min(cursor.next_ms, found.next_ms);
   if (found.more) {
     cursor.from = found.scanned_through.next();
   } else {
-    cursor = {cursor.queue, Sequence{1}, true, lane.queue.expiry().take_rescan_range(),
+    cursor = {cursor.queue, Sequence{1}, true, lane.messages.expiry().take_rescan_range(),
               cursor.next_ms};
   }
   cursors_.push_front(cursor);
@@ -94,7 +94,7 @@ void ExpirySweep::scan_memory(Cursor cursor, Lane& lane) {
 
 storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const Lane& lane) const {
   storage::ExpiryScan scan;
-  scan.rule = lane.queue.expiry().rule();
+  scan.rule = lane.messages.expiry().rule();
   scan.now_ms = clock_.wall_ms;
   scan.from = cursor.from;
   scan.rescan_first = Sequence{std::max<std::uint64_t>(cursor.rescan.first, 1)};
@@ -105,8 +105,8 @@ storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const Lane& lane)
 
 void ExpirySweep::scan_disk(Cursor cursor, Lane& lane) {
   const storage::ExpiryScan scan = scan_of(cursor, lane);
-  if (lane.queue.pending_removal_ranges() >= kMaxUncommittedExpired) {
-    lane.queue.expiry().schedule_rescan(cursor.rescan);
+  if (lane.messages.pending_removal_ranges() >= kMaxUncommittedExpired) {
+    lane.messages.expiry().schedule_rescan(cursor.rescan);
     return visit_again(lane);
   }
   if (disk_.next_expiry_ms(cursor.queue, scan) > scan.now_ms) return end_lane(cursor, lane);
@@ -121,7 +121,7 @@ void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMe
   --scans_;
   Lane* lane = queues_.find(cursor.queue);
   if (lane != nullptr && !result.is_ok()) {
-    lane->queue.expiry().schedule_rescan(cursor.rescan);
+    lane->messages.expiry().schedule_rescan(cursor.rescan);
     visit_again(*lane);
   }
   if (lane != nullptr && result.is_ok()) {
@@ -138,14 +138,15 @@ void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMe
 }
 
 void ExpirySweep::end_lane(const Cursor& cursor, Lane& lane) {
-  Queue& queue = lane.queue;
+  LaneMessages& messages = lane.messages;
   const std::int64_t next_ms =
       std::min(cursor.next_ms, disk_.next_expiry_ms(cursor.queue, scan_of({cursor.queue}, lane)));
   visit_again(lane, next_ms);
   queues_.head_timers().fire_by(lane, next_ms);
   // Messages that are unacknowledged or in retry backoff may expire when they return.
-  if (queues_.sweep_timers().due_ms(lane) == kNever && queue.unacked() + queue.in_backoff() == 0) {
-    queue.expiry().set_has_message_ttl(false);
+  if (queues_.sweep_timers().due_ms(lane) == kNever &&
+      messages.unacked() + messages.in_backoff() == 0) {
+    messages.expiry().set_has_message_ttl(false);
   }
 }
 

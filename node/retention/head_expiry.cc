@@ -28,36 +28,37 @@ void HeadExpiry::end_iteration() {
 }
 
 std::size_t HeadExpiry::expire(Lane& lane) {
-  Queue& queue = lane.queue;
-  queue.expiry().end_zero_ttl_grace(queue.window().end());
+  LaneMessages& messages = lane.messages;
+  messages.expiry().end_zero_ttl_grace(messages.window().end());
   std::size_t work = 0;
-  while (const auto head = queue.seek_head(disk_)) {
-    auto run = queue.window().find_in_memory(*head);
+  while (const auto head = messages.seek_head(disk_)) {
+    auto run = messages.window().find_in_memory(*head);
     if (!run) {
       // The segments' earliest expiry time often saves the read, as after a restart.
-      const std::int64_t stored_ms = disk_.next_expiry_ms(queue.id(), scan_from(queue, *head));
+      const std::int64_t stored_ms =
+          disk_.next_expiry_ms(messages.id(), scan_from(messages, *head));
       if (stored_ms > clock_.wall_ms) {
         queues_.head_timers().fire_by(lane, stored_ms);
-      } else if (on_disk_.insert(queue.id()).second) {
-        waiting_.push_back(queue.id());
+      } else if (on_disk_.insert(messages.id()).second) {
+        waiting_.push_back(messages.id());
       }
       break;
     }
-    const std::int64_t due_ms = std::max(queue.expiry().due_ms(*run), clock_.wall_ms);
+    const std::int64_t due_ms = std::max(messages.expiry().due_ms(*run), clock_.wall_ms);
     if (due_ms > clock_.wall_ms || work >= kHeadRangesPerTurn) {
       queues_.head_timers().fire_by(lane, due_ms);
       break;
     }
-    if (!queue.expiry().trim_at_boundary(*run, clock_.wall_ms)) break;
+    if (!messages.expiry().trim_at_boundary(*run, clock_.wall_ms)) break;
     shards_.of(lane).settler.expire(lane, {{run->first.value, run->last().value}});
     work += 1 + run->count / kMessagesPerRange;
   }
   return work;
 }
 
-storage::ExpiryScan HeadExpiry::scan_from(const Queue& queue, NumberRange head) const {
+storage::ExpiryScan HeadExpiry::scan_from(const LaneMessages& messages, NumberRange head) const {
   storage::ExpiryScan scan;
-  scan.rule = queue.expiry().rule();
+  scan.rule = messages.expiry().rule();
   scan.now_ms = clock_.wall_ms;
   scan.from = Sequence{head.first};
   scan.max_ranges = kHeadRangesPerTurn;
@@ -69,12 +70,12 @@ void HeadExpiry::start_reads() {
     const QueueId id = waiting_.front();
     waiting_.pop_front();
     Lane* const lane = queues_.find(id);
-    const auto head = lane != nullptr ? lane->queue.seek_head(disk_) : std::nullopt;
+    const auto head = lane != nullptr ? lane->messages.seek_head(disk_) : std::nullopt;
     if (!head) {
       on_disk_.erase(id);
       continue;
     }
-    storage::ExpiryScan scan = scan_from(lane->queue, *head);
+    storage::ExpiryScan scan = scan_from(lane->messages, *head);
     scan.head_only = true;
     ++reads_;
     disk_.find_expired(id, scan, std::bind_front(&HeadExpiry::on_read, this, id, scan.now_ms));
@@ -88,9 +89,9 @@ void HeadExpiry::on_read(QueueId id, std::int64_t began_ms,
   Lane* const lane = queues_.find(id);
   // ExpirySweep takes over if the read failed, or if repeating it at once would make no progress.
   if (lane == nullptr || !result.is_ok()) return;
-  const std::uint64_t before = lane->queue.ready();
+  const std::uint64_t before = lane->messages.ready();
   shards_.of(*lane).settler.expire(*lane, result->ranges);
-  if (lane->queue.ready() == before && result->next_ms <= began_ms) return;
+  if (lane->messages.ready() == before && result->next_ms <= began_ms) return;
   queues_.head_timers().fire_by(*lane, result->next_ms);
 }
 

@@ -27,14 +27,14 @@ class HeadExpiry {
   /// Returns true if the lane may start with expired messages that have not been removed yet.
   bool is_behind(const Lane& lane) const {
     return queues_.head_timers().due_ms(lane) <= clock_.wall_ms ||
-           on_disk_.contains(lane.queue.id());
+           on_disk_.contains(lane.messages.id());
   }
 
  private:
   /// Removes some expired messages, and sets the lane's next timer. Returns the work done, in
   /// ranges of messages.
   std::size_t expire(Lane& lane);
-  storage::ExpiryScan scan_from(const Queue& queue, NumberRange head) const;
+  storage::ExpiryScan scan_from(const LaneMessages& messages, NumberRange head) const;
   void start_reads();
   void on_read(QueueId id, std::int64_t began_ms, const Result<storage::ExpiredMessages>& result);
 

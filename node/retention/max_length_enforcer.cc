@@ -37,9 +37,9 @@ void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& budget) {
     const std::uint64_t ready = hosted.ready();
     const bool over_count = ready > limits.messages;
     const std::uint64_t excess = over_count ? ready - limits.messages : kAny;
-    const auto dropped =
-        lane.queue.take_head(turn == UINT32_MAX ? excess : 1,
-                             over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
+    const auto dropped = lane.messages.take_head(
+        turn == UINT32_MAX ? excess : 1,
+        over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
     if (!dropped) return;
     shards_.of(lane).settler.remove(lane, *dropped, RemovalReason::kMaxlen);
   }

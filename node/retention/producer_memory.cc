@@ -33,7 +33,7 @@ void ProducerMemory::on_tick(std::int64_t wall_ms) {
 bool ProducerMemory::admit_dead_letters(const std::string& producer, const Lane& target) {
   ShardStateMachine& shard = shards_.of(target).state;
   if (dead_letters_fit_ || shard.producers().contains(producer)) return true;
-  auto& admitted = excess_[&target.queue.totals()];
+  auto& admitted = excess_[&target.messages.totals()];
   if (admitted.size() == kExcessProducersPerVhost) {
     // Each attempt checks one entry, and takes its place if that producer has been forgotten.
     auto oldest = std::move(admitted.front());

@@ -6,9 +6,9 @@ namespace segue::node {
 
 void UnusedQueues::touch(const HostedQueue& hosted) {
   if (hosted.settings.expires > Duration::zero()) {
-    set(hosted.queue.id(), clock_.now() + hosted.settings.expires);
+    set(hosted.messages.id(), clock_.now() + hosted.settings.expires);
   } else if (!until_.empty()) {
-    forget(hosted.queue.id());
+    forget(hosted.messages.id());
   }
 }
 

@@ -24,7 +24,8 @@ void DamageDetector::load(QueueId queue, Sequence from, Sequence through, std::s
   auto check = [this, queue, from, report = std::move(done)](Result<storage::LoadedMessages> read) {
     const Lane* lane = read && read->corrupt.empty() ? nullptr : queues_.find_any(queue);
     if (lane == nullptr) return report(std::move(read));
-    storage::SegmentDamage damage{lane->queue.shard(), queue, from, from, read.status().message()};
+    storage::SegmentDamage damage{lane->messages.shard(), queue, from, from,
+                                  read.status().message()};
     if (read) {
       damage.first = read->corrupt.front();
       damage.last = read->corrupt.back();
@@ -62,7 +63,7 @@ std::shared_ptr<const bool> DamageDetector::verify(ShardId shard) {
   const auto verification = std::make_shared<Verification>();
   verification->shard = shard;
   for (const Lane* lane : shards_.at(shard).state.lanes()) {
-    verification->queues.push_back(lane->queue.id());
+    verification->queues.push_back(lane->messages.id());
   }
   verify_from(verification, Sequence{1});
   return {verification, &verification->finished};

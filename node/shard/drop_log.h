@@ -21,7 +21,7 @@ class DropLog {
 
   /// Logs a warning if the drop is `unexpected`, which means that no setting asked for it.
   void add(const Lane& lane, DiscardReason reason, std::uint64_t messages, bool unexpected) {
-    Total& total = totals_[{queue_of_lane(lane.queue.id()), reason}];
+    Total& total = totals_[{queue_of_lane(lane.messages.id()), reason}];
     if (total.messages == 0) total.queue = lane.queue_name();
     total.messages += messages;
     total.unexpected = total.unexpected || unexpected;

@@ -23,7 +23,7 @@ void EnqueuePlan::offer(HostedQueue& hosted, Positions positions) {
     filter.add_duplicates(duplicates_);
     if (hosted.logged()) {
       logged_duplicates_ = true;
-      sync_ = sync_ || hosted.queue.durability() == QueueDurability::kSync;
+      sync_ = sync_ || hosted.messages.durability() == QueueDurability::kSync;
     }
     context_.queues.activity().count_dropped(hosted, DiscardReason::kDuplicate,
                                              filter.duplicates());
@@ -49,7 +49,7 @@ bool EnqueuePlan::enforce_limits(HostedQueue& hosted, Positions& positions, Dedu
 
 void EnqueuePlan::refuse(const HostedQueue& hosted, const Positions& positions) {
   v1::QueueRefusal& refusal = refusals_.emplace_back();
-  refusal.set_queue_id(hosted.queue.id().value);
+  refusal.set_queue_id(hosted.messages.id().value);
   *refusal.mutable_error() = overflow_error(hosted);
   refusal.mutable_messages()->Add(positions.begin(), positions.end());
 }
@@ -66,7 +66,8 @@ bool EnqueuePlan::divert_delayed(HostedQueue& hosted, Positions& positions) {
     (batch.due(position, now) > now ? delayed : others).push_back(position);
   }
   if (delayed.empty()) return true;
-  add_to_lane(state_.lane_of(hosted, delay_lane_id(hosted.queue.id())), std::move(delayed), false);
+  add_to_lane(state_.lane_of(hosted, delay_lane_id(hosted.messages.id())), std::move(delayed),
+              false);
   positions = std::move(others);
   return !positions.empty();
 }
@@ -78,7 +79,7 @@ void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
     return add_to_lane(hosted, std::move(positions), dead);
   }
   for (PriorityPositions& part : by_priority(*batch_, std::move(positions), max_priority, step)) {
-    Lane& lane = state_.lane_of(hosted, lane_id(hosted.queue.id(), part.priority));
+    Lane& lane = state_.lane_of(hosted, lane_id(hosted.messages.id(), part.priority));
     add_to_lane(lane, std::move(part.positions), dead);
   }
 }
@@ -88,18 +89,18 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   // mark to set the redelivered flag. With a backlog below this limit, delivery is likely to be
   // soon. The mark is then written together with the message, which saves a second commit.
   constexpr std::uint64_t kMarkedBacklog = 10'000;
-  Queue& queue = lane.queue;
+  LaneMessages& messages = lane.messages;
   if (!lane.logged()) return transient_.push_back({&lane, std::move(positions), dead});
-  ProposalState& proposed = queue.proposed();
-  SEGUE_CHECK(proposed.next_sequence >= queue.window().end());
-  logged_.push_back({queue.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
+  ProposalState& proposed = messages.proposed();
+  SEGUE_CHECK(proposed.next_sequence >= messages.window().end());
+  logged_.push_back({messages.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
   EnqueueTarget& target = logged_.back();
   target.ttl_ms = lane.queue_settings().ttl_ms;
   const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
   // Always fsync dead letters. Each one gets a number, which the target queue uses to detect
   // duplicates. If a crash caused a number to be reused, the target would drop a new message.
-  sync_ = sync_ || dead || queue.durability() == QueueDurability::kSync;
+  sync_ = sync_ || dead || messages.durability() == QueueDurability::kSync;
   if (dead) {
     target.first_dead_number = proposed.next_dead_number;
     proposed.next_dead_number += count;
@@ -110,7 +111,8 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   if (hosted.settings.limits.counts_bytes()) {
     proposed.bytes += body_bytes_at(*batch_, target.positions);
   }
-  const std::uint64_t backlog = queue.ready() + target.first.value - queue.window().end().value;
+  const std::uint64_t backlog =
+      messages.ready() + target.first.value - messages.window().end().value;
   if (!lane.schedule && hosted.has_consumers() && backlog < kMarkedBacklog) {
     target.mark = Sequence{proposed.next_sequence.value - 1};
   }
@@ -154,7 +156,7 @@ void EnqueuePlan::abandon() {
   for (; !logged_.empty(); logged_.pop_back()) {
     const EnqueueTarget& target = logged_.back();
     Lane& lane = *context_.queues.find(target.queue);
-    ProposalState& proposed = lane.queue.proposed();
+    ProposalState& proposed = lane.messages.proposed();
     SEGUE_CHECK(proposed.next_sequence == target.first.next(target.count(*batch_)));
     proposed.next_sequence = target.first;
     if (target.first_dead_number > 0) proposed.next_dead_number = target.first_dead_number;
@@ -168,8 +170,8 @@ void EnqueuePlan::abandon() {
 void EnqueuePlan::apply_transient(bool was_delayed) {
   const std::int64_t now_ms = context_.clock.wall_ms;
   for (auto& [lane, positions, dead] : transient_) {
-    const ProposalState& proposed = lane->queue.proposed();
-    EnqueueTarget target{lane->queue.id(), proposed.next_sequence, std::move(positions),
+    const ProposalState& proposed = lane->messages.proposed();
+    EnqueueTarget target{lane->messages.id(), proposed.next_sequence, std::move(positions),
                          Sequence{0}};
     target.ttl_ms = lane->queue_settings().ttl_ms;
     if (dead) target.first_dead_number = proposed.next_dead_number;

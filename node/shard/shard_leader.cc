@@ -45,7 +45,7 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
   if (enqueue != nullptr) {
     for (const EnqueueTarget& target : enqueue->targets) {
       if (target.mark == Sequence{0}) continue;
-      context_.queues.find(target.queue)->queue.proposed().mark = target.mark;
+      context_.queues.find(target.queue)->messages.proposed().mark = target.mark;
     }
   }
   pending_.push_back({*index, std::move(command), {}});
@@ -101,7 +101,8 @@ std::vector<DeferredReply> ShardLeader::abandon() {
 
 void ShardLeader::note_consumer(HostedQueue& hosted) {
   if (hosted.had_consumer || hosted.had_consumer_proposed) return;
-  ShardCommand command(DeliveryMarkCommand{hosted.queue.id(), hosted.queue.history().mark(), true});
+  ShardCommand command(
+      DeliveryMarkCommand{hosted.messages.id(), hosted.messages.history().mark(), true});
   // Proposing fails if the log is full. The queue's next subscription then tries again.
   hosted.had_consumer_proposed = propose(command, true).is_ok();
 }
@@ -111,18 +112,19 @@ void ShardLeader::propose_mark(Lane& lane) {
   // rare, set it up to kMarkStep messages ahead of the delivery position. Raise it again once half
   // of those messages have been delivered.
   constexpr std::uint64_t kMarkStep = 10'000;
-  Queue& queue = lane.queue;
-  ProposalState& proposed = queue.proposed();
+  LaneMessages& messages = lane.messages;
+  ProposalState& proposed = messages.proposed();
   const Sequence last{proposed.next_sequence.value - 1};
-  if (!queue.durable() || proposed.mark >= std::min(last, queue.cursor().next(kMarkStep / 2))) {
+  if (!messages.durable() ||
+      proposed.mark >= std::min(last, messages.cursor().next(kMarkStep / 2))) {
     return;
   }
-  const Sequence mark = std::min(last, queue.cursor().next(kMarkStep));
-  ShardCommand command(DeliveryMarkCommand{queue.id(), mark});
+  const Sequence mark = std::min(last, messages.cursor().next(kMarkStep));
+  ShardCommand command(DeliveryMarkCommand{messages.id(), mark});
   if (propose(command, true)) {
     proposed.mark = mark;
   } else {
-    mark_retries_.push_back(queue.id());
+    mark_retries_.push_back(messages.id());
   }
 }
 
@@ -133,7 +135,7 @@ void ShardLeader::delete_lane(Lane& lane) {
     if (hosted->delay_lane != nullptr) delete_lane(*hosted->delay_lane);
     logged = logged || hosted->had_consumer || hosted->had_consumer_proposed;
   }
-  const QueueId id = lane.queue.id();
+  const QueueId id = lane.messages.id();
   state_.drop_lane(lane);
   if (!logged) return;
   // Failing to log the deletion is harmless: a restart drops every queue that is not in the

@@ -118,13 +118,13 @@ Status ShardPublisher::plan_targets(const v1::ShardPublish& publish, Work& work)
 Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
   HostedQueue* hosted = context_.queues.find_queue(QueueId{target.queue_id()});
   if (hosted == nullptr || !hosted->defined) return {};  // the queue has been deleted
-  Queue& queue = hosted->queue;
-  if (queue.shard() != state_.id()) {
+  LaneMessages& messages = hosted->messages;
+  if (messages.shard() != state_.id()) {
     return Status(Code::kFrameError,
                   fmt::format("publish: queue {} is on shard {}, not on shard {}",
-                              target.queue_id(), queue.shard().value, state_.id().value));
+                              target.queue_id(), messages.shard().value, state_.id().value));
   }
-  work.durability = weaker(work.durability, queue.durability());
+  work.durability = weaker(work.durability, messages.durability());
   if (!work.any_fresh) return {};
   std::vector<std::uint32_t> positions;
   if (work.any_known) {
@@ -142,11 +142,11 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
 }
 
 bool ShardPublisher::admit_copies(const HostedQueue& hosted, const MessageBatch& batch) const {
-  QueueTotals& totals = hosted.queue.totals();
+  QueueTotals& totals = hosted.messages.totals();
   // An empty queue always accepts them. Otherwise its consumers could not free any space.
   bool is_empty = hosted.ready() + hosted.unacked() + hosted.dead() + hosted.delayed() == 0;
   hosted.each_lane([&](const Lane& lane) {
-    is_empty = is_empty && lane.queue.proposed().next_sequence <= lane.queue.window().end();
+    is_empty = is_empty && lane.messages.proposed().next_sequence <= lane.messages.window().end();
   });
   if (!is_empty && totals.is_full(context_.clock.now)) return false;
   // Count the copies in full until the next measurement, since many can arrive before a commit.
@@ -247,13 +247,13 @@ std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
   const std::vector<NumberRange> taken = ranges_of({sequences.begin(), last});
   if (plan.has_logged()) {
     EnqueueCommand command;
-    command.taken = {lane.queue.id(), taken};
+    command.taken = {lane.messages.id(), taken};
     if (!plan.propose(leader_, std::move(command))) return 0;
   }
-  lane.queue.take_delayed(taken);
+  lane.messages.take_delayed(taken);
   if (!plan.has_transient()) return count;
   plan.apply_transient(/*was_delayed=*/true);
-  for (const NumberRange& range : taken) lane.queue.apply_settle(range, context_.disk);
+  for (const NumberRange& range : taken) lane.messages.apply_settle(range, context_.disk);
   return count;
 }
 

@@ -65,10 +65,10 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
     count_dropped(lane, cause->counted, sequences.count());
   }
   if (lane.logged()) {
-    removals_.add(lane.queue.id(), sequences);
+    removals_.add(lane.messages.id(), sequences);
     schedule_flush();
   } else {
-    lane.queue.apply_settle(sequences, context_.disk);
+    lane.messages.apply_settle(sequences, context_.disk);
   }
 }
 
@@ -93,45 +93,45 @@ void ShardSettler::count_dropped(const Lane& lane, DiscardReason reason, std::ui
 
 void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason) {
   if (!lane.logged()) {
-    lane.queue.apply_dead(
-        {sequences, lane.queue.proposed().next_dead_number, reason, context_.clock.wall_ms});
+    lane.messages.apply_dead(
+        {sequences, lane.messages.proposed().next_dead_number, reason, context_.clock.wall_ms});
     context_.queues.note_dead(lane);
     return;
   }
-  lane.queue.add_dying(sequences);
+  lane.messages.add_dying(sequences);
   auto dead = std::find_if(dead_.begin(), dead_.end(),
                            [&](const DeadBatch& batch) { return batch.reason == reason; });
   if (dead == dead_.end()) dead = dead_.insert(dead_.end(), {reason, {}});
-  dead->messages.add(lane.queue.id(), sequences);
+  dead->messages.add(lane.messages.id(), sequences);
   schedule_flush();
 }
 
-Queue::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
+LaneMessages::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
   const std::int64_t now_ms = context_.clock.wall_ms;
-  Queue::Next next = lane.queue.next(max_count, now_ms);
-  for (int removed = 0; next.wait == Queue::Wait::kExpired; ++removed) {
+  LaneMessages::Next next = lane.messages.next(max_count, now_ms);
+  for (int removed = 0; next.wait == LaneMessages::Wait::kExpired; ++removed) {
     if (removed == kMaxExpiredPerDelivery) {
       wake(lane);
       break;
     }
-    lane.queue.take_expired(next.run);
+    lane.messages.take_expired(next.run);
     remove(lane, {next.run.first.value, next.run.last().value}, RemovalReason::kExpired);
-    next = lane.queue.next(max_count, now_ms);
+    next = lane.messages.next(max_count, now_ms);
   }
   return next;
 }
 
-Queue::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uint32_t max_count) {
-  Queue::Next next = lane.queue.next_at(sequence, max_count, context_.clock.wall_ms);
-  if (next.wait != Queue::Wait::kExpired) return next;
-  lane.queue.take_expired(next.run);
+LaneMessages::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uint32_t max_count) {
+  LaneMessages::Next next = lane.messages.next_at(sequence, max_count, context_.clock.wall_ms);
+  if (next.wait != LaneMessages::Wait::kExpired) return next;
+  lane.messages.take_expired(next.run);
   remove(lane, {next.run.first.value, next.run.last().value}, RemovalReason::kExpired);
   return {};
 }
 
 void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   if (found.empty()) return;
-  for (const NumberRange& range : lane.queue.take_expired(found)) {
+  for (const NumberRange& range : lane.messages.take_expired(found)) {
     remove(lane, range, RemovalReason::kExpired);
   }
   context_.queues.note_memory(lane);
@@ -148,14 +148,14 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
   const bool at_back = requested && lane.queue_settings().requeues_at_back;
   if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms, at_back);
   const auto count_at = [&](std::uint64_t sequence) {
-    return lane.queue.history().delivery_count(Sequence{sequence});
+    return lane.messages.history().delivery_count(Sequence{sequence});
   };
   for (std::uint64_t at = sequences.first; at <= sequences.last;) {
     const std::uint32_t count = count_at(at);
     std::uint64_t end = at + 1;
     while (end <= sequences.last && count_at(end) == count) ++end;
     if (limit && count >= *limit) {
-      lane.queue.stats().settled += end - at;
+      lane.messages.stats().settled += end - at;
       remove(lane, {at, end - 1}, RemovalReason::kDeliveryLimit);
     } else {
       requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(count) : backoff_ms, at_back);
@@ -169,30 +169,30 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
   const bool logged = lane.logged();
   std::int64_t until_ms = 0;
   if (logged) {
-    lane.queue.history().propose_requeue(sequences);
+    lane.messages.history().propose_requeue(sequences);
   } else {
-    lane.queue.history().apply_requeue(sequences);
+    lane.messages.history().apply_requeue(sequences);
   }
   if (backoff_ms > 0) {
     until_ms = round_up(context_.clock.wall_ms + backoff_ms);
-    lane.queue.schedule_retry(sequences, until_ms);
+    lane.messages.schedule_retry(sequences, until_ms);
     context_.queues.note_backoff(lane);
   } else {
-    at_back ? lane.queue.make_ready_at_back(sequences) : lane.queue.make_ready(sequences);
+    at_back ? lane.messages.make_ready_at_back(sequences) : lane.messages.make_ready(sequences);
     on_requeued(lane, {&sequences, 1});
   }
   if (!logged) return;
-  requeues_.add(lane.queue.id(), sequences, until_ms);
+  requeues_.add(lane.messages.id(), sequences, until_ms);
   schedule_flush();
 }
 
 void ShardSettler::release(Lane& lane, NumberRange sequences) {
-  lane.queue.make_ready(sequences);
+  lane.messages.make_ready(sequences);
   on_requeued(lane, {&sequences, 1});
 }
 
 void ShardSettler::end_backoff(Lane& lane, std::size_t& budget) {
-  const std::vector<NumberRange> ended = lane.queue.end_backoff(context_.clock.wall_ms, budget);
+  const std::vector<NumberRange> ended = lane.messages.end_backoff(context_.clock.wall_ms, budget);
   if (!ended.empty()) on_requeued(lane, ended);
   context_.queues.note_backoff(lane);
 }
@@ -211,10 +211,10 @@ void ShardSettler::propose_dead(DeadBatch& dead) {
     for (QueueRanges& part : chunk) {
       Lane* lane = context_.queues.find(part.queue);
       if (lane == nullptr) continue;  // the queue has been deleted
-      const std::uint64_t first = lane->queue.proposed().next_dead_number;
+      const std::uint64_t first = lane->messages.proposed().next_dead_number;
       std::uint64_t next = first;
       for (const NumberRange& range : part.sequences) next += range.count();
-      lane->queue.proposed().next_dead_number = next;
+      lane->messages.proposed().next_dead_number = next;
       command.queues.push_back({part.queue, first, std::move(part.sequences)});
     }
     if (command.queues.empty()) continue;
@@ -225,16 +225,16 @@ void ShardSettler::propose_dead(DeadBatch& dead) {
     // The log is out of disk space, including its reserve. Restore each queue's dead-letter
     // counter, and keep the messages for a retry on the next tick.
     for (DeadRanges& part : std::get<DeadLetterCommand>(proposed).queues) {
-      context_.queues.find(part.queue)->queue.proposed().next_dead_number = part.first_number;
+      context_.queues.find(part.queue)->messages.proposed().next_dead_number = part.first_number;
       for (const NumberRange& range : part.sequences) dead.messages.add(part.queue, range);
     }
   }
 }
 
 std::uint64_t ShardSettler::cancel_delayed(Lane& lane, NumberRange sequences) {
-  const std::vector<NumberRange> waiting = lane.queue.find_waiting(sequences, context_.disk);
+  const std::vector<NumberRange> waiting = lane.messages.find_waiting(sequences, context_.disk);
   std::uint64_t count = 0;
-  lane.queue.take_delayed(waiting);
+  lane.messages.take_delayed(waiting);
   for (const NumberRange& range : waiting) {
     remove(lane, range, RemovalReason::kPurged);
     count += range.count();

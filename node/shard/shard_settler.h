@@ -41,11 +41,11 @@ class ShardSettler {
   void count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
   /// If there are very many of those, returns kExpired and schedules another delivery.
-  Queue::Next next(Lane& lane, std::uint32_t max_count);
+  LaneMessages::Next next(Lane& lane, std::uint32_t max_count);
   /// Returns the messages to deliver starting at `sequence`. Used for messages that were requeued,
   /// or skipped because their message group was busy. If they have expired, removes them and
   /// returns kEmpty.
-  Queue::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
+  LaneMessages::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
   /// Removes the expired messages listed in `found`, but only if they are ready for delivery.
   void expire(Lane& lane, const std::vector<NumberRange>& found);
   /// Removes the messages in `sequences` that are still delayed. Returns how many were removed.

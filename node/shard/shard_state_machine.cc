@@ -67,7 +67,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   for (const storage::StoredQueue& stored : recovered.queues) {
     Lane* lane = find_for_apply(stored.id);
     if (lane == nullptr) return foreign_queue(id_, stored.id);
-    lane->queue.window().restore_stored(stored.last_stored);
+    lane->messages.window().restore_stored(stored.last_stored);
   }
   if (recovered.state.empty()) return {};
   v1::ShardState state;
@@ -97,7 +97,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
     }
     Lane* lane = find_for_apply(QueueId{queue.queue_id()});
     if (lane == nullptr) return foreign_queue(id_, QueueId{queue.queue_id()});
-    lane->queue.restore(queue);
+    lane->messages.restore(queue);
     next_dead_number_ = std::max(next_dead_number_, queue.next_dead_letter());
     if (lane->as_queue() == nullptr) continue;
     HostedQueue& hosted = *lane->as_queue();
@@ -163,20 +163,20 @@ std::string ShardStateMachine::snapshot() const {
   v1::ShardState state;
   state.set_version(next_dead_number_ > 0 ? kVersionWithDeadLetters : kBaseVersion);
   for (std::size_t i = 0; i < lanes_.size(); ++i) {
-    const Queue& queue = lanes_[i].queue;
+    const LaneMessages& messages = lanes_[i].messages;
     v1::QueueState saved;
     const HostedQueue* const hosted = lanes_[i].as_queue();
     const DedupeWindow* const window = hosted != nullptr ? hosted->dedupe.get() : nullptr;
     const bool had_consumer = hosted != nullptr && hosted->had_consumer;
     const bool logged = lanes_[i].logged();
-    const bool has_state = logged && (queue.save(saved) || window != nullptr);
+    const bool has_state = logged && (messages.save(saved) || window != nullptr);
     if (!has_state && !had_consumer) continue;
     if (lanes_[i].schedule) state.set_version(std::max(state.version(), kVersionWithDelays));
     saved.set_had_consumer(had_consumer);
-    // Set the id and next sequence here, because Queue::save() skips a queue that never had a
-    // message.
-    saved.set_queue_id(queue.id().value);
-    saved.set_next_sequence(logged ? queue.window().applied_through().value + 1 : 1);
+    // Set the id and next sequence here, because LaneMessages::save() skips a queue that never had
+    // a message.
+    saved.set_queue_id(messages.id().value);
+    saved.set_next_sequence(logged ? messages.window().applied_through().value + 1 : 1);
     if (logged && window != nullptr) {
       window->save(*saved.mutable_dedupe());
       state.set_version(kVersionWithDedupe);
@@ -211,22 +211,22 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
   for (Lane* lane : lanes_) {
     context_.queues.unhide(*lane);
     lane->handed_over = handover != nullptr;
-    lane->queue.finish_replay(context_.disk, context_.clock.wall_ms);
+    lane->messages.finish_replay(context_.disk, context_.clock.wall_ms);
     raise_dead_number(*lane);
   }
   if (handover != nullptr) {
     for (const v1::LaneHandover& saved : handover->lanes()) {
-      if (Lane* lane = find_lane(QueueId{saved.id()})) lane->queue.resume(saved);
+      if (Lane* lane = find_lane(QueueId{saved.id()})) lane->messages.resume(saved);
     }
   }
   for (Lane* lane : lanes_) {
     context_.queues.note_backoff(*lane);
-    if (!lane->queue.dead().empty()) context_.queues.note_dead(*lane);
+    if (!lane->messages.dead().empty()) context_.queues.note_dead(*lane);
     context_.queues.note_expiring(*lane, context_.clock.wall_ms);
     if (!lane->schedule) continue;
     lane->schedule->abandon_scan();
     lane->schedule->clear();
-    if (lane->queue.ready() > 0) lane->schedule->forget();
+    if (lane->messages.ready() > 0) lane->schedule->forget();
   }
 }
 
@@ -234,7 +234,7 @@ void ShardStateMachine::stop_serving(v1::ShardHandover& handover) {
   serving_ = false;
   for (Lane* lane : lanes_) {
     v1::LaneHandover& saved = *handover.add_lanes();
-    lane->queue.hand_over(saved);
+    lane->messages.hand_over(saved);
     if (HostedQueue* hosted = lane->as_queue()) {
       SEGUE_CHECK(!hosted->has_consumers());
       saved.set_deleting(std::exchange(hosted->deleting, false));
@@ -250,7 +250,7 @@ void ShardStateMachine::follow() {
   if (std::exchange(following_, true)) return;
   producers_.forget_proposed();
   for (Lane* lane : lanes_) {
-    lane->queue.forget_proposed();
+    lane->messages.forget_proposed();
     HostedQueue* hosted = lane->as_queue();
     if (hosted == nullptr) continue;
     hosted->had_consumer_proposed = false;
@@ -262,9 +262,9 @@ void ShardStateMachine::log_transient(bool on) {
   if (std::exchange(logs_transient_, on) == on) return;
   for (Lane* lane : lanes_) {
     lane->exported = on;
-    if (!on || lane->queue.durable()) continue;
+    if (!on || lane->messages.durable()) continue;
     unstored_.add(*lane);
-    next_dead_number_ = std::max(next_dead_number_, lane->queue.proposed().next_dead_number);
+    next_dead_number_ = std::max(next_dead_number_, lane->messages.proposed().next_dead_number);
   }
 }
 
@@ -278,7 +278,7 @@ void ShardStateMachine::close() {
 
 Lane* ShardStateMachine::find_lane(QueueId id) const {
   Lane* lane = context_.queues.find_any(id);
-  return lane != nullptr && lane->queue.shard() == id_ ? lane : nullptr;
+  return lane != nullptr && lane->messages.shard() == id_ ? lane : nullptr;
 }
 
 Lane& ShardStateMachine::add_lane(QueueId id) {
@@ -291,7 +291,7 @@ Lane& ShardStateMachine::add_lane(QueueId id) {
 }
 
 void ShardStateMachine::raise_dead_number(Lane& lane) const {
-  std::uint64_t& next_dead = lane.queue.proposed().next_dead_number;
+  std::uint64_t& next_dead = lane.messages.proposed().next_dead_number;
   next_dead = std::max(next_dead, first_dead_number_);
 }
 
@@ -299,7 +299,7 @@ Lane& ShardStateMachine::lane_of(HostedQueue& hosted, QueueId id) {
   SEGUE_CHECK(hosted.defined);
   Lane& lane = add_lane(id);
   QueueTable::attach(hosted, lane);
-  if (!lane.defined) define_lane(lane, hosted.queue.durability(), hosted.queue.totals());
+  if (!lane.defined) define_lane(lane, hosted.messages.durability(), hosted.messages.totals());
   return lane;
 }
 
@@ -315,39 +315,39 @@ void ShardStateMachine::define(HostedQueue& hosted, const std::string& name,
   define_lane(hosted, durability, totals);
   if (hosted.settings.message_groups && !hosted.groups) {
     hosted.groups = std::make_unique<MessageGroups>(context_.memory);
-    hosted.queue.select_by_sequence();
+    hosted.messages.select_by_sequence();
   }
   const auto define_if_present = [&](QueueId id) {
     Lane* lane = find_lane(id);
     if (lane == nullptr) return;
     QueueTable::attach(hosted, *lane);
-    define_lane(*lane, durability, hosted.queue.totals());
+    define_lane(*lane, durability, hosted.messages.totals());
   };
-  define_if_present(delay_lane_id(hosted.queue.id()));
+  define_if_present(delay_lane_id(hosted.messages.id()));
   for (std::uint8_t priority = hosted.settings.max_priority; priority > 0; --priority) {
-    define_if_present(lane_id(hosted.queue.id(), priority));
+    define_if_present(lane_id(hosted.messages.id(), priority));
   }
   context_.queues.note_length(hosted);
 }
 
 void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals) {
-  Queue& queue = lane.queue;
+  LaneMessages& messages = lane.messages;
   const QueueSettings& settings = lane.queue_settings();
   const bool first_time = !std::exchange(lane.defined, true);
-  queue.set_durability(durability);
-  if (first_time && !lane.handed_over && !queue.durable() &&
-      queue.window().applied_through() > Sequence{0}) {
+  messages.set_durability(durability);
+  if (first_time && !lane.handed_over && !messages.durable() &&
+      messages.window().applied_through() > Sequence{0}) {
     // A non-durable queue restarts empty, so delete the messages that it had spilled to disk.
-    context_.disk.drop_queue(queue.id());
-    queue.start_empty();
+    context_.disk.drop_queue(messages.id());
+    messages.start_empty();
     if (lane.schedule) lane.schedule->clear();
   }
-  if (first_time) queue.attach_totals(totals, context_.disk.stored(queue.id()).body_bytes);
-  if (!first_time || !settings.gc.empty()) context_.disk.set_gc(queue.id(), settings.gc);
+  if (first_time) messages.attach_totals(totals, context_.disk.stored(messages.id()).body_bytes);
+  if (!first_time || !settings.gc.empty()) context_.disk.set_gc(messages.id(), settings.gc);
   if (lane.schedule) return context_.queues.note_delay(lane);
-  if (settings.ttl_ms) queue.expiry().set_initial_ttl(*settings.ttl_ms);
-  if (queue.ready() > 0) context_.queues.note_expiring(lane, context_.clock.wall_ms);
-  queue.track_ready_bytes(settings.limits.counts_bytes() ? &context_.disk : nullptr);
+  if (settings.ttl_ms) messages.expiry().set_initial_ttl(*settings.ttl_ms);
+  if (messages.ready() > 0) context_.queues.note_expiring(lane, context_.clock.wall_ms);
+  messages.track_ready_bytes(settings.limits.counts_bytes() ? &context_.disk : nullptr);
 }
 
 DedupeWindow& ShardStateMachine::make_dedupe(HostedQueue& hosted) {
@@ -366,9 +366,9 @@ void ShardStateMachine::define_dedupe(HostedQueue& hosted) {
 }
 
 void ShardStateMachine::hide(Lane& lane) {
-  const Queue& queue = lane.queue;
-  queue.totals().body_bytes -=
-      queue.window().unstored_bytes() + context_.disk.stored(queue.id()).body_bytes;
+  const LaneMessages& messages = lane.messages;
+  messages.totals().body_bytes -=
+      messages.window().unstored_bytes() + context_.disk.stored(messages.id()).body_bytes;
   context_.queues.hide(lane);
 }
 
@@ -376,7 +376,7 @@ void ShardStateMachine::drop_lane(Lane& lane) {
   lanes_.remove(lane);
   unstored_.remove(lane);
   hide(lane);
-  context_.disk.drop_queue(lane.queue.id());
+  context_.disk.drop_queue(lane.messages.id());
   context_.queues.erase(lane);
 }
 
@@ -407,16 +407,16 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
     }
   }
   if (target.first_dead_number > 0) {
-    lane.queue.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
-                                  target.first_dead_number);
+    lane.messages.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
+                                     target.first_dead_number);
     context_.queues.note_dead(lane);
     return;
   }
-  if (target.ttl_ms && !lane.schedule) lane.queue.expiry().set_ttl(target.first, *target.ttl_ms);
-  lane.queue.apply_enqueue(target.first, batch, target.positions, time_ms);
-  lane.queue.apply_mark(target.mark);
+  if (target.ttl_ms && !lane.schedule) lane.messages.expiry().set_ttl(target.first, *target.ttl_ms);
+  lane.messages.apply_enqueue(target.first, batch, target.positions, time_ms);
+  lane.messages.apply_mark(target.mark);
   context_.queues.note_ready(
-      lane, lane.queue.expiry().rule().due(target.first, time_ms, batch->min_expiration()));
+      lane, lane.messages.expiry().rule().due(target.first, time_ms, batch->min_expiration()));
   if (following_ || !lane.schedule) return;
   for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];
@@ -473,7 +473,8 @@ void ShardStateMachine::apply(const EnqueueCommand& command) {
   if (taken.sequences.empty()) return;
   Lane* const lane = find_lane(taken.queue);
   if (lane == nullptr) return;
-  for (const NumberRange& range : taken.sequences) lane->queue.apply_settle(range, context_.disk);
+  for (const NumberRange& range : taken.sequences)
+    lane->messages.apply_settle(range, context_.disk);
   context_.queues.note_delay(*lane);
 }
 
@@ -482,7 +483,7 @@ void ShardStateMachine::apply(const SettleCommand& command) {
     Lane* lane = find_lane(part.queue);
     if (lane == nullptr) continue;
     for (const NumberRange& range : part.sequences) {
-      lane->queue.apply_settle(range, context_.disk);
+      lane->messages.apply_settle(range, context_.disk);
     }
   }
 }
@@ -492,11 +493,11 @@ void ShardStateMachine::apply(const RequeueCommand& command) {
     Lane* lane = find_lane(part.queue);
     if (lane == nullptr) continue;
     for (const NumberRange& range : part.sequences) {
-      lane->queue.history().apply_requeue(range);
+      lane->messages.history().apply_requeue(range);
       if (following_) {
-        lane->queue.schedule_retry(range, part.retry_at_ms);
+        lane->messages.schedule_retry(range, part.retry_at_ms);
       } else {
-        lane->queue.history().end_proposed_requeue(range);
+        lane->messages.history().end_proposed_requeue(range);
       }
     }
     context_.queues.note_memory(*lane);
@@ -510,7 +511,7 @@ void ShardStateMachine::apply(const DeadLetterCommand& command) {
     if (lane == nullptr) continue;
     std::uint64_t number = part.first_number;
     for (const NumberRange& range : part.sequences) {
-      lane->queue.apply_dead({range, number, command.reason, command.time_ms});
+      lane->messages.apply_dead({range, number, command.reason, command.time_ms});
       number += range.count();
     }
     next_dead_number_ = std::max(next_dead_number_, number);
@@ -522,7 +523,7 @@ void ShardStateMachine::apply(const DeadLetterCommand& command) {
 void ShardStateMachine::apply(const DeliveryMarkCommand& command) {
   Lane* lane = find_for_apply(command.queue);
   if (lane == nullptr) return;
-  lane->queue.apply_mark(command.mark);
+  lane->messages.apply_mark(command.mark);
   if (command.had_consumer && lane->as_queue() != nullptr) lane->as_queue()->had_consumer = true;
   context_.queues.wake(*lane);
 }

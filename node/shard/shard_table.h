@@ -28,7 +28,7 @@ class ShardTable {
     return *shard;
   }
   /// Returns the shard that holds the sub-queue `lane`.
-  Shard& of(const Lane& lane) const { return *shards_.at(lane.queue.shard()); }
+  Shard& of(const Lane& lane) const { return *shards_.at(lane.messages.shard()); }
   const std::map<ShardId, std::unique_ptr<Shard>>& all() const { return shards_; }
   ReplicaLogs& logs() { return logs_; }
 

@@ -69,7 +69,7 @@ TEST(QueueTable, RecoveredLanesHaveNoParentUntilAttached) {
   Lane& delayed = table.find_or_add(delay_lane_id(QueueId{1}), ShardId{0});
   table.note_ready(low, 0);
   EXPECT_EQ(low.parent, nullptr);
-  EXPECT_EQ(table.find_queue(low.queue.id()), nullptr);
+  EXPECT_EQ(table.find_queue(low.messages.id()), nullptr);
 
   HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   for (Lane* lane : {&low, &delayed, &high, &low}) QueueTable::attach(queue, *lane);

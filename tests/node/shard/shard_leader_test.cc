@@ -67,7 +67,7 @@ TEST_F(ShardLeaderTest, AppliesAndRepliesOnlyAfterCommit) {
 TEST_F(ShardLeaderTest, FailedProposalReleasesItsSequences) {
   log->full = true;
   EXPECT_EQ(enqueue(2).code(), Code::kNoSpace);
-  EXPECT_EQ(hosted.queue.proposed().next_sequence, Sequence{1});
+  EXPECT_EQ(hosted.messages.proposed().next_sequence, Sequence{1});
   EXPECT_FALSE(leader.has_pending());
 }
 

@@ -1,4 +1,4 @@
-#include "node/queue/queue.h"
+#include "node/queue/lane_messages.h"
 
 #include <algorithm>
 #include <utility>
@@ -21,46 +21,46 @@ void save_backoff(const RetrySchedule& backoff,
 
 }  // namespace
 
-Queue::Queue(QueueId id, ShardId shard, QueueTotals& totals)
+LaneMessages::LaneMessages(QueueId id, ShardId shard, QueueTotals& totals)
     : id_(id), expiry_(is_delay_lane(id)), shard_(shard), totals_(&totals) {
   join_totals();
 }
 
-Queue::~Queue() {
+LaneMessages::~LaneMessages() {
   leave_totals();
 }
 
-void Queue::join_totals() {
+void LaneMessages::join_totals() {
   ++totals_->queues;
   if (!is_delay_lane(id_)) totals_->ready += ready_;
   totals_->unacked += unacked_;
 }
 
-void Queue::leave_totals() {
+void LaneMessages::leave_totals() {
   --totals_->queues;
   if (!is_delay_lane(id_)) totals_->ready -= ready_;
   totals_->unacked -= unacked_;
 }
 
-void Queue::attach_totals(QueueTotals& totals, std::uint64_t stored_bytes) {
+void LaneMessages::attach_totals(QueueTotals& totals, std::uint64_t stored_bytes) {
   leave_totals();
   totals_ = &totals;
   join_totals();
   totals_->body_bytes += window_.unstored_bytes() + stored_bytes;
 }
 
-void Queue::set_ready(std::uint64_t ready) {
+void LaneMessages::set_ready(std::uint64_t ready) {
   if (!is_delay_lane(id_)) totals_->ready += ready - ready_;
   ready_ = ready;
 }
 
-void Queue::end_unacked(std::uint64_t count) {
+void LaneMessages::end_unacked(std::uint64_t count) {
   SEGUE_CHECK(unacked_ >= count);
   unacked_ -= count;
   totals_->unacked -= count;
 }
 
-void Queue::track_ready_bytes(const storage::MessageStore* disk) {
+void LaneMessages::track_ready_bytes(const storage::MessageStore* disk) {
   sizes_ = disk;
   ready_bytes_ = 0;
   if (disk == nullptr) return;
@@ -79,7 +79,7 @@ void Queue::track_ready_bytes(const storage::MessageStore* disk) {
   }
 }
 
-std::optional<Sequence> Queue::oldest_ready(const storage::MessageStore& disk) const {
+std::optional<Sequence> LaneMessages::oldest_ready(const storage::MessageStore& disk) const {
   if (ready_ == 0) return {};
   std::optional<NumberRange> head =
       sets_->requeued.empty() ? undelivered_head(disk) : sets_->requeued.front();
@@ -89,16 +89,16 @@ std::optional<Sequence> Queue::oldest_ready(const storage::MessageStore& disk) c
   return Sequence{head->first};
 }
 
-void Queue::on_lost(std::uint64_t count) {
+void LaneMessages::on_lost(std::uint64_t count) {
   subtract_ready(count);
   if (count > 0 && sizes_ != nullptr) track_ready_bytes(sizes_);
 }
 
 // ---- Applying committed commands
 
-MessageWindow::Appended Queue::append(Sequence first, const MessageBatchPtr& batch,
-                                      std::span<const std::uint32_t> positions,
-                                      std::int64_t arrived_ms) {
+MessageWindow::Appended LaneMessages::append(Sequence first, const MessageBatchPtr& batch,
+                                             std::span<const std::uint32_t> positions,
+                                             std::int64_t arrived_ms) {
   const MessageWindow::Appended added = window_.append(first, batch, positions, arrived_ms);
   totals_->body_bytes += added.body_bytes;
   expiry_.on_enqueued(*batch);
@@ -106,24 +106,25 @@ MessageWindow::Appended Queue::append(Sequence first, const MessageBatchPtr& bat
   return added;
 }
 
-void Queue::apply_enqueue(Sequence first, const MessageBatchPtr& batch,
-                          std::span<const std::uint32_t> positions, std::int64_t arrived_ms) {
+void LaneMessages::apply_enqueue(Sequence first, const MessageBatchPtr& batch,
+                                 std::span<const std::uint32_t> positions,
+                                 std::int64_t arrived_ms) {
   const MessageWindow::Appended added = append(first, batch, positions, arrived_ms);
   set_ready(ready_ + added.count);
   if (sizes_ != nullptr) ready_bytes_ += added.body_bytes;
   stats_.enqueued += added.count;
 }
 
-void Queue::apply_enqueue_dead(Sequence first, const MessageBatchPtr& batch,
-                               std::span<const std::uint32_t> positions, std::int64_t time_ms,
-                               std::uint64_t first_number) {
+void LaneMessages::apply_enqueue_dead(Sequence first, const MessageBatchPtr& batch,
+                                      std::span<const std::uint32_t> positions,
+                                      std::int64_t time_ms, std::uint64_t first_number) {
   append(first, batch, positions, time_ms);
   const std::uint64_t count = positions.empty() ? batch->count() : positions.size();
   apply_dead(
       {{first.value, first.value + count - 1}, first_number, v1::DEAD_REASON_MAXLEN, time_ms});
 }
 
-void Queue::apply_dead(const DeadLetters::Range& range) {
+void LaneMessages::apply_dead(const DeadLetters::Range& range) {
   sets_.edit().dead.add(range);
   history_.erase(range.sequences);
   sets_.edit().removing.remove(range.sequences);
@@ -132,7 +133,7 @@ void Queue::apply_dead(const DeadLetters::Range& range) {
   proposed_.next_dead_number = std::max(proposed_.next_dead_number, range.last_number() + 1);
 }
 
-void Queue::apply_settle(NumberRange range, storage::MessageStore& disk) {
+void LaneMessages::apply_settle(NumberRange range, storage::MessageStore& disk) {
   totals_->body_bytes -= window_.settle(id_, range, disk);
   history_.erase(range);
   if (!sets_.allocated()) return;
@@ -142,14 +143,14 @@ void Queue::apply_settle(NumberRange range, storage::MessageStore& disk) {
   sets.backoff.erase(range);
 }
 
-void Queue::apply_mark(Sequence mark) {
+void LaneMessages::apply_mark(Sequence mark) {
   history_.raise_mark(mark);
   proposed_.mark = std::max(proposed_.mark, mark);
 }
 
 // ---- Checkpoints and recovery
 
-bool Queue::save(v1::QueueState& state) const {
+bool LaneMessages::save(v1::QueueState& state) const {
   if (window_.end() == Sequence{1}) return false;
   state.set_queue_id(id_.value);
   state.set_next_sequence(window_.end().value);
@@ -168,7 +169,7 @@ bool Queue::save(v1::QueueState& state) const {
   return true;
 }
 
-void Queue::restore(const v1::QueueState& state) {
+void LaneMessages::restore(const v1::QueueState& state) {
   window_.restore_end(Sequence{state.next_sequence()});
   history_.restore(state);
   expiry_.restore(state);
@@ -184,7 +185,7 @@ void Queue::restore(const v1::QueueState& state) {
   }
 }
 
-void Queue::finish_replay(const storage::MessageStore& disk, std::int64_t now_ms) {
+void LaneMessages::finish_replay(const storage::MessageStore& disk, std::int64_t now_ms) {
   const storage::StoredQueue stored = disk.stored(id_);
   history_.finish_replay();
   if (sets_.allocated()) sets_.edit().backoff.take_due(now_ms);
@@ -207,7 +208,7 @@ void Queue::finish_replay(const storage::MessageStore& disk, std::int64_t now_ms
   expiry_.end_zero_ttl_grace(window_.end());
 }
 
-void Queue::hand_over(v1::LaneHandover& saved) {
+void LaneMessages::hand_over(v1::LaneHandover& saved) {
   saved.set_id(id_.value);
   saved.set_cursor(cursor_.value);
   saved.set_unacked(unacked_);
@@ -227,7 +228,7 @@ void Queue::hand_over(v1::LaneHandover& saved) {
   expiry_.schedule_rescan({1, window_.applied_through().value});
 }
 
-bool Queue::can_resume(const v1::LaneHandover& saved) const {
+bool LaneMessages::can_resume(const v1::LaneHandover& saved) const {
   const auto all_below = [](const auto& ranges, std::uint64_t end) {
     return std::all_of(ranges.begin(), ranges.end(), [end](const auto& range) {
       return range.first() > 0 && range.first() <= range.last() && range.last() < end;
@@ -239,7 +240,7 @@ bool Queue::can_resume(const v1::LaneHandover& saved) const {
          all_below(saved.resting(), window_.end().value);
 }
 
-void Queue::resume(const v1::LaneHandover& saved) {
+void LaneMessages::resume(const v1::LaneHandover& saved) {
   set_ready(ready_ + in_backoff());
   if (sets_.allocated()) sets_.edit().backoff = {};
   for (const v1::RestingRange& range : saved.resting()) {
@@ -256,12 +257,12 @@ void Queue::resume(const v1::LaneHandover& saved) {
   history_.resume(saved);
 }
 
-void Queue::forget_proposed() {
+void LaneMessages::forget_proposed() {
   proposed_ = {window_.end(), history_.mark(), proposed_.next_dead_number};
   history_.forget_proposed();
 }
 
-void Queue::start_empty() {
+void LaneMessages::start_empty() {
   cursor_ = proposed_.next_sequence = std::max(proposed_.next_sequence, window_.end());
   window_.clear(cursor_);
   sets_ = {};
@@ -273,7 +274,7 @@ void Queue::start_empty() {
 
 // ---- Delivering
 
-Queue::Next Queue::next(std::uint32_t max_count, std::int64_t now_ms) {
+LaneMessages::Next LaneMessages::next(std::uint32_t max_count, std::int64_t now_ms) {
   if (by_sequence_ || requeued_count() == 0) return next_undelivered(max_count, now_ms);
   if (has_requeued()) return next_requeued(sets_->requeued.front(), max_count, now_ms);
   Next next = next_undelivered(max_count, now_ms);
@@ -286,19 +287,20 @@ Queue::Next Queue::next(std::uint32_t max_count, std::int64_t now_ms) {
   return next;
 }
 
-NumberRange Queue::advance_back() {
+NumberRange LaneMessages::advance_back() {
   const NumberRange range = sets_.edit().back.pop();
   sets_.edit().requeued.add(range);
   return range;
 }
 
-void Queue::restore_positions(NumberRange range) {
+void LaneMessages::restore_positions(NumberRange range) {
   if (sets_->back.empty()) return;
   Sets& sets = sets_.edit();
   while (const auto part = sets.back.extract(range)) sets.requeued.add(*part);
 }
 
-Queue::Next Queue::next_at(Sequence sequence, std::uint32_t max_count, std::int64_t now_ms) {
+LaneMessages::Next LaneMessages::next_at(Sequence sequence, std::uint32_t max_count,
+                                         std::int64_t now_ms) {
   NumberRange range;
   const bool found = sets_->requeued.find_from(sequence.value, &range);
   if (!found || range.first > sequence.value || max_count == 0) return {};
@@ -307,15 +309,15 @@ Queue::Next Queue::next_at(Sequence sequence, std::uint32_t max_count, std::int6
   return next;
 }
 
-Queue::Next Queue::next_requeued(NumberRange range, std::uint32_t max_count,
-                                 std::int64_t now_ms) const {
+LaneMessages::Next LaneMessages::next_requeued(NumberRange range, std::uint32_t max_count,
+                                               std::int64_t now_ms) const {
   auto run = window_.find_in_memory(range);
   if (!run) return {Wait::kDisk, {}};
   run->count = std::min(run->count, max_count);
   return check_expiry(*std::move(run), now_ms);
 }
 
-Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
+LaneMessages::Next LaneMessages::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
   skip_dead_gap();
   if (window_.has_gap() && cursor_ >= window_.gap_begin()) {
     // The next message is only on disk, so no prefetched messages are left. Reset the prefetch
@@ -345,12 +347,12 @@ Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms
   return check_expiry(*std::move(run), now_ms);
 }
 
-Queue::Next Queue::check_expiry(MessageRun run, std::int64_t now_ms) const {
+LaneMessages::Next LaneMessages::check_expiry(MessageRun run, std::int64_t now_ms) const {
   const bool expired = expiry_.trim_at_boundary(run, now_ms);
   return {expired ? Wait::kExpired : Wait::kNothing, std::move(run)};
 }
 
-std::optional<MessageRun> Queue::first_undelivered(Sequence through) {
+std::optional<MessageRun> LaneMessages::first_undelivered(Sequence through) {
   while (true) {
     auto run = window_.messages().first_run(cursor_, through);
     NumberRange unavailable;
@@ -366,7 +368,7 @@ std::optional<MessageRun> Queue::first_undelivered(Sequence through) {
   }
 }
 
-void Queue::skip_dead_gap() {
+void LaneMessages::skip_dead_gap() {
   if (!sets_.allocated() || sets_->dead.empty() || window_.loading()) return;
   NumberRange dead_range;
   while (window_.has_gap() && sets_->dead.find_from(window_.gap_begin().value, &dead_range) &&
@@ -377,7 +379,7 @@ void Queue::skip_dead_gap() {
   }
 }
 
-bool Queue::find_unavailable(std::uint64_t sequence, NumberRange* found) const {
+bool LaneMessages::find_unavailable(std::uint64_t sequence, NumberRange* found) const {
   if (!sets_.allocated()) return false;
   bool any = false;
   const auto search = [&](const auto& set) {
@@ -392,12 +394,12 @@ bool Queue::find_unavailable(std::uint64_t sequence, NumberRange* found) const {
   return any;
 }
 
-bool Queue::is_unavailable(Sequence sequence) const {
+bool LaneMessages::is_unavailable(Sequence sequence) const {
   NumberRange unavailable;
   return find_unavailable(sequence.value, &unavailable) && unavailable.first <= sequence.value;
 }
 
-void Queue::take_ready(const MessageRun& run) {
+void LaneMessages::take_ready(const MessageRun& run) {
   subtract_ready(run.count);
   subtract_ready_bytes(run.body_bytes());
   if (run.first < cursor_) {
@@ -407,36 +409,36 @@ void Queue::take_ready(const MessageRun& run) {
   }
 }
 
-void Queue::advance_cursor(const MessageRun& run) {
+void LaneMessages::advance_cursor(const MessageRun& run) {
   SEGUE_CHECK(cursor_ <= run.first && run.last() < window_.end());
   SEGUE_CHECK(!durable() || run.last() <= history_.mark());
   if (window_.has_gap()) window_.consume_read_ahead(run.body_bytes());
   cursor_ = run.last().next();
 }
 
-void Queue::skip(const MessageRun& run) {
+void LaneMessages::skip(const MessageRun& run) {
   advance_cursor(run);
   sets_.edit().requeued.add({run.first.value, run.last().value});
 }
 
-void Queue::take(const MessageRun& run) {
+void LaneMessages::take(const MessageRun& run) {
   take_ready(run);
   unacked_ += run.count;
   totals_->unacked += run.count;
   stats_.delivered += run.count;
 }
 
-void Queue::make_ready(NumberRange range) {
+void LaneMessages::make_ready(NumberRange range) {
   sets_.edit().requeued.add(range);
   on_requeued(range);
 }
 
-void Queue::make_ready_at_back(NumberRange range) {
+void LaneMessages::make_ready_at_back(NumberRange range) {
   sets_.edit().back.push(range, window_.end().value);
   on_requeued(range);
 }
 
-void Queue::on_requeued(NumberRange range) {
+void LaneMessages::on_requeued(NumberRange range) {
   set_ready(ready_ + range.count());
   if (sizes_ != nullptr) ready_bytes_ += window_.body_bytes(id_, range, *sizes_);
   if (!expiry_.may_expire()) return;
@@ -444,7 +446,7 @@ void Queue::on_requeued(NumberRange range) {
   expiry_.schedule_rescan(range);
 }
 
-void Queue::schedule_retry(NumberRange range, std::int64_t until_ms) {
+void LaneMessages::schedule_retry(NumberRange range, std::int64_t until_ms) {
   if (until_ms > 0) {
     sets_.edit().backoff.add(range, until_ms);
   } else if (sets_.allocated()) {
@@ -452,7 +454,7 @@ void Queue::schedule_retry(NumberRange range, std::int64_t until_ms) {
   }
 }
 
-std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& budget) {
+std::vector<NumberRange> LaneMessages::end_backoff(std::int64_t now_ms, std::size_t& budget) {
   if (!sets_.allocated()) return {};
   std::vector<NumberRange> ended = sets_.edit().backoff.take_due(now_ms, budget);
   for (const NumberRange& range : ended) {
@@ -469,7 +471,7 @@ std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& bu
 
 // ---- Taking ready messages without delivering them
 
-Queue::ReadyRanges Queue::take_all_ready() {
+LaneMessages::ReadyRanges LaneMessages::take_all_ready() {
   ReadyRanges taken;
   taken.count = ready_;
   restore_positions({1, cursor_.value});
@@ -490,7 +492,7 @@ Queue::ReadyRanges Queue::take_all_ready() {
   return taken;
 }
 
-std::optional<NumberRange> Queue::undelivered_head(const storage::MessageStore& disk) const {
+std::optional<NumberRange> LaneMessages::undelivered_head(const storage::MessageStore& disk) const {
   Sequence from = cursor_;
   while (const auto run = window_.first_range(id_, from, disk)) {
     NumberRange unavailable;
@@ -501,7 +503,7 @@ std::optional<NumberRange> Queue::undelivered_head(const storage::MessageStore& 
   return {};
 }
 
-void Queue::skip_to(Sequence sequence) {
+void LaneMessages::skip_to(Sequence sequence) {
   cursor_ = sequence;
   // Do not prefetch the skipped messages. If a read of them is already in progress, finish_load()
   // discards its result.
@@ -511,7 +513,7 @@ void Queue::skip_to(Sequence sequence) {
   }
 }
 
-std::optional<NumberRange> Queue::find_head(const storage::MessageStore& disk) {
+std::optional<NumberRange> LaneMessages::find_head(const storage::MessageStore& disk) {
   if (has_requeued()) return sets_->requeued.front();
   std::optional<NumberRange> head = undelivered_head(disk);
   if (sets_->back.empty()) return head;
@@ -520,7 +522,7 @@ std::optional<NumberRange> Queue::find_head(const storage::MessageStore& disk) {
   return head;
 }
 
-std::optional<NumberRange> Queue::seek_head(const storage::MessageStore& disk) {
+std::optional<NumberRange> LaneMessages::seek_head(const storage::MessageStore& disk) {
   if (ready_ == 0) return {};
   const std::optional<NumberRange> head = find_head(disk);
   if (has_requeued()) return head;
@@ -529,8 +531,9 @@ std::optional<NumberRange> Queue::seek_head(const storage::MessageStore& disk) {
   return head;
 }
 
-std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
-                                            const storage::MessageStore& disk) {
+std::optional<NumberRange> LaneMessages::take_head(std::uint64_t max_count,
+                                                   std::uint64_t enough_bytes,
+                                                   const storage::MessageStore& disk) {
   if (ready_ == 0 || max_count == 0) return {};
   std::optional<NumberRange> head = find_head(disk);
   if (!head) return {};
@@ -561,11 +564,11 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   return head;
 }
 
-void Queue::take_expired(const MessageRun& run) {
+void LaneMessages::take_expired(const MessageRun& run) {
   take_ready(run);
 }
 
-std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& found) {
+std::vector<NumberRange> LaneMessages::take_expired(const std::vector<NumberRange>& found) {
   std::vector<NumberRange> taken;
   if (found.empty()) return taken;
   std::uint64_t count = 0;
@@ -608,7 +611,7 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
   return taken;
 }
 
-void Queue::take_delayed(const std::vector<NumberRange>& ranges) {
+void LaneMessages::take_delayed(const std::vector<NumberRange>& ranges) {
   std::uint64_t count = 0;
   for (const NumberRange& range : ranges) {
     sets_.edit().removing.add(range);
@@ -617,8 +620,8 @@ void Queue::take_delayed(const std::vector<NumberRange>& ranges) {
   subtract_ready(count);
 }
 
-std::optional<NumberRange> Queue::first_present(NumberRange range,
-                                                const storage::MessageStore& disk) const {
+std::optional<NumberRange> LaneMessages::first_present(NumberRange range,
+                                                       const storage::MessageStore& disk) const {
   if (range.first > range.last) return std::nullopt;
   const auto on_disk = disk.valid_run(id_, Sequence{range.first}, Sequence{range.last});
   const auto in_memory = window_.messages().first_run(Sequence{range.first}, Sequence{range.last});
@@ -626,8 +629,8 @@ std::optional<NumberRange> Queue::first_present(NumberRange range,
   return NumberRange{in_memory->first.value, in_memory->last().value};
 }
 
-std::vector<NumberRange> Queue::find_waiting(NumberRange range,
-                                             const storage::MessageStore& disk) const {
+std::vector<NumberRange> LaneMessages::find_waiting(NumberRange range,
+                                                    const storage::MessageStore& disk) const {
   std::vector<NumberRange> waiting;
   const std::uint64_t end = std::min(range.last, window_.applied_through().value);
   std::uint64_t at = std::max<std::uint64_t>(range.first, 1);
@@ -648,7 +651,7 @@ std::vector<NumberRange> Queue::find_waiting(NumberRange range,
 
 // ---- Loading ready messages from disk
 
-std::optional<Queue::LoadPlan> Queue::plan_load(std::uint64_t window) const {
+std::optional<LaneMessages::LoadPlan> LaneMessages::plan_load(std::uint64_t window) const {
   if (window_.loading()) return std::nullopt;
   if (!sets_->requeued.empty()) {
     NumberRange first = sets_->requeued.front();
@@ -666,12 +669,12 @@ std::optional<Queue::LoadPlan> Queue::plan_load(std::uint64_t window) const {
   return plan_gap_load(window);
 }
 
-std::optional<Queue::LoadPlan> Queue::plan_gap_load(std::uint64_t window) const {
+std::optional<LaneMessages::LoadPlan> LaneMessages::plan_gap_load(std::uint64_t window) const {
   if (!window_.has_gap() || window_.read_ahead_bytes() >= window) return std::nullopt;
   return LoadPlan{window_.gap_begin(), Sequence{window_.gap_end().value - 1}, false};
 }
 
-Queue::LoadPlan Queue::plan_requeued_load(NumberRange first) const {
+LaneMessages::LoadPlan LaneMessages::plan_requeued_load(NumberRange first) const {
   // One load covers several requeued ranges if at most this many messages separate them.
   constexpr std::uint64_t kSmallHole = 64;
   std::uint64_t through = first.last;
@@ -683,16 +686,16 @@ Queue::LoadPlan Queue::plan_requeued_load(NumberRange first) const {
   return {Sequence{first.first}, Sequence{through}, true};
 }
 
-std::vector<NumberRange> Queue::finish_load(const LoadPlan& plan,
-                                            const storage::LoadedMessages& loaded) {
+std::vector<NumberRange> LaneMessages::finish_load(const LoadPlan& plan,
+                                                   const storage::LoadedMessages& loaded) {
   window_.set_loading(false);
   if (plan.requeued) return finish_requeued_load(plan, loaded);
   if (window_.has_gap() && plan.from == window_.gap_begin()) return finish_gap_load(plan, loaded);
   return {};
 }
 
-std::vector<NumberRange> Queue::finish_requeued_load(const LoadPlan& plan,
-                                                     const storage::LoadedMessages& loaded) {
+std::vector<NumberRange> LaneMessages::finish_requeued_load(const LoadPlan& plan,
+                                                            const storage::LoadedMessages& loaded) {
   std::vector<NumberRange> lost;
   if (!sets_.allocated()) return lost;
   RangeSet& requeued = sets_.edit().requeued;
@@ -726,8 +729,8 @@ std::vector<NumberRange> Queue::finish_requeued_load(const LoadPlan& plan,
   return lost;
 }
 
-std::vector<NumberRange> Queue::finish_gap_load(const LoadPlan& plan,
-                                                const storage::LoadedMessages& loaded) {
+std::vector<NumberRange> LaneMessages::finish_gap_load(const LoadPlan& plan,
+                                                       const storage::LoadedMessages& loaded) {
   std::vector<NumberRange> lost;
   for (const Sequence sequence : loaded.corrupt) {
     if (sequence >= plan.from && sequence < window_.gap_end() && !is_unavailable(sequence)) {
@@ -739,7 +742,7 @@ std::vector<NumberRange> Queue::finish_gap_load(const LoadPlan& plan,
   return lost;
 }
 
-void Queue::release_if_idle() {
+void LaneMessages::release_if_idle() {
   window_.release_if_idle();
   history_.release_if_idle();
   sets_.release_if_empty();

@@ -1,4 +1,4 @@
-#include "node/messages/queue_messages.h"
+#include "node/messages/message_blocks.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -12,14 +12,14 @@ namespace {
 
 constexpr Sequence kEnd{1'000'000};
 
-std::vector<std::uint64_t> all_of(const QueueMessages& messages) {
+std::vector<std::uint64_t> all_of(const MessageBlocks& messages) {
   std::vector<MessageRun> runs;
   messages.collect(Sequence{0}, kEnd, UINT64_MAX, runs);
   return sequences_of(runs);
 }
 
-TEST(QueueMessages, ReturnsRunsInOrder) {
-  QueueMessages messages;
+TEST(MessageBlocks, ReturnsRunsInOrder) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch({"a", "b", "c"})));
   messages.append(run_of(10, make_batch({"d"})));
   auto run = messages.first_run(Sequence{2}, kEnd);
@@ -33,8 +33,8 @@ TEST(QueueMessages, ReturnsRunsInOrder) {
   EXPECT_FALSE(messages.first_run(Sequence{4}, Sequence{9}));
 }
 
-TEST(QueueMessages, SettlingInTheMiddleSplitsARun) {
-  QueueMessages messages;
+TEST(MessageBlocks, SettlingInTheMiddleSplitsARun) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch({"a", "bb", "c", "dd", "e"})));
   const auto settled = messages.settle({2, 2}, Sequence{0});
   EXPECT_EQ(settled.messages, 1u);
@@ -46,8 +46,8 @@ TEST(QueueMessages, SettlingInTheMiddleSplitsARun) {
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{5}));
 }
 
-TEST(QueueMessages, HoldsNothingWhenEverythingIsSettled) {
-  QueueMessages messages;
+TEST(MessageBlocks, HoldsNothingWhenEverythingIsSettled) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch(10, 100)));
   messages.append(run_of(11, make_batch(10, 100)));
   EXPECT_GT(messages.memory_bytes(), 2000u);
@@ -57,8 +57,8 @@ TEST(QueueMessages, HoldsNothingWhenEverythingIsSettled) {
   EXPECT_EQ(messages.memory_bytes(), 0u);
 }
 
-TEST(QueueMessages, UnsettledMessageDoesNotPinLaterBlocks) {
-  QueueMessages messages;
+TEST(MessageBlocks, UnsettledMessageDoesNotPinLaterBlocks) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch({"first"})));
   for (std::uint64_t i = 2; i <= 1000; ++i) messages.append(run_of(i, make_batch({"x"})));
   for (std::uint64_t i = 2; i < 1000; ++i) messages.settle({i, i}, Sequence{0});
@@ -66,8 +66,8 @@ TEST(QueueMessages, UnsettledMessageDoesNotPinLaterBlocks) {
   EXPECT_LT(messages.memory_bytes(), 200u);
 }
 
-TEST(QueueMessages, InsertKeepsExistingMessages) {
-  QueueMessages messages;
+TEST(MessageBlocks, InsertKeepsExistingMessages) {
+  MessageBlocks messages;
   messages.append(run_of(3, make_batch({"own3", "own4"})));
   messages.append(run_of(8, make_batch({"own8"})));
   messages.insert(run_of(1, make_batch(9, 3)));
@@ -76,8 +76,8 @@ TEST(QueueMessages, InsertKeepsExistingMessages) {
   EXPECT_EQ(body_of(*run, 0), "own3");
 }
 
-TEST(QueueMessages, EvictsOnlyBlocksThatLieInTheRange) {
-  QueueMessages messages;
+TEST(MessageBlocks, EvictsOnlyBlocksThatLieInTheRange) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch(5, 10)));
   messages.append(run_of(6, make_batch(5, 10)));
   messages.append(run_of(11, make_batch(5, 10)));
@@ -85,8 +85,8 @@ TEST(QueueMessages, EvictsOnlyBlocksThatLieInTheRange) {
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{1, 2, 3, 4, 5, 11, 12, 13, 14, 15}));
 }
 
-TEST(QueueMessages, CollectsEntireBlocksUpToByteLimit) {
-  QueueMessages messages;
+TEST(MessageBlocks, CollectsEntireBlocksUpToByteLimit) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch(5, 1000)));
   messages.append(run_of(6, make_batch(5, 1000)));
   messages.append(run_of(11, make_batch(5, 1000)));
@@ -100,8 +100,8 @@ TEST(QueueMessages, CollectsEntireBlocksUpToByteLimit) {
   EXPECT_TRUE(runs.empty());
 }
 
-TEST(QueueMessages, CollectContinuesPastSettledEndOfBlock) {
-  QueueMessages messages;
+TEST(MessageBlocks, CollectContinuesPastSettledEndOfBlock) {
+  MessageBlocks messages;
   messages.append(run_of(1, make_batch({"a", "b", "c", "d"})));
   messages.append(run_of(5, make_batch({"e"})));
   messages.settle({2, 2}, Sequence{0});
@@ -111,8 +111,8 @@ TEST(QueueMessages, CollectContinuesPastSettledEndOfBlock) {
   EXPECT_EQ(sequences_of(runs), std::vector<std::uint64_t>{5});
 }
 
-RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
-  QueueMessages messages;
+RC_GTEST_PROP(MessageBlocks, ArePresentUntilSettledOrEvicted, ()) {
+  MessageBlocks messages;
   std::map<std::uint64_t, std::string> model;
   std::uint64_t next = 1;
   const auto steps = *rc::gen::container<std::vector<std::tuple<int, std::uint8_t, std::uint8_t>>>(

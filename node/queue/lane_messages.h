@@ -37,13 +37,13 @@ enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 ///
 /// Knows nothing about consumers, the log or clocks. Times are Unix milliseconds. An idle queue
 /// holds no heap memory. Reactor thread only.
-class Queue {
+class LaneMessages {
  public:
   /// `totals` must stay valid until the queue is destroyed or attach_totals() replaces it.
-  Queue(QueueId id, ShardId shard, QueueTotals& totals);
-  ~Queue();
-  Queue(const Queue&) = delete;
-  Queue& operator=(const Queue&) = delete;
+  LaneMessages(QueueId id, ShardId shard, QueueTotals& totals);
+  ~LaneMessages();
+  LaneMessages(const LaneMessages&) = delete;
+  LaneMessages& operator=(const LaneMessages&) = delete;
 
   QueueId id() const { return id_; }
   ShardId shard() const { return shard_; }

@@ -13,12 +13,12 @@
 
 namespace segue::node {
 
-/// Holds the unsettled messages that one Queue has in memory, ordered by sequence number.
+/// Holds the unsettled messages that one lane has in memory, ordered by sequence number.
 ///
 /// Messages are stored in blocks. A block holds consecutive messages from one batch. Settling a
 /// block's first or last message shrinks the block. Other settled messages are flagged in a bitmap.
 /// Reactor thread only.
-class QueueMessages {
+class MessageBlocks {
  public:
   bool empty() const { return blocks_.empty(); }
   /// Returns the highest sequence number in memory, or 0 if there are no messages.

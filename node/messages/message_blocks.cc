@@ -1,4 +1,4 @@
-#include "node/messages/queue_messages.h"
+#include "node/messages/message_blocks.h"
 
 #include <algorithm>
 #include <iterator>
@@ -18,11 +18,11 @@ constexpr std::size_t kMinDeadBlocksToCompact = 64;
 
 }  // namespace
 
-std::uint64_t QueueMessages::Block::bytes() const {
+std::uint64_t MessageBlocks::Block::bytes() const {
   return batch ? batch->body_bytes(begin, count) + kBlockBytes : 0;
 }
 
-std::size_t QueueMessages::find(Sequence from) const {
+std::size_t MessageBlocks::find(Sequence from) const {
   if (blocks_.empty() || blocks_.front().last() >= from) return 0;
   if (blocks_.back().last() < from) return blocks_.size();
   const auto at = std::partition_point(blocks_.begin(), blocks_.end(),
@@ -30,14 +30,14 @@ std::size_t QueueMessages::find(Sequence from) const {
   return static_cast<std::size_t>(at - blocks_.begin());
 }
 
-void QueueMessages::append(MessageRun run) {
+void MessageBlocks::append(MessageRun run) {
   SEGUE_CHECK(run.count > 0 && (blocks_.empty() || blocks_.back().last() < run.first));
   blocks_.push_back(
       {run.first, std::move(run.batch), run.begin, run.count, run.count, {}, run.arrived_ms});
   memory_bytes_ += blocks_.back().bytes();
 }
 
-void QueueMessages::insert(const MessageRun& run) {
+void MessageBlocks::insert(const MessageRun& run) {
   MessageRun remaining = run;
   while (remaining.count > 0) {
     const std::size_t at = find(remaining.first);
@@ -60,7 +60,7 @@ void QueueMessages::insert(const MessageRun& run) {
   }
 }
 
-QueueMessages::Settled QueueMessages::settle(NumberRange range, Sequence counted_after) {
+MessageBlocks::Settled MessageBlocks::settle(NumberRange range, Sequence counted_after) {
   Settled settled;
   for (std::size_t i = find(Sequence{range.first}); i < blocks_.size(); ++i) {
     Block& block = blocks_[i];
@@ -73,7 +73,7 @@ QueueMessages::Settled QueueMessages::settle(NumberRange range, Sequence counted
   return settled;
 }
 
-void QueueMessages::settle_in(Block& block, Sequence low, Sequence high, Sequence counted_after,
+void MessageBlocks::settle_in(Block& block, Sequence low, Sequence high, Sequence counted_after,
                               Settled& settled) {
   if (block.settled || (low != block.first && high != block.last())) {
     return set_bits(block, low, high, counted_after, settled);
@@ -97,7 +97,7 @@ void QueueMessages::settle_in(Block& block, Sequence low, Sequence high, Sequenc
   block.live = block.count;
 }
 
-void QueueMessages::set_bits(Block& block, Sequence low, Sequence high, Sequence counted_after,
+void MessageBlocks::set_bits(Block& block, Sequence low, Sequence high, Sequence counted_after,
                              Settled& settled) {
   if (!block.settled) {
     block.settled = std::make_unique<std::uint64_t[]>((block.count + 63) / 64);
@@ -113,7 +113,7 @@ void QueueMessages::set_bits(Block& block, Sequence low, Sequence high, Sequence
   if (block.live == 0) release_block(block);
 }
 
-void QueueMessages::release_block(Block& block) {
+void MessageBlocks::release_block(Block& block) {
   memory_bytes_ -= block.bytes();
   block.batch.reset();
   block.settled.reset();
@@ -121,7 +121,7 @@ void QueueMessages::release_block(Block& block) {
   ++dead_;
 }
 
-void QueueMessages::sweep() {
+void MessageBlocks::sweep() {
   if (dead_ == 0) return;
   while (!blocks_.empty() && !blocks_.front().batch) {
     blocks_.pop_front();
@@ -137,7 +137,7 @@ void QueueMessages::sweep() {
   }
 }
 
-std::optional<MessageRun> QueueMessages::first_run(Sequence from, Sequence through) const {
+std::optional<MessageRun> MessageBlocks::first_run(Sequence from, Sequence through) const {
   for (std::size_t i = find(from); i < blocks_.size(); ++i) {
     const Block& block = blocks_[i];
     if (block.first > through) return std::nullopt;
@@ -159,7 +159,7 @@ std::optional<MessageRun> QueueMessages::first_run(Sequence from, Sequence throu
   return std::nullopt;
 }
 
-void QueueMessages::live_runs(const Block& block, Sequence low, Sequence high,
+void MessageBlocks::live_runs(const Block& block, Sequence low, Sequence high,
                               std::vector<MessageRun>& runs) {
   auto at = static_cast<std::uint32_t>(low.value - block.first.value);
   const auto end = static_cast<std::uint32_t>(high.value - block.first.value) + 1;
@@ -176,7 +176,7 @@ void QueueMessages::live_runs(const Block& block, Sequence low, Sequence high,
   }
 }
 
-Sequence QueueMessages::collect(Sequence after, Sequence through, std::uint64_t max_bytes,
+Sequence MessageBlocks::collect(Sequence after, Sequence through, std::uint64_t max_bytes,
                                 std::vector<MessageRun>& runs) const {
   Sequence examined = after;
   std::uint64_t bytes = 0;
@@ -193,7 +193,7 @@ Sequence QueueMessages::collect(Sequence after, Sequence through, std::uint64_t 
   return examined;
 }
 
-std::uint64_t QueueMessages::body_bytes(Sequence after, Sequence through) const {
+std::uint64_t MessageBlocks::body_bytes(Sequence after, Sequence through) const {
   std::vector<MessageRun> runs;
   for (std::size_t i = find(after.next()); i < blocks_.size(); ++i) {
     const Block& block = blocks_[i];
@@ -206,13 +206,13 @@ std::uint64_t QueueMessages::body_bytes(Sequence after, Sequence through) const 
   return bytes;
 }
 
-std::uint64_t QueueMessages::count_messages(Sequence after) const {
+std::uint64_t MessageBlocks::count_messages(Sequence after) const {
   std::uint64_t count = 0;
   for (const Block& block : blocks_) count += block.first > after ? block.live : 0;
   return count;
 }
 
-std::uint64_t QueueMessages::overhead_bytes(Sequence after) const {
+std::uint64_t MessageBlocks::overhead_bytes(Sequence after) const {
   std::uint64_t bytes = 0;
   for (auto block = blocks_.rbegin(); block != blocks_.rend() && block->first > after; ++block) {
     if (block->batch) bytes += block->live * block->batch->overhead_per_message();
@@ -220,7 +220,7 @@ std::uint64_t QueueMessages::overhead_bytes(Sequence after) const {
   return bytes;
 }
 
-Sequence QueueMessages::block_after(Sequence from, std::uint64_t bytes) const {
+Sequence MessageBlocks::block_after(Sequence from, std::uint64_t bytes) const {
   std::uint64_t seen = 0;
   for (std::size_t i = find(from); i < blocks_.size(); ++i) {
     const Block& block = blocks_[i];
@@ -230,12 +230,12 @@ Sequence QueueMessages::block_after(Sequence from, std::uint64_t bytes) const {
   return blocks_.empty() ? from : blocks_.back().last().next();
 }
 
-Sequence QueueMessages::block_start(Sequence sequence) const {
+Sequence MessageBlocks::block_start(Sequence sequence) const {
   const std::size_t at = find(sequence);
   return at < blocks_.size() ? std::min(blocks_[at].first, sequence) : sequence;
 }
 
-std::uint64_t QueueMessages::evict(NumberRange range) {
+std::uint64_t MessageBlocks::evict(NumberRange range) {
   std::size_t first = find(Sequence{range.first});
   if (first < blocks_.size() && blocks_[first].first.value < range.first) ++first;
   std::uint64_t freed = 0;
@@ -251,7 +251,7 @@ std::uint64_t QueueMessages::evict(NumberRange range) {
   return freed;
 }
 
-void QueueMessages::scan_block(const Block& block, Sequence from, const ExpiryState& expiry,
+void MessageBlocks::scan_block(const Block& block, Sequence from, const ExpiryState& expiry,
                                std::int64_t now_ms, Expired& expired) {
   const bool uniform =
       !block.batch->can_expire() && !expiry.rule().changes_between(block.first, block.last());
@@ -288,7 +288,7 @@ void QueueMessages::scan_block(const Block& block, Sequence from, const ExpirySt
   }
 }
 
-QueueMessages::Expired QueueMessages::find_expired(Sequence from, const ExpiryState& expiry,
+MessageBlocks::Expired MessageBlocks::find_expired(Sequence from, const ExpiryState& expiry,
                                                    std::int64_t now_ms,
                                                    std::size_t max_ranges) const {
   Expired expired;
@@ -314,7 +314,7 @@ QueueMessages::Expired QueueMessages::find_expired(Sequence from, const ExpirySt
   return expired;
 }
 
-void QueueMessages::schedule_expiry_rescan(NumberRange range) {
+void MessageBlocks::schedule_expiry_rescan(NumberRange range) {
   for (std::size_t i = find(Sequence{range.first}); i < blocks_.size(); ++i) {
     if (blocks_[i].first.value > range.last) return;
     blocks_[i].next_expiry_ms = 0;
