@@ -35,7 +35,7 @@ std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, st
   return low;
 }
 
-void Consumer::subscribe(HostedQueue& queue, const v1::Subscribe& request) {
+void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   queue_ = &queue;
   no_ack_ = request.no_ack();
   exclusive_ = request.exclusive();

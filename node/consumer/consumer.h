@@ -17,7 +17,7 @@
 
 namespace segue::node {
 
-struct HostedQueue;
+struct Queue;
 
 /// Returns the length of the longest prefix of `run`, up to `max_count`, that fits in `limit`
 /// bytes. Each message counts as its body size plus `overhead`.
@@ -48,7 +48,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void restore(const v1::MovedConsumer& moved);
   void resume() { suspended_ = false; }
 
-  void subscribe(HostedQueue& queue, const v1::Subscribe& request);
+  void subscribe(Queue& queue, const v1::Subscribe& request);
   /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
   /// the consumer's client session. Must be called before the first delivery.
   void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
@@ -60,7 +60,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void pause() { paused_ = true; }
   /// Returns the subscribed queue. Returns null after stop(). Also returns null if this Consumer
   /// only tracks messages fetched with Get.
-  HostedQueue* queue() const { return queue_; }
+  Queue* queue() const { return queue_; }
   /// Stops deliveries. Outstanding deliveries can still be settled.
   void stop() {
     queue_ = nullptr;
@@ -74,7 +74,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
   /// null if there is none. After a cancel without a handover, still returns the queue until the
   /// consumer has settled all its deliveries.
-  HostedQueue* in_line_of() const { return in_line_of_; }
+  Queue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
   std::int32_t priority() const { return priority_; }
@@ -147,7 +147,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   const ShardId shard_;
   bool suspended_ = false;
   bool paused_ = false;  // by the client or by a timeout
-  HostedQueue* queue_ = nullptr;
+  Queue* queue_ = nullptr;
   bool stopped_ = false;
   bool queue_gone_ = false;
   bool no_ack_ = false;
@@ -171,7 +171,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t session_ = 0;
   bool waits_for_room_ = false;
   std::list<Consumer*>::iterator wait_position_{};
-  HostedQueue* in_line_of_ = nullptr;
+  Queue* in_line_of_ = nullptr;
   std::uint64_t line_position_ = 0;
   bool in_ring_ = false;
   std::list<Consumer*>::iterator ring_position_{};

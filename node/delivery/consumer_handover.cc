@@ -5,7 +5,7 @@
 
 namespace segue::node {
 
-std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<HostedQueue*>& hosted,
+std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queue*>& queues,
                                            v1::DeliveryState& state) {
   std::vector<PeerId> peers;
   const auto consumers = subscriptions_.extract(shard);
@@ -16,7 +16,7 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Host
     moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
     consumer->save(moved);
   }
-  for (HostedQueue* queue : hosted) {
+  for (Queue* queue : queues) {
     queue->readers.reset();
     if (!queue->groups) continue;
     v1::MovedGroups& groups = *state.add_groups();
@@ -26,35 +26,34 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Host
   return peers;
 }
 
-HostedQueue* ConsumerHandover::find_queue(ShardId shard, std::uint64_t id) {
-  HostedQueue* hosted = queues_.find_queue(QueueId{id});
-  return hosted != nullptr && hosted->messages.shard() == shard ? hosted : nullptr;
+Queue* ConsumerHandover::find_queue(ShardId shard, std::uint64_t id) {
+  Queue* queue = queues_.find_queue(QueueId{id});
+  return queue != nullptr && queue->messages.shard() == shard ? queue : nullptr;
 }
 
 void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
                                const std::vector<PeerId>& peers) {
   for (const v1::MovedGroups& groups : state.groups()) {
-    HostedQueue* hosted = find_queue(shard, groups.queue_id());
-    if (hosted != nullptr && hosted->groups)
-      hosted->groups->restore(groups, hosted->messages.cursor());
+    Queue* queue = find_queue(shard, groups.queue_id());
+    if (queue != nullptr && queue->groups) queue->groups->restore(groups, queue->messages.cursor());
   }
   Restored restored;
   for (const v1::MovedConsumer& moved : state.consumers()) {
-    HostedQueue* hosted = find_queue(shard, moved.terms().queue_id());
-    if (hosted == nullptr || moved.router() >= peers.size()) continue;
+    Queue* queue = find_queue(shard, moved.terms().queue_id());
+    if (queue == nullptr || moved.router() >= peers.size()) continue;
     const PeerId peer = peers[moved.router()];
     if (subscriptions_.find(peer, moved.number()) != nullptr) continue;
     Consumer& consumer = moved.for_gets()
-                             ? *subscriptions_.find_for_gets(peer, moved.number(), *hosted)
-                             : subscriptions_.add(peer, moved.number(), *hosted, moved.terms());
+                             ? *subscriptions_.find_for_gets(peer, moved.number(), *queue)
+                             : subscriptions_.add(peer, moved.number(), *queue, moved.terms());
     consumer.restore(moved);
     restore_unacked(consumer, moved, restored);
     if (moved.for_gets() || !moved.stopped()) continue;
-    hosted->readers->remove(consumer);
+    queue->readers->remove(consumer);
     if (moved.handed_over() && consumer.in_line_of() != nullptr)
-      hosted->readers->leave_line(consumer);
+      queue->readers->leave_line(consumer);
     consumer.stop();
-    hosted->drop_readers_if_unused();
+    queue->drop_readers_if_unused();
   }
 }
 

@@ -18,9 +18,9 @@ class ConsumerHandover {
   ConsumerHandover(QueueTable& queues, Subscriptions& subscriptions)
       : queues_(queues), subscriptions_(subscriptions) {}
 
-  /// Moves the consumers of `shard`, whose queues are `hosted`, into `state`. Requeues nothing.
+  /// Moves the consumers of `shard`, whose queues are `queues`, into `state`. Requeues nothing.
   /// Returns the peers to which MovedConsumer.router refers. Requires that no task is unfinished.
-  std::vector<PeerId> take(ShardId shard, const std::vector<HostedQueue*>& hosted,
+  std::vector<PeerId> take(ShardId shard, const std::vector<Queue*>& queues,
                            v1::DeliveryState& state);
   /// Recreates the consumers, suspended, for `peers`. Requires that the queues already count the
   /// deliveries as unacknowledged. Skips whatever does not fit the queues, which may be deleted.
@@ -30,7 +30,7 @@ class ConsumerHandover {
   /// The number of restored deliveries by lane.
   using Restored = std::map<QueueId, std::uint64_t>;
 
-  HostedQueue* find_queue(ShardId shard, std::uint64_t id);
+  Queue* find_queue(ShardId shard, std::uint64_t id);
   void restore_unacked(Consumer& consumer, const v1::MovedConsumer& moved, Restored& restored);
 
   QueueTable& queues_;

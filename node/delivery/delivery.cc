@@ -28,36 +28,36 @@ constexpr std::size_t kOpenFrames = 64;
 void Delivery::end_iteration() {
   iteration_messages_ = 0;
   iteration_bytes_ = 0;
-  std::vector<HostedQueue*> served;
-  for (HostedQueue* hosted : queues_.ready().take_all()) {
+  std::vector<Queue*> served;
+  for (Queue* queue : queues_.ready().take_all()) {
     if (iteration_messages_ >= kMessagesPerIteration || iteration_bytes_ >= kBytesPerIteration) {
-      queues_.ready().add(*hosted);  // out of budget: serve this queue in the next iteration
-    } else if (serve(*hosted)) {
-      served.push_back(hosted);
+      queues_.ready().add(*queue);  // out of budget: serve this queue in the next iteration
+    } else if (serve(*queue)) {
+      served.push_back(queue);
     }
   }
-  for (HostedQueue* hosted : served) queues_.ready().add(*hosted);
+  for (Queue* queue : served) queues_.ready().add(*queue);
 }
 
-bool Delivery::serve(HostedQueue& hosted) {
+bool Delivery::serve(Queue& queue) {
   queue_messages_ = 0;
   queue_bytes_ = 0;
-  bool more = gets_.serve(hosted);
-  slice_ = slice_for(hosted);
-  if (hosted.groups) {
-    more = more && serve_groups(hosted);
+  bool more = gets_.serve(queue);
+  slice_ = slice_for(queue);
+  if (queue.groups) {
+    more = more && serve_groups(queue);
   } else {
     while (more && has_room()) {
-      more = hosted.readers && hosted.readers->ring.front() != nullptr && serve_slice(hosted);
+      more = queue.readers && queue.readers->ring.front() != nullptr && serve_slice(queue);
     }
   }
   send_frames();
-  Lane& lane = hosted.front_lane();
+  Lane& lane = queue.front_lane();
   if (queue_messages_ > 0) {
     shards_.of(lane).leader.propose_mark(lane);
     queues_.note_new_head(lane);
   }
-  if (hosted.has_waiting_readers()) read_ahead_.consider(lane);
+  if (queue.has_waiting_readers()) read_ahead_.consider(lane);
   iteration_messages_ += queue_messages_;
   iteration_bytes_ += queue_bytes_;
   return more;
@@ -67,42 +67,42 @@ bool Delivery::has_room() const {
   return queue_messages_ < kQueueMessages && queue_bytes_ < kQueueBytes;
 }
 
-std::uint64_t Delivery::slice_for(HostedQueue& hosted) {
-  const std::uint64_t group = hosted.readers ? hosted.readers->ring.front_group_size() : 0;
+std::uint64_t Delivery::slice_for(Queue& queue) {
+  const std::uint64_t group = queue.readers ? queue.readers->ring.front_group_size() : 0;
   if (group <= 1) return kQueueMessages;
   // Spread a small backlog evenly over the consumers.
-  const std::uint64_t ready = hosted.front_lane().messages.ready();
+  const std::uint64_t ready = queue.front_lane().messages.ready();
   return std::clamp<std::uint64_t>((ready + group - 1) / group, 1, kSlice);
 }
 
-bool Delivery::serve_slice(HostedQueue& hosted) {
-  ConsumerRing& ring = hosted.readers->ring;
+bool Delivery::serve_slice(Queue& queue) {
+  ConsumerRing& ring = queue.readers->ring;
   Consumer& consumer = *ring.front();
-  const auto [lane, max_count] = hosted.next_turn();
+  const auto [lane, max_count] = queue.next_turn();
   const std::uint64_t limit =
       std::min({slice_, kQueueMessages - queue_messages_, std::uint64_t{max_count}});
   LaneMessages::Next next = shards_.of(lane).settler.next(lane, static_cast<std::uint32_t>(limit));
   if (next.wait == LaneMessages::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
   // No message is ready at this priority, so continue with another.
-  if (next.wait == LaneMessages::Wait::kEmpty && &lane != &hosted.front_lane()) return true;
+  if (next.wait == LaneMessages::Wait::kEmpty && &lane != &queue.front_lane()) return true;
   if (next.wait != LaneMessages::Wait::kNothing) return false;
   const std::uint64_t room = kQueueBytes - queue_bytes_;
   next.run.count = std::max(1u, messages_within(next.run, next.run.count, room));
   const std::uint32_t admitted = consumer.admits(next.run);
   if (admitted > 0) {
-    hosted.count_turn(lane, admitted);
+    queue.count_turn(lane, admitted);
     deliver_run(lane, consumer, next.run.part(0, admitted));
     ring.rotate();
   }
   // The consumer has no credit left, or too little for the next message.
-  if (admitted < next.run.count || !consumer.has_credit()) suspend(hosted, consumer);
+  if (admitted < next.run.count || !consumer.has_credit()) suspend(queue, consumer);
   return true;
 }
 
-void Delivery::suspend(HostedQueue& hosted, Consumer& consumer) {
-  hosted.readers->ring.withdraw(consumer);
+void Delivery::suspend(Queue& queue, Consumer& consumer) {
+  queue.readers->ring.withdraw(consumer);
   consumer.wait_for_room();
-  slice_ = slice_for(hosted);
+  slice_ = slice_for(queue);
 }
 
 void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run) {
@@ -166,9 +166,9 @@ void Delivery::send_frames() {
 
 // ---- Message groups
 
-bool Delivery::serve_groups(HostedQueue& hosted) {
-  if (!hosted.readers) return false;
-  MessageGroups& groups = *hosted.groups;
+bool Delivery::serve_groups(Queue& queue) {
+  if (!queue.readers) return false;
+  MessageGroups& groups = *queue.groups;
   std::vector<Consumer*> wait_for_disk;
   bool more = true;
   while (more && has_room()) {
@@ -176,12 +176,12 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
     for (Consumer* const consumer : groups.take_runnable()) {
       bool delivered = true;
       while (delivered && has_room() && consumer->in_ring() && groups.has_held_for(*consumer)) {
-        delivered = serve_group_slice(hosted, *consumer);
+        delivered = serve_group_slice(queue, *consumer);
       }
       if (consumer->in_ring() && groups.has_held_for(*consumer)) wait_for_disk.push_back(consumer);
     }
-    Consumer* const next = hosted.readers->ring.front();
-    more = has_room() && next != nullptr && serve_group_slice(hosted, *next);
+    Consumer* const next = queue.readers->ring.front();
+    more = has_room() && next != nullptr && serve_group_slice(queue, *next);
     // The delivery above may have assigned a message group to a consumer. Loop again to deliver the
     // rest of that group.
     more = more || groups.has_runnable();
@@ -190,20 +190,20 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
   return more || !has_room();
 }
 
-bool Delivery::serve_group_slice(HostedQueue& hosted, Consumer& consumer) {
+bool Delivery::serve_group_slice(Queue& queue, Consumer& consumer) {
   const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
   const GroupReader::Next found = group_reader_.next_for(
-      hosted, consumer, static_cast<std::uint32_t>(limit), kQueueBytes - queue_bytes_);
-  if (found.next.wait == LaneMessages::Wait::kMark) shards_.of(hosted).leader.propose_mark(hosted);
+      queue, consumer, static_cast<std::uint32_t>(limit), kQueueBytes - queue_bytes_);
+  if (found.next.wait == LaneMessages::Wait::kMark) shards_.of(queue).leader.propose_mark(queue);
   if (found.next.wait != LaneMessages::Wait::kNothing) return false;
   Consumer& recipient = *found.recipient;
   const MessageRun& run = found.next.run;
   if (run.count > 0) {
-    deliver_run(hosted, recipient, run);
-    if (!recipient.no_ack()) group_reader_.on_delivered(hosted, recipient, run);
-    if (&recipient == hosted.readers->ring.front()) hosted.readers->ring.rotate();
+    deliver_run(queue, recipient, run);
+    if (!recipient.no_ack()) group_reader_.on_delivered(queue, recipient, run);
+    if (&recipient == queue.readers->ring.front()) queue.readers->ring.rotate();
   }
-  if (found.cut || !recipient.has_credit()) suspend(hosted, recipient);
+  if (found.cut || !recipient.has_credit()) suspend(queue, recipient);
   return true;
 }
 

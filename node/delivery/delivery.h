@@ -42,16 +42,16 @@ class Delivery {
   };
 
   /// Serves one queue. Returns true if more could be delivered immediately.
-  bool serve(HostedQueue& hosted);
+  bool serve(Queue& queue);
   /// Returns how many messages one consumer gets before the round-robin moves on.
-  static std::uint64_t slice_for(HostedQueue& hosted);
+  static std::uint64_t slice_for(Queue& queue);
   /// Gives the next consumer its round-robin turn. Returns false if nothing is deliverable now.
-  bool serve_slice(HostedQueue& hosted);
+  bool serve_slice(Queue& queue);
   /// Serves a queue with message groups. Returns true if more could be delivered immediately.
-  bool serve_groups(HostedQueue& hosted);
-  bool serve_group_slice(HostedQueue& hosted, Consumer& consumer);
+  bool serve_groups(Queue& queue);
+  bool serve_group_slice(Queue& queue, Consumer& consumer);
   bool has_room() const;
-  void suspend(HostedQueue& hosted, Consumer& consumer);
+  void suspend(Queue& queue, Consumer& consumer);
   void deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run);
   /// Numbers the messages and adds them to the consumer's frame, sending it whenever it is full.
   void add_to_frames(const LaneMessages& messages, Consumer& consumer, MessageRun run);

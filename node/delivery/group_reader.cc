@@ -12,18 +12,18 @@ constexpr std::uint32_t kGroupScanMessages = 256;
 
 }  // namespace
 
-GroupReader::Next GroupReader::next_for(HostedQueue& hosted, Consumer& consumer,
-                                        std::uint32_t limit, std::uint64_t room) {
-  return next(hosted, consumer, limit, room, Mode::kPush);
+GroupReader::Next GroupReader::next_for(Queue& queue, Consumer& consumer, std::uint32_t limit,
+                                        std::uint64_t room) {
+  return next(queue, consumer, limit, room, Mode::kPush);
 }
 
-LaneMessages::Next GroupReader::next_for_get(HostedQueue& hosted, Consumer& consumer) {
-  return next(hosted, consumer, 1, 0, Mode::kGet).next;
+LaneMessages::Next GroupReader::next_for_get(Queue& queue, Consumer& consumer) {
+  return next(queue, consumer, 1, 0, Mode::kGet).next;
 }
 
-Consumer* GroupReader::recipient_of(const HostedQueue& hosted, MessageGroups::Key key,
-                                    Consumer& consumer, Mode mode) {
-  const MessageGroups::Claim claim = hosted.groups->claim(key);
+Consumer* GroupReader::recipient_of(const Queue& queue, MessageGroups::Key key, Consumer& consumer,
+                                    Mode mode) {
+  const MessageGroups::Claim claim = queue.groups->claim(key);
   if (claim.waits) return nullptr;
   if (claim.owner == nullptr || claim.owner == &consumer) return &consumer;
   return mode == Mode::kPush && claim.owner->in_ring() ? claim.owner : nullptr;
@@ -38,13 +38,13 @@ void GroupReader::admit(Next& next, std::uint64_t room, Mode mode) {
   run.count = admitted;
 }
 
-void GroupReader::truncate_to_recipient(const HostedQueue& hosted, Next& next, Consumer& consumer,
+void GroupReader::truncate_to_recipient(const Queue& queue, Next& next, Consumer& consumer,
                                         Mode mode) {
   MessageRun& run = next.next.run;
   std::uint32_t count = 1;
   while (count < run.count) {
     const MessageGroups::Key key = MessageGroups::key_of(run.batch->header(run.begin + count));
-    if (key != keys_.back() && recipient_of(hosted, key, consumer, mode) != next.recipient) break;
+    if (key != keys_.back() && recipient_of(queue, key, consumer, mode) != next.recipient) break;
     keys_.push_back(key);
     ++count;
   }
@@ -52,16 +52,16 @@ void GroupReader::truncate_to_recipient(const HostedQueue& hosted, Next& next, C
   run.count = count;
 }
 
-GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit,
+GroupReader::Next GroupReader::next(Queue& queue, Consumer& consumer, std::uint32_t limit,
                                     std::uint64_t room, Mode mode) {
-  MessageGroups& groups = *hosted.groups;
-  Shard& shard = shards_.of(hosted);
+  MessageGroups& groups = *queue.groups;
+  Shard& shard = shards_.of(queue);
   while (true) {
     keys_.clear();
     // Messages that were requeued, or skipped because their group was busy, are older than the rest
     // of the queue. Try them first.
     if (const Sequence known = groups.first_for(consumer); known > Sequence{0}) {
-      Next found{shard.settler.next_at(hosted, known, groups.run_length(known, limit)), &consumer};
+      Next found{shard.settler.next_at(queue, known, groups.run_length(known, limit)), &consumer};
       if (found.next.wait == LaneMessages::Wait::kEmpty) {
         groups.on_removed({known.value, known.value});  // the message was discarded as corrupt
         continue;
@@ -72,29 +72,29 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
       return found;
     }
     if (groups.is_full()) return {};
-    Next found{shard.settler.next(hosted, kGroupScanMessages)};
+    Next found{shard.settler.next(queue, kGroupScanMessages)};
     MessageRun& run = found.next.run;
     if (found.next.wait != LaneMessages::Wait::kNothing) return found;
     keys_.push_back(MessageGroups::key_of(run.batch->header(run.begin)));
-    found.recipient = recipient_of(hosted, keys_[0], consumer, mode);
+    found.recipient = recipient_of(queue, keys_[0], consumer, mode);
     if (found.recipient != nullptr) {
       run.count = std::min(run.count, limit);
       admit(found, room, mode);
-      if (run.count > 0) truncate_to_recipient(hosted, found, consumer, mode);
+      if (run.count > 0) truncate_to_recipient(queue, found, consumer, mode);
       return found;
     }
-    truncate_to_recipient(hosted, found, consumer, mode);
-    hosted.messages.skip(run);
+    truncate_to_recipient(queue, found, consumer, mode);
+    queue.messages.skip(run);
     for (std::uint32_t i = 0; i < run.count; ++i) groups.hold(keys_[i], run.first.next(i));
     // This Get request could not take these messages. Schedule a delivery, so that the queue's
     // consumers can receive them.
-    if (mode == Mode::kGet) shard.settler.wake(hosted);
+    if (mode == Mode::kGet) shard.settler.wake(queue);
   }
 }
 
-void GroupReader::on_delivered(HostedQueue& hosted, Consumer& consumer, const MessageRun& run) {
+void GroupReader::on_delivered(Queue& queue, Consumer& consumer, const MessageRun& run) {
   for (std::uint32_t i = 0; i < run.count; ++i) {
-    hosted.groups->deliver(consumer, keys_[i], run.first.next(i));
+    queue.groups->deliver(consumer, keys_[i], run.first.next(i));
   }
 }
 

@@ -9,9 +9,9 @@
 
 namespace segue::node {
 
-void QueueGets::on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hosted,
+void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
                        const v1::QueueGet& get) {
-  if (subscriptions_.find_for_gets(peer, get.consumer(), hosted) == nullptr) {
+  if (subscriptions_.find_for_gets(peer, get.consumer(), queue) == nullptr) {
     v1::QueueReply reply;
     reply.set_request_id(request_id);
     *reply.mutable_error() = status_error(
@@ -20,32 +20,32 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hoste
                     get.consumer()));
     return output_.queue_reply(peer, std::move(reply), {});
   }
-  unused_.touch(hosted);
-  queues_.make_readers(hosted).gets.push_back({peer, request_id, get.consumer(), get.no_ack()});
-  serve(hosted);
+  unused_.touch(queue);
+  queues_.make_readers(queue).gets.push_back({peer, request_id, get.consumer(), get.no_ack()});
+  serve(queue);
 }
 
-bool QueueGets::serve(HostedQueue& hosted) {
-  if (hosted.pending_requeues > 0) return false;
-  while (hosted.readers && !hosted.readers->gets.empty()) {
-    const WaitingGet get = hosted.readers->gets.front();
+bool QueueGets::serve(Queue& queue) {
+  if (queue.pending_requeues > 0) return false;
+  while (queue.readers && !queue.readers->gets.empty()) {
+    const WaitingGet get = queue.readers->gets.front();
     // The peer may have disconnected or closed the session while the get was pending.
     Consumer* consumer = subscriptions_.find(get.peer, get.consumer);
     if (consumer != nullptr) {
-      Lane& lane = hosted.front_lane();
+      Lane& lane = queue.front_lane();
       const LaneMessages::Next next = this->next(lane, *consumer);
       // No message is ready at this priority, so continue with another.
-      if (next.wait == LaneMessages::Wait::kEmpty && &lane != &hosted.front_lane()) continue;
+      if (next.wait == LaneMessages::Wait::kEmpty && &lane != &queue.front_lane()) continue;
       if (next.wait == LaneMessages::Wait::kDisk) read_ahead_.consider(lane);
       if (next.wait == LaneMessages::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
       if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
         return false;
-      hosted.count_turn(lane, next.run.count);
+      queue.count_turn(lane, next.run.count);
       deliver(get, *consumer, lane, next.run);
     }
-    hosted.readers->gets.pop_front();
+    queue.readers->gets.pop_front();
   }
-  hosted.drop_readers_if_unused();
+  queue.drop_readers_if_unused();
   return true;
 }
 
@@ -83,13 +83,13 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
   output_.queue_reply(get.peer, std::move(reply), std::move(bodies));
 }
 
-void QueueGets::end_gets_of(HostedQueue& hosted) {
-  if (!hosted.readers) return;
-  for (const WaitingGet& get : std::exchange(hosted.readers->gets, {})) {
+void QueueGets::end_gets_of(Queue& queue) {
+  if (!queue.readers) return;
+  for (const WaitingGet& get : std::exchange(queue.readers->gets, {})) {
     v1::QueueReply reply;
     reply.set_request_id(get.request_id);
-    *reply.mutable_error() = status_error(Code::kNotFound, hosted.display_name(),
-                                          "queue " + hosted.display_name() + " was deleted");
+    *reply.mutable_error() = status_error(Code::kNotFound, queue.display_name(),
+                                          "queue " + queue.display_name() + " was deleted");
     output_.queue_reply(get.peer, std::move(reply), {});
   }
 }

@@ -26,12 +26,12 @@ class QueueGets {
         clock_(clock),
         group_reader_(shards) {}
 
-  void on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hosted, const v1::QueueGet& get);
+  void on_get(PeerId peer, std::uint64_t request_id, Queue& queue, const v1::QueueGet& get);
   /// Replies to as many pending gets as possible. Returns false if delivery must first wait for a
   /// disk read, a log commit or a requeue in progress.
-  bool serve(HostedQueue& hosted);
+  bool serve(Queue& queue);
   /// Fails the pending gets of a queue that is being deleted.
-  void end_gets_of(HostedQueue& hosted);
+  void end_gets_of(Queue& queue);
 
  private:
   LaneMessages::Next next(Lane& lane, Consumer& consumer);

@@ -113,14 +113,14 @@ void ShardGate::close(const Route& route, std::uint64_t origin) {
   return_command(route.second, prompt);
 }
 
-v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<HostedQueue*>& hosted) {
-  for (const HostedQueue* queue : hosted) {
+v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queues) {
+  for (const Queue* queue : queues) {
     if (!queue->readers) continue;
     for (const WaitingGet& get : queue->readers->gets)
       return_request(get.peer, get.request_id, shard.value);
   }
   v1::DeliveryState state;
-  for (const PeerId peer : handover_.take(shard, hosted, state)) {
+  for (const PeerId peer : handover_.take(shard, queues, state)) {
     v1::MovedRouter& router = *state.add_routers();
     router.set_id(routers_[peer].id);
     router.set_incarnation(routers_[peer].incarnation);

@@ -43,8 +43,8 @@ class ShardGate {
   /// Answers a request with "not the leader", so that the router sends it again.
   void return_request(PeerId peer, std::uint64_t request_id, std::uint32_t shard);
 
-  /// Removes and returns the consumers of a shard that stops serving. `hosted` are its queues.
-  v1::DeliveryState stop(ShardId shard, const std::vector<HostedQueue*>& hosted);
+  /// Removes and returns the consumers of a shard that stops serving. `queues` are its queues.
+  v1::DeliveryState stop(ShardId shard, const std::vector<Queue*>& queues);
   /// Restores the consumers of a shard that has started serving, and lets waiting routers join.
   /// Requeues the deliveries of routers that are not connected. `state` is empty if it was lost.
   void serve(ShardId shard, const v1::DeliveryState& state);

@@ -32,14 +32,13 @@ Consumer* Subscriptions::find(PeerId peer, std::uint64_t number) {
   return consumer == at->second.consumers.end() ? nullptr : consumer->second.get();
 }
 
-Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number,
-                                       const HostedQueue& hosted) {
+Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue) {
   auto& consumer = peer_of(peer).consumers[number];
   if (!consumer)
     consumer =
-        std::make_shared<Consumer>(peer, number, hosted.messages.id(), hosted.messages.shard());
-  return consumer->for_gets() && consumer->shard() == hosted.messages.shard() ? consumer.get()
-                                                                              : nullptr;
+        std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
+  return consumer->for_gets() && consumer->shard() == queue.messages.shard() ? consumer.get()
+                                                                             : nullptr;
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
@@ -52,10 +51,10 @@ void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) 
 bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
   if (held_.handle_command(peer, command)) return true;
   if (!command.has_subscribe()) return false;
-  const HostedQueue* hosted = queues_.find_queue(QueueId{command.subscribe().queue_id()});
-  if (hosted == nullptr) return false;
+  const Queue* queue = queues_.find_queue(QueueId{command.subscribe().queue_id()});
+  if (queue == nullptr) return false;
   const bool restored = command.subscribe().subscribed_ms() > 0;
-  if (restored && !hosted->settings.single_active_consumer) return false;
+  if (restored && !queue->settings.single_active_consumer) return false;
   held_.add(peer, command);
   return true;
 }
@@ -103,8 +102,8 @@ void Subscriptions::refuse(PeerId peer, std::uint64_t number, Code code, std::st
 // Consumers free memory, so a shortage must not exclude them all. A number of consumers that fits
 // in about 3 % of the limit is always allowed, and a queue's first consumer is the last to be
 // refused.
-bool Subscriptions::has_memory_for_consumer(const HostedQueue& hosted) const {
-  if (!(hosted.has_consumers() ? memory_.metadata_high() : memory_.metadata_full())) return true;
+bool Subscriptions::has_memory_for_consumer(const Queue& queue) const {
+  if (!(queue.has_consumers() ? memory_.metadata_high() : memory_.metadata_full())) return true;
   std::uint64_t consumers = 0;
   for (const auto& [id, peer] : peers_) {
     consumers += peer.consumers.size() - std::min(peer.consumers.size(), peer.gone.size());
@@ -117,8 +116,8 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
     return refuse(peer, number, Code::kNotAllowed, "",
                   "subscribe: consumer number 0 is not allowed");
   }
-  HostedQueue* hosted = queues_.find_queue(QueueId{terms.queue_id()});
-  if (hosted == nullptr || !hosted->defined || hosted->deleting) {
+  Queue* queue = queues_.find_queue(QueueId{terms.queue_id()});
+  if (queue == nullptr || !queue->defined || queue->deleting) {
     return refuse(
         peer, number, Code::kNotFound, std::to_string(terms.queue_id()),
         fmt::format("subscribe: no queue with id {} on this node; it was deleted or never declared",
@@ -128,70 +127,69 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
     return refuse(peer, number, Code::kNotAllowed, "",
                   fmt::format("subscribe: consumer {} is in use", number));
   }
-  if (std::string refusal = refusal_of(*hosted, terms); !refusal.empty()) {
-    return refuse(peer, number, Code::kAccessRefused, hosted->display_name(), std::move(refusal));
+  if (std::string refusal = refusal_of(*queue, terms); !refusal.empty()) {
+    return refuse(peer, number, Code::kAccessRefused, queue->display_name(), std::move(refusal));
   }
-  if (terms.subscribed_ms() == 0 && !has_memory_for_consumer(*hosted)) {
-    return refuse(peer, number, Code::kResourceError, hosted->display_name(),
+  if (terms.subscribed_ms() == 0 && !has_memory_for_consumer(*queue)) {
+    return refuse(peer, number, Code::kResourceError, queue->display_name(),
                   fmt::format("the node of queue {} has no memory for more consumers; cancel some "
                               "or raise its memory_limit",
-                              hosted->display_name()));
+                              queue->display_name()));
   }
-  Consumer& consumer = add(peer, number, *hosted, terms);
-  if (hosted->auto_delete) shards_.of(*hosted).leader.note_consumer(*hosted);
+  Consumer& consumer = add(peer, number, *queue, terms);
+  if (queue->auto_delete) shards_.of(*queue).leader.note_consumer(*queue);
   if (consumer.in_line_of() != nullptr) {
-    offer_active(*hosted);
+    offer_active(*queue);
   } else {
-    hosted->readers->ring.offer(consumer);
+    queue->readers->ring.offer(consumer);
   }
   v1::ConsumerEvent event;
   event.set_consumer(number);
   event.mutable_subscribed();
   output_.consumer_event(peer, std::move(event));
-  queues_.wake(*hosted);
+  queues_.wake(*queue);
 }
 
-Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, HostedQueue& hosted,
+Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
                              const v1::Subscribe& terms) {
   Peer& of = peer_of(peer);
   auto& consumer = of.consumers[number];
-  consumer =
-      std::make_shared<Consumer>(peer, number, hosted.messages.id(), hosted.messages.shard());
-  consumer->subscribe(hosted, terms);
+  consumer = std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
+  consumer->subscribe(queue, terms);
   consumer->attach_budget(of.budget, terms.session());
-  queues_.make_readers(hosted).add(*consumer, hosted.settings.single_active_consumer);
+  queues_.make_readers(queue).add(*consumer, queue.settings.single_active_consumer);
   return *consumer;
 }
 
-void Subscriptions::offer(HostedQueue& hosted, Consumer& consumer) {
+void Subscriptions::offer(Queue& queue, Consumer& consumer) {
   if (consumer.has_credit()) {
     consumer.end_wait();
-    hosted.readers->ring.offer(consumer);
-    if (hosted.groups) hosted.groups->on_credit(consumer);
-    queues_.wake(hosted);
+    queue.readers->ring.offer(consumer);
+    if (queue.groups) queue.groups->on_credit(consumer);
+    queues_.wake(queue);
   } else {
-    hosted.readers->ring.withdraw(consumer);
+    queue.readers->ring.withdraw(consumer);
     consumer.wait_for_room();
   }
 }
 
-void Subscriptions::offer_active(HostedQueue& hosted) {
-  QueueReaders& readers = *hosted.readers;
+void Subscriptions::offer_active(Queue& queue) {
+  QueueReaders& readers = *queue.readers;
   if (readers.active == nullptr) return;
   Consumer* const first = readers.line.begin()->second;
-  if (hosted.settings.preempts_by_priority && readers.active != first) {
+  if (queue.settings.preempts_by_priority && readers.active != first) {
     readers.ring.withdraw(*readers.active);
     readers.active->end_wait();
-    if (hosted.groups) hosted.groups->on_stopped(*readers.active);
+    if (queue.groups) queue.groups->on_stopped(*readers.active);
     if (!readers.active->unacked().empty()) return;
     readers.active = first;
   }
-  if (!readers.active->stopped()) offer(hosted, *readers.active);
+  if (!readers.active->stopped()) offer(queue, *readers.active);
 }
 
 void Subscriptions::after_change(Consumer& consumer) {
-  if (HostedQueue* hosted = consumer.queue()) {
-    consumer.in_line_of() != nullptr ? offer_active(*hosted) : offer(*hosted, consumer);
+  if (Queue* queue = consumer.queue()) {
+    consumer.in_line_of() != nullptr ? offer_active(*queue) : offer(*queue, consumer);
   } else if (consumer.stopped() && !consumer.queue_gone() && consumer.unacked().empty()) {
     forget(consumer);
   }
@@ -302,35 +300,35 @@ void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::ui
              {"reason", "not settled within x-consumer-timeout; the messages were requeued"}});
 }
 
-std::string Subscriptions::refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms) {
-  if (!hosted.has_consumers()) return {};
-  const std::string queue = "queue " + hosted.display_name();
-  if (hosted.readers->consumers.begin()->second->exclusive()) {
-    return queue + " has an exclusive consumer; retry after that consumer is cancelled";
+std::string Subscriptions::refusal_of(const Queue& queue, const v1::Subscribe& terms) {
+  if (!queue.has_consumers()) return {};
+  const std::string label = "queue " + queue.display_name();
+  if (queue.readers->consumers.begin()->second->exclusive()) {
+    return label + " has an exclusive consumer; retry after that consumer is cancelled";
   }
   if (!terms.exclusive()) return {};
-  return fmt::format("{} has {}; an exclusive consumer must be the only one", queue,
-                     counted(hosted.readers->consumers.size(), "consumer"));
+  return fmt::format("{} has {}; an exclusive consumer must be the only one", label,
+                     counted(queue.readers->consumers.size(), "consumer"));
 }
 
 void Subscriptions::leave_queue(Consumer& consumer, bool interrupted) {
-  HostedQueue* hosted = consumer.queue();
-  if (hosted == nullptr) return;
-  hosted->readers->ring.withdraw(consumer);
-  if (hosted->groups) hosted->groups->on_stopped(consumer);
-  hosted->readers->remove(consumer);
+  Queue* queue = consumer.queue();
+  if (queue == nullptr) return;
+  queue->readers->ring.withdraw(consumer);
+  if (queue->groups) queue->groups->on_stopped(consumer);
+  queue->readers->remove(consumer);
   consumer.stop();
-  if (!hosted->has_consumers()) unused_.touch(*hosted);
-  if (hosted->auto_delete) auto_delete_.consumer_gone(*hosted, interrupted);
-  hosted->drop_readers_if_unused();
+  if (!queue->has_consumers()) unused_.touch(*queue);
+  if (queue->auto_delete) auto_delete_.consumer_gone(*queue, interrupted);
+  queue->drop_readers_if_unused();
 }
 
 void Subscriptions::leave_line(Consumer& consumer) {
-  HostedQueue* hosted = consumer.in_line_of();
-  if (hosted == nullptr) return;
-  hosted->readers->leave_line(consumer);
-  offer_active(*hosted);
-  hosted->drop_readers_if_unused();
+  Queue* queue = consumer.in_line_of();
+  if (queue == nullptr) return;
+  queue->readers->leave_line(consumer);
+  offer_active(*queue);
+  queue->drop_readers_if_unused();
 }
 
 void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms) {
@@ -385,24 +383,24 @@ std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
     }
   }
   const auto precedence = [](const std::shared_ptr<Consumer>& consumer) {
-    const HostedQueue* hosted = consumer->in_line_of();
-    const bool active = hosted != nullptr && hosted->readers->active == consumer.get();
+    const Queue* queue = consumer->in_line_of();
+    const bool active = queue != nullptr && queue->readers->active == consumer.get();
     return active ? 0 : consumer->line_position();
   };
   std::ranges::stable_sort(all, {}, precedence);
   return all;
 }
 
-void Subscriptions::end_consumers_of(HostedQueue& hosted) {
-  if (!hosted.readers) return;
-  hosted.readers->end_line();
-  for (const auto& [key, consumer] : hosted.readers->consumers) {
+void Subscriptions::end_consumers_of(Queue& queue) {
+  if (!queue.readers) return;
+  queue.readers->end_line();
+  for (const auto& [key, consumer] : queue.readers->consumers) {
     Peer& peer = peer_of(key.first);
     std::vector<Unacked::Run> lost_with_the_queue;
     consumer->unacked().take_all(lost_with_the_queue);
     consumer->on_queue_deleted();
-    refuse(key.first, key.second, Code::kNotFound, hosted.display_name(),
-           "queue " + hosted.display_name() + " was deleted");
+    refuse(key.first, key.second, Code::kNotFound, queue.display_name(),
+           "queue " + queue.display_name() + " was deleted");
     peer.gone.push_back(key.second);
     // Under a small memory limit, these leftovers must not cause a shortage of their own.
     if (peer.gone.size() > std::min(kMaxOrphanedConsumers, memory_.limit() / (32 << 10))) {
@@ -413,7 +411,7 @@ void Subscriptions::end_consumers_of(HostedQueue& hosted) {
       peer.gone.pop_front();
     }
   }
-  hosted.readers.reset();
+  queue.readers.reset();
 }
 
 // ---- Requeueing of unsettled messages
@@ -490,7 +488,7 @@ void Subscriptions::requeue_all(Consumer& consumer, std::uint64_t last_counted) 
 Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
   Lane* lane = queues_.find(queue);
   if (lane == nullptr) return nullptr;
-  HostedQueue& parent = *lane->parent;
+  Queue& parent = *lane->parent;
   if (queues.insert(parent.messages.id()).second) ++parent.pending_requeues;
   return lane;
 }
@@ -518,7 +516,7 @@ void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues&
 
 void Subscriptions::end_requeue(const PausedQueues& queues) {
   for (const QueueId id : queues) {
-    HostedQueue* parent = queues_.find_queue(id);
+    Queue* parent = queues_.find_queue(id);
     if (parent == nullptr) continue;
     --parent->pending_requeues;
     queues_.wake(*parent);

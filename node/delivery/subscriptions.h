@@ -65,7 +65,7 @@ class Subscriptions {
   void expect_routers(std::size_t routers) { held_.expect_routers(routers); }
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
-  void end_consumers_of(HostedQueue& hosted);
+  void end_consumers_of(Queue& queue);
 
   /// Ends the peer's consumers of one shard, or of all, because of a failure inside the broker.
   void interrupt(PeerId peer, std::optional<ShardId> shard);
@@ -76,13 +76,13 @@ class Subscriptions {
   std::vector<std::shared_ptr<Consumer>> extract(ShardId shard);
   HeldSubscriptions::Commands extract_held(ShardId shard) { return held_.extract(shard); }
   /// Subscribes a consumer without any checks, reply or delivery. Requires an unused `number`.
-  Consumer& add(PeerId peer, std::uint64_t number, HostedQueue& hosted, const v1::Subscribe& terms);
+  Consumer& add(PeerId peer, std::uint64_t number, Queue& queue, const v1::Subscribe& terms);
 
   /// Returns null if the peer has no such consumer.
   Consumer* find(PeerId peer, std::uint64_t number);
   /// Returns the pseudo-consumer that tracks a session's gets, creating it on first use. Returns
   /// null if `number` belongs to a subscription or to another shard.
-  Consumer* find_for_gets(PeerId peer, std::uint64_t number, const HostedQueue& hosted);
+  Consumer* find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue);
   /// Starts or restarts the acknowledgement timeout of these deliveries, if the consumer or queue
   /// has one. Deliveries that the client has not received yet get extra time for the transfer.
   void lease(Consumer& consumer, const Lane& lane, NumberRange numbers);
@@ -91,7 +91,7 @@ class Subscriptions {
   void on_received(Consumer& consumer, std::uint64_t number);
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
-  void retime(const HostedQueue& hosted) { retimed_.insert(hosted.messages.id()); }
+  void retime(const Queue& queue) { retimed_.insert(queue.messages.id()); }
   /// Requeues deliveries whose acknowledgement timeout has passed.
   void on_tick();
 
@@ -144,7 +144,7 @@ class Subscriptions {
   std::map<std::uint64_t, std::shared_ptr<Consumer>> consumers_of(PeerId peer,
                                                                   std::optional<ShardId> shard);
   bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
-  bool has_memory_for_consumer(const HostedQueue& hosted) const;
+  bool has_memory_for_consumer(const Queue& queue) const;
   void take_held();
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
@@ -154,10 +154,10 @@ class Subscriptions {
   /// active.
   void leave_line(Consumer& consumer);
   /// Adds the consumer to its queue's round-robin if it has credit, and otherwise removes it.
-  void offer(HostedQueue& hosted, Consumer& consumer);
+  void offer(Queue& queue, Consumer& consumer);
   /// Offers the single active consumer. If a consumer of higher priority is to replace it,
   /// withholds deliveries until it has settled the earlier ones, and then replaces it.
-  void offer_active(HostedQueue& hosted);
+  void offer_active(Queue& queue);
   /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
   /// warning if `timed_out` is set. Ranges after `last_counted` keep their delivery counts. May
   /// destroy `consumer`.
@@ -170,7 +170,7 @@ class Subscriptions {
   /// the sub-queue (Lane) to requeue into, or null if the queue was deleted.
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);
   /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
-  static std::string refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms);
+  static std::string refusal_of(const Queue& queue, const v1::Subscribe& terms);
   void forget(Consumer& consumer);
   void restart_deadlines(Consumer& consumer);
   /// Sends TimedOut if any of the deliveries `numbers` is unsettled, and the peer expects that

@@ -270,26 +270,26 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   if (id.value >= kQueueIdLimit) return;
   ShardStateMachine& machine = parts.open().shards.at(shard).state;
   SEGUE_CHECK(machine.serving());
-  HostedQueue& hosted = *machine.add_lane(id).as_queue();
-  const bool first_time = !hosted.defined;
-  const QueueSettings before = std::exchange(hosted.settings, settings_of(definition));
+  Queue& queue = *machine.add_lane(id).as_queue();
+  const bool first_time = !queue.defined;
+  const QueueSettings before = std::exchange(queue.settings, settings_of(definition));
   // Replicas must agree on every queue, so they log and sync all of them (docs/decisions/0039).
   const QueueDurability durability =
       machine.is_replicated() ? QueueDurability::kSync : parts.durability_of(definition);
-  machine.define(hosted, definition.name(), durability, definition.auto_delete(),
+  machine.define(queue, definition.name(), durability, definition.auto_delete(),
                  parts.queues.totals_of(definition.vhost()));
-  parts.unused.touch(hosted);
-  if (hosted.settings.consumer_timeout != before.consumer_timeout && hosted.unacked() > 0) {
-    parts.open().subscriptions.retime(hosted);
+  parts.unused.touch(queue);
+  if (queue.settings.consumer_timeout != before.consumer_timeout && queue.unacked() > 0) {
+    parts.open().subscriptions.retime(queue);
   }
-  if (first_time && hosted.had_consumer) parts.auto_delete.consumer_gone(hosted, true);
+  if (first_time && queue.had_consumer) parts.auto_delete.consumer_gone(queue, true);
 }
 
 void MemoryDataCenter::remove_queue(QueueId id) {
   Parts& parts = *parts_;
   Lane* lane = parts.queues.find(id);
   if (lane == nullptr) return;
-  if (HostedQueue* queue = lane->as_queue()) {
+  if (Queue* queue = lane->as_queue()) {
     ShardSettler& settler = parts.open().shards.of(*queue).settler;
     settler.count_dropped(*queue, DiscardReason::kQueueDeleted,
                           queue->ready() + queue->unacked() + queue->delayed());
@@ -571,10 +571,10 @@ HostStatistics MemoryDataCenter::statistics() const {
           .metadata_alarm = parts.memory.metadata_high()};
 }
 
-std::optional<QueueStatistics> MemoryDataCenter::statistics(QueueId queue) const {
-  const HostedQueue* hosted = parts_->queues.find_queue(queue);
-  if (hosted == nullptr) return std::nullopt;
-  return parts_->open().requests.statistics(*hosted);
+std::optional<QueueStatistics> MemoryDataCenter::statistics(QueueId queue_id) const {
+  const Queue* queue = parts_->queues.find_queue(queue_id);
+  if (queue == nullptr) return std::nullopt;
+  return parts_->open().requests.statistics(*queue);
 }
 
 }  // namespace segue::node

@@ -47,20 +47,20 @@ std::vector<MessageRun> visible_runs(const LaneMessages& messages,
 
 }  // namespace
 
-void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const HostedQueue& hosted,
+void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
                             const v1::Browse& browse) {
   const std::uint64_t wanted = browse.max_bytes() == 0 ? kDefaultPageBytes : browse.max_bytes();
-  Page page{peer, request_id, hosted.messages.id(), Sequence{browse.after() & kSequenceMask},
+  Page page{peer, request_id, queue.messages.id(), Sequence{browse.after() & kSequenceMask},
             std::min(wanted, kMaxPageBytes)};
   if (browse.delayed()) {
     page.delayed = true;
-    if (hosted.delay_lane == nullptr) return send(page, {}, browse.after(), false);
-    page.queue = hosted.delay_lane->messages.id();
-    return read(page, hosted.delay_lane->messages);
+    if (queue.delay_lane == nullptr) return send(page, {}, browse.after(), false);
+    page.queue = queue.delay_lane->messages.id();
+    return read(page, queue.delay_lane->messages);
   }
-  const std::uint64_t lanes = hosted.settings.max_priority;
+  const std::uint64_t lanes = queue.settings.max_priority;
   for (std::uint64_t before = browse.after() >> kLanesShift; before <= lanes; ++before) {
-    page.queue = lane_id(hosted.messages.id(), static_cast<std::uint8_t>(lanes - before));
+    page.queue = lane_id(queue.messages.id(), static_cast<std::uint8_t>(lanes - before));
     page.lanes_before = before;
     page.more_lanes = before < lanes;
     if (const Lane* lane = queues_.find(page.queue)) return read(page, lane->messages);

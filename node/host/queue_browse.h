@@ -21,7 +21,7 @@ class QueueBrowse {
   QueueBrowse(DamageDetector& damage, QueueTable& queues, PeerOutput& output, const LoopTime& clock)
       : damage_(damage), queues_(queues), output_(output), clock_(clock) {}
 
-  void on_browse(PeerId peer, std::uint64_t request_id, const HostedQueue& hosted,
+  void on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
                  const v1::Browse& browse);
 
  private:

@@ -119,7 +119,7 @@ void add_discards(const DiscardCounts& discards, v1::QueueDescription& descripti
 }  // namespace
 
 void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
-  HostedQueue* hosted = queues_.find_queue(QueueId{request.queue_id()});
+  Queue* queue = queues_.find_queue(QueueId{request.queue_id()});
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
   if (request.queue_id() == 0 && request.has_collect_garbage()) {
@@ -134,7 +134,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     add_vhost_bytes(request.vhost_bytes(), *reply.mutable_vhost_bytes());
     return output_.queue_reply(peer, std::move(reply), {});
   }
-  if (hosted == nullptr || !hosted->defined) {
+  if (queue == nullptr || !queue->defined) {
     const std::string id = std::to_string(request.queue_id());
     *reply.mutable_error() = status_error(
         Code::kNotFound, id,
@@ -143,27 +143,27 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
   }
   switch (request.kind_case()) {
     case v1::QueueRequest::kGet:
-      return gets_.on_get(peer, request.request_id(), *hosted, request.get());
+      return gets_.on_get(peer, request.request_id(), *queue, request.get());
     case v1::QueueRequest::kBrowse:
-      return browse_.on_browse(peer, request.request_id(), *hosted, request.browse());
+      return browse_.on_browse(peer, request.request_id(), *queue, request.browse());
     case v1::QueueRequest::kPurge:
-      return purge(peer, request.request_id(), *hosted);
+      return purge(peer, request.request_id(), *queue);
     case v1::QueueRequest::kCancelDelayed:
-      return cancel_delayed(peer, request, *hosted);
+      return cancel_delayed(peer, request, *queue);
     case v1::QueueRequest::kStatus:
-      if (request.status().declared()) unused_.touch(*hosted);
-      reply.set_deleting(hosted->deleting);
-      describe(*hosted, *reply.mutable_queue());
-      if (policies_ != nullptr) policies_->describe(hosted->messages.id(), *reply.mutable_queue());
+      if (request.status().declared()) unused_.touch(*queue);
+      reply.set_deleting(queue->deleting);
+      describe(*queue, *reply.mutable_queue());
+      if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
       break;
     case v1::QueueRequest::kCheckDelete:
-      check_delete(request.check_delete(), *hosted, reply);
+      check_delete(request.check_delete(), *queue, reply);
       break;
     case v1::QueueRequest::kListSegments:
-      list_segments(*hosted, request.list_segments(), reply);
+      list_segments(*queue, request.list_segments(), reply);
       break;
     case v1::QueueRequest::kCollectGarbage:
-      collect_garbage(request.collect_garbage(), hosted->messages.id(), hosted->display_name(),
+      collect_garbage(request.collect_garbage(), queue->messages.id(), queue->display_name(),
                       reply);
       break;
     case v1::QueueRequest::kAttach:
@@ -172,7 +172,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     case v1::QueueRequest::kBackup:
     case v1::QueueRequest::kVhostBytes:
     case v1::QueueRequest::KIND_NOT_SET:
-      *reply.mutable_error() = status_error(Code::kNotImplemented, hosted->display_name(),
+      *reply.mutable_error() = status_error(Code::kNotImplemented, queue->display_name(),
                                             "this node does not support the queue request type");
       break;
   }
@@ -195,10 +195,10 @@ struct QueueRequests::Purge {
   bool logged = false;
 };
 
-void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& hosted) {
-  const auto purge = std::make_shared<Purge>(Purge{peer, hosted.messages.id(), {}});
+void QueueRequests::purge(PeerId peer, std::uint64_t request_id, Queue& queue) {
+  const auto purge = std::make_shared<Purge>(Purge{peer, queue.messages.id(), {}});
   std::uint64_t purged = 0;
-  hosted.each_lane([&](Lane& lane) {
+  queue.each_lane([&](Lane& lane) {
     // Make messages in retry backoff ready, so that they are purged too.
     std::size_t all = std::numeric_limits<std::size_t>::max();
     lane.messages.end_backoff(std::numeric_limits<std::int64_t>::max(), all);
@@ -208,7 +208,7 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& ho
     purge->logged = purge->logged || (lane.messages.durable() && !taken.ranges.empty());
     purge->lanes.push_back({lane.messages.id(), std::move(taken.ranges)});
   });
-  shards_.of(hosted).settler.count_dropped(hosted, DiscardReason::kPurged, purged);
+  shards_.of(queue).settler.count_dropped(queue, DiscardReason::kPurged, purged);
   purge->reply.set_request_id(request_id);
   purge->reply.set_purged(purged);
   tasks_.add([this, purge](std::size_t& budget) { return advance_purge(*purge, budget); });
@@ -237,11 +237,11 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
       shards_.of(*lane).settler.remove(*lane, range, RemovalReason::kPurged);
     }
   }
-  HostedQueue* hosted = queues_.find_queue(purge.queue);
-  if (hosted != nullptr) describe(*hosted, *purge.reply.mutable_queue());
-  if (hosted != nullptr && purge.logged) {
-    const bool sync = hosted->messages.durability() == QueueDurability::kSync;
-    shards_.of(*hosted).settler.reply_after_removals(
+  Queue* queue = queues_.find_queue(purge.queue);
+  if (queue != nullptr) describe(*queue, *purge.reply.mutable_queue());
+  if (queue != nullptr && purge.logged) {
+    const bool sync = queue->messages.durability() == QueueDurability::kSync;
+    shards_.of(*queue).settler.reply_after_removals(
         DeferredQueueReply{purge.peer, std::move(purge.reply)}, sync);
   } else {
     output_.queue_reply(purge.peer, std::move(purge.reply), {});
@@ -249,38 +249,37 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
   return true;
 }
 
-void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request,
-                                   HostedQueue& hosted) {
+void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue) {
   DeferredQueueReply answer{peer, {}};
   answer.reply.set_request_id(request.request_id());
   std::uint64_t cancelled = 0;
-  Shard& shard = shards_.of(hosted);
+  Shard& shard = shards_.of(queue);
   for (const v1::Range& places : request.cancel_delayed().places()) {
-    if (hosted.delay_lane == nullptr || places.first() > places.last()) continue;
-    cancelled += shard.settler.cancel_delayed(*hosted.delay_lane, {places.first(), places.last()});
+    if (queue.delay_lane == nullptr || places.first() > places.last()) continue;
+    cancelled += shard.settler.cancel_delayed(*queue.delay_lane, {places.first(), places.last()});
   }
   answer.reply.set_purged(cancelled);
-  describe(hosted, *answer.reply.mutable_queue());
-  if (hosted.messages.durable() && cancelled > 0) {
-    const bool sync = hosted.messages.durability() == QueueDurability::kSync;
+  describe(queue, *answer.reply.mutable_queue());
+  if (queue.messages.durable() && cancelled > 0) {
+    const bool sync = queue.messages.durability() == QueueDurability::kSync;
     shard.settler.reply_after_removals(std::move(answer), sync);
   } else {
     output_.queue_reply(peer, std::move(answer.reply), {});
   }
 }
 
-void QueueRequests::check_delete(const v1::QueueDelete& conditions, HostedQueue& hosted,
+void QueueRequests::check_delete(const v1::QueueDelete& conditions, Queue& queue,
                                  v1::QueueReply& reply) {
-  const std::string name = hosted.display_name();
-  const std::uint64_t ready = hosted.ready();
-  std::uint64_t dead = hosted.dead();
-  hosted.each_lane([&](const Lane& lane) { dead += lane.messages.dying(); });
-  const std::uint64_t delayed = hosted.delayed();
-  if (conditions.if_unused() && hosted.consumer_count() > 0) {
+  const std::string name = queue.display_name();
+  const std::uint64_t ready = queue.ready();
+  std::uint64_t dead = queue.dead();
+  queue.each_lane([&](const Lane& lane) { dead += lane.messages.dying(); });
+  const std::uint64_t delayed = queue.delayed();
+  if (conditions.if_unused() && queue.consumer_count() > 0) {
     *reply.mutable_error() = status_error(
         Code::kPreconditionFailed, name,
         fmt::format("queue {} is in use: it has {}; cancel them, or delete it without if_unused",
-                    name, counted(hosted.consumer_count(), "consumer")));
+                    name, counted(queue.consumer_count(), "consumer")));
   } else if (conditions.if_empty() && ready + dead + delayed > 0) {
     *reply.mutable_error() = status_error(
         Code::kPreconditionFailed, name,
@@ -291,17 +290,17 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, HostedQueue&
                     delayed == 0 ? "" : fmt::format(", and {} delayed messages", delayed),
                     delayed == 0 ? "" : " and cancel the delayed messages"));
   }
-  describe(hosted, *reply.mutable_queue());
+  describe(queue, *reply.mutable_queue());
 }
 
-void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegments& wanted,
+void QueueRequests::list_segments(const Queue& queue, const v1::ListSegments& wanted,
                                   v1::QueueReply& reply) const {
   const std::size_t limit = wanted.limit() == 0
                                 ? kMaxSegmentsPerPage
                                 : std::min<std::size_t>(wanted.limit(), kMaxSegmentsPerPage);
   v1::ListSegmentsOk& list = *reply.mutable_segments();
   std::vector<const Lane*> lanes;
-  hosted.each_lane([&](const Lane& lane) { lanes.push_back(&lane); });
+  queue.each_lane([&](const Lane& lane) { lanes.push_back(&lane); });
   for (auto lane = lanes.rbegin(); lane != lanes.rend() && !list.more(); ++lane) {
     const QueueId id = (*lane)->messages.id();
     const std::uint64_t priority = priority_of_lane(id);
@@ -324,16 +323,16 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
   }
 }
 
-Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId> queue) {
-  const HostedQueue* hosted = queue ? queues_.find_queue(*queue) : nullptr;
-  if (hosted == nullptr) return disk_.collect(command, queue);
+Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId> queue_id) {
+  const Queue* queue = queue_id ? queues_.find_queue(*queue_id) : nullptr;
+  if (queue == nullptr) return disk_.collect(command, queue_id);
   Status result;
-  hosted->each_lane([&](const Lane& lane) {
+  queue->each_lane([&](const Lane& lane) {
     const Status status = disk_.collect(command, lane.messages.id());
     if (!status) result = status;
   });
-  if (hosted->delay_lane != nullptr && result) {
-    result = disk_.collect(command, hosted->delay_lane->messages.id());
+  if (queue->delay_lane != nullptr && result) {
+    result = disk_.collect(command, queue->delay_lane->messages.id());
   }
   return result;
 }
@@ -430,42 +429,42 @@ void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytes
   }
 }
 
-QueueStatistics QueueRequests::statistics(const HostedQueue& hosted) const {
-  QueueStatistics sum{.ready = hosted.ready(),
-                      .unacked = hosted.unacked(),
-                      .delayed = hosted.delayed(),
-                      .dead_lettering = hosted.dead(),
-                      .consumers = hosted.consumer_count(),
-                      .published = hosted.traffic->total(Flow::kPublished),
-                      .delivered = hosted.traffic->total(Flow::kDelivered),
-                      .acked = hosted.traffic->total(Flow::kAcked),
-                      .discards = *hosted.discards};
-  sum.head_age_ms = hosted.head_age_ms(disk_, shards_.of(hosted).serving_since_ms, clock_.wall_ms);
+QueueStatistics QueueRequests::statistics(const Queue& queue) const {
+  QueueStatistics sum{.ready = queue.ready(),
+                      .unacked = queue.unacked(),
+                      .delayed = queue.delayed(),
+                      .dead_lettering = queue.dead(),
+                      .consumers = queue.consumer_count(),
+                      .published = queue.traffic->total(Flow::kPublished),
+                      .delivered = queue.traffic->total(Flow::kDelivered),
+                      .acked = queue.traffic->total(Flow::kAcked),
+                      .discards = *queue.discards};
+  sum.head_age_ms = queue.head_age_ms(disk_, shards_.of(queue).serving_since_ms, clock_.wall_ms);
   const auto add_sizes = [&](const Lane& lane) {
     const storage::StoredQueue stored = disk_.stored(lane.messages.id());
     sum.body_bytes += stored.body_bytes + lane.messages.window().unstored_bytes();
     sum.disk_bytes += stored.disk_bytes;
   };
-  hosted.each_lane(add_sizes);
-  if (hosted.delay_lane != nullptr) add_sizes(*hosted.delay_lane);
+  queue.each_lane(add_sizes);
+  if (queue.delay_lane != nullptr) add_sizes(*queue.delay_lane);
   return sum;
 }
 
-void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& description) const {
-  const LaneMessages& messages = hosted.messages;
-  description.set_name(hosted.name);
+void QueueRequests::describe(const Queue& queue, v1::QueueDescription& description) const {
+  const LaneMessages& messages = queue.messages;
+  description.set_name(queue.name);
   description.set_id(messages.id().value);
   description.set_shard(messages.shard().value);
   description.set_durable(messages.durable());
-  description.set_auto_delete(hosted.auto_delete);
+  description.set_auto_delete(queue.auto_delete);
   description.set_available(true);
-  description.set_consumers(hosted.consumer_count());
-  if (hosted.dedupe) {
-    description.set_dedupe_entries(hosted.dedupe->entries());
-    description.set_dedupe_bytes(hosted.dedupe->bytes());
+  description.set_consumers(queue.consumer_count());
+  if (queue.dedupe) {
+    description.set_dedupe_entries(queue.dedupe->entries());
+    description.set_dedupe_bytes(queue.dedupe->bytes());
   }
-  if (hosted.groups) description.set_groups(hosted.groups->owned());
-  const QueueStatistics sum = statistics(hosted);
+  if (queue.groups) description.set_groups(queue.groups->owned());
+  const QueueStatistics sum = statistics(queue);
   description.set_ready(sum.ready);
   description.set_unacked(sum.unacked);
   description.set_delayed(sum.delayed);
@@ -474,9 +473,9 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
   description.set_disk_bytes(sum.disk_bytes);
   description.set_head_age_ms(sum.head_age_ms);
   add_discards(sum.discards, description);
-  hosted.traffic->describe(clock_.now, *description.mutable_traffic());
-  hosted.each_lane([&](const Lane& lane) { add_lane_counters(lane.messages, description); });
-  if (hosted.delay_lane != nullptr) add_lane_memory(hosted.delay_lane->messages, description);
+  queue.traffic->describe(clock_.now, *description.mutable_traffic());
+  queue.each_lane([&](const Lane& lane) { add_lane_counters(lane.messages, description); });
+  if (queue.delay_lane != nullptr) add_lane_memory(queue.delay_lane->messages, description);
 }
 
 }  // namespace segue::node

@@ -45,22 +45,22 @@ class QueueRequests {
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
   /// object.
   void follow_policies(const PolicySource& policies) { policies_ = &policies; }
-  QueueStatistics statistics(const HostedQueue& hosted) const;
+  QueueStatistics statistics(const Queue& queue) const;
 
  private:
   struct Purge;
-  void purge(PeerId peer, std::uint64_t request_id, HostedQueue& hosted);
+  void purge(PeerId peer, std::uint64_t request_id, Queue& queue);
   bool advance_purge(Purge& purge, std::size_t& budget);
-  void cancel_delayed(PeerId peer, const v1::QueueRequest& request, HostedQueue& hosted);
-  void check_delete(const v1::QueueDelete& conditions, HostedQueue& hosted, v1::QueueReply& reply);
-  void list_segments(const HostedQueue& hosted, const v1::ListSegments& wanted,
+  void cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue);
+  void check_delete(const v1::QueueDelete& conditions, Queue& queue, v1::QueueReply& reply);
+  void list_segments(const Queue& queue, const v1::ListSegments& wanted,
                      v1::QueueReply& reply) const;
   void collect_garbage(const v1::CollectGarbage& wanted, std::optional<QueueId> queue,
                        const std::string& entity, v1::QueueReply& reply);
   void backup(const v1::NodeBackup& wanted, v1::QueueReply& reply);
   Status collect(storage::GcCommand command, std::optional<QueueId> queue);
   void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes);
-  void describe(const HostedQueue& hosted, v1::QueueDescription& description) const;
+  void describe(const Queue& queue, v1::QueueDescription& description) const;
 
   storage::BackupOptions backup_options_;
   storage::DiskDataCenter& disk_;

@@ -233,11 +233,11 @@ v1::ShardHandover ShardRoles::stop_serving(Shard& shard) {
   v1::ShardHandover handover;
   handover.set_seal_index(shard.last_index().value);
   handover.set_transient_id(shard.transient_id);
-  std::vector<HostedQueue*> queues;
+  std::vector<Queue*> queues;
   for (const Lane* lane : shard.state.lanes()) {
     parts_.delays.forget(lane->messages.id());
     parts_.dead_letters.restart(lane->messages.id());
-    if (HostedQueue* hosted = lane->as_queue()) queues.push_back(hosted);
+    if (Queue* queue = lane->as_queue()) queues.push_back(queue);
   }
   *handover.mutable_delivery() = parts_.traffic.stop(shard.state.id(), queues);
   if (policies_ != nullptr) policies_->remove_shard(shard.state.id());

@@ -28,7 +28,7 @@ namespace segue::node {
 enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 
 /// The delivery order of one lane: which messages are ready, and which comes next. A lane is the
-/// sub-queue for one priority, or for delayed messages; HostedQueue is the queue that clients see.
+/// sub-queue for one priority, or for delayed messages; Queue is the queue that clients see.
 ///
 /// The cursor separates messages that were handed out from those that were not. A message before
 /// the cursor is ready only if it was requeued, and is then delivered first, unless it was

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/protocol/expiry.h"
-#include "node/queue/hosted_queue.h"
+#include "node/queue/queue.h"
 
 namespace segue::node {
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "common/base/clock.h"
-#include "node/queue/hosted_queue.h"
+#include "node/queue/queue.h"
 #include "node/queue/traffic_meter.h"
 
 namespace segue::node {

@@ -9,12 +9,12 @@
 
 namespace segue::node {
 
-bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch, bool in_order,
+bool refuse_overflow(const Queue& queue, const MessageBatch& batch, bool in_order,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused) {
-  const QueueLimits& limits = hosted.settings.limits;
+  const QueueLimits& limits = queue.settings.limits;
   std::uint64_t messages = 0;
   std::uint64_t bytes = 0;
-  hosted.each_lane([&](const Lane& lane) {
+  queue.each_lane([&](const Lane& lane) {
     const LaneMessages& held = lane.messages;
     messages += held.ready() + held.proposed().pending_after(held.window().applied_through());
     bytes += held.ready_bytes() + held.proposed().bytes;
@@ -56,9 +56,9 @@ void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatc
   }
 }
 
-v1::Error overflow_error(const HostedQueue& hosted) {
-  const QueueLimits& limits = hosted.settings.limits;
-  std::string text = fmt::format("overflow: queue {} is full: its limit is", hosted.display_name());
+v1::Error overflow_error(const Queue& queue) {
+  const QueueLimits& limits = queue.settings.limits;
+  std::string text = fmt::format("overflow: queue {} is full: its limit is", queue.display_name());
   if (limits.messages != QueueLimits::kNone) {
     text += fmt::format(" {}", counted(limits.messages, "ready message"));
   }
@@ -66,7 +66,7 @@ v1::Error overflow_error(const HostedQueue& hosted) {
     if (limits.messages != QueueLimits::kNone) text += " and";
     text += fmt::format(" {} of bodies", counted(limits.body_bytes, "byte"));
   }
-  return status_error(Code::kQueueFull, hosted.name, std::move(text));
+  return status_error(Code::kQueueFull, queue.name, std::move(text));
 }
 
 }  // namespace segue::node

@@ -15,7 +15,7 @@ namespace segue::node {
 /// `positions` lists the messages to check, as indexes into `batch`. An empty list means the entire
 /// batch. Messages that do not fit are moved to `refused`. Returns false if none fits. With
 /// `in_order`, all messages after a refused one are refused too.
-bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch, bool in_order,
+bool refuse_overflow(const Queue& queue, const MessageBatch& batch, bool in_order,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused);
 
 /// Returns the total body size of the messages at `positions` in `batch`. An empty list means the
@@ -27,6 +27,6 @@ std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::ui
 void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch);
 
 /// Returns the QUEUE_FULL error that the producer receives.
-v1::Error overflow_error(const HostedQueue& hosted);
+v1::Error overflow_error(const Queue& queue);
 
 }  // namespace segue::node

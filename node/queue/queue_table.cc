@@ -10,7 +10,7 @@ Lane& QueueTable::find_or_add(QueueId id, ShardId shard) {
   if (Lane* lane = find_any(id)) return *lane;
   if (priority_of_lane(id) > 0)
     return *(lanes_[id] = std::make_unique<Lane>(id, shard, undefined_));
-  return *(queues_[id] = std::make_unique<HostedQueue>(id, shard, undefined_));
+  return *(queues_[id] = std::make_unique<Queue>(id, shard, undefined_));
 }
 
 void QueueTable::hide(Lane& lane) {
@@ -21,7 +21,7 @@ void QueueTable::hide(Lane& lane) {
   sweep_timers_.remove(lane);
   delays_.remove(lane);
   backoff_timers_.remove(lane);
-  if (HostedQueue* queue = lane.as_queue()) {
+  if (Queue* queue = lane.as_queue()) {
     ready_.remove(*queue);
     over_length_.remove(*queue);
     ++hidden_queues_;
@@ -38,7 +38,7 @@ void QueueTable::unhide(Lane& lane) {
 void QueueTable::erase(Lane& lane) {
   hide(lane);
   in_memory_.remove(lane);
-  if (HostedQueue* queue = lane.as_queue()) {
+  if (Queue* queue = lane.as_queue()) {
     --hidden_queues_;
     dedupes_.remove(*queue);
     for (Lane* child : queue->lanes) child->parent = nullptr;
@@ -53,7 +53,7 @@ void QueueTable::erase(Lane& lane) {
   lanes_.erase(lane.messages.id());
 }
 
-void QueueTable::attach(HostedQueue& queue, Lane& lane) {
+void QueueTable::attach(Queue& queue, Lane& lane) {
   if (lane.parent == &queue) return;
   SEGUE_CHECK(lane.parent == nullptr && queue_of_lane(lane.messages.id()) == queue.messages.id());
   lane.parent = &queue;
@@ -108,7 +108,7 @@ std::size_t QueueTable::measure_overhead(const storage::MessageStore& disk) {
                std::min(stored.disk_bytes, stored.body_bytes + stored.overhead_bytes);
     }
   }
-  for (const HostedQueue* queue : dedupes_) {
+  for (const Queue* queue : dedupes_) {
     if (!queue->defined) continue;
     queue->messages.totals().overhead_bytes += queue->dedupe->entries() * DedupeWindow::kEntryBytes;
   }

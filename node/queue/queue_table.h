@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "node/queue/hosted_queue.h"
 #include "node/queue/lane_timers.h"
 #include "node/queue/node_activity.h"
+#include "node/queue/queue.h"
 
 namespace segue::node {
 
@@ -56,7 +56,7 @@ class QueueList {
 class QueueTable {
  public:
   /// Returns the queue, or null if `id` is unknown, is hidden or names an internal sub-queue.
-  HostedQueue* find_queue(QueueId id) const {
+  Queue* find_queue(QueueId id) const {
     const auto at = queues_.find(id);
     return at == queues_.end() || at->second->hidden ? nullptr : at->second.get();
   }
@@ -84,9 +84,9 @@ class QueueTable {
   void hide(Lane& lane);
   void unhide(Lane& lane);
   /// Makes `lane` a sub-queue of `queue`. Does nothing if it already is one.
-  static void attach(HostedQueue& queue, Lane& lane);
+  static void attach(Queue& queue, Lane& lane);
   /// Returns the queue's readers, creating them if necessary.
-  QueueReaders& make_readers(HostedQueue& queue) {
+  QueueReaders& make_readers(Queue& queue) {
     if (!queue.readers) queue.readers = std::make_unique<QueueReaders>(activity_.consumers);
     return *queue.readers;
   }
@@ -153,15 +153,15 @@ class QueueTable {
   QueueTotals hidden_;  // absorbs the counts of hidden sub-queues, and is never reported
   std::size_t hidden_queues_ = 0;
   std::map<std::string, QueueTotals, std::less<>> vhosts_;
-  std::unordered_map<QueueId, std::unique_ptr<HostedQueue>> queues_;
+  std::unordered_map<QueueId, std::unique_ptr<Queue>> queues_;
   std::unordered_map<QueueId, std::unique_ptr<Lane>> lanes_;  // priority and delay sub-queues
 
   /// Queues to check for deliverable messages, because a consumer or get request is waiting.
-  QueueList<HostedQueue, &HostedQueue::ready_slot> ready_;
+  QueueList<Queue, &Queue::ready_slot> ready_;
   /// Queues that may exceed a length limit.
-  QueueList<HostedQueue, &HostedQueue::over_length_slot> over_length_;
+  QueueList<Queue, &Queue::over_length_slot> over_length_;
   /// Queues with deduplication enabled.
-  QueueList<HostedQueue, &HostedQueue::dedupe_slot> dedupes_;
+  QueueList<Queue, &Queue::dedupe_slot> dedupes_;
 
   /// Sub-queues that hold data in memory. They are the candidates for spilling to disk.
   QueueList<Lane, &Lane::memory_slot> in_memory_;

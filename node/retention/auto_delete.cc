@@ -13,39 +13,38 @@ constexpr Duration kDeleteRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
-void AutoDelete::consumer_gone(HostedQueue& hosted, bool interrupted) {
+void AutoDelete::consumer_gone(Queue& queue, bool interrupted) {
   if (interrupted) {
-    grace_[hosted.messages.id()] = absence_.now() + kGrace;
+    grace_[queue.messages.id()] = absence_.now() + kGrace;
     return;
   }
-  const bool consumer_may_return = absence_.stopped() && grace_.contains(hosted.messages.id());
-  if (hosted.has_consumers() || consumer_may_return) return;
-  request_deletion(hosted, "its last consumer left");
+  const bool consumer_may_return = absence_.stopped() && grace_.contains(queue.messages.id());
+  if (queue.has_consumers() || consumer_may_return) return;
+  request_deletion(queue, "its last consumer left");
 }
 
-void AutoDelete::request_deletion(HostedQueue& hosted, const char* reason) {
-  log_.audit("queue_auto_deleted",
-             {{"queue", hosted.name},
-              {"queue_id", hosted.messages.id()},
-              {"messages", hosted.ready() + hosted.unacked() + hosted.delayed()},
-              {"reason", reason}});
-  grace_.erase(hosted.messages.id());
-  hosted.deleting = true;
-  retry_at_[hosted.messages.id()] = clock_.now + kDeleteRetryDelay;
-  if (request_) request_(hosted.messages.id());
+void AutoDelete::request_deletion(Queue& queue, const char* reason) {
+  log_.audit("queue_auto_deleted", {{"queue", queue.name},
+                                    {"queue_id", queue.messages.id()},
+                                    {"messages", queue.ready() + queue.unacked() + queue.delayed()},
+                                    {"reason", reason}});
+  grace_.erase(queue.messages.id());
+  queue.deleting = true;
+  retry_at_[queue.messages.id()] = clock_.now + kDeleteRetryDelay;
+  if (request_) request_(queue.messages.id());
 }
 
 void AutoDelete::on_tick() {
   std::vector<QueueId> expired;
-  for (const auto& [queue, until] : grace_) {
-    if (absence_.now() >= until) expired.push_back(queue);
+  for (const auto& [queue_id, until] : grace_) {
+    if (absence_.now() >= until) expired.push_back(queue_id);
     if (std::ssize(expired) == kMaxDeletionsAtOnce) break;
   }
-  for (const QueueId queue : expired) {
-    grace_.erase(queue);
-    HostedQueue* hosted = queues_.find_queue(queue);
-    if (hosted == nullptr || hosted->has_consumers()) continue;
-    request_deletion(*hosted, "no consumer returned after a router or node failure");
+  for (const QueueId queue_id : expired) {
+    grace_.erase(queue_id);
+    Queue* queue = queues_.find_queue(queue_id);
+    if (queue == nullptr || queue->has_consumers()) continue;
+    request_deletion(*queue, "no consumer returned after a router or node failure");
   }
   int retries = 0;
   for (auto at = retry_at_.begin(); at != retry_at_.end() && retries < kMaxDeletionsAtOnce;) {

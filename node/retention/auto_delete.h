@@ -30,10 +30,10 @@ class AutoDelete {
         request_(std::move(request)) {}
 
   /// Call after any consumer has left an auto-delete queue.
-  void consumer_gone(HostedQueue& hosted, bool interrupted);
+  void consumer_gone(Queue& queue, bool interrupted);
   /// Asks the catalog to delete the queue. The queue refuses new consumers from now on. Also works
   /// for queues that were not declared auto-delete.
-  void request_deletion(HostedQueue& hosted, const char* reason);
+  void request_deletion(Queue& queue, const char* reason);
   void on_tick();
 
  private:

@@ -32,13 +32,12 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
 // computes a per-queue size cap that would bring the total within the limit. Then evicts the oldest
 // ids of each queue that exceeds the cap.
 void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
-  std::vector<HostedQueue*> largest;
+  std::vector<Queue*> largest;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {
     largest.push_back(&queues_.dedupes()[i]);
   }
-  std::sort(largest.begin(), largest.end(), [](const HostedQueue* a, const HostedQueue* b) {
-    return a->dedupe->bytes() > b->dedupe->bytes();
-  });
+  std::sort(largest.begin(), largest.end(),
+            [](const Queue* a, const Queue* b) { return a->dedupe->bytes() > b->dedupe->bytes(); });
   std::uint64_t excess = total - memory_.ids_limit();
   std::uint64_t level = 0;
   std::size_t count = 0;

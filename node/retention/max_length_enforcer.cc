@@ -8,38 +8,38 @@ namespace segue::node {
 
 void MaxLengthEnforcer::end_iteration() {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
-  HostedQueue* unfinished = nullptr;
-  for (HostedQueue* hosted : queues_.over_length().take_all()) {
+  Queue* unfinished = nullptr;
+  for (Queue* queue : queues_.over_length().take_all()) {
     // Trim this queue later if this loop iteration has reached its work limit. Also wait while
     // messages are being requeued. Deliveries are paused then, and consumers may drain the excess
     // once they resume.
-    if (budget == 0 || hosted->pending_requeues > 0) {
-      queues_.over_length().add(*hosted);
+    if (budget == 0 || queue->pending_requeues > 0) {
+      queues_.over_length().add(*queue);
       continue;
     }
-    drop_head(*hosted, budget);
-    if (budget == 0) unfinished = hosted;
+    drop_head(*queue, budget);
+    if (budget == 0) unfinished = queue;
   }
   // Move the queue that hit the work limit to the back of the list, so that it cannot starve the
   // other queues.
   if (unfinished != nullptr) queues_.note_length(*unfinished);
 }
 
-void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& budget) {
+void MaxLengthEnforcer::drop_head(Queue& queue, std::size_t& budget) {
   constexpr std::uint64_t kAny = std::numeric_limits<std::uint64_t>::max();
-  const QueueLimits& limits = hosted.settings.limits;
-  for (; budget > 0 && hosted.is_over_length(); --budget) {
+  const QueueLimits& limits = queue.settings.limits;
+  for (; budget > 0 && queue.is_over_length(); --budget) {
     // Drop in delivery order. While the priorities of a quorum queue take turns, drop one at a
     // time.
-    const auto [lane, turn] = hosted.next_turn();
-    hosted.count_turn(lane, 1);
+    const auto [lane, turn] = queue.next_turn();
+    queue.count_turn(lane, 1);
     // Enforce the message limit first, then the byte limit.
-    const std::uint64_t ready = hosted.ready();
+    const std::uint64_t ready = queue.ready();
     const bool over_count = ready > limits.messages;
     const std::uint64_t excess = over_count ? ready - limits.messages : kAny;
-    const auto dropped = lane.messages.take_head(
-        turn == UINT32_MAX ? excess : 1,
-        over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
+    const auto dropped =
+        lane.messages.take_head(turn == UINT32_MAX ? excess : 1,
+                                over_count ? kAny : queue.ready_bytes() - limits.body_bytes, disk_);
     if (!dropped) return;
     shards_.of(lane).settler.remove(lane, *dropped, RemovalReason::kMaxlen);
   }

@@ -20,7 +20,7 @@ class MaxLengthEnforcer {
   void end_iteration();
 
  private:
-  void drop_head(HostedQueue& hosted, std::size_t& budget);
+  void drop_head(Queue& queue, std::size_t& budget);
 
   storage::MessageStore& disk_;
   QueueTable& queues_;

@@ -4,11 +4,11 @@
 
 namespace segue::node {
 
-void UnusedQueues::touch(const HostedQueue& hosted) {
-  if (hosted.settings.expires > Duration::zero()) {
-    set(hosted.messages.id(), clock_.now() + hosted.settings.expires);
+void UnusedQueues::touch(const Queue& queue) {
+  if (queue.settings.expires > Duration::zero()) {
+    set(queue.messages.id(), clock_.now() + queue.settings.expires);
   } else if (!until_.empty()) {
-    forget(hosted.messages.id());
+    forget(queue.messages.id());
   }
 }
 
@@ -35,10 +35,10 @@ void UnusedQueues::end_iteration() {
   for (int i = 0; i < AutoDelete::kMaxDeletionsAtOnce && next_in() == Duration::zero(); ++i) {
     const QueueId id = order_.begin()->second;
     forget(id);
-    HostedQueue* hosted = queues_.find_queue(id);
+    Queue* queue = queues_.find_queue(id);
     // The timer of a queue with consumers restarts when the last one leaves.
-    if (hosted == nullptr || hosted->deleting || hosted->has_consumers()) continue;
-    auto_delete_.request_deletion(*hosted, "unused for longer than x-expires");
+    if (queue == nullptr || queue->deleting || queue->has_consumers()) continue;
+    auto_delete_.request_deletion(*queue, "unused for longer than x-expires");
   }
 }
 

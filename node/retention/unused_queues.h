@@ -21,7 +21,7 @@ class UnusedQueues {
       : queues_(queues), auto_delete_(auto_delete), clock_(clock) {}
 
   /// Restarts the queue's x-expires timer. Call when the queue is used or its settings change.
-  void touch(const HostedQueue& hosted);
+  void touch(const Queue& queue);
   /// Handles a bounded number of due timers. Call once per loop iteration.
   void end_iteration();
   /// Returns the time until the next timer, or Duration::max() if none is running.

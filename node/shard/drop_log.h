@@ -9,7 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/process/logging.h"
-#include "node/queue/hosted_queue.h"
+#include "node/queue/queue.h"
 
 namespace segue::node {
 

@@ -8,53 +8,52 @@
 
 namespace segue::node {
 
-void EnqueuePlan::offer(HostedQueue& hosted, Positions positions) {
+void EnqueuePlan::offer(Queue& queue, Positions positions) {
   DedupeFilter filter;
   bool any = true;
-  if (hosted.dedupe && from_client_) {
+  if (queue.dedupe && from_client_) {
     if (!ids_) ids_ = std::make_unique<DedupeIds>(*batch_);
-    filter.take_out(*hosted.dedupe, *ids_, *batch_, context_.clock.wall_ms, positions);
+    filter.take_out(*queue.dedupe, *ids_, *batch_, context_.clock.wall_ms, positions);
     any = filter.any_left();
   }
   // Delayed messages do not count against the length limits until they are due.
-  if (any && batch_->any_delayed()) any = divert_delayed(hosted, positions);
-  if (any && hosted.settings.limits.rejects) any = enforce_limits(hosted, positions, filter);
+  if (any && batch_->any_delayed()) any = divert_delayed(queue, positions);
+  if (any && queue.settings.limits.rejects) any = enforce_limits(queue, positions, filter);
   if (filter.duplicates() > 0) {
     filter.add_duplicates(duplicates_);
-    if (hosted.logged()) {
+    if (queue.logged()) {
       logged_duplicates_ = true;
-      sync_ = sync_ || hosted.messages.durability() == QueueDurability::kSync;
+      sync_ = sync_ || queue.messages.durability() == QueueDurability::kSync;
     }
-    context_.queues.activity().count_dropped(hosted, DiscardReason::kDuplicate,
-                                             filter.duplicates());
+    context_.queues.activity().count_dropped(queue, DiscardReason::kDuplicate, filter.duplicates());
   }
-  if (any) add(hosted, std::move(positions));
+  if (any) add(queue, std::move(positions));
 }
 
-bool EnqueuePlan::enforce_limits(HostedQueue& hosted, Positions& positions, DedupeFilter& filter) {
+bool EnqueuePlan::enforce_limits(Queue& queue, Positions& positions, DedupeFilter& filter) {
   Positions refused;
-  const bool any = refuse_overflow(hosted, *batch_, /*in_order=*/!from_client_, positions, refused);
+  const bool any = refuse_overflow(queue, *batch_, /*in_order=*/!from_client_, positions, refused);
   if (refused.empty()) return any;
   filter.add_repeats(refused);
-  refuse(hosted, refused);
+  refuse(queue, refused);
   // A refused dead letter is not dead-lettered again. Its source queue resends it until it fits.
   if (!from_client_) return any;
-  if (hosted.settings.limits.dead_letters_rejected && hosted.settings.dead_letters) {
-    add(hosted, std::move(refused), true);
+  if (queue.settings.limits.dead_letters_rejected && queue.settings.dead_letters) {
+    add(queue, std::move(refused), true);
   } else {
-    context_.queues.activity().count_dropped(hosted, DiscardReason::kRefused, refused.size());
+    context_.queues.activity().count_dropped(queue, DiscardReason::kRefused, refused.size());
   }
   return any;
 }
 
-void EnqueuePlan::refuse(const HostedQueue& hosted, const Positions& positions) {
+void EnqueuePlan::refuse(const Queue& queue, const Positions& positions) {
   v1::QueueRefusal& refusal = refusals_.emplace_back();
-  refusal.set_queue_id(hosted.messages.id().value);
-  *refusal.mutable_error() = overflow_error(hosted);
+  refusal.set_queue_id(queue.messages.id().value);
+  *refusal.mutable_error() = overflow_error(queue);
   refusal.mutable_messages()->Add(positions.begin(), positions.end());
 }
 
-bool EnqueuePlan::divert_delayed(HostedQueue& hosted, Positions& positions) {
+bool EnqueuePlan::divert_delayed(Queue& queue, Positions& positions) {
   const MessageBatch& batch = *batch_;
   const std::int64_t now = context_.clock.wall_ms;
   Positions delayed;
@@ -66,20 +65,19 @@ bool EnqueuePlan::divert_delayed(HostedQueue& hosted, Positions& positions) {
     (batch.due(position, now) > now ? delayed : others).push_back(position);
   }
   if (delayed.empty()) return true;
-  add_to_lane(state_.lane_of(hosted, delay_lane_id(hosted.messages.id())), std::move(delayed),
-              false);
+  add_to_lane(state_.lane_of(queue, delay_lane_id(queue.messages.id())), std::move(delayed), false);
   positions = std::move(others);
   return !positions.empty();
 }
 
-void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
-  const std::uint8_t max_priority = hosted.settings.max_priority;
-  const std::uint32_t step = hosted.settings.quorum_priorities ? kQuorumHighPriority : 1;
+void EnqueuePlan::add(Queue& queue, Positions positions, bool dead) {
+  const std::uint8_t max_priority = queue.settings.max_priority;
+  const std::uint32_t step = queue.settings.quorum_priorities ? kQuorumHighPriority : 1;
   if (max_priority == 0 || batch_->highest_priority() < step) {
-    return add_to_lane(hosted, std::move(positions), dead);
+    return add_to_lane(queue, std::move(positions), dead);
   }
   for (PriorityPositions& part : by_priority(*batch_, std::move(positions), max_priority, step)) {
-    Lane& lane = state_.lane_of(hosted, lane_id(hosted.messages.id(), part.priority));
+    Lane& lane = state_.lane_of(queue, lane_id(queue.messages.id(), part.priority));
     add_to_lane(lane, std::move(part.positions), dead);
   }
 }
@@ -107,18 +105,18 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
     proposed.dead += count;
     return;
   }
-  const HostedQueue& hosted = *lane.parent;
-  if (hosted.settings.limits.counts_bytes()) {
+  const Queue& queue = *lane.parent;
+  if (queue.settings.limits.counts_bytes()) {
     proposed.bytes += body_bytes_at(*batch_, target.positions);
   }
   const std::uint64_t backlog =
       messages.ready() + target.first.value - messages.window().end().value;
-  if (!lane.schedule && hosted.has_consumers() && backlog < kMarkedBacklog) {
+  if (!lane.schedule && queue.has_consumers() && backlog < kMarkedBacklog) {
     target.mark = Sequence{proposed.next_sequence.value - 1};
   }
-  if (from_client_ && hosted.dedupe) {
-    target.dedupe = hosted.dedupe->limits();
-    ids_->each(*batch_, target.positions, [&](const DedupeId& id) { hosted.dedupe->propose(id); });
+  if (from_client_ && queue.dedupe) {
+    target.dedupe = queue.dedupe->limits();
+    ids_->each(*batch_, target.positions, [&](const DedupeId& id) { queue.dedupe->propose(id); });
   }
 }
 

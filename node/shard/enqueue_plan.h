@@ -30,14 +30,14 @@ class EnqueuePlan {
               bool from_client)
       : state_(state), context_(context), batch_(std::move(batch)), from_client_(from_client) {}
 
-  /// Adds messages for the queue `hosted` to the plan. Drops duplicates, sets delayed messages
+  /// Adds messages for the queue `queue` to the plan. Drops duplicates, sets delayed messages
   /// aside, and refuses messages that exceed a reject-publish limit.
-  void offer(HostedQueue& hosted, Positions positions);
+  void offer(Queue& queue, Positions positions);
   /// Adds messages to the plan like offer(), but ignores duplicates, delays and length limits. If
   /// `dead` is set, the queue will dead-letter the messages instead of delivering them.
-  void add(HostedQueue& hosted, Positions positions, bool dead = false);
-  /// Reports that `hosted` has no room for the messages.
-  void refuse(const HostedQueue& hosted, const Positions& positions);
+  void add(Queue& queue, Positions positions, bool dead = false);
+  /// Reports that `queue` has no room for the messages.
+  void refuse(const Queue& queue, const Positions& positions);
 
   bool has_logged() const { return !logged_.empty(); }
   bool has_transient() const { return !transient_.empty(); }
@@ -70,10 +70,10 @@ class EnqueuePlan {
   void add_to_lane(Lane& lane, Positions positions, bool dead);
   /// Moves delayed messages from `positions` to the sub-queue where they wait until due. Returns
   /// false if every message was delayed.
-  bool divert_delayed(HostedQueue& hosted, Positions& positions);
+  bool divert_delayed(Queue& queue, Positions& positions);
   /// Refuses messages over the queue's limits and removes them from `positions`. Returns false if
   /// none remain.
-  bool enforce_limits(HostedQueue& hosted, Positions& positions, DedupeFilter& filter);
+  bool enforce_limits(Queue& queue, Positions& positions, DedupeFilter& filter);
 
   ShardStateMachine& state_;
   const ShardContext& context_;

@@ -99,12 +99,12 @@ std::vector<DeferredReply> ShardLeader::abandon() {
   return replies;
 }
 
-void ShardLeader::note_consumer(HostedQueue& hosted) {
-  if (hosted.had_consumer || hosted.had_consumer_proposed) return;
+void ShardLeader::note_consumer(Queue& queue) {
+  if (queue.had_consumer || queue.had_consumer_proposed) return;
   ShardCommand command(
-      DeliveryMarkCommand{hosted.messages.id(), hosted.messages.history().mark(), true});
+      DeliveryMarkCommand{queue.messages.id(), queue.messages.history().mark(), true});
   // Proposing fails if the log is full. The queue's next subscription then tries again.
-  hosted.had_consumer_proposed = propose(command, true).is_ok();
+  queue.had_consumer_proposed = propose(command, true).is_ok();
 }
 
 void ShardLeader::propose_mark(Lane& lane) {
@@ -130,10 +130,10 @@ void ShardLeader::propose_mark(Lane& lane) {
 
 void ShardLeader::delete_lane(Lane& lane) {
   bool logged = lane.logged();
-  if (HostedQueue* hosted = lane.as_queue()) {
-    while (!hosted->lanes.empty()) delete_lane(*hosted->lanes.front());
-    if (hosted->delay_lane != nullptr) delete_lane(*hosted->delay_lane);
-    logged = logged || hosted->had_consumer || hosted->had_consumer_proposed;
+  if (Queue* queue = lane.as_queue()) {
+    while (!queue->lanes.empty()) delete_lane(*queue->lanes.front());
+    if (queue->delay_lane != nullptr) delete_lane(*queue->delay_lane);
+    logged = logged || queue->had_consumer || queue->had_consumer_proposed;
   }
   const QueueId id = lane.messages.id();
   state_.drop_lane(lane);

@@ -68,7 +68,7 @@ class ShardLeader final : public LogFollower {
   void propose_mark(Lane& lane);
   /// Logs that an auto-delete queue has had a consumer, so that the queue is deleted if no consumer
   /// returns after a restart.
-  void note_consumer(HostedQueue& hosted);
+  void note_consumer(Queue& queue);
   /// Deletes the sub-queue `lane` and its files, and logs the deletion.
   ///
   /// The priority 0 sub-queue represents the whole queue, so deleting it also deletes the other

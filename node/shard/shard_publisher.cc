@@ -116,9 +116,9 @@ Status ShardPublisher::plan_targets(const v1::ShardPublish& publish, Work& work)
 }
 
 Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
-  HostedQueue* hosted = context_.queues.find_queue(QueueId{target.queue_id()});
-  if (hosted == nullptr || !hosted->defined) return {};  // the queue has been deleted
-  LaneMessages& messages = hosted->messages;
+  Queue* queue = context_.queues.find_queue(QueueId{target.queue_id()});
+  if (queue == nullptr || !queue->defined) return {};  // the queue has been deleted
+  LaneMessages& messages = queue->messages;
   if (messages.shard() != state_.id()) {
     return Status(Code::kFrameError,
                   fmt::format("publish: queue {} is on shard {}, not on shard {}",
@@ -133,19 +133,19 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
   } else {
     positions.assign(target.messages().begin(), target.messages().end());
   }
-  if (work.overtakes || (work.multiplies && !admit_copies(*hosted, *work.checked.batch))) {
-    work.plan.refuse(*hosted, positions);
+  if (work.overtakes || (work.multiplies && !admit_copies(*queue, *work.checked.batch))) {
+    work.plan.refuse(*queue, positions);
   } else {
-    work.plan.offer(*hosted, std::move(positions));
+    work.plan.offer(*queue, std::move(positions));
   }
   return {};
 }
 
-bool ShardPublisher::admit_copies(const HostedQueue& hosted, const MessageBatch& batch) const {
-  QueueTotals& totals = hosted.messages.totals();
+bool ShardPublisher::admit_copies(const Queue& queue, const MessageBatch& batch) const {
+  QueueTotals& totals = queue.messages.totals();
   // An empty queue always accepts them. Otherwise its consumers could not free any space.
-  bool is_empty = hosted.ready() + hosted.unacked() + hosted.dead() + hosted.delayed() == 0;
-  hosted.each_lane([&](const Lane& lane) {
+  bool is_empty = queue.ready() + queue.unacked() + queue.dead() + queue.delayed() == 0;
+  queue.each_lane([&](const Lane& lane) {
     is_empty = is_empty && lane.messages.proposed().next_sequence <= lane.messages.window().end();
   });
   if (!is_empty && totals.is_full(context_.clock.now)) return false;
@@ -157,12 +157,13 @@ bool ShardPublisher::admit_copies(const HostedQueue& hosted, const MessageBatch&
 void ShardPublisher::repeat_refusals(const v1::ShardPublish& publish, Work& work) const {
   const auto seqs = all_seqs(work.checked);
   for (std::uint32_t position = 0; position < seqs.size(); ++position) {
-    for (const QueueId queue : state_.producers().refusals(publish.producer_id(), seqs[position])) {
-      const HostedQueue* const hosted = context_.queues.find_queue(queue);
-      if (hosted == nullptr) continue;  // the queue has been deleted
+    for (const QueueId queue_id :
+         state_.producers().refusals(publish.producer_id(), seqs[position])) {
+      const Queue* const queue = context_.queues.find_queue(queue_id);
+      if (queue == nullptr) continue;  // the queue has been deleted
       v1::QueueRefusal& refusal = work.plan.refusals().emplace_back();
-      refusal.set_queue_id(queue.value);
-      *refusal.mutable_error() = overflow_error(*hosted);
+      refusal.set_queue_id(queue_id.value);
+      *refusal.mutable_error() = overflow_error(*queue);
       refusal.add_messages(position);
     }
   }
@@ -230,19 +231,19 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
 std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
                                       const std::vector<Sequence>& sequences) {
   SEGUE_CHECK(lane.schedule && lane.parent != nullptr);
-  HostedQueue& hosted = *lane.parent;
+  Queue& queue = *lane.parent;
   std::size_t count = sequences.size();
-  if (hosted.settings.limits.rejects) {
+  if (queue.settings.limits.rejects) {
     std::vector<std::uint32_t> positions;
     std::vector<std::uint32_t> refused;
-    refuse_overflow(hosted, *batch, /*in_order=*/true, positions, refused);
+    refuse_overflow(queue, *batch, /*in_order=*/true, positions, refused);
     count -= refused.size();
     if (count == 0) return 0;
   }
   EnqueuePlan plan(state_, context_, batch, false);
   std::vector<std::uint32_t> positions;
   for (std::uint32_t i = 0; count < sequences.size() && i < count; ++i) positions.push_back(i);
-  plan.add(hosted, std::move(positions));
+  plan.add(queue, std::move(positions));
   const auto last = sequences.begin() + static_cast<std::ptrdiff_t>(count);
   const std::vector<NumberRange> taken = ranges_of({sequences.begin(), last});
   if (plan.has_logged()) {

@@ -33,7 +33,7 @@ class ShardPublisher {
   Status plan_targets(const v1::ShardPublish& publish, Work& work);
   Status add_target(const v1::QueueTarget& target, Work& work);
   /// Returns false if dead letters that multiply must wait, because their virtual host is full.
-  bool admit_copies(const HostedQueue& hosted, const MessageBatch& batch) const;
+  bool admit_copies(const Queue& queue, const MessageBatch& batch) const;
   Status enqueue(const v1::ShardPublish& publish, Work& work);
   /// Repeats the original queue-full errors when a producer resends a message. A message can be
   /// accepted by one queue and rejected by another. Its resend is dropped as a duplicate, so

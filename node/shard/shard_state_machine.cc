@@ -78,32 +78,32 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
         fmt::format("version {} was written by a newer Segue; this release reads up to version {}",
                     state.version(), kVersionWithReplicas));
   }
-  for (const v1::QueueState& queue : state.queues()) {
-    if (queue.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
-    for (const v1::CountedRange& range : queue.delivery_counts()) {
+  for (const v1::QueueState& saved : state.queues()) {
+    if (saved.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
+    for (const v1::CountedRange& range : saved.delivery_counts()) {
       if (range.first() > range.last()) {
         return bad_state_range(id_, "delivery count", range.first(), range.last());
       }
     }
-    for (const v1::RestingRange& range : queue.resting()) {
+    for (const v1::RestingRange& range : saved.resting()) {
       if (range.first() > range.last() || range.until_ms() <= 0) {
         return bad_state_range(id_, "retry backoff", range.first(), range.last());
       }
     }
-    for (const v1::DeadRange& range : queue.dead()) {
+    for (const v1::DeadRange& range : saved.dead()) {
       if (range.first_sequence() > range.last_sequence() || range.first_number() == 0) {
         return bad_state_range(id_, "dead-letter", range.first_sequence(), range.last_sequence());
       }
     }
-    Lane* lane = find_for_apply(QueueId{queue.queue_id()});
-    if (lane == nullptr) return foreign_queue(id_, QueueId{queue.queue_id()});
-    lane->messages.restore(queue);
-    next_dead_number_ = std::max(next_dead_number_, queue.next_dead_letter());
+    Lane* lane = find_for_apply(QueueId{saved.queue_id()});
+    if (lane == nullptr) return foreign_queue(id_, QueueId{saved.queue_id()});
+    lane->messages.restore(saved);
+    next_dead_number_ = std::max(next_dead_number_, saved.next_dead_letter());
     if (lane->as_queue() == nullptr) continue;
-    HostedQueue& hosted = *lane->as_queue();
-    hosted.had_consumer = queue.had_consumer();
-    if (!queue.has_dedupe()) continue;
-    if (const Status status = make_dedupe(hosted).restore(queue.dedupe()); !status) {
+    Queue& queue = *lane->as_queue();
+    queue.had_consumer = saved.had_consumer();
+    if (!saved.has_dedupe()) continue;
+    if (const Status status = make_dedupe(queue).restore(saved.dedupe()); !status) {
       return bad_state(id_, status.message());
     }
   }
@@ -165,9 +165,9 @@ std::string ShardStateMachine::snapshot() const {
   for (std::size_t i = 0; i < lanes_.size(); ++i) {
     const LaneMessages& messages = lanes_[i].messages;
     v1::QueueState saved;
-    const HostedQueue* const hosted = lanes_[i].as_queue();
-    const DedupeWindow* const window = hosted != nullptr ? hosted->dedupe.get() : nullptr;
-    const bool had_consumer = hosted != nullptr && hosted->had_consumer;
+    const Queue* const queue = lanes_[i].as_queue();
+    const DedupeWindow* const window = queue != nullptr ? queue->dedupe.get() : nullptr;
+    const bool had_consumer = queue != nullptr && queue->had_consumer;
     const bool logged = lanes_[i].logged();
     const bool has_state = logged && (messages.save(saved) || window != nullptr);
     if (!has_state && !had_consumer) continue;
@@ -235,9 +235,9 @@ void ShardStateMachine::stop_serving(v1::ShardHandover& handover) {
   for (Lane* lane : lanes_) {
     v1::LaneHandover& saved = *handover.add_lanes();
     lane->messages.hand_over(saved);
-    if (HostedQueue* hosted = lane->as_queue()) {
-      SEGUE_CHECK(!hosted->has_consumers());
-      saved.set_deleting(std::exchange(hosted->deleting, false));
+    if (Queue* queue = lane->as_queue()) {
+      SEGUE_CHECK(!queue->has_consumers());
+      saved.set_deleting(std::exchange(queue->deleting, false));
     }
     lane->groups.reset();
     lane->defined = false;
@@ -251,10 +251,10 @@ void ShardStateMachine::follow() {
   producers_.forget_proposed();
   for (Lane* lane : lanes_) {
     lane->messages.forget_proposed();
-    HostedQueue* hosted = lane->as_queue();
-    if (hosted == nullptr) continue;
-    hosted->had_consumer_proposed = false;
-    if (hosted->dedupe) hosted->dedupe->forget_proposed();
+    Queue* queue = lane->as_queue();
+    if (queue == nullptr) continue;
+    queue->had_consumer_proposed = false;
+    if (queue->dedupe) queue->dedupe->forget_proposed();
   }
 }
 
@@ -295,39 +295,39 @@ void ShardStateMachine::raise_dead_number(Lane& lane) const {
   next_dead = std::max(next_dead, first_dead_number_);
 }
 
-Lane& ShardStateMachine::lane_of(HostedQueue& hosted, QueueId id) {
-  SEGUE_CHECK(hosted.defined);
+Lane& ShardStateMachine::lane_of(Queue& queue, QueueId id) {
+  SEGUE_CHECK(queue.defined);
   Lane& lane = add_lane(id);
-  QueueTable::attach(hosted, lane);
-  if (!lane.defined) define_lane(lane, hosted.messages.durability(), hosted.messages.totals());
+  QueueTable::attach(queue, lane);
+  if (!lane.defined) define_lane(lane, queue.messages.durability(), queue.messages.totals());
   return lane;
 }
 
-void ShardStateMachine::define(HostedQueue& hosted, const std::string& name,
-                               QueueDurability durability, bool auto_delete, QueueTotals& totals) {
-  hosted.name = name;
-  hosted.auto_delete = auto_delete;
-  if (!hosted.defined && !hosted.handed_over && hosted.dedupe &&
+void ShardStateMachine::define(Queue& queue, const std::string& name, QueueDurability durability,
+                               bool auto_delete, QueueTotals& totals) {
+  queue.name = name;
+  queue.auto_delete = auto_delete;
+  if (!queue.defined && !queue.handed_over && queue.dedupe &&
       durability == QueueDurability::kTransient) {
-    hosted.dedupe->clear();
+    queue.dedupe->clear();
   }
-  define_dedupe(hosted);
-  define_lane(hosted, durability, totals);
-  if (hosted.settings.message_groups && !hosted.groups) {
-    hosted.groups = std::make_unique<MessageGroups>(context_.memory);
-    hosted.messages.select_by_sequence();
+  define_dedupe(queue);
+  define_lane(queue, durability, totals);
+  if (queue.settings.message_groups && !queue.groups) {
+    queue.groups = std::make_unique<MessageGroups>(context_.memory);
+    queue.messages.select_by_sequence();
   }
   const auto define_if_present = [&](QueueId id) {
     Lane* lane = find_lane(id);
     if (lane == nullptr) return;
-    QueueTable::attach(hosted, *lane);
-    define_lane(*lane, durability, hosted.messages.totals());
+    QueueTable::attach(queue, *lane);
+    define_lane(*lane, durability, queue.messages.totals());
   };
-  define_if_present(delay_lane_id(hosted.messages.id()));
-  for (std::uint8_t priority = hosted.settings.max_priority; priority > 0; --priority) {
-    define_if_present(lane_id(hosted.messages.id(), priority));
+  define_if_present(delay_lane_id(queue.messages.id()));
+  for (std::uint8_t priority = queue.settings.max_priority; priority > 0; --priority) {
+    define_if_present(lane_id(queue.messages.id(), priority));
   }
-  context_.queues.note_length(hosted);
+  context_.queues.note_length(queue);
 }
 
 void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals) {
@@ -350,19 +350,19 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   messages.track_ready_bytes(settings.limits.counts_bytes() ? &context_.disk : nullptr);
 }
 
-DedupeWindow& ShardStateMachine::make_dedupe(HostedQueue& hosted) {
-  if (!hosted.dedupe) {
-    hosted.dedupe = std::make_unique<DedupeWindow>(context_.memory);
-    context_.queues.dedupes().add(hosted);
+DedupeWindow& ShardStateMachine::make_dedupe(Queue& queue) {
+  if (!queue.dedupe) {
+    queue.dedupe = std::make_unique<DedupeWindow>(context_.memory);
+    context_.queues.dedupes().add(queue);
   }
-  return *hosted.dedupe;
+  return *queue.dedupe;
 }
 
-void ShardStateMachine::define_dedupe(HostedQueue& hosted) {
-  const DedupeLimits& limits = hosted.settings.dedupe;
-  if (limits.any()) return make_dedupe(hosted).set_limits(limits, context_.clock.wall_ms);
-  context_.queues.dedupes().remove(hosted);
-  hosted.dedupe.reset();
+void ShardStateMachine::define_dedupe(Queue& queue) {
+  const DedupeLimits& limits = queue.settings.dedupe;
+  if (limits.any()) return make_dedupe(queue).set_limits(limits, context_.clock.wall_ms);
+  context_.queues.dedupes().remove(queue);
+  queue.dedupe.reset();
 }
 
 void ShardStateMachine::hide(Lane& lane) {
@@ -430,11 +430,11 @@ void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
   for (const EnqueueTarget& target : command.targets) {
     if (!target.dedupe.any()) continue;
     const Lane* const lane = find_for_apply(queue_of_lane(target.queue));
-    HostedQueue* const hosted = lane != nullptr ? lane->as_queue() : nullptr;
+    Queue* const queue = lane != nullptr ? lane->as_queue() : nullptr;
     // The queue may have been deleted, or its deduplication disabled, while this command was
     // waiting to commit.
-    if (hosted == nullptr || (!following_ && !hosted->dedupe)) continue;
-    DedupeWindow& window = make_dedupe(*hosted);
+    if (queue == nullptr || (!following_ && !queue->dedupe)) continue;
+    DedupeWindow& window = make_dedupe(*queue);
     if (following_ && window.limits() != target.dedupe) {
       window.set_limits(target.dedupe, command.time_ms);
     }

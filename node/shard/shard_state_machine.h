@@ -94,16 +94,16 @@ class ShardStateMachine {
   Lane* find_lane(QueueId id) const;
   /// Returns the sub-queue `id`, creating it if necessary. A new one has no catalog settings yet.
   Lane& add_lane(QueueId id);
-  /// Returns the sub-queue `id` of `hosted`, creating it with the queue's settings if necessary.
+  /// Returns the sub-queue `id` of `queue`, creating it with the queue's settings if necessary.
   /// Requires that define() has been called for the queue.
-  Lane& lane_of(HostedQueue& hosted, QueueId id);
-  /// Configures a new or changed queue, including its sub-queues, from `hosted.settings`. The
+  Lane& lane_of(Queue& queue, QueueId id);
+  /// Configures a new or changed queue, including its sub-queues, from `queue.settings`. The
   /// queue's usage is counted in `totals`, which belongs to its virtual host.
   ///
   /// A transient queue must start empty, so the first call deletes any messages that it left on
   /// disk before a restart.
-  void define(HostedQueue& hosted, const std::string& name, QueueDurability durability,
-              bool auto_delete, QueueTotals& totals);
+  void define(Queue& queue, const std::string& name, QueueDurability durability, bool auto_delete,
+              QueueTotals& totals);
   /// Destroys the sub-queue `lane` and deletes its files.
   void drop_lane(Lane& lane);
 
@@ -119,8 +119,8 @@ class ShardStateMachine {
 
  private:
   void define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals);
-  void define_dedupe(HostedQueue& hosted);
-  DedupeWindow& make_dedupe(HostedQueue& hosted);
+  void define_dedupe(Queue& queue);
+  DedupeWindow& make_dedupe(Queue& queue);
   void hide(Lane& lane);
   void raise_dead_number(Lane& lane) const;
   /// Returns the sub-queue that a command names, or null if the command must skip it.

@@ -23,7 +23,7 @@ class ConsumerTest : public ::testing::Test {
   }
 
   QueueTotals totals;
-  HostedQueue queue{QueueId{1}, ShardId{0}, totals};
+  Queue queue{QueueId{1}, ShardId{0}, totals};
   Consumer consumer{PeerId{1}, 5};
 };
 
@@ -75,7 +75,7 @@ TEST_F(ConsumerTest, NoAckIgnoresThePrefetch) {
 
 TEST(ConsumerRing, ServesByPriorityThenRoundRobin) {
   QueueTotals totals;
-  HostedQueue queue(QueueId{1}, ShardId{0}, totals);
+  Queue queue(QueueId{1}, ShardId{0}, totals);
   Consumer low(PeerId{1}, 1);
   Consumer high_one(PeerId{1}, 2);
   Consumer high_two(PeerId{1}, 3);

@@ -9,15 +9,15 @@ namespace {
 
 TEST(QueueTable, AnIdleQueueIsSmall) {
   EXPECT_LE(sizeof(Lane), 368u);
-  EXPECT_LE(sizeof(HostedQueue), 624u);
+  EXPECT_LE(sizeof(Queue), 624u);
 }
 
 TEST(QueueTable, ListsHoldEachQueueOnceAndDropErasedQueues) {
   QueueTable table;
-  HostedQueue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
-  HostedQueue& two = *table.find_or_add(QueueId{2}, ShardId{0}).as_queue();
-  HostedQueue& three = *table.find_or_add(QueueId{3}, ShardId{0}).as_queue();
-  for (HostedQueue* queue : {&one, &two, &three, &one}) table.note_memory(*queue);
+  Queue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  Queue& two = *table.find_or_add(QueueId{2}, ShardId{0}).as_queue();
+  Queue& three = *table.find_or_add(QueueId{3}, ShardId{0}).as_queue();
+  for (Queue* queue : {&one, &two, &three, &one}) table.note_memory(*queue);
   EXPECT_EQ(table.in_memory().size(), 3u);
   table.erase(one);
   EXPECT_EQ(table.in_memory().size(), 2u);
@@ -52,7 +52,7 @@ TEST(QueueTable, TimersFireInOrderOfTheirEarliestTime) {
 
 TEST(QueueTable, WakesOnlyQueuesWithWaitingReaders) {
   QueueTable table;
-  HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  Queue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   table.wake(queue);
   EXPECT_TRUE(table.ready().empty());
   table.make_readers(queue).gets.push_back({});
@@ -71,7 +71,7 @@ TEST(QueueTable, RecoveredLanesHaveNoParentUntilAttached) {
   EXPECT_EQ(low.parent, nullptr);
   EXPECT_EQ(table.find_queue(low.messages.id()), nullptr);
 
-  HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  Queue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   for (Lane* lane : {&low, &delayed, &high, &low}) QueueTable::attach(queue, *lane);
   EXPECT_EQ(queue.lanes, (std::vector<Lane*>{&high, &low}));
   EXPECT_EQ(queue.delay_lane, &delayed);
@@ -88,7 +88,7 @@ TEST(QueueTable, RecoveredLanesHaveNoParentUntilAttached) {
 TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   QueueTable table;
   QueueTotals& first = table.totals_of("first");
-  HostedQueue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  Queue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   one.queue.attach_totals(first, 10);
   EXPECT_EQ(&table.totals_of("first"), &first);
   EXPECT_EQ(table.find_totals("first")->body_bytes, 10u);

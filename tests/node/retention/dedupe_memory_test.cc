@@ -13,13 +13,13 @@ namespace {
 
 class DedupeMemoryTest : public ::testing::Test {
  protected:
-  DedupeWindow& window(std::uint64_t queue, int ids) {
-    HostedQueue& hosted = *queues.find_or_add(QueueId{queue}, ShardId{0}).as_queue();
-    hosted.dedupe = std::make_unique<DedupeWindow>(memory);
-    queues.dedupes().add(hosted);
-    hosted.dedupe->set_limits({1'000'000, 1'000'000}, 0);
-    for (int i = 0; i < ids; ++i) hosted.dedupe->add(id(i), i);
-    return *hosted.dedupe;
+  DedupeWindow& window(std::uint64_t queue_id, int ids) {
+    Queue& queue = *queues.find_or_add(QueueId{queue_id}, ShardId{0}).as_queue();
+    queue.dedupe = std::make_unique<DedupeWindow>(memory);
+    queues.dedupes().add(queue);
+    queue.dedupe->set_limits({1'000'000, 1'000'000}, 0);
+    for (int i = 0; i < ids; ++i) queue.dedupe->add(id(i), i);
+    return *queue.dedupe;
   }
   static DedupeId id(int number) { return DedupeId::of(std::to_string(number)); }
   void tick(std::int64_t wall_ms) { all.on_tick(TimePoint{} + std::chrono::seconds(1), wall_ms); }

@@ -35,19 +35,19 @@ class ShardLeaderTest : public ::testing::Test {
     log = owned.get();
     replica.state.start_serving(nullptr);
     leader.start(std::move(owned));
-    replica.state.define(hosted, "jobs", QueueDurability::kSync, false,
+    replica.state.define(queue, "jobs", QueueDurability::kSync, false,
                          replica.queues.totals_of("/"));
   }
 
   Status enqueue(std::size_t count) {
     EnqueuePlan plan(replica.state, replica.context, make_batch(count, 10), true);
-    plan.offer(hosted, {});
+    plan.offer(queue, {});
     return plan.propose(leader, {});
   }
 
   ShardReplica replica;
   ShardLeader leader{replica.state, replica.context};
-  HostedQueue& hosted = *replica.state.add_lane(QueueId{1}).as_queue();
+  Queue& queue = *replica.state.add_lane(QueueId{1}).as_queue();
   FakeCommandLog* log = nullptr;
 };
 
@@ -55,25 +55,25 @@ TEST_F(ShardLeaderTest, AppliesAndRepliesOnlyAfterCommit) {
   ASSERT_TRUE(enqueue(2).is_ok());
   ASSERT_TRUE(enqueue(3).is_ok());
   leader.reply_after_commit(DeferredConfirm{kRouter, 7});
-  EXPECT_EQ(hosted.ready(), 0u);
+  EXPECT_EQ(queue.ready(), 0u);
   leader.on_committed(LogIndex{1});
-  EXPECT_EQ(hosted.ready(), 2u);
+  EXPECT_EQ(queue.ready(), 2u);
   EXPECT_TRUE(replica.output.confirms.empty());
   leader.on_committed(LogIndex{2});
-  EXPECT_EQ(hosted.ready(), 5u);
+  EXPECT_EQ(queue.ready(), 5u);
   EXPECT_EQ(replica.output.confirms.size(), 1u);
 }
 
 TEST_F(ShardLeaderTest, FailedProposalReleasesItsSequences) {
   log->full = true;
   EXPECT_EQ(enqueue(2).code(), Code::kNoSpace);
-  EXPECT_EQ(hosted.messages.proposed().next_sequence, Sequence{1});
+  EXPECT_EQ(queue.messages.proposed().next_sequence, Sequence{1});
   EXPECT_FALSE(leader.has_pending());
 }
 
 TEST_F(ShardLeaderTest, StateMachineWithoutLeaderReachesTheSameSnapshot) {
   ASSERT_TRUE(enqueue(3).is_ok());
-  leader.propose_mark(hosted);
+  leader.propose_mark(queue);
   ASSERT_EQ(log->proposals.size(), 2u);
   leader.on_committed(log->last_index());
 

@@ -18,7 +18,7 @@
 
 namespace segue::node {
 
-struct HostedQueue;
+struct Queue;
 
 /// Means that a queue is not in a work list (QueueList). For each such list, a queue stores its
 /// index in a `*_slot` member, so that it can be removed in O(1).
@@ -32,7 +32,7 @@ struct Lane {
   LaneMessages messages;
   /// The client-visible queue that this sub-queue belongs to. After a restart, it is null for
   /// priority and delay sub-queues until the queue's definition is loaded from the catalog.
-  HostedQueue* parent = nullptr;
+  Queue* parent = nullptr;
   std::unique_ptr<MessageGroups> groups;    // null unless the queue uses message groups
   std::unique_ptr<DelaySchedule> schedule;  // null unless this sub-queue is for delayed messages
   std::uint32_t shard_slot = kNoSlot;
@@ -50,9 +50,9 @@ struct Lane {
 
   /// Returns true if changes to the messages go through the shard's log and into checkpoints.
   bool logged() const { return messages.durable() || exported; }
-  /// Returns this lane as a HostedQueue, or null if it is not one. Only the lane for priority 0 is
-  /// a HostedQueue.
-  HostedQueue* as_queue() const { return priority_of_lane(messages.id()) == 0 ? parent : nullptr; }
+  /// Returns this lane as a Queue, or null if it is not one. Only the lane for priority 0 is
+  /// a Queue.
+  Queue* as_queue() const { return priority_of_lane(messages.id()) == 0 ? parent : nullptr; }
   /// Returns the owning queue's settings, or the defaults while `parent` is null.
   const QueueSettings& queue_settings() const;
   /// Returns the queue's name, which is empty until it is loaded from the catalog.
@@ -66,10 +66,8 @@ struct Lane {
 /// A queue as clients see it. Holds the state that all its lanes (sub-queues) share, such as the
 /// name, settings and consumers. The Lane base class holds the messages of priority 0, so a plain
 /// queue needs only one object. Reactor thread only.
-struct HostedQueue : Lane {
-  HostedQueue(QueueId id, ShardId shard, QueueTotals& totals) : Lane(id, shard, totals) {
-    parent = this;
-  }
+struct Queue : Lane {
+  Queue(QueueId id, ShardId shard, QueueTotals& totals) : Lane(id, shard, totals) { parent = this; }
 
   bool auto_delete = false;
   bool deleting = false;  // the catalog has been asked to delete the queue

@@ -1,4 +1,4 @@
-#include "node/queue/hosted_queue.h"
+#include "node/queue/queue.h"
 
 #include <fmt/core.h>
 
@@ -9,9 +9,9 @@ namespace {
 constexpr std::uint32_t kHighDeliveriesPerNormal = 2;
 
 /// Returns true if both priorities of a quorum queue have ready messages.
-bool priorities_compete(const HostedQueue& hosted) {
-  return hosted.settings.quorum_priorities && !hosted.lanes.empty() &&
-         hosted.messages.ready() > 0 && hosted.lanes.front()->messages.ready() > 0;
+bool priorities_compete(const Queue& queue) {
+  return queue.settings.quorum_priorities && !queue.lanes.empty() && queue.messages.ready() > 0 &&
+         queue.lanes.front()->messages.ready() > 0;
 }
 
 /// Returns true if `lane` has requeued messages that need not wait for their priority's turn.
@@ -51,7 +51,7 @@ bool Lane::has_waiting_readers() const {
   return readers != nullptr && (readers->ring.front() != nullptr || !readers->gets.empty());
 }
 
-HostedQueue::Turn HostedQueue::next_priority_turn() {
+Queue::Turn Queue::next_priority_turn() {
   if (!priorities_compete(*this)) {
     for (Lane* lane : lanes) {
       if (lane->messages.ready() > 0) return {*lane};
@@ -70,13 +70,13 @@ HostedQueue::Turn HostedQueue::next_priority_turn() {
   return {older ? high : *this, 1};
 }
 
-void HostedQueue::count_turn(const Lane& lane, std::uint32_t count) {
+void Queue::count_turn(const Lane& lane, std::uint32_t count) {
   if (!settings.quorum_priorities || skips_turns(lane)) return;
   round_position = (round_position + count) % (kHighDeliveriesPerNormal + 1);
 }
 
-std::uint64_t HostedQueue::head_age_ms(const storage::MessageStore& disk,
-                                       std::int64_t unknown_arrival_ms, std::int64_t now_ms) const {
+std::uint64_t Queue::head_age_ms(const storage::MessageStore& disk, std::int64_t unknown_arrival_ms,
+                                 std::int64_t now_ms) const {
   std::int64_t oldest_ms = now_ms;
   each_lane([&](const Lane& lane) {
     const std::optional<Sequence> head = lane.messages.oldest_ready(disk);
