@@ -18,7 +18,7 @@ class BuildWithSchema(build_py):
         if not shutil.which("protoc"):
             raise SystemExit("error: protoc is not installed; on Debian, install protobuf-compiler")
         super().run()
-        schema = ["segue/v1/client.proto", "segue/v1/types.proto"]
+        schema = ["segue/v1/client.proto", "segue/v1/shared.proto", "segue/v1/types.proto"]
         subprocess.check_call(["protoc", f"-I{PROTO_DIR}", f"--python_out={self.build_lib}", *schema])
         Path(self.build_lib, "segue", "v1", "__init__.py").touch()
 

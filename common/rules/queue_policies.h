@@ -6,7 +6,7 @@
 #include "common/base/status.h"
 #include "common/catalog/policies.h"
 #include "segue/v1/catalog.pb.h"
-#include "segue/v1/client.pb.h"
+#include "segue/v1/shared.pb.h"
 
 namespace segue {
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/base/ids.h"
-#include "segue/v1/client.pb.h"
+#include "segue/v1/shared.pb.h"
 
 namespace segue::node {
 

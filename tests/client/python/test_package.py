@@ -23,7 +23,7 @@ def test_types(installed, tmp_path):
     """Checks the package and the examples, and that a type checker finds a user's mistakes."""
     shutil.copytree(f"{installed}/segue", tmp_path / "segue")
     assert (tmp_path / "segue/py.typed").exists()
-    schema = ["segue/v1/client.proto", "segue/v1/types.proto"]
+    schema = ["segue/v1/client.proto", "segue/v1/shared.proto", "segue/v1/types.proto"]
     subprocess.run(["protoc", f"-I{ROOT}/common/proto", f"--mypy_out=quiet:{tmp_path}", *schema], check=True)
     for number, example in enumerate(EXAMPLES):
         (tmp_path / f"example{number}.py").write_text(example)
