@@ -11,7 +11,7 @@ usage() {
 Usage: ./dev test [OPTION...] [PHASE...]
 
 Default phases:
-  style       check formatting, include layering and shell scripts
+  style       check formatting, include layering, links and shell scripts
   model       check the Spin models of replication within small bounds
   release     run every test in the release build
 
