@@ -133,13 +133,6 @@ run_fuzzers() {
   basename -s _fuzz.cc tests/fuzz/*_fuzz.cc | xargs -P "$jobs" -I{} bash -c "fuzz_target {} $fuzz_seconds"
 }
 
-check_benchmark_help() {
-  local program
-  for program in gc_pauses queue_backlog; do
-    "build/separate/bin/$program" --help | grep 'Usage: .*DIRECTORY' || return 1
-  done
-}
-
 phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
 phase_model() { step model scripts/check_model.sh; }
 phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
@@ -201,7 +194,7 @@ phase_tsan() {
 
 phase_separate() {
   # Names can clash only in a unity build, which `./dev bench` uses.
-  step 'build separate' build separate -k 0 all segue_benchmarks && step 'benchmark help' check_benchmark_help &&
+  step 'build separate' build separate -k 0 all segue_benchmarks &&
     step 'build benchmarks' build release segue_benchmarks
 }
 

@@ -1,5 +1,4 @@
 # README.md describes the programs.
-find_package(benchmark REQUIRED)
 add_custom_target(segue_benchmarks)
 
 # segue_benchmark(NAME [FOLDER folder] LIBRARIES library...) builds NAME.cc and the sources in FOLDER.
@@ -15,13 +14,6 @@ endfunction()
 
 segue_benchmark(broker_matrix FOLDER matrix LIBRARIES segue_cli_core)
 segue_benchmark(pipeline_ceiling FOLDER ceiling LIBRARIES segue_cli_core)
-segue_benchmark(gc_pauses FOLDER pauses LIBRARIES segue_storage segue_cli_core)
-segue_benchmark(segment_store LIBRARIES segue_storage)
-segue_benchmark(embedded_queue LIBRARIES segue_storage)
-segue_benchmark(client_bench LIBRARIES segue_client)
-segue_benchmark(memory_data_center_bench LIBRARIES segue_node_core benchmark::benchmark)
-segue_benchmark(queue_backlog LIBRARIES segue_node_core)
-segue_benchmark(routing LIBRARIES segue_common)
 
 # Only `./dev bench --peers` installs the client libraries of the other brokers.
 pkg_check_modules(peer_clients QUIET IMPORTED_TARGET librabbitmq libnats hiredis)

@@ -55,22 +55,12 @@ constexpr Benchmark kBenchmarks[] = {
     {"backlog", measure_backlog, 10'000'000,
      "Publishes {0} messages of {2} B to one queue, kills and restarts the node, and consumes "
      "them."},
-    {"checkpoints", measure_checkpoints, 0,
-     "Latency at half the maximum throughput, without checkpoints and with one per 256 MiB of "
-     "WAL."},
     {"churn", measure_churn, 200'000,
      "Disk use at full load while a consumer holds {0} messages and acknowledges them in random "
      "order.\nThe bound is twice the live bytes plus 4 MiB."},
     {"patterns", measure_patterns, 200'000,
      "Disk use after most of {0} messages of 1 KiB are removed in different patterns.\nThe bound "
      "is twice the live bytes plus 4 MiB."},
-    {"expiry", measure_expiry, 1'000'000,
-     "Expires {0} messages of 1 KiB with random TTLs from a queue on disk."},
-    {"policies", measure_policies, 10'000,
-     "Latency at 2,000 messages/s while a policy on {0} other queues changes twice a second."},
-    {"delayed", measure_delayed, 5'000'000,
-     "Delays {0} messages of 100 B by up to an hour, restarts the node, and consumes for a "
-     "minute."},
 };
 
 struct Settings {

@@ -10,7 +10,7 @@ namespace segue::bench {
 namespace {
 
 std::string read_bench_file(const std::string& name) {
-  std::ifstream file(SEGUE_SOURCE_DIR "/bench/" + name);
+  std::ifstream file(SEGUE_SOURCE_DIR "/tests/bench/" + name);
   return std::string(std::istreambuf_iterator<char>(file), {});
 }
 
@@ -25,12 +25,12 @@ TEST(Report, VerdictRequiresThreeRoundsThatAgree) {
 }
 
 TEST(Report, PrintsEveryRoundAndListsBenchmarksThatWereNotRun) {
-  Report report{"title", "machine", {{"garbage", "", {}}, {"expiry", "", {}}}};
+  Report report{"title", "machine", {{"garbage", "", {}}, {"churn", "", {}}}};
   for (const double value : {2.41, 1.0, 1.44})
     report.benchmarks[0].record("ratio", value, at_most(1.5));
   const std::string text = report_to_markdown(report);
   EXPECT_THAT(text, testing::HasSubstr("| ratio | 1.44 | 2.41; 1; 1.44 | <= 1.5 | inconclusive |"));
-  EXPECT_THAT(text, testing::EndsWith("- `expiry`\n"));
+  EXPECT_THAT(text, testing::EndsWith("- `churn`\n"));
 }
 
 TEST(Report, PublishedResultsMatchTheRawData) {

@@ -39,11 +39,7 @@ Status measure_moves(const BenchmarkOptions& options, Results& results);
 Status measure_scaling(const BenchmarkOptions& options, Results& results);
 Status measure_sizing(const BenchmarkOptions& options, Results& results);
 Status measure_backlog(const BenchmarkOptions& options, Results& results);
-Status measure_checkpoints(const BenchmarkOptions& options, Results& results);
 Status measure_churn(const BenchmarkOptions& options, Results& results);
 Status measure_patterns(const BenchmarkOptions& options, Results& results);
-Status measure_expiry(const BenchmarkOptions& options, Results& results);
-Status measure_policies(const BenchmarkOptions& options, Results& results);
-Status measure_delayed(const BenchmarkOptions& options, Results& results);
 
 }  // namespace segue::bench

@@ -14,7 +14,6 @@ ProcessMemory memory_of(pid_t pid) {
   while (status >> word) {
     if (word == "VmRSS:") status >> memory.resident_kib;
     if (word == "VmHWM:") status >> memory.peak_kib;
-    if (word == "RssAnon:") status >> memory.anonymous_kib;
   }
   std::error_code error;
   for (std::filesystem::directory_iterator at(directory + "/fd", error), end; !error && at != end;

@@ -10,7 +10,6 @@ namespace segue::bench {
 struct ProcessMemory {
   std::uint64_t resident_kib = 0;
   std::uint64_t peak_kib = 0;  // peak resident memory
-  std::uint64_t anonymous_kib = 0;
   std::uint64_t descriptors = 0;
 };
 
