@@ -14,7 +14,6 @@ declare -A dependencies=(
   [router]='common'
   [client]='common'
   [client/cli]='common client'
-  [demo]='common client'
 )
 
 failed=0

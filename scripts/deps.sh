@@ -32,12 +32,13 @@ for word in "$@"; do
     --quiet) quiet=true ;;
     build) packages+=("${group_build[@]}") ;;
     test) packages+=("${group_test[@]}") ;;
+    demo) packages+=(python3-zmq python3-protobuf) ;;
     etcd) packages+=(etcd-server) ;;
     bench) packages+=(python3-pika) ;;
     peers) packages+=("${group_peers[@]}") ;;
     compat) packages+=("${group_compat[@]}") ;;
     package) packages+=(dpkg-dev) ;;
-    *) die "unknown package group '$word'" "one of: build test etcd bench peers compat package" ;;
+    *) die "unknown package group '$word'" "one of: build test demo etcd bench peers compat package" ;;
   esac
 done
 

@@ -52,12 +52,10 @@ segue_tests(node LIBRARIES segue_node_core)
 segue_tests(router LIBRARIES segue_router_core)
 segue_tests(simulation LIBRARIES segue_node_core segue_router_core OPTIMIZE)
 segue_tests(client LIBRARIES segue_cli_core)
-segue_tests(demo LIBRARIES segue_demo_core)
 segue_tests(bench LIBRARIES segue_common SOURCES bench/report_test.cc bench/matrix/report.cc)
 foreach(name cluster semantics conformance guide)
   segue_tests(${name} LIBRARIES segue_client PROCESSES)
 endforeach()
-add_dependencies(segue_cluster_tests segue-demo)
 # The tutorial's example programs must be compiled like the library that they link.
 target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}"
   SEGUE_CXX_FLAGS="$<${sanitized}:-fsanitize=${SEGUE_SANITIZE}>")
