@@ -12,18 +12,23 @@ if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; t
   commit+=' with uncommitted changes'
 fi
 
+# build_with_peer_load TARGET...
+build_with_peer_load() {
+  scripts/deps.sh --quiet peers
+  # CMake must run again if it last ran before the client libraries were installed.
+  grep -qs peer_load build/release/build.ninja || touch tests/bench/CMakeLists.txt
+  build release peer_load "$@"
+}
+
 scripts/deps.sh --quiet build
 if [ "${1:-}" = replication ]; then
-  scripts/deps.sh --quiet test bench
-  build release segue segue-router segue-node
+  scripts/deps.sh --quiet test
+  build_with_peer_load segue segue-router segue-node
   printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
   exec /usr/bin/python3 -B tests/bench/replication.py "${@:2}"
 fi
 if [ "${1:-}" = --peers ]; then
-  scripts/deps.sh --quiet peers
-  # CMake must run again if it last ran before the client libraries were installed.
-  grep -qs peer_load build/release/build.ninja || touch tests/bench/CMakeLists.txt
-  build release segue-router segue-node peer_load
+  build_with_peer_load segue-router segue-node
   exec /usr/bin/python3 -B tests/bench/peers.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
 fi
 build release segue segue-router segue-node pipeline_ceiling broker_matrix

@@ -18,7 +18,7 @@ group_test+=(etcd-server etcd-client iproute2 nftables spin)
 group_test+=(python3-pika python3-celery amqp-tools amqp-specs)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
-# For `./dev bench --peers`.
+# For `./dev bench --peers` and `./dev bench replication`.
 group_peers=(librabbitmq-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika)
 # For `./dev compat`.
 group_compat=(python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php8.2-dev dpkg-dev golang-go
@@ -34,11 +34,10 @@ for word in "$@"; do
     test) packages+=("${group_test[@]}") ;;
     demo) packages+=(python3-zmq python3-protobuf) ;;
     etcd) packages+=(etcd-server) ;;
-    bench) packages+=(python3-pika) ;;
     peers) packages+=("${group_peers[@]}") ;;
     compat) packages+=("${group_compat[@]}") ;;
     package) packages+=(dpkg-dev) ;;
-    *) die "unknown package group '$word'" "one of: build test demo etcd bench peers compat package" ;;
+    *) die "unknown package group '$word'" "one of: build test demo etcd peers compat package" ;;
   esac
 done
 

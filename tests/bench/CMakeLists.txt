@@ -15,7 +15,7 @@ endfunction()
 segue_benchmark(broker_matrix FOLDER matrix LIBRARIES segue_cli_core)
 segue_benchmark(pipeline_ceiling FOLDER ceiling LIBRARIES segue_cli_core)
 
-# Only `./dev bench --peers` installs the client libraries of the other brokers.
+# Only the benchmarks that run other brokers install their client libraries.
 pkg_check_modules(peer_clients QUIET IMPORTED_TARGET librabbitmq libnats hiredis)
 if(peer_clients_FOUND)
   segue_benchmark(peer_load FOLDER peers LIBRARIES segue_client PkgConfig::peer_clients)

@@ -11,13 +11,12 @@ import contextlib
 import json
 import statistics
 import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
-from cluster import SOURCE, Cluster, fetch  # noqa: E402
+from cluster import SOURCE, fetch, running_cluster  # noqa: E402
 
 INTERVAL = 5
 # The requests of the console's most expensive default page. See router/console/README.md.
@@ -76,19 +75,14 @@ def main():
     parser.add_argument("--queues", type=int, default=10_000)
     options = parser.parse_args()
     rows = {"messages/s without monitoring": [], "ratio with monitoring": [], "CPU time, % of one core": []}
-    with tempfile.TemporaryDirectory(dir=SOURCE / "build") as directory:
-        cluster = Cluster(Path(directory) / "cluster", nodes=1)
-        # Use the default file sizes and limits.
-        cluster.config |= {"storage": {"data_dir": cluster.config["storage"]["data_dir"]}, "limits": {}}
-        cluster.write_config()
-        with contextlib.closing(cluster):
-            cluster.start_all()
-            cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(options.queues)]})
-            throughput(cluster, True)  # warm-up
-            for number in range(options.rounds):
-                rates = {mode: throughput(cluster, mode) for mode in (number % 2 == 0, number % 2 != 0)}
-                for row, value in zip(rows.values(), (rates[False], rates[True] / rates[False], percent_of_a_core(cluster))):
-                    row.append(value)
+    with running_cluster(SOURCE / "build", nodes=1, production_defaults=True, settings={"shards": 8}) as cluster:
+        cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(options.queues)]})
+        throughput(cluster, True)  # warm-up
+        for number in range(options.rounds):
+            rates = {mode: throughput(cluster, mode) for mode in (number % 2 == 0, number % 2 != 0)}
+            values = rates[False], rates[True] / rates[False], percent_of_a_core(cluster)
+            for row, value in zip(rows.values(), values):
+                row.append(value)
     print("| metric | median | rounds |\n| --- | ---: | --- |")
     for name, values in rows.items():
         shown = [f"{value:,.0f}" if value > 1000 else f"{value:.3f}" for value in (statistics.median(values), *values)]

@@ -15,9 +15,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 import peers_report
-from servers import free_ports, make_certificate, rabbitmq, rabbitmq_version, server
 
-SOURCE = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+from cluster import BIN, SOURCE, free_ports, running_cluster  # noqa: E402
+from servers import make_certificate, rabbitmq, rabbitmq_version, server  # noqa: E402
+
 # The seconds that a run may spend on creating queues, connecting and cleaning up.
 SETUP_TIMEOUT = 90
 
@@ -56,21 +58,13 @@ def version_of(program):
 
 @contextlib.contextmanager
 def run_segue(options, directory, amqp=False):
-    router_port, node_port, amqp_port, tls_port = free_ports(4)
     certificate, key = make_certificate(directory)
-    config = directory / f"segue-{router_port}.yaml"
-    config.write_text(json.dumps({
-        "cluster": "bench",
-        "routers": [{"id": "r1", "endpoint": f"tcp://127.0.0.1:{router_port}",
-                     "amqp_listen": f"127.0.0.1:{amqp_port}", "amqps_listen": f"127.0.0.1:{tls_port}"}],
-        "http": {"certificate_file": certificate, "key_file": key},
-        "nodes": [{"id": "n1", "endpoint": f"tcp://127.0.0.1:{node_port}"}],
-        "storage": {"data_dir": str(directory / f"segue-{router_port}")},
-    }))
-    node, router = options.binaries / "segue-node", options.binaries / "segue-router"
-    with server([node, "--config", config, "--id", "n1"], node_port, directory):
-        with server([router, "--config", config, "--id", "r1"], amqp_port, directory):
-            yield amqp_port if amqp else router_port, version_of(node), tls_port
+    with running_cluster(directory, nodes=1, host="127.0.0.1", production_defaults=True,
+                         router={"amqps_listen": "127.0.0.1:0"},
+                         settings={"http": {"certificate_file": certificate, "key_file": key}}) as cluster:
+        addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
+        port, tls_port = (int(address.rpartition(":")[2]) for address in addresses)
+        yield port, version_of(BIN / "segue-node"), tls_port
 
 
 def run_segue_amqp(options, directory):
@@ -192,8 +186,7 @@ def parse_options():
     add("--seconds", type=float, default=2, help="the length of each run; default: 2")
     add("--output", type=Path, help="write peers.json, PEERS.md and peers.svg to this directory")
     add("--title", default="", help="the first line of the report")
-    add("--binaries", type=Path, default=SOURCE / "build/release/bin", help="the directory of Segue's servers")
-    add("--driver", type=program_path, default=SOURCE / "build/release/bin/peer_load", help="the load driver")
+    add("--driver", type=program_path, default=BIN / "peer_load", help="the load driver")
     add("--rabbitmq-server", type=program_path, default=SOURCE / "build/rabbitmq/bin/rabbitmq-server",
         help="RabbitMQ's start script")
     add("--nats-server", type=program_path, default="nats-server", help="the NATS server")
@@ -201,7 +194,6 @@ def parse_options():
     add("--data-dir", type=Path, default=SOURCE / "build/bench", help="a directory on the disk to measure")
     options = parser.parse_intermixed_args()
     options.workloads = options.workloads or list(WORKLOADS)
-    options.binaries = options.binaries.absolute()
     for kind, names, known in ("workload", options.workloads, WORKLOADS), ("broker", options.brokers, BROKERS):
         if unknown := set(names) - set(known):
             parser.error(f"unknown {kind} {unknown.pop()}; expected one of {', '.join(known)}")
@@ -222,13 +214,14 @@ def main():
     options.data_dir.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=options.data_dir) as directory, contextlib.ExitStack() as stack:
         data = compare(options, start_servers(options, Path(directory).absolute(), stack))
-    report = peers_report.markdown(data)
-    print(report, end="")
-    if options.output:
-        options.output.mkdir(parents=True, exist_ok=True)
-        (options.output / "peers.json").write_text(json.dumps(data, indent=1) + "\n")
-        (options.output / "PEERS.md").write_text(report)
-        (options.output / "peers.svg").write_text(peers_report.chart(data))
+        # Report before the servers stop, because stopping a Segue process that has crashed raises an exception.
+        report = peers_report.markdown(data)
+        print(report, end="")
+        if options.output:
+            options.output.mkdir(parents=True, exist_ok=True)
+            (options.output / "peers.json").write_text(json.dumps(data, indent=1) + "\n")
+            (options.output / "PEERS.md").write_text(report)
+            (options.output / "peers.svg").write_text(peers_report.chart(data))
     return 1 if peers_report.failures(data) else 0
 
 

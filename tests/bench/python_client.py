@@ -18,16 +18,17 @@ from pathlib import Path
 
 import pika
 
-from servers import START_TIMEOUT, free_ports, rabbitmq, rabbitmq_version, server
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+from cluster import BIN, SOURCE, running_cluster  # noqa: E402
+from servers import rabbitmq, rabbitmq_version  # noqa: E402
 
-ROOT = Path(__file__).resolve().parents[2]
 TARGET_RATIO = 3
 QUEUE = "bench"
 
 
-def publish_with_segue(segue, port, body, count, window):
+def publish_with_segue(segue, router, body, count, window):
     """Returns the seconds from the first publish to the last confirm."""
-    with segue.connect(f"127.0.0.1:{port}", max_in_flight_messages=window, connect_timeout=START_TIMEOUT) as connection:
+    with segue.connect(router, max_in_flight_messages=window) as connection:
         connection.declare_queue(QUEUE, arguments={"x-durability": "sync"})
         properties = segue.Properties(delivery_mode=2)  # has no effect, but gives both clients the same work
         start = time.perf_counter()
@@ -95,7 +96,7 @@ def publish_with_pika(port, body, count, window):
 
 def install_client(directory):
     pip = [sys.executable, "-m", "pip", "--quiet", "install", "--root-user-action=ignore", "--no-build-isolation"]
-    subprocess.run([*pip, "--no-index", "--no-deps", "--target", directory, ROOT / "client/python"], check=True)
+    subprocess.run([*pip, "--no-index", "--no-deps", "--target", directory, SOURCE / "client/python"], check=True)
     sys.path.insert(0, str(directory))
     return importlib.import_module("segue")
 
@@ -103,15 +104,14 @@ def install_client(directory):
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add = parser.add_argument
-    add("--bin", type=Path, default=ROOT / "build/release/bin", help="the directory with Segue's programs")
     add("--rabbitmq-server", type=Path, default="/usr/lib/rabbitmq/bin/rabbitmq-server", help="RabbitMQ's start script")
-    add("--data-dir", type=Path, default=ROOT / "build/bench", help="the parent of both brokers' temporary data")
+    add("--data-dir", type=Path, default=SOURCE / "build/bench", help="the parent of both brokers' temporary data")
     add("--rounds", type=int, default=5, help="measured rounds, after one warm-up round")
     add("--messages", type=int, default=200_000, help="messages per client and round")
     add("--size", type=int, default=1024, help="bytes per message")
     add("--window", type=int, default=1000, help="the limit on unconfirmed messages")
     arguments = parser.parse_args()
-    for program in (arguments.bin / "segue", arguments.rabbitmq_server):
+    for program in (BIN / "segue-node", arguments.rabbitmq_server):
         if not program.exists():
             parser.error(f"{program} does not exist; see --help")
     if min(arguments.rounds, arguments.messages, arguments.window) < 1:
@@ -128,11 +128,9 @@ def main():
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=arguments.data_dir))).absolute()
         segue = install_client(directory / "site")
         rabbitmq_port = stack.enter_context(rabbitmq(arguments.rabbitmq_server.absolute(), directory))
-        (port,) = free_ports(1)
-        up = [arguments.bin.absolute() / "segue", "up", "--nodes=1", "--data-dir=segue", f"--endpoint=127.0.0.1:{port}"]
-        stack.enter_context(server(up, port, directory))
+        cluster = stack.enter_context(running_cluster(directory, nodes=1, host="127.0.0.1", production_defaults=True))
         clients = {
-            "segue": lambda: publish_with_segue(segue, port, *load),
+            "segue": lambda: publish_with_segue(segue, cluster.endpoint(), *load),
             "pika": lambda: publish_with_pika(rabbitmq_port, *load),
         }
 

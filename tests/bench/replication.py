@@ -8,7 +8,6 @@ import json
 import os
 import re
 import signal
-import socket
 import statistics
 import subprocess
 import sys
@@ -17,13 +16,11 @@ import time
 from pathlib import Path
 
 import pika
-from pika import frame, spec
-
-from servers import free_ports, rabbitmq, rabbitmq_version
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
-from cluster import SOURCE, Cluster, eventually  # noqa: E402
+from cluster import BIN, SOURCE, eventually, running_cluster  # noqa: E402
 from monitoring import Scrape  # noqa: E402
+from servers import rabbitmq, rabbitmq_version  # noqa: E402
 
 NODES = ["n1", "n2", "n3"]
 SIZE = 1024
@@ -61,19 +58,10 @@ class Table:
 @contextlib.contextmanager
 def segue_cluster(parent, factor=3, **settings):
     """Runs a new cluster with the default configuration, except for `settings`."""
-    with tempfile.TemporaryDirectory(dir=parent) as directory:
-        cluster = Cluster(Path(directory) / "cluster", nodes=len(NODES), replicas=factor if factor > 1 else None)
-        with contextlib.closing(cluster):
-            config = cluster.config
-            del config["shards"], config["limits"]
-            config |= {"storage": {"data_dir": config["storage"]["data_dir"]}} | settings
-            members = config["routers"] + config["nodes"]
-            for member, port in zip(members, free_ports(len(members))):
-                member["endpoint"] = f"tcp://127.0.0.1:{port}"
-            cluster.write_config()
-            cluster.start_all()
-            wait_until_settled(cluster)
-            yield cluster
+    with running_cluster(parent, nodes=len(NODES), replicas=factor if factor > 1 else None, host="127.0.0.1",
+                         production_defaults=True, settings=settings) as cluster:
+        wait_until_settled(cluster)
+        yield cluster
 
 
 def wait_until_settled(cluster):
@@ -112,71 +100,21 @@ class Load:
         return report
 
 
-class AmqpPublisher:
-    """Publishes batches of prebuilt frames, because pika would limit the rate and compete for the CPU."""
-
-    def __init__(self, connection):
-        self._socket, self._input = connection, b""
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._request(frame.ProtocolHeader())
-        tune = self._request(frame.Method(0, spec.Connection.StartOk({}, "PLAIN", "\0guest\0guest")))
-        connection.sendall(frame.Method(0, spec.Connection.TuneOk(tune.channel_max, tune.frame_max, 0)).marshal())
-        for channel, method in (0, spec.Connection.Open()), (1, spec.Channel.Open()), (1, spec.Confirm.Select()):
-            self._request(frame.Method(channel, method))
-
-    def _request(self, request):
-        self._socket.sendall(request.marshal())
-        return self._receive()[0]
-
-    def _receive(self):
-        """Returns the methods that have arrived, after waiting for at least one."""
-        methods = []
-        while True:
-            length, decoded = frame.decode_frame(self._input)
-            if decoded:
-                self._input = self._input[length:]
-                methods.append(decoded.method)
-            elif methods:
-                return methods
-            else:
-                data = self._socket.recv(1 << 16)
-                assert data, "RabbitMQ closed the connection"
-                self._input += data
-
-    def run(self, seconds):
-        """Publishes for that long, waits for all confirms, and returns the number of messages."""
-        parts = (frame.Method(1, spec.Basic.Publish(routing_key=QUEUE)),
-                 frame.Header(1, SIZE, pika.BasicProperties(delivery_mode=2)), frame.Body(1, os.urandom(SIZE)))
-        message = b"".join(part.marshal() for part in parts)
-        sent, unconfirmed, end = 0, set(), time.monotonic() + seconds
-        while (publishing := time.monotonic() < end) or unconfirmed:
-            count = WINDOW - len(unconfirmed) if publishing else 0
-            self._socket.sendall(message * count)
-            unconfirmed.update(range(sent + 1, sent + count + 1))
-            sent += count
-            for ack in self._receive():
-                assert isinstance(ack, spec.Basic.Ack), ack
-                unconfirmed.discard(ack.delivery_tag)
-                if ack.multiple:
-                    unconfirmed = {tag for tag in unconfirmed if tag > ack.delivery_tag}
-        return sent
-
-
-def publish_to_quorum_queue(options, port):
-    """Returns the rate of confirms, and the publisher's share of one core."""
-    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port, heartbeat=0)) as connection:
+def check_quorum_members(options, port):
+    """Checks that a new quorum queue has a member on every node."""
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port)) as connection:
         channel = connection.channel()
         channel.queue_declare(QUEUE, durable=True, arguments={"x-queue-type": "quorum"})
         # Each member of a quorum queue has a directory on its node.
         members = {path.parent for path in options.directory.glob("rabbitmq/*/quorum/*/*/")}
         assert len(members) == len(NODES), f"the quorum queue has members only in {members}"
-        with socket.create_connection(("127.0.0.1", port), timeout=120) as raw:
-            publisher = AmqpPublisher(raw)
-            start, cpu = time.monotonic(), time.process_time()
-            count = publisher.run(options.seconds)
-            elapsed, cpu = time.monotonic() - start, time.process_time() - cpu
-        assert channel.queue_delete(QUEUE).method.message_count == count
-    return count / elapsed, cpu / elapsed
+        channel.queue_delete(QUEUE)
+
+
+def publish_to_quorum_queue(options, port):
+    """Returns the rate of confirms."""
+    settings = f"seconds={options.seconds}", f"size={SIZE}", f"window={WINDOW}"
+    return json.loads(subprocess.check_output([BIN / "peer_load", "quorum", str(port), "publish", *settings]))["rate"]
 
 
 def measure_throughput(options, table):
@@ -186,6 +124,7 @@ def measure_throughput(options, table):
 
     with rabbitmq(options.rabbitmq_server, options.directory, len(NODES)) as port:
         peer = f"RabbitMQ {rabbitmq_version(port)}"
+        check_quorum_members(options, port)
         publish_to_quorum_queue(options, port)  # warm-up
         runs = collections.deque([(1, lambda: segue(1)), (3, lambda: segue(3)),
                                   (peer, lambda: publish_to_quorum_queue(options, port))])
@@ -195,13 +134,11 @@ def measure_throughput(options, table):
                 os.sync()  # the previous run's writes must not slow this one down
                 rates[name] = run()
             runs.rotate()
-            quorum_rate, publisher_cpu = rates[peer]
             table.record("factor 1: messages/s", rates[1])
             table.record("factor 3: messages/s", rates[3])
-            table.record(f"{peer} quorum queue: messages/s", quorum_rate)
-            table.record(f"{peer} quorum queue: publisher's CPU time, % of one core", 100 * publisher_cpu)
+            table.record(f"{peer} quorum queue: messages/s", rates[peer])
             table.record("factor 3: ratio to factor 1", rates[3] / rates[1], at_least=0.3)
-            table.record("factor 3: ratio to the quorum queue", rates[3] / quorum_rate, at_least=4)
+            table.record("factor 3: ratio to the quorum queue", rates[3] / rates[peer], at_least=4)
 
 
 def peak_resident_bytes(process):

@@ -1,4 +1,4 @@
-"""Starts the servers of the Python benchmarks on free loopback ports."""
+"""Starts the other brokers on free loopback ports."""
 
 import contextlib
 import os
@@ -11,12 +11,9 @@ from pathlib import Path
 
 import pika
 
+from cluster import free_ports
+
 START_TIMEOUT = 180
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
 def make_certificate(directory):

@@ -10,7 +10,7 @@ SOURCE = Path(__file__).resolve().parents[2]
 sys.path += [str(SOURCE / "tests/operations"), str(SOURCE / "tests/bench")]
 
 import servers  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cluster import running_cluster  # noqa: E402
 
 
 @pytest.fixture
@@ -33,13 +33,8 @@ def segue(tmp_path):
 
     @contextlib.contextmanager
     def run(port=0):
-        cluster = Cluster(tmp_path / "segue", nodes=3, router={"amqp_listen": f"127.0.0.1:{port}"})
-        for key in "limits", "shards":
-            del cluster.config[key]
-        cluster.config["storage"] = {"data_dir": cluster.config["storage"]["data_dir"]}
-        cluster.write_config()
-        with contextlib.closing(cluster):
-            cluster.start_all()
+        listener = {"amqp_listen": f"127.0.0.1:{port}"}
+        with running_cluster(tmp_path, nodes=3, router=listener, production_defaults=True) as cluster:
             cluster.api("PUT", "users/guest", {"password": "guest", "tags": "administrator"})
             cluster.login = ("guest", "guest")
             yield cluster

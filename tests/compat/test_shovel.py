@@ -7,8 +7,7 @@ from pathlib import Path
 from pika import spec
 
 from amqp_client import Connection, properties
-from cluster import eventually, fetch
-from servers import free_ports
+from cluster import eventually, fetch, free_ports
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/tutorial/from-rabbitmq.md"
 MESSAGES = 2000

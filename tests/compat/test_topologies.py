@@ -11,8 +11,7 @@ import time
 from pika import spec
 
 from amqp_client import Connection, properties
-from cluster import eventually, fetch
-from servers import free_ports
+from cluster import eventually, fetch, free_ports
 
 TOPOLOGIES = int(os.environ.get("SEGUE_TOPOLOGIES", 60))
 STEPS = 20

@@ -1,13 +1,17 @@
 """A cluster of real processes, and an HTTP client for it."""
 
 import base64
+import contextlib
 import http.client
 import json
 import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
+import sys
+import tempfile
 import time
 import uuid
 from dataclasses import dataclass
@@ -29,6 +33,12 @@ def eventually(probe, timeout=TIMEOUT):
         time.sleep(pause)
         pause = min(2 * pause, 0.25)
     return result
+
+
+def free_ports(count, host="127.0.0.1"):
+    """Returns ports that are free now. Another process may take them before the caller does."""
+    with contextlib.ExitStack() as stack:
+        return [stack.enter_context(socket.create_server((host, 0))).getsockname()[1] for _ in range(count)]
 
 
 @dataclass
@@ -74,9 +84,13 @@ class Cluster:
     `settings` is merged into the configuration, and `router` into each router's entry. Edit
     `config` and call write_config() to change the file later. With `replicas`, the cluster is
     replicated with that factor, and `etcd` is its etcd server.
+
+    With `host`, the processes use TCP on that address instead of Unix sockets. With
+    `production_defaults`, the shard count, file sizes and limits are not reduced for speed.
     """
 
-    def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None):
+    def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None, host=None,
+                 production_defaults=False):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
         self.processes = {}
@@ -84,21 +98,23 @@ class Cluster:
         self.etcd = None
         self.login = None  # the (user, password) with which api() and segue() log in
         prefix = f"ipc://@segue-{uuid.uuid4().hex}"
+        ports = free_ports(routers + nodes, host) if host else None
 
         def entry(name):
-            return {"id": name, "endpoint": f"{prefix}-{name}", "metrics_listen": "127.0.0.1:0"}
+            endpoint = f"tcp://{host}:{ports.pop()}" if host else f"{prefix}-{name}"
+            return {"id": name, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"}
 
         listeners = {"http_listen": "127.0.0.1:0", "amqp_listen": "127.0.0.1:0"}
         self.config = {
             "cluster": "test",
-            "shards": 8,
             "routers": [entry(f"r{i + 1}") | listeners | (router or {}) for i in range(routers)],
             "nodes": [entry(f"n{i + 1}") for i in range(nodes)],
-            "storage": {"data_dir": str(directory / "data"), "wal_file_bytes": "4MiB",
-                        "wal_reserve_bytes": "4MiB", "segment_bytes": "1MiB",
-                        "free_disk_limit": "0"},
-            "limits": {"max_message_bytes": "1MiB", "max_frame_bytes": "2MiB"},
+            "storage": {"data_dir": str(directory / "data")},
         }
+        if not production_defaults:
+            self.config |= {"shards": 8, "limits": {"max_message_bytes": "1MiB", "max_frame_bytes": "2MiB"}}
+            self.config["storage"] |= {"wal_file_bytes": "4MiB", "wal_reserve_bytes": "4MiB",
+                                       "segment_bytes": "1MiB", "free_disk_limit": "0"}
         for key, value in (settings or {}).items():
             self.config[key] = self.config.get(key, {}) | value if isinstance(value, dict) else value
         directory.mkdir(parents=True)
@@ -251,3 +267,17 @@ class Cluster:
         if self.etcd:
             self.etcd.close()
         assert not crashed, self.log(crashed[0])
+
+
+@contextlib.contextmanager
+def running_cluster(parent=None, **options):
+    """Runs a Cluster in a temporary directory below `parent`. Prints the end of each log if the block fails."""
+    with tempfile.TemporaryDirectory(prefix="segue-cluster-", dir=parent) as directory:
+        with contextlib.closing(Cluster(Path(directory).absolute() / "cluster", **options)) as cluster:
+            try:
+                cluster.start_all()
+                yield cluster
+            except Exception:
+                for name in cluster.processes:
+                    print(f"--- {name}\n{cluster.log(name)[-5000:]}", file=sys.stderr)
+                raise

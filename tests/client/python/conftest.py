@@ -4,9 +4,12 @@ import importlib
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import pytest
-from python_cluster import PACKAGE, Cluster, Proxy
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "operations"))
+from python_cluster import PACKAGE, Proxy, tcp_cluster  # noqa: E402
 
 INSTALLED = tempfile.TemporaryDirectory(prefix="segue-python-")
 PIP = [sys.executable, "-m", "pip", "--quiet", "--no-cache-dir", "install", "--no-build-isolation", "--no-index"]
@@ -28,13 +31,13 @@ def installed():
 @pytest.fixture(scope="session")
 def cluster():
     """A cluster for tests that leave its processes alone, and use only their own queues and exchanges."""
-    with Cluster() as started:
+    with tcp_cluster() as started:
         yield started
 
 
 @pytest.fixture
 def connection(cluster):
-    with segue.connect(cluster.routers) as opened:
+    with segue.connect(cluster.endpoint()) as opened:
         yield opened
 
 
@@ -51,5 +54,5 @@ def queue(connection, name):
 
 @pytest.fixture
 def proxy(cluster):
-    with Proxy(cluster.routers[0]) as started:
+    with Proxy(cluster.endpoint()) as started:
         yield started

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 import segue
-from python_cluster import LONG
+from cluster import TIMEOUT
 
 
 @contextlib.contextmanager
@@ -27,4 +27,4 @@ def drain(connection, queue):
     """Removes all ready messages, and returns their bodies."""
     count = connection.queue_status(queue).ready
     with connection.consume(queue, no_ack=True) as consumer:
-        return [consumer.receive(LONG).body for _ in range(count)]
+        return [consumer.receive(TIMEOUT).body for _ in range(count)]

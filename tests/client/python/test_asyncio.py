@@ -2,8 +2,8 @@ import asyncio
 
 import pytest
 import segue
+from cluster import TIMEOUT, eventually
 from python_checks import drain, fails_with, fill
-from python_cluster import LONG, eventually
 
 
 def test_both_interfaces_have_the_same_methods():
@@ -25,14 +25,14 @@ def test_tasks_publish_and_consume_concurrently(cluster, name):
         await connection.wait_for_confirm(await connection.publish(name, str(number)))
 
     async def main():
-        async with await segue.aio.connect(cluster.routers, max_in_flight_messages=100) as connection:
+        async with await segue.aio.connect(cluster.endpoint(), max_in_flight_messages=100) as connection:
             await connection.declare_queue(name)
             received, *_ = await asyncio.gather(consume(connection, 500), *(publish(connection, n) for n in range(500)))
             assert sorted(received) == list(range(500))
             with fails_with("NOT_FOUND"):
                 await connection.get("missing")
 
-    asyncio.run(asyncio.wait_for(main(), LONG))
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT))
 
 
 def test_more_concurrent_requests_and_calls_than_the_router_allows_at_once(cluster, queue):
@@ -41,7 +41,7 @@ def test_more_concurrent_requests_and_calls_than_the_router_allows_at_once(clust
             await connection.reply(request, request.body)
 
     async def main():
-        async with await segue.aio.connect(cluster.routers) as connection:
+        async with await segue.aio.connect(cluster.endpoint()) as connection:
             await asyncio.gather(*(connection.queue_status(queue) for _ in range(2500)))
             server = asyncio.create_task(serve(connection))
             replies = await asyncio.gather(*(connection.call(queue, str(number)) for number in range(200)))
@@ -54,7 +54,7 @@ def test_more_concurrent_requests_and_calls_than_the_router_allows_at_once(clust
 @pytest.mark.parametrize("operation", ["get", "consume"])
 def test_a_cancelled_task_keeps_no_message(cluster, connection, queue, operation):
     async def main():
-        async with await segue.aio.connect(cluster.routers) as cancelled:
+        async with await segue.aio.connect(cluster.endpoint()) as cancelled:
             task = asyncio.create_task(getattr(cancelled, operation)(queue))
             await asyncio.sleep(0)  # runs the task until it waits
             if task.done():

@@ -3,13 +3,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import segue
+from cluster import TIMEOUT, eventually
 from python_checks import drain, fails_with, fill
-from python_cluster import LONG, Cluster, eventually
+from python_cluster import tcp_cluster
 
 
 def test_acks_are_sent_before_the_connection_closes(cluster, connection, queue):
     bodies = fill(connection, queue, 3000)
-    with segue.connect(cluster.routers) as worker:
+    with segue.connect(cluster.endpoint()) as worker:
         for body, delivery in zip(bodies[:2000], worker.consume(queue)):
             assert (delivery.body, delivery.redelivered) == (body, False)
             delivery.ack()
@@ -24,24 +25,24 @@ def test_outcomes(connection, name):
     connection.declare_queue(name, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
     fill(connection, name, 2)
     consumer = connection.consume(name, prefetch=1)
-    consumer.receive(LONG).nack()
-    delivery = consumer.receive(LONG)
+    consumer.receive(TIMEOUT).nack()
+    delivery = consumer.receive(TIMEOUT)
     assert (delivery.body, delivery.redelivered, delivery.delivery_count) == (b"0", True, 1)
     delivery.release()
-    delivery = consumer.receive(LONG)
+    delivery = consumer.receive(TIMEOUT)
     assert (delivery.body, delivery.delivery_count) == (b"0", 1)
     delivery.reject()
     with fails_with("PRECONDITION_FAILED"):
         delivery.ack()
-    consumer.receive(LONG).nack(delay=3600)
+    consumer.receive(TIMEOUT).nack(delay=3600)
     eventually(lambda: connection.queue_status(name) == segue.QueueStatus(0, 0, delayed=1, consumers=1))
-    letter = connection.consume(dead).receive(LONG)
+    letter = connection.consume(dead).receive(TIMEOUT)
     assert (letter.body, letter.properties.headers["x-death"][0]["reason"]) == (b"0", "rejected")
 
 
 def test_extend(connection, queue, caplog):
     fill(connection, queue, 1)
-    delivery = connection.consume(queue, arguments={"x-consumer-timeout": 3_600_000}).receive(LONG)
+    delivery = connection.consume(queue, arguments={"x-consumer-timeout": 3_600_000}).receive(TIMEOUT)
     delivery.extend()
     assert connection.queue_status(queue).unacked == 1
     connection.ack_confirmed(delivery)
@@ -51,7 +52,7 @@ def test_extend(connection, queue, caplog):
     # The broker's complaint about a delivery that has timed out shows that extend() reaches it.
     fill(connection, connection.declare_queue(queue + ".short").name, 1)
     with connection.consume(queue + ".short", arguments={"x-consumer-timeout": 1}) as consumer:
-        expired, _ = consumer.receive(LONG), consumer.receive(LONG)
+        expired, _ = consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)
         expired.extend()
         eventually(lambda: "had no effect" in caplog.text)
 
@@ -59,7 +60,7 @@ def test_extend(connection, queue, caplog):
 def test_prefetch(connection, queue):
     fill(connection, queue, 10)
     with connection.consume(queue, prefetch=2) as consumer:
-        held = [consumer.receive(LONG) for _ in range(2)]
+        held = [consumer.receive(TIMEOUT) for _ in range(2)]
         assert connection.queue_status(queue).unacked == 2
         assert consumer.receive(0) is None
         consumer.set_prefetch(5)
@@ -81,8 +82,8 @@ def test_get(connection, queue):
 
 
 def test_a_slow_consumer_buffers_a_bounded_amount():
-    with Cluster(limits={"delivery_window_bytes": "256KiB"}) as cluster:
-        with segue.connect(cluster.routers) as connection:
+    with tcp_cluster(limits={"delivery_window_bytes": "256KiB"}) as cluster:
+        with segue.connect(cluster.endpoint()) as connection:
             connection.declare_queue("q", durable=False)
             for _ in range(200):
                 connection.publish("q", bytes(64 << 10))
@@ -91,7 +92,7 @@ def test_a_slow_consumer_buffers_a_bounded_amount():
             eventually(lambda: connection.queue_status("q").ready <= 200 - 64)
             # Each round trip would let another window through if the client kept reporting what it has received.
             assert min(connection.queue_status("q").ready for _ in range(50)) >= 200 - 80
-            assert all(consumer.receive(LONG) for _ in range(200))
+            assert all(consumer.receive(TIMEOUT) for _ in range(200))
 
 
 def test_refused_and_cancelled_consumers(connection, queue):
@@ -102,7 +103,7 @@ def test_refused_and_cancelled_consumers(connection, queue):
         connection.consume(queue)
     connection.delete_queue(queue)
     with fails_with("NOT_FOUND"):
-        consumer.receive(LONG)
+        consumer.receive(TIMEOUT)
 
 
 def test_closing_the_connection_ends_iteration_in_another_thread(connection, queue):
@@ -110,7 +111,7 @@ def test_closing_the_connection_ends_iteration_in_another_thread(connection, que
     with ThreadPoolExecutor() as pool:
         received = pool.submit(list, consumer)
         connection.close()
-        assert received.result(LONG) == []
+        assert received.result(TIMEOUT) == []
 
 
 def test_request_and_reply(cluster, connection, queue):
@@ -119,7 +120,7 @@ def test_request_and_reply(cluster, connection, queue):
             server.reply(request, request.body[::-1])
             request.ack()
 
-    with ThreadPoolExecutor(9) as pool, segue.connect(cluster.routers) as server:
+    with ThreadPoolExecutor(9) as pool, segue.connect(cluster.endpoint()) as server:
         pool.submit(serve, server, server.consume(queue))
         replies = pool.map(lambda number: connection.call(queue, f"call {number}").body, range(40))
         assert list(replies) == [f"call {number}"[::-1].encode() for number in range(40)]
@@ -135,13 +136,13 @@ def test_failed_calls(connection, queue):
     # The late reply must not be mistaken for the next one.
     with ThreadPoolExecutor() as pool, connection.consume(queue) as requests:
         reply = pool.submit(connection.call, queue, b"next")
-        for request in (requests.receive(LONG), requests.receive(LONG)):
+        for request in (requests.receive(TIMEOUT), requests.receive(TIMEOUT)):
             connection.reply(request, request.body)
         assert reply.result().body == b"next"
 
 
 def test_an_idle_application_keeps_its_session(cluster, name):
-    with segue.connect(cluster.routers, heartbeat=2) as connection:
+    with segue.connect(cluster.endpoint(), heartbeat=2) as connection:
         connection.declare_queue(name, exclusive=True)
         time.sleep(5)  # the behaviour under test: more than two heartbeat intervals without a call
         assert fill(connection, name, 1) == drain(connection, name)

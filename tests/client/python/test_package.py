@@ -4,16 +4,17 @@ import shutil
 import subprocess
 import sys
 
-from python_cluster import LONG, PACKAGE, ROOT, Cluster
+from cluster import SOURCE, TIMEOUT
+from python_cluster import PACKAGE, tcp_cluster
 
 EXAMPLES = re.findall(r"```python\n(.*?)```", (PACKAGE / "README.md").read_text(), re.DOTALL)
 
 
 def test_the_readme_examples_run(installed):
-    with Cluster() as cluster:
-        environment = {"PYTHONPATH": installed, "SEGUE_ROUTER": cluster.routers[0]}
+    with tcp_cluster() as cluster:
+        environment = {"PYTHONPATH": installed, "SEGUE_ROUTER": cluster.endpoint()}
         printed = [
-            subprocess.check_output([sys.executable, "-c", example], env=environment, text=True, timeout=LONG)
+            subprocess.check_output([sys.executable, "-c", example], env=environment, text=True, timeout=TIMEOUT)
             for example in EXAMPLES
         ]
     assert printed == ["", "message 1 is on disk\n", "b'order 1'\nb'order 2'\nb'order 3'\n", "b'desserts'\n"]
@@ -24,7 +25,7 @@ def test_types(installed, tmp_path):
     shutil.copytree(f"{installed}/segue", tmp_path / "segue")
     assert (tmp_path / "segue/py.typed").exists()
     schema = ["segue/v1/client.proto", "segue/v1/shared.proto", "segue/v1/types.proto"]
-    subprocess.run(["protoc", f"-I{ROOT}/common/proto", f"--mypy_out=quiet:{tmp_path}", *schema], check=True)
+    subprocess.run(["protoc", f"-I{SOURCE}/common/proto", f"--mypy_out=quiet:{tmp_path}", *schema], check=True)
     for number, example in enumerate(EXAMPLES):
         (tmp_path / f"example{number}.py").write_text(example)
     # In strict mode, each comment is an error unless its line has that mistake.

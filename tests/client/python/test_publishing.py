@@ -4,8 +4,9 @@ from datetime import UTC, datetime
 
 import pytest
 import segue
+from cluster import eventually
 from python_checks import drain, fails_with, fill
-from python_cluster import Cluster, eventually
+from python_cluster import tcp_cluster
 
 
 def test_queue_lifecycle(connection, name):
@@ -74,7 +75,7 @@ def test_invalid_messages_are_refused_before_they_can_end_the_session(connection
 
 def test_a_lone_message_is_sent_without_any_further_call(cluster, connection, queue):
     # No timer of this connection fires during the test.
-    with segue.connect(cluster.routers, heartbeat=600) as publisher:
+    with segue.connect(cluster.endpoint(), heartbeat=600) as publisher:
         confirmation = publisher.publish(queue, b"alone")
         eventually(lambda: confirmation.done)
         assert drain(connection, queue) == [b"alone"]
@@ -98,7 +99,7 @@ def test_each_rejection_belongs_to_its_message(connection, name):
 
 
 def test_a_rejection_is_raised_once_and_never_overlooked(cluster):
-    with fails_with("NOT_FOUND", match="second"), segue.connect(cluster.routers) as connection:
+    with fails_with("NOT_FOUND", match="second"), segue.connect(cluster.endpoint()) as connection:
         with fails_with("NOT_FOUND", match="first"):
             connection.wait_for_confirm(connection.publish("", b"", exchange="first"))
         connection.wait_for_confirms()
@@ -121,8 +122,8 @@ def test_threads_share_a_connection(connection, queue):
 
 def test_small_router_limits_are_respected(caplog):
     sizes = {"max_message_bytes": "32KiB", "max_frame_bytes": "64KiB", "publish_credit_bytes": "64KiB"}
-    with Cluster(limits={**sizes, "max_unconfirmed": 50, "max_batch_messages": 20}) as cluster:
-        with segue.connect(cluster.routers, max_batch_messages=20) as connection:
+    with tcp_cluster(limits={**sizes, "max_unconfirmed": 50, "max_batch_messages": 20}) as cluster:
+        with segue.connect(cluster.endpoint(), max_batch_messages=20) as connection:
             connection.declare_queue("q", durable=False)
             bodies = [b"%d" % number + bytes(30_000 if number % 200 < 10 else 0) for number in range(1000)]
             for body in bodies:
@@ -147,5 +148,5 @@ def test_a_full_window_blocks_and_close_reports_unconfirmed_messages(proxy, queu
 
 def test_closing_ends_the_thread(cluster):
     before = set(threading.enumerate())
-    segue.connect(cluster.routers).close()
+    segue.connect(cluster.endpoint()).close()
     eventually(lambda: set(threading.enumerate()) <= before)

@@ -2,20 +2,29 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import segue
+from cluster import TIMEOUT, eventually
 from python_checks import drain, fails_with, fill
-from python_cluster import LONG, Cluster, Proxy, eventually
+from python_cluster import Proxy, tcp_cluster
+
+
+def endpoints(cluster):
+    return [router["endpoint"] for router in cluster.config["routers"]]
+
+
+def router_of(cluster, connection):
+    return f"r{endpoints(cluster).index(connection.router) + 1}"
 
 
 @pytest.mark.parametrize("routers", [1, 2], ids=["restart", "failover"])
 def test_killing_routers_during_pipelined_publishing_loses_and_repeats_nothing(routers):
-    with Cluster(routers) as cluster, segue.connect(cluster.routers) as connection:
+    with tcp_cluster(routers) as cluster, segue.connect(endpoints(cluster)) as connection:
         connection.declare_queue("q")
         bodies = [b"%d" % number for number in range(30_000)]
         confirmations = []
         for number, body in enumerate(bodies):
             confirmations.append(connection.publish("q", body))
             if number % 7000 == 6999:
-                victim = cluster.router_id(connection.router)
+                victim = router_of(cluster, connection)
                 cluster.kill(victim)
                 cluster.start(victim)
         connection.wait_for_confirms()
@@ -24,10 +33,10 @@ def test_killing_routers_during_pipelined_publishing_loses_and_repeats_nothing(r
 
 
 def test_messages_that_were_stored_but_not_confirmed_are_not_stored_again():
-    with Cluster(routers=2) as cluster, Proxy(cluster.routers[0]) as proxy:
-        with segue.connect(cluster.routers[1]) as observer:
+    with tcp_cluster(routers=2) as cluster, Proxy(cluster.endpoint()) as proxy:
+        with segue.connect(cluster.endpoint("r2")) as observer:
             observer.declare_queue("q")
-            with segue.connect([proxy.endpoint, cluster.routers[1]]) as connection:
+            with segue.connect([proxy.endpoint, cluster.endpoint("r2")]) as connection:
                 assert connection.router == proxy.endpoint
                 proxy.drop_replies = True
                 confirmations = [connection.publish("q", b"%d" % number) for number in range(500)]
@@ -36,19 +45,19 @@ def test_messages_that_were_stored_but_not_confirmed_are_not_stored_again():
                 cluster.kill("r1")
                 connection.publish("q", b"500")
                 connection.wait_for_confirms()
-                assert connection.router == cluster.routers[1]
+                assert connection.router == cluster.endpoint("r2")
             assert drain(observer, "q") == [b"%d" % number for number in range(501)]
 
 
 def test_consumers_resume_after_failover_and_node_restart():
-    with Cluster(routers=2) as cluster, segue.connect(cluster.routers) as connection:
+    with tcp_cluster(routers=2) as cluster, segue.connect(endpoints(cluster)) as connection:
         connection.declare_queue("q")
         fill(connection, "q", 3)
         consumer = connection.consume("q", prefetch=2)
-        connection.ack_confirmed(consumer.receive(LONG))
-        stale = [consumer.receive(LONG), consumer.receive(LONG)]
-        cluster.kill(cluster.router_id(connection.router))
-        again = [consumer.receive(LONG), consumer.receive(LONG)]
+        connection.ack_confirmed(consumer.receive(TIMEOUT))
+        stale = [consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)]
+        cluster.kill(router_of(cluster, connection))
+        again = [consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)]
         assert [(each.body, each.redelivered) for each in again] == [(b"1", True), (b"2", True)]
         stale[0].ack()
         with fails_with("DISCONNECTED"):
@@ -58,7 +67,7 @@ def test_consumers_resume_after_failover_and_node_restart():
         cluster.kill("n1")
         cluster.start("n1")
         for body in (b"1", b"2", b"3"):
-            delivery = consumer.receive(LONG)
+            delivery = consumer.receive(TIMEOUT)
             assert delivery.body == body
             connection.ack_confirmed(delivery)
 
@@ -96,12 +105,12 @@ def test_a_call_fails_with_its_session_and_later_calls_work(proxy, connection, q
     requests = connection.consume(queue, no_ack=True)
     with ThreadPoolExecutor() as pool, segue.connect(proxy.endpoint) as caller:
         reply = pool.submit(caller.call, queue, b"lost")
-        assert requests.receive(LONG).body == b"lost"
+        assert requests.receive(TIMEOUT).body == b"lost"
         proxy.disconnect()
         with fails_with("DISCONNECTED"):
             reply.result()
         reply = pool.submit(caller.call, queue, b"second")
-        request = requests.receive(LONG)
+        request = requests.receive(TIMEOUT)
         connection.reply(request, request.body)
         assert reply.result().body == b"second"
 
@@ -111,14 +120,14 @@ def test_a_consumer_of_an_exclusive_queue_reports_that_the_queue_is_gone(proxy, 
         consumer = connection.consume(connection.declare_queue(name, exclusive=True).name)
         proxy.disconnect()
         with pytest.raises(segue.Error) as caught:
-            consumer.receive(LONG)
+            consumer.receive(TIMEOUT)
         assert caught.value.code in (segue.ErrorCode.NOT_FOUND, segue.ErrorCode.RESOURCE_LOCKED)
 
 
 def test_a_producer_id_deduplicates_across_connections_and_has_one_owner(cluster, connection, queue):
-    with segue.connect(cluster.routers, producer_id=queue.encode()[:64]) as first:
+    with segue.connect(cluster.endpoint(), producer_id=queue.encode()[:64]) as first:
         fill(first, queue, 3)
-        with segue.connect(cluster.routers, producer_id=queue.encode()[:64], first_seq=3) as second:
+        with segue.connect(cluster.endpoint(), producer_id=queue.encode()[:64], first_seq=3) as second:
             assert [second.publish(queue, body).seq for body in (b"2", b"3")] == [3, 4]
         eventually(lambda: first.router is None)
         with fails_with("NOT_ALLOWED"):
@@ -128,8 +137,8 @@ def test_a_producer_id_deduplicates_across_connections_and_has_one_owner(cluster
 
 def test_unusable_endpoints_are_skipped_and_named(cluster, tmp_path):
     dead = f"ipc://{tmp_path}/none"
-    with segue.connect(["nonsense", dead, *cluster.routers]) as connection:
-        assert connection.router == cluster.routers[0]
+    with segue.connect(["nonsense", dead, cluster.endpoint()]) as connection:
+        assert connection.router == cluster.endpoint()
     with fails_with("DISCONNECTED", match=dead):
         segue.connect(dead, connect_timeout=0.1)
 

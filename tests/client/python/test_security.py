@@ -2,38 +2,41 @@ import subprocess
 
 import pytest
 import segue
+from cluster import BIN, eventually
 from python_checks import drain, fails_with, fill
-from python_cluster import Cluster, eventually, program
+from python_cluster import tcp_cluster
 
 
 @pytest.fixture
 def keys(tmp_path):
     for name in ("router", "next", "client", "unknown"):
-        subprocess.run([program("segue"), "keygen", tmp_path / name], check=True, capture_output=True)
+        subprocess.run([BIN / "segue", "keygen", tmp_path / name], check=True, capture_output=True)
     return tmp_path
 
 
-def test_login():
-    with Cluster(security={"require_login": True}, environment={"SEGUE_ADMIN_PASSWORD": "right password"}) as cluster:
-        with segue.connect(cluster.routers, user="admin", password="right password") as connection:
+def test_login(monkeypatch):
+    monkeypatch.setenv("SEGUE_ADMIN_PASSWORD", "right password")
+    with tcp_cluster(security={"require_login": True}) as cluster:
+        with segue.connect(cluster.endpoint(), user="admin", password="right password") as connection:
             connection.declare_queue("q")
         with fails_with("ACCESS_REFUSED"):
-            segue.connect(cluster.routers, user="admin", password="wrong")
+            segue.connect(cluster.endpoint(), user="admin", password="wrong")
         with fails_with("ACCESS_REFUSED", "pass user= and password="):
-            segue.connect(cluster.routers)
+            segue.connect(cluster.endpoint())
         with fails_with("NOT_FOUND"):
-            segue.connect(cluster.routers, user="admin", password="right password", vhost="missing")
+            segue.connect(cluster.endpoint(), user="admin", password="right password", vhost="missing")
     assert "secret" not in repr(segue.Options(password="secret"))
 
 
 def test_encryption_and_key_rotation(keys):
     trusted = keys / "trusted.pub"
     trusted.write_text("# routers\n" + (keys / "router.pub").read_text())
-    with Cluster(security={"router_key_file": str(keys / "router")}) as cluster:
-        with segue.connect(cluster.routers, router_key_file=trusted) as connection:
+    with tcp_cluster(security={"router_key_file": str(keys / "router")}) as cluster:
+        with segue.connect(cluster.endpoint(), router_key_file=trusted) as connection:
             connection.declare_queue("q")
             trusted.write_text(trusted.read_text() + (keys / "next.pub").read_text())
             cluster.config["security"]["router_key_file"] = str(keys / "next")
+            cluster.write_config()
             cluster.kill("r1")
             cluster.start("r1")
             assert fill(connection, "q", 100) == drain(connection, "q")
@@ -43,7 +46,7 @@ def test_wrong_keys_are_refused(keys, caplog):
     def assert_refused(reason, **options):
         def refused():
             with fails_with("DISCONNECTED"):
-                segue.connect(cluster.routers, connect_timeout=0.1, **options)
+                segue.connect(cluster.endpoint(), connect_timeout=0.1, **options)
             return reason in caplog.text
 
         caplog.clear()
@@ -51,8 +54,8 @@ def test_wrong_keys_are_refused(keys, caplog):
 
     caplog.set_level("DEBUG", "segue")
     security = {"router_key_file": str(keys / "router"), "client_keys_file": str(keys / "client.pub")}
-    with Cluster(security=security) as cluster:
-        segue.connect(cluster.routers, router_key_file=keys / "router.pub", client_key_file=keys / "client").close()
+    with tcp_cluster(security=security) as cluster:
+        segue.connect(cluster.endpoint(), router_key_file=keys / "router.pub", client_key_file=keys / "client").close()
         assert_refused("handshake failed")
         assert_refused("handshake failed", router_key_file=keys / "next.pub", client_key_file=keys / "client")
         assert_refused("client's key", router_key_file=keys / "router.pub", client_key_file=keys / "unknown")
