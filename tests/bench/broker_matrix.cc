@@ -92,18 +92,28 @@ Status write_file(const std::string& path, const std::string& text) {
   return file ? Status::ok() : Status(Code::kIoError, "cannot write " + path);
 }
 
+// Returns the report that the output directory already holds, or an empty one.
+Result<Report> earlier_report(const Settings& settings) {
+  std::ifstream file(settings.output + "/results.json");
+  if (settings.output.empty() || !file) return Report{};
+  return report_from_json(std::string(std::istreambuf_iterator<char>(file), {}));
+}
+
 Status run(const Settings& settings) {
   const ScratchDirectory scratch(
       fmt::format("{}/segue-bench.{}", settings.options.directory, ::getpid()));
-  Report report{settings.title,
-                fmt::format("{}, {} cores", cpu_model(), std::thread::hardware_concurrency()),
-                {}};
+  // Read this first, so that a damaged file does not waste a long run.
+  const Result<Report> earlier = earlier_report(settings);
+  if (!earlier) return earlier.status();
+  Report report;
   for (const Benchmark& benchmark : kBenchmarks) {
-    report.benchmarks.push_back({benchmark.name, describe(benchmark, settings.options), {}});
+    report.benchmarks.push_back({benchmark.name, describe(benchmark, settings.options), "", {}});
     const auto selects = [&](const std::string& name) {
       return name == benchmark.name || name == "all";
     };
     if (std::ranges::none_of(settings.names, selects)) continue;
+    report.benchmarks.back().origin = fmt::format("{} ({}, {} cores)", settings.title, cpu_model(),
+                                                  std::thread::hardware_concurrency());
     BenchmarkOptions options = settings.options;
     options.binaries = cli::own_directory();
     options.directory = scratch.path();
@@ -114,15 +124,15 @@ Status run(const Settings& settings) {
       SEGUE_RETURN_IF_ERROR(benchmark.measure(options, report.benchmarks.back()));
     }
   }
-  const std::string markdown = report_to_markdown(report);
-  fmt::print("{}", markdown);
+  fmt::print("{}", report_to_markdown(report));
   if (settings.output.empty()) return Status::ok();
+  report.complete_from(*earlier);
   SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/results.json", report_to_json(report)));
   for (const Results& results : report.benchmarks) {
     if (results.name != "scaling" || results.metrics.empty()) continue;
     SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/scaling.svg", scaling_plot(results)));
   }
-  return write_file(settings.output + "/RESULTS.md", markdown);
+  return write_file(settings.output + "/RESULTS.md", report_to_markdown(report));
 }
 
 }  // namespace
@@ -155,7 +165,8 @@ int main(int argc, char** argv) {
   app.add_option("--baseline", options.baseline,
                  "Compare throughput with the programs in this directory")
       ->check(CLI::ExistingDirectory);
-  app.add_option("--output", settings.output, "Write results.json and RESULTS.md to this directory")
+  app.add_option("--output", settings.output,
+                 "Update results.json and RESULTS.md in this directory")
       ->check(CLI::ExistingDirectory);
   app.add_option("--title", settings.title, "Line that identifies the run in the report");
   CLI11_PARSE(app, argc, argv);

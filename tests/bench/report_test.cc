@@ -25,12 +25,24 @@ TEST(Report, VerdictRequiresThreeRoundsThatAgree) {
 }
 
 TEST(Report, PrintsEveryRoundAndListsBenchmarksThatWereNotRun) {
-  Report report{"title", "machine", {{"garbage", "", {}}, {"churn", "", {}}}};
+  Report report{{{"garbage", "", "", {}}, {"churn", "", "", {}}}};
   for (const double value : {2.41, 1.0, 1.44})
     report.benchmarks[0].record("ratio", value, at_most(1.5));
   const std::string text = report_to_markdown(report);
   EXPECT_THAT(text, testing::HasSubstr("| ratio | 1.44 | 2.41; 1; 1.44 | <= 1.5 | inconclusive |"));
   EXPECT_THAT(text, testing::EndsWith("- `churn`\n"));
+}
+
+TEST(Report, KeepsEarlierResultsOnlyOfBenchmarksThatWereNotRun) {
+  const Metric metric{"ratio", {}, {1}};
+  const Report earlier{{{"removed", "", "old", {metric}},
+                        {"garbage", "", "old", {metric}},
+                        {"churn", "", "old", {metric}}}};
+  Report report{{{"garbage", "", "new", {metric}}, {"churn", "", "", {}}}};
+  report.complete_from(earlier);
+  ASSERT_EQ(report.benchmarks.size(), 2u);
+  EXPECT_EQ(report.benchmarks[0].origin, "new");
+  EXPECT_EQ(report.benchmarks[1].origin, "old");
 }
 
 TEST(Report, PublishedResultsMatchTheRawData) {

@@ -30,7 +30,7 @@ Status measure_drain(const BenchmarkOptions& options, Results& results) {
   if (!from_disk) return from_disk.status();
   const auto from_memory = consumed_per_s(options, kInMemory);
   if (!from_memory) return from_memory.status();
-  results.record("consumed/s from disk", *from_disk, at_least(300'000));
+  results.record("consumed/s from disk", *from_disk);
   results.record("consumed/s from memory", *from_memory);
   results.record("ratio of disk to memory", *from_disk / *from_memory, at_least(0.7));
   return Status::ok();

@@ -41,8 +41,8 @@ class MoveBenchmark {
     SEGUE_RETURN_IF_ERROR(measure_other_shards());
     for (const client::NodeDescription& node : cluster_.nodes) {
       const auto peak = static_cast<double>(memory_of(static_cast<pid_t>(node.pid)).peak_kib);
-      results_.record(fmt::format("peak memory of {}, MiB", node.id), peak / 1024,
-                      at_most(static_cast<double>(node.memory_limit) / kMib));
+      results_.record(fmt::format("peak memory of {}, ratio to memory_limit", node.id),
+                      peak * 1024 / static_cast<double>(node.memory_limit), at_most(1));
     }
     const auto backlog = wait_available(connection_, backlog_queue());
     if (!backlog) return backlog.status();

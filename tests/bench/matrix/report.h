@@ -32,17 +32,19 @@ struct Metric {
 struct Results {
   std::string name;
   std::string description;
+  std::string origin;  // the commit, date, command and machine of the run
   std::vector<Metric> metrics;
 
   /// Appends this round's `value` to the metric called `metric_name`, creating it if needed.
   void record(const std::string& metric_name, double value, const Target& target = {});
 };
 
-/// The raw data of one invocation of the benchmarks.
+/// The raw data of all benchmarks.
 struct Report {
-  std::string title;  // identifies the commit, date and command
-  std::string machine;
   std::vector<Results> benchmarks;
+
+  /// Takes the results of each benchmark that was not run from the report `earlier`.
+  void complete_from(const Report& earlier);
 };
 
 /// Returns the median. Requires at least one value.

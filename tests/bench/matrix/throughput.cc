@@ -85,7 +85,7 @@ struct Workload {
   Arguments publisher;  // command-line flags for both `segue bench` and `pipeline_ceiling`
   const char* queues;
   bool consume;
-  Target target;
+  Target target;  // for the ratio to the bare pipeline
 };
 
 Status measure_workload(const BenchmarkOptions& options, const Workload& workload,
@@ -101,10 +101,10 @@ Status measure_workload(const BenchmarkOptions& options, const Workload& workloa
 
   const char* field = workload.consume ? "consume_per_s" : "publish_per_s";
   const double rate = broker->at(field);
-  results.record(workload.name + ": messages/s", rate, workload.target);
+  results.record(workload.name + ": messages/s", rate);
   results.record(workload.name + ": CPU per message, us", cpu_per_message(*broker));
   results.record(workload.name + ": ratio to bare pipeline",
-                 rate / pipeline->at("publish_per_s").get<double>());
+                 rate / pipeline->at("publish_per_s").get<double>(), workload.target);
   if (options.baseline.empty()) return Status::ok();
   const auto baseline = run_broker(options, options.baseline, load);
   if (!baseline) return baseline.status();
@@ -116,14 +116,15 @@ Status measure_workload(const BenchmarkOptions& options, const Workload& workloa
 }  // namespace
 
 Status measure_throughput(const BenchmarkOptions& options, Results& results) {
+  const Target half = at_least(0.5);
   const Workload workloads[] = {
-      {"publish 100 B", {"--size", "100"}, "1", false, at_least(500'000)},
-      {"publish 1 KiB", {"--size", "1024"}, "1", false, at_least(250'000)},
-      {"publish 16 KiB", {"--size", "16384"}, "1", false, at_least(40'000)},
+      {"publish 100 B", {"--size", "100"}, "1", false, half},
+      {"publish 1 KiB", {"--size", "1024"}, "1", false, half},
+      {"publish 16 KiB", {"--size", "16384"}, "1", false, half},
       {"publish 1 KiB, 50 queues", {"--size", "1024"}, "50", false, {}},
       {"publish 1 KiB, one at a time", {"--size", "1024", "--window", "1"}, "1", false, {}},
       {"end to end 100 B", {"--size", "100"}, "1", true, {}},
-      {"end to end 1 KiB", {"--size", "1024"}, "1", true, at_least(150'000)},
+      {"end to end 1 KiB", {"--size", "1024"}, "1", true, half},
       {"end to end 16 KiB", {"--size", "16384"}, "1", true, {}},
       {"end to end 1 KiB, 50 queues", {"--size", "1024"}, "50", true, {}},
   };
@@ -162,10 +163,13 @@ Status measure_latency(const BenchmarkOptions& options, Results& results) {
   if (!pipeline) return pipeline.status();
   const auto broker = run_broker(options, options.binaries, load);
   if (!broker) return broker.status();
-  results.record("p50, us", broker->at("confirm_latency_us").at("p50"), at_most(400));
-  results.record("p99, us", broker->at("confirm_latency_us").at("p99"), at_most(1000));
-  results.record("bare pipeline p50, us", pipeline->at("confirm_latency_us").at("p50"));
-  results.record("bare pipeline p99, us", pipeline->at("confirm_latency_us").at("p99"));
+  for (const std::string quantile : {"p50", "p99"}) {
+    const double own = broker->at("confirm_latency_us").at(quantile);
+    const double bare = pipeline->at("confirm_latency_us").at(quantile);
+    results.record(quantile + ", us", own);
+    results.record("bare pipeline " + quantile + ", us", bare);
+    results.record(quantile + ": ratio to bare pipeline", own / bare, at_most(1.5));
+  }
   return Status::ok();
 }
 
