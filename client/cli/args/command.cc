@@ -115,8 +115,8 @@ std::string command_list(const std::vector<CommandEntry>& table, const std::stri
 
 }  // namespace
 
-int run_entry(std::string_view program, const CommandEntry& entry,
-              std::span<const std::string> arguments, Console& console) {
+int run_entry(const CommandEntry& entry, std::span<const std::string> arguments, Console& console) {
+  const std::string program = "segue " + entry.path;
   const std::unique_ptr<Command> command = entry.make();
   OptionTable options;
   command->declare(options);
@@ -165,7 +165,7 @@ int run_command(std::span<const std::string> arguments, Console& console,
     }
     std::vector<std::string> rest(globals.begin(), globals.end());
     rest.insert(rest.end(), arguments.begin() + (entry.path == first ? 1 : 2), arguments.end());
-    return run_entry("segue " + entry.path, entry, rest, console);
+    return run_entry(entry, rest, console);
   }
   if (!is_group) return unknown_command(console, table, first);
   if (arguments.size() > 1 && is_help(arguments[1])) {

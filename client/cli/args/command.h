@@ -43,10 +43,8 @@ const std::vector<CommandEntry>& command_table();
 int run_command(std::span<const std::string> arguments, Console& console,
                 const std::vector<CommandEntry>& table);
 
-/// Parses `arguments`, runs `entry` and returns its exit code. `program` is the name shown in
-/// --help and in usage errors.
-int run_entry(std::string_view program, const CommandEntry& entry,
-              std::span<const std::string> arguments, Console& console);
+/// Parses `arguments`, runs `entry` and returns its exit code.
+int run_entry(const CommandEntry& entry, std::span<const std::string> arguments, Console& console);
 
 /// Reports a failed write to standard output and returns the exit code. Prints nothing for a broken
 /// pipe.

@@ -123,7 +123,7 @@ TEST(RunCommand, AcceptsGlobalOptionsBeforeTheCommand) {
 TEST(RunCommand, HelpOfEveryCommandFitsTheScreen) {
   for (const CommandEntry& entry : command_table()) {
     CapturedConsole captured;
-    EXPECT_EQ(run_entry(entry.path, entry, Words{"--help"}, captured.console), kExitOk);
+    EXPECT_EQ(run_entry(entry, Words{"--help"}, captured.console), kExitOk);
     std::istringstream lines(captured.output());
     for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 100u) << line;
   }
@@ -133,7 +133,7 @@ TEST(RunCommand, HelpOfEveryCommandFitsTheScreen) {
 TEST(RunCommand, EveryCommandRejectsAnUnknownOption) {
   for (const CommandEntry& entry : command_table()) {
     CapturedConsole captured;
-    EXPECT_EQ(run_entry(entry.path, entry, Words{"--bogus"}, captured.console), kExitUsage);
+    EXPECT_EQ(run_entry(entry, Words{"--bogus"}, captured.console), kExitUsage);
   }
 }
 
