@@ -89,11 +89,11 @@ TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   QueueTable table;
   QueueTotals& first = table.totals_of("first");
   Queue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
-  one.queue.attach_totals(first, 10);
+  one.messages.attach_totals(first, 10);
   EXPECT_EQ(&table.totals_of("first"), &first);
   EXPECT_EQ(table.find_totals("first")->body_bytes, 10u);
   table.totals_of("second");
-  one.queue.attach_totals(table.totals_of("third"), 10);
+  one.messages.attach_totals(table.totals_of("third"), 10);
   EXPECT_EQ(table.totals().queues, 1u);
   for (int i = 0; i < 100; ++i) table.totals_of("v" + std::to_string(i));
   EXPECT_EQ(table.find_totals("third")->body_bytes, 10u);
