@@ -8,6 +8,7 @@
 #include "common/base/range_set.h"
 #include "router/base/ids.h"
 #include "router/nodes/shard_routes.h"
+#include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {

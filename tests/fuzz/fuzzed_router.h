@@ -11,6 +11,7 @@
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
 #include "router/router.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::fuzz {
 
