@@ -9,10 +9,10 @@ namespace segue::node {
 void ExpiryState::set_ttl(Sequence first, std::int64_t ttl_ms) {
   constexpr std::size_t kMaxEarlierTtls = 16;
   set_initial_ttl(ttl_ms);
-  if (ttl_ms == rule_.ttl_ms) return;
-  std::vector<ExpiryRule::Earlier>& earlier = rule_.earlier;
-  if (first > Sequence{1}) earlier.push_back({first, rule_.ttl_ms});
-  rule_.ttl_ms = ttl_ms;
+  if (ttl_ms == rule_->ttl_ms) return;
+  std::vector<ExpiryRule::Earlier>& earlier = rule_.edit().earlier;
+  if (first > Sequence{1}) earlier.push_back({first, rule_->ttl_ms});
+  rule_.edit().ttl_ms = ttl_ms;
   if (earlier.size() <= kMaxEarlierTtls) return;
   // Merge the two oldest spans. They get the longer TTL, so that no message expires too early.
   if (shorter_ttl(earlier[0].ttl_ms, earlier[1].ttl_ms) == earlier[1].ttl_ms) {
@@ -23,12 +23,12 @@ void ExpiryState::set_ttl(Sequence first, std::int64_t ttl_ms) {
 
 void ExpiryState::save(v1::QueueState& state) const {
   if (!knows_ttl_) return;
-  for (const ExpiryRule::Earlier& span : rule_.earlier) {
+  for (const ExpiryRule::Earlier& span : rule_->earlier) {
     v1::TtlSpan& saved = *state.add_ttls();
     saved.set_ttl_ms(span.ttl_ms);
     saved.set_end(span.end.value);
   }
-  state.add_ttls()->set_ttl_ms(rule_.ttl_ms);
+  state.add_ttls()->set_ttl_ms(rule_->ttl_ms);
 }
 
 void ExpiryState::restore(const v1::QueueState& state) {
@@ -53,8 +53,8 @@ bool ExpiryState::trim_at_boundary(MessageRun& run, std::int64_t now_ms) const {
                        now_ms);
   };
   const bool expired = expired_at(0);
-  if (run.batch->can_expire() || rule_.ttl_of(run.first) == 0 ||
-      rule_.changes_between(run.first, run.last())) {
+  if (run.batch->can_expire() || rule_->ttl_of(run.first) == 0 ||
+      rule_->changes_between(run.first, run.last())) {
     std::uint32_t count = 1;
     while (count < run.count && expired_at(count) == expired) ++count;
     run.count = count;

@@ -8,6 +8,7 @@
 #include "common/base/range_set.h"
 #include "common/protocol/expiry.h"
 #include "common/protocol/message_batch.h"
+#include "node/messages/lazy.h"
 
 namespace segue::v1 {
 class QueueState;
@@ -27,13 +28,13 @@ class ExpiryState {
   explicit ExpiryState(bool delay_lane) : delay_lane_(delay_lane) {}
 
   bool in_delay_lane() const { return delay_lane_; }
-  const ExpiryRule& rule() const { return rule_; }
+  const ExpiryRule& rule() const { return *rule_; }
   /// Sets the queue TTL of the messages from `first` on, which must be new. Earlier messages keep
   /// theirs (docs/decisions/0045). Pass kNoExpiration for no TTL.
   void set_ttl(Sequence first, std::int64_t ttl_ms);
   /// Sets the queue TTL of all messages, unless it is known from the log or the checkpoint.
   void set_initial_ttl(std::int64_t ttl_ms) {
-    if (!std::exchange(knows_ttl_, true)) rule_.ttl_ms = ttl_ms;
+    if (!std::exchange(knows_ttl_, true) && ttl_ms >= 0) rule_.edit().ttl_ms = ttl_ms;
   }
   bool knows_ttl() const { return knows_ttl_; }
   /// Writes the TTLs to a checkpoint, and reads them back.
@@ -49,20 +50,20 @@ class ExpiryState {
 
   /// Returns false if none of the queue's messages can expire.
   bool may_expire() const {
-    return !delay_lane_ && (rule_.ttl_ms >= 0 || !rule_.earlier.empty() || has_message_ttl_);
+    return !delay_lane_ && (rule_->ttl_ms >= 0 || !rule_->earlier.empty() || has_message_ttl_);
   }
   /// Returns false if no message of `run` can expire.
   bool applies_to(const MessageRun& run) const {
-    return rule_.shortest_ttl(run.first, run.last()) >= 0 || run.batch->can_expire();
+    return rule_->shortest_ttl(run.first, run.last()) >= 0 || run.batch->can_expire();
   }
   bool has_expired(Sequence sequence, std::int64_t arrived_ms, std::int64_t message_ttl_ms,
                    std::int64_t now_ms) const {
-    const std::int64_t ttl_ms = shorter_ttl(rule_.ttl_of(sequence), message_ttl_ms);
+    const std::int64_t ttl_ms = shorter_ttl(rule_->ttl_of(sequence), message_ttl_ms);
     return expiry_time(arrived_ms, ttl_ms) <= now_ms && (sequence < grace_from_ || ttl_ms != 0);
   }
   /// Returns when the first message of `run` expires, or kNever.
   std::int64_t due_ms(const MessageRun& run) const {
-    return rule_.due(run.first, run.arrived_ms, run.batch->expiration(run.begin));
+    return rule_->due(run.first, run.arrived_ms, run.batch->expiration(run.begin));
   }
   /// Shortens `run` so that either all or none of its messages have expired. Returns true if all
   /// have.
@@ -82,7 +83,7 @@ class ExpiryState {
   NumberRange take_rescan_range() { return std::exchange(rescan_, {}); }
 
  private:
-  ExpiryRule rule_;
+  Lazy<ExpiryRule> rule_;  // allocated once the queue has had a TTL
   Sequence grace_from_{1};
   NumberRange rescan_;
   const bool delay_lane_;
