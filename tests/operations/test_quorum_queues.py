@@ -130,16 +130,26 @@ def test_a_message_at_the_back_is_purged_and_dropped_in_its_turn(channel):
     assert drain(channel) == ""
 
 
-def test_a_message_at_the_back_survives_a_restart_and_expires(cluster, channel):
+def test_a_message_at_the_back_survives_a_restart(cluster, channel):
     fill(channel, "abc")
     requeue_first(channel)
     for node in "n1", "n2":
         cluster.restart(node)
     requeue_first(channel)
-    assert channel.ready("jobs") == 3
-    cluster.api("PUT", "policies/%2F/ttl", {"pattern": "^jobs$", "definition": {"message-ttl": 1}})
-    eventually(lambda: channel.ready("jobs") == 0)
-    assert drain(channel) == ""
+    assert sorted(drain(channel)) == list("abc")
+
+
+def test_a_message_at_the_back_expires(channel):
+    fill(channel, "", **{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
+    tag = channel.consume("jobs")
+    channel.publish("jobs", b"a", encoded=properties(expiration="0"))
+    delivery = channel.receive()
+    channel.call(spec.Basic.Cancel(tag))
+    channel.publish("jobs", b"b")
+    eventually(lambda: channel.ready("jobs") == 1)
+    channel.send(spec.Basic.Reject(delivery.method.delivery_tag, True))
+    eventually(lambda: channel.ready("q") == 1)
+    assert (drain(channel, "q"), drain(channel)) == ("a", "b")
 
 
 def test_the_first_delivery_of_a_dead_letter_counts_the_rejections_in_quorum_queues(channel):

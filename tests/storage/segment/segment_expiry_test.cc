@@ -209,14 +209,12 @@ TEST(SegmentExpiry, TracksALowerBoundOnTheNextExpiry) {
   EXPECT_EQ(expires(kNoExpiration), kNever);
 }
 
-TEST(SegmentExpiry, UsesTheRulesFallbackTimeForUntimedMessages) {
+TEST(SegmentExpiry, MessagesThatWereStoredWithoutATtlNeverExpire) {
   FaultyFileSystem files;
   StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 5)}).is_ok());
-  harness.settle(kQueue, 3, 3);
-  EXPECT_FALSE(due(harness, scan_at(1'000'099, 100)));
-  EXPECT_EQ(expired(harness, scan_at(1'000'100, 100)), (std::vector<std::uint64_t>{1, 2, 4, 5}));
-  EXPECT_FALSE(due(harness, scan_at(kNever - 1)));
+  EXPECT_FALSE(due(harness, scan_at(kNever - 1, 100)));
+  EXPECT_EQ(expired(harness, scan_at(kNever - 1, 100)), (std::vector<std::uint64_t>{}));
 }
 
 TEST(SegmentExpiry, RebuildsADamagedIndexWithItsArrivalTimes) {
