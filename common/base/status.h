@@ -1,3 +1,9 @@
 #pragma once
 
 #include "segue/status.h"  // Status is in a public header because the storage API uses it
+
+/// Declares `name` as the value of a Result, or returns its error from the enclosing function.
+#define SEGUE_ASSIGN_OR_RETURN(name, expression)     \
+  auto name##_result = (expression);                 \
+  if (!name##_result) return name##_result.status(); \
+  auto& name = *name##_result  // NOLINT(bugprone-macro-parentheses): a declaration

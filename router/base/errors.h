@@ -18,9 +18,3 @@ v1::Error make_error(const Status& status, std::string_view entity);
 std::string in_quotes(std::string_view name);
 
 }  // namespace segue::router
-
-/// Declares `name` as the value of a Result, or returns its error from the enclosing function.
-#define SEGUE_ASSIGN_OR_RETURN(name, expression)     \
-  auto name##_result = (expression);                 \
-  if (!name##_result) return name##_result.status(); \
-  auto& name = *name##_result  // NOLINT(bugprone-macro-parentheses): a declaration
