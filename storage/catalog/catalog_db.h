@@ -15,7 +15,7 @@
 
 namespace segue::storage {
 
-/// A node's durable copy of the catalog, stored in SQLite tables that an operator can query.
+/// A node's durable copy of the catalog, stored in a SQLite table with one row per object.
 /// Each change is committed together with its sequence number, the catalog index, so the file
 /// always holds the catalog exactly as of one index.
 ///
@@ -25,8 +25,8 @@ class CatalogDb {
  public:
   using Fatal = std::function<void(const Status&)>;
 
-  /// Opens or creates the file. Every commit is synced. A failed sync calls `fatal`, which
-  /// terminates the process by default.
+  /// Opens or creates the file, and converts it to the current format. Every commit is synced. A
+  /// failed sync calls `fatal`, which terminates the process by default.
   static Result<std::unique_ptr<CatalogDb>> open(const std::string& path,
                                                  const Fatal& fatal = stop_after_failed_sync);
   /// Opens a read-only, in-memory database from `bytes` (see read_catalog_image()) and runs a full

@@ -147,16 +147,16 @@ Status CatalogSqlite::damaged(const std::string& what) const {
                   what));
 }
 
-Status CatalogSqlite::execute(const char* sql, const std::string& action) {
-  const int result = sqlite3_exec(database_, sql, nullptr, nullptr, nullptr);
+Status CatalogSqlite::execute(const std::string& sql, const std::string& action) {
+  const int result = sqlite3_exec(database_, sql.c_str(), nullptr, nullptr, nullptr);
   return result == SQLITE_OK ? Status() : error(result, action);
 }
 
-Result<sqlite3_stmt*> CatalogSqlite::statement(const char* sql) {
+Result<sqlite3_stmt*> CatalogSqlite::statement(const std::string& sql) {
   sqlite3_stmt*& known = statements_[sql];
   if (known == nullptr) {
     const int result =
-        sqlite3_prepare_v3(database_, sql, -1, SQLITE_PREPARE_PERSISTENT, &known, nullptr);
+        sqlite3_prepare_v3(database_, sql.c_str(), -1, SQLITE_PREPARE_PERSISTENT, &known, nullptr);
     if (result != SQLITE_OK) return error(result, "preparing a statement");
   }
   return known;
@@ -169,13 +169,11 @@ Status CatalogSqlite::run(sqlite3_stmt* statement, const char* action) {
   return status;
 }
 
-void CatalogSqlite::bind(sqlite3_stmt* statement, int parameter, std::uint64_t number) {
-  sqlite3_bind_int64(statement, parameter, static_cast<sqlite3_int64>(number));
-}
-
-Status CatalogSqlite::each_row(const char* sql, const char* table,
-                               const std::function<bool(CatalogRowReader&)>& row) {
-  auto select = statement(sql);
+Status CatalogSqlite::each_row(const char* table, const char* columns,
+                               const std::function<bool(CatalogRowReader&)>& row,
+                               const char* filter) {
+  auto select = statement(
+      fmt::format("SELECT {}, checksum FROM {} {} ORDER BY 1, 2", columns, table, filter));
   if (!select.is_ok()) return select.status();
   Status status;
   int result = SQLITE_ROW;
@@ -194,7 +192,13 @@ Status CatalogSqlite::each_row(const char* sql, const char* table,
   return status;
 }
 
-Result<std::uint64_t> CatalogSqlite::number(const char* sql) {
+Result<bool> CatalogSqlite::has_table(const char* table) {
+  SEGUE_ASSIGN_OR_RETURN(
+      count, number(fmt::format("SELECT count(*) FROM sqlite_schema WHERE name = '{}'", table)));
+  return count > 0;
+}
+
+Result<std::uint64_t> CatalogSqlite::number(const std::string& sql) {
   auto select = statement(sql);
   if (!select.is_ok()) return select.status();
   const int result = sqlite3_step(*select);

@@ -63,9 +63,8 @@ class CatalogRowReader {
   CatalogRowChecksum checksum_;
 };
 
-/// Wraps a SQLite connection and caches its prepared statements. The cache is keyed by address, so
-/// prepared SQL must be a string literal. Not thread-safe. Errors are CORRUPTION, NO_SPACE and
-/// IO_ERROR, and include the path.
+/// Wraps a SQLite connection and caches its prepared statements. Not thread-safe. Errors are
+/// CORRUPTION, NO_SPACE and IO_ERROR, and include the path.
 class CatalogSqlite {
  public:
   /// Opens or creates the file in WAL mode, syncing every commit. Calls `fatal` if a sync fails.
@@ -80,18 +79,18 @@ class CatalogSqlite {
 
   const std::string& path() const { return path_; }
   /// Runs statements that return no rows. `action` describes them in error messages.
-  Status execute(const char* sql, const std::string& action);
+  Status execute(const std::string& sql, const std::string& action);
   /// Returns a prepared statement, owned by this object, to bind and pass to run().
-  Result<sqlite3_stmt*> statement(const char* sql);
+  Result<sqlite3_stmt*> statement(const std::string& sql);
   /// Executes a bound statement and resets it for reuse.
   Status run(sqlite3_stmt* statement, const char* action);
-  void bind(sqlite3_stmt* statement, int parameter, std::uint64_t number);
-  /// Calls `row` for each result row. Returns CORRUPTION if the callback returns false or a row
-  /// fails its checksum.
-  Status each_row(const char* sql, const char* table,
-                  const std::function<bool(CatalogRowReader&)>& row);
+  /// Calls `row` with `columns` of each row of `table` that `filter` selects, ordered by the first
+  /// two columns. Returns CORRUPTION if the callback returns false or a row fails its checksum.
+  Status each_row(const char* table, const char* columns,
+                  const std::function<bool(CatalogRowReader&)>& row, const char* filter = "");
+  Result<bool> has_table(const char* table);
   /// Runs a query that returns a single number.
-  Result<std::uint64_t> number(const char* sql);
+  Result<std::uint64_t> number(const std::string& sql);
   /// Runs SQLite's integrity check. With `thorough`, also compares indexes with their tables.
   Status check_structure(bool thorough = false);
   Status begin() { return execute("BEGIN IMMEDIATE", "beginning a transaction"); }
@@ -115,7 +114,7 @@ class CatalogSqlite {
   sqlite3* database_;
   bool is_image_ = false;  // true for an in-memory database, which cannot have I/O errors
   std::function<void(const Status&)> fatal_;
-  std::map<const char*, sqlite3_stmt*> statements_;
+  std::map<std::string, sqlite3_stmt*> statements_;
 };
 
 }  // namespace segue::storage

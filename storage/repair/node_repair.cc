@@ -119,9 +119,10 @@ Status NodeRepair::repair_catalog() {
   if (damage.is_ok()) return {};
   if (damage.code() == Code::kInvalidConfig) {
     context_.report_unresolved(
-        path, fmt::format("{}. Unless a newer Segue wrote the file, it is corrupt. On a follower, "
-                          "move it away to fetch the catalog again. On the catalog leader: {}",
-                          damage.message(), kCopyCatalog));
+        path,
+        fmt::format("{}. Unless another Segue version wrote the file, it is corrupt. On a "
+                    "follower, move it away to fetch the catalog again. On the catalog leader: {}",
+                    damage.message(), kCopyCatalog));
     return {};
   }
   if (damage.code() != Code::kCorruption) return damage;

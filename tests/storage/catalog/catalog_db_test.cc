@@ -35,6 +35,13 @@ class CatalogDbTest : public ::testing::Test {
     EXPECT_TRUE(catalog.is_ok()) << catalog.status().to_string();
     return std::move(*catalog);
   }
+  std::string contents() const {
+    std::ifstream in(path(), std::ios::binary);
+    return {std::istreambuf_iterator<char>(in), {}};
+  }
+  /// Flips bits of a file that holds everything(), and expects that each is found or harmless. A
+  /// prime `stride` samples all parts of a page without testing every bit.
+  void expect_flipped_bits_found(std::size_t stride);
 
   const TempDir temporary_;
   const std::string directory_ = temporary_.path();
@@ -123,6 +130,30 @@ v1::CatalogEntry everything() {
   used->set_last_queue_id(1ull << 62);
   used->set_last_binding_number(40);
   return entry;
+}
+
+void CatalogDbTest::expect_flipped_bits_found(std::size_t stride) {
+  const std::string image = contents();
+  ASSERT_GT(image.size(), 8192u);
+  std::size_t refused = 0;
+  for (std::size_t bit = 0; bit < image.size() * 8; bit += stride) {
+    std::string damaged = image;
+    damaged[bit / 8] = static_cast<char>(damaged[bit / 8] ^ (1 << (bit % 8)));
+    for (const char* extra : {"-wal", "-shm"}) std::filesystem::remove(path() + extra);
+    std::ofstream(path(), std::ios::binary) << damaged;
+    auto catalog = CatalogDb::open(path());
+    if (!catalog.is_ok()) {
+      ++refused;
+      continue;
+    }
+    const auto loaded = merged((*catalog)->load());
+    if (!loaded.is_ok()) {
+      ++refused;
+    } else {
+      EXPECT_EQ(loaded->DebugString(), everything().DebugString()) << "bit " << bit;
+    }
+  }
+  EXPECT_GT(refused, 5u);
 }
 
 TEST_F(CatalogDbTest, BeginsEmpty) {
@@ -217,118 +248,102 @@ void run_sql(const std::string& path, const std::string& sql) {
   sqlite3_close(database);
 }
 
-constexpr char kDropUserTags[] = "DROP TRIGGER delete_user_tags; DROP TABLE user_tags; ";
-
-v1::UserDefinition only_user(const Result<v1::CatalogEntry>& loaded) {
-  EXPECT_TRUE(loaded.is_ok()) << loaded.status().to_string();
-  for (const v1::CatalogChange& change : loaded->changes()) {
-    if (change.has_user_set()) return change.user_set();
+TEST_F(CatalogDbTest, ObjectsWithSimilarNamesHaveTheirOwnRows) {
+  v1::CatalogEntry entry = entry_of(1);
+  for (const bool is_operator : {false, true}) {
+    for (const auto& [vhost, name] : {std::pair("a", "bc"), std::pair("ab", "c")}) {
+      v1::PolicyDefinition& policy = *entry.add_changes()->mutable_policy_set();
+      policy.set_vhost(vhost);
+      policy.set_name(name);
+      policy.set_is_operator(is_operator);
+    }
   }
-  return {};
-}
-
-TEST_F(CatalogDbTest, AddsUserTagsToAFileThatLacksThem) {
-  std::vector<v1::CatalogEntry> entries{everything(), entry_of(6)};
-  ASSERT_TRUE(open()->apply(std::span(entries).first(1)).is_ok());
-  run_sql(path(), kDropUserTags);
-  PosixFileSystem files;
-  v1::UserDefinition user = only_user(merged(CatalogDb::peek(files, path())));
-  EXPECT_TRUE(user.administrator());
-  EXPECT_TRUE(user.tags().empty());
-  EXPECT_EQ(only_user(merged(open()->load())).DebugString(), user.DebugString());
-  user.add_tags("policymaker");
-  *entries[1].add_changes()->mutable_user_set() = user;
-  ASSERT_TRUE(open()->apply(std::span(entries).last(1)).is_ok());
-  EXPECT_EQ(only_user(merged(open()->load())).DebugString(), user.DebugString());
-}
-
-TEST_F(CatalogDbTest, UserTagsFollowTheChangesOfAProgramThatIgnoresThem) {
-  const v1::CatalogEntry entry = everything();
   ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
-  const std::string save = "CREATE TEMP TABLE saved AS SELECT * FROM users; ";
-  const std::string restore = "INSERT OR REPLACE INTO users SELECT * FROM saved";
-  run_sql(path(), save + restore);
-  EXPECT_EQ(only_user(merged(open()->load())).tags_size(), 2);
-  run_sql(path(), save + "DELETE FROM users; " + restore);
-  EXPECT_EQ(only_user(merged(open()->load())).name(), "o'hara");
-  EXPECT_EQ(only_user(merged(open()->load())).tags_size(), 0);
+  EXPECT_EQ(merged(open()->load())->DebugString(), entry.DebugString());
 }
 
-/// Downgrades the schema to `version`. Requires a catalog of cluster "c" with 2 shards, whose
-/// catalog index is 5 and whose last queue id is 7. Places shard 0 on node "a".
-void make_older(const std::string& path, int version) {
-  std::string row;
-  append_le(row, std::uint64_t{1});
-  row += 'c';
-  for (const std::uint64_t number : {2, 5, 7, 0}) append_le(row, number);
-  std::string shard;
-  for (const std::uint64_t number : {0, 1}) append_le(shard, number);
-  std::string sql = std::string(kDropUserTags) +
-                    "DROP TABLE layout; INSERT INTO shards VALUES (0, 'a', " +
-                    std::to_string(static_cast<std::int64_t>(xxh3_64(shard + 'a'))) + ")";
-  if (version < 5) sql += "; DROP TABLE epochs; DROP TABLE awaited_nodes";
-  if (version < 3) sql += "; DROP TABLE policies; DROP TABLE vhosts";
-  if (version < 4) {
-    sql +=
-        "; DROP TABLE users; DROP TABLE permissions; "
-        "ALTER TABLE cluster DROP COLUMN history; UPDATE cluster SET checksum=" +
-        std::to_string(static_cast<std::int64_t>(xxh3_64(row)));
-  }
-  sql += "; PRAGMA user_version=" + std::to_string(version) + "; PRAGMA wal_checkpoint(TRUNCATE);";
-  run_sql(path, sql);
+TEST_F(CatalogDbTest, ACorruptKindDoesNotHideARow) {
+  ASSERT_TRUE(open()->apply(std::vector{everything()}).is_ok());
+  std::string damaged = contents();
+  // The kind is stored directly before the key. This is the row of binding 3.
+  const std::string row = "\x08" + fmt::format("{:020}", 3);
+  ASSERT_NE(damaged.find(row), std::string::npos);
+  damaged[damaged.find(row)] = 0;
+  std::ofstream(path(), std::ios::binary) << damaged;
+  PosixFileSystem files;
+  EXPECT_EQ(CatalogDb::peek(files, path()).status().code(), Code::kCorruption);
 }
 
-TEST_F(CatalogDbTest, AnOlderPolicyInheritsAndOperatorPoliciesHaveTheirOwnNames) {
-  std::vector<v1::CatalogEntry> entries{everything(), entry_of(6)};
-  ASSERT_TRUE(open()->apply(std::span(entries).first(1)).is_ok());
-  // Older programs wrote the definition as a FieldTable. The row's checksum proves the same bytes.
-  v1::FieldTable table;
-  (*table.mutable_fields())["max-length"].set_int_value(5);
-  const std::string bytes = table.SerializeAsString();
-  run_sql(path(),
-          fmt::format("DROP TABLE operator_policies; UPDATE policies SET definition = x'{:02x}'",
-                      fmt::join(bytes, "")));
-  v1::PolicyDefinition& cap = *entries[1].add_changes()->mutable_policy_set();
-  cap.set_vhost("/");
-  cap.set_name("p';");
-  cap.set_is_operator(true);
-  cap.set_no_inherit(true);
+TEST_F(CatalogDbTest, AnUpdatedQueueIsLoadedAsCreated) {
+  std::vector<v1::CatalogEntry> entries{entry_of(1), entry_of(2)};
+  v1::QueueDefinition queue = queue_of(1, "q");
+  *entries[0].add_changes()->mutable_queue_created() = queue;
+  (*queue.mutable_arguments())["x-max-length"].set_int_value(10);
+  *entries[1].add_changes()->mutable_queue_updated() = queue;
   ASSERT_TRUE(open()->apply(entries).is_ok());
-  CatalogState state;
-  state.apply(*merged(open()->load()));
-  EXPECT_FALSE(state.policies().find("/", "p';")->no_inherit());
-  EXPECT_TRUE(state.policies().find("/", "p';", true)->no_inherit());
+  EXPECT_EQ(merged(open()->load())->changes(0).queue_created().DebugString(), queue.DebugString());
 }
 
-class OlderCatalogDbTest : public CatalogDbTest, public ::testing::WithParamInterface<int> {};
+/// Starts with a file that the last program with format version 6 wrote from everything().
+class Version6CatalogDbTest : public CatalogDbTest {
+ protected:
+  Version6CatalogDbTest() {
+    std::filesystem::copy_file(SEGUE_SOURCE_DIR "/tests/storage/catalog/version6.db", path());
+  }
+  Result<v1::CatalogEntry> peek() { return merged(CatalogDb::peek(files_, path())); }
 
-TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
-  v1::CatalogEntry entry = entry_of(5);
-  entry.add_changes()->mutable_cluster_created()->set_cluster("c");
-  entry.mutable_changes(0)->mutable_cluster_created()->set_shard_count(2);
-  *entry.add_changes()->mutable_queue_created() = queue_of(7, "q");
-  ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
-  make_older(path(), GetParam());
-  // peek() reads the old schema without upgrading it.
-  PosixFileSystem files;
-  const auto peeked = merged(CatalogDb::peek(files, path()));
-  ASSERT_TRUE(peeked.is_ok()) << peeked.status().to_string();
-  EXPECT_EQ(peeked->changes(2).queue_created().name(), "q");
-  auto catalog = open();
-  EXPECT_EQ(catalog->applied(), CatalogIndex{5});
-  EXPECT_EQ(merged(catalog->load())->changes(2).queue_created().name(), "q");
-  EXPECT_EQ(merged(catalog->load())->changes(1).shard_assigned().node(), "a");
-  v1::CatalogEntry next = entry_of(6);
-  next.add_changes()->mutable_shard_assigned()->set_node("b");
-  next.add_changes()->mutable_policy_set()->set_name("p");
-  ASSERT_TRUE(catalog->apply(std::span(&next, 1)).is_ok());
-  catalog.reset();
-  // There is one change each for the cluster, the shard, the queue, the policy and the id counters.
-  EXPECT_EQ(merged(open()->load())->changes_size(), 5);
-  EXPECT_EQ(merged(open()->load())->changes(1).shard_assigned().node(), "b");
+  /// Expects that the file is read as `expected`, both before and after its conversion.
+  void expect_converted(const v1::CatalogEntry& expected) {
+    const std::string before = contents();
+    EXPECT_EQ(peek()->DebugString(), expected.DebugString());
+    EXPECT_EQ(contents(), before);
+    EXPECT_EQ(open()->applied().value, expected.index());
+    EXPECT_NE(contents(), before);
+    EXPECT_EQ(merged(open()->load())->DebugString(), expected.DebugString());
+  }
+
+  PosixFileSystem files_;
+};
+
+TEST_F(Version6CatalogDbTest, IsReadAndConverted) {
+  run_sql(path(), "DROP TABLE operator_policies");  // not every file has it
+  expect_converted(everything());
 }
 
-INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3, 4, 5));
+TEST_F(Version6CatalogDbTest, KeepsOperatorPolicies) {
+  run_sql(path(), "INSERT INTO operator_policies SELECT * FROM policies; DELETE FROM policies");
+  v1::CatalogEntry expected = everything();
+  for (v1::CatalogChange& change : *expected.mutable_changes()) {
+    if (change.has_policy_set()) change.mutable_policy_set()->set_is_operator(true);
+  }
+  expect_converted(expected);
+}
+
+TEST_F(Version6CatalogDbTest, KeepsAShardWithoutAPlacementRecord) {
+  std::string row;
+  for (const std::uint64_t number : {0, 1}) append_le(row, number);
+  run_sql(path(), fmt::format("DELETE FROM layout; INSERT INTO shards VALUES (0, 'a', {})",
+                              static_cast<std::int64_t>(xxh3_64(row + 'a'))));
+  EXPECT_EQ(merged(open()->load())->changes(1).shard_assigned().node(), "a");
+}
+
+TEST_F(Version6CatalogDbTest, NeverConvertsWrongDataAfterAFlippedBit) {
+  expect_flipped_bits_found(1009);
+}
+
+TEST_F(Version6CatalogDbTest, OlderAndNewerFilesAreRefusedAndLeftUnchanged) {
+  for (const char* const sql :
+       {"PRAGMA user_version=8", "PRAGMA user_version=5",
+        "PRAGMA user_version=6; DROP TRIGGER delete_user_tags; DROP TABLE user_tags"}) {
+    run_sql(path(), sql);
+    const std::string before = contents();
+    for (const Status& status : {peek().status(), CatalogDb::open(path()).status()}) {
+      EXPECT_EQ(status.code(), Code::kInvalidConfig) << sql;
+      EXPECT_NE(status.message().find("has format version"), std::string::npos) << sql;
+    }
+    EXPECT_EQ(contents(), before) << sql;
+  }
+}
 
 TEST_F(CatalogDbTest, ForgetsTheSameEpochsAsTheCatalogInMemory) {
   v1::CatalogEntry entry;
@@ -391,32 +406,7 @@ TEST_F(CatalogDbTest, RejectsAFileThatIsNotACatalog) {
 TEST_F(CatalogDbTest, NeverLoadsWrongDataAfterAFlippedBit) {
   const v1::CatalogEntry entry = everything();
   ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
-  std::string image;
-  {
-    std::ifstream in(path(), std::ios::binary);
-    image.assign(std::istreambuf_iterator<char>(in), {});
-  }
-  ASSERT_GT(image.size(), 8192u);
-  std::size_t refused = 0;
-  // A prime stride samples all parts of a page without testing every bit.
-  for (std::size_t bit = 0; bit < image.size() * 8; bit += 509) {
-    std::string damaged = image;
-    damaged[bit / 8] = static_cast<char>(damaged[bit / 8] ^ (1 << (bit % 8)));
-    for (const char* extra : {"-wal", "-shm"}) std::filesystem::remove(path() + extra);
-    std::ofstream(path(), std::ios::binary) << damaged;
-    auto catalog = CatalogDb::open(path());
-    if (!catalog.is_ok()) {
-      ++refused;
-      continue;
-    }
-    const auto loaded = merged((*catalog)->load());
-    if (!loaded.is_ok()) {
-      ++refused;
-    } else {
-      EXPECT_EQ(loaded->DebugString(), entry.DebugString()) << "bit " << bit;
-    }
-  }
-  EXPECT_GT(refused, 5u);
+  expect_flipped_bits_found(127);
 }
 
 TEST_F(CatalogDbTest, LoadsAHundredThousandQueuesQuickly) {

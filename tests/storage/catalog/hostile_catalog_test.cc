@@ -79,7 +79,7 @@ struct HostileCatalog : testing::Test {
 
 TEST_F(HostileCatalog, DetectsACorruptSchema) {
   EXPECT_FALSE(is_reported(original, "whole"));
-  for (const char* const name : {"auto_delete", "checksum", "CREATE TABLE", "queues"}) {
+  for (const char* const name : {"queue_name", "checksum", "CREATE TABLE", "objects"}) {
     const std::size_t at = original.find(name);
     ASSERT_NE(at, std::string::npos) << name;
     std::string changed = original;
