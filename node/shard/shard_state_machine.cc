@@ -14,14 +14,9 @@ namespace segue::node {
 
 namespace {
 
-// A snapshot is written with the lowest format version that supports the features it uses. An older
-// release can then still read it, unless it uses a newer feature.
-constexpr std::uint32_t kBaseVersion = 1;
-constexpr std::uint32_t kVersionWithDeadLetters = 2;
-constexpr std::uint32_t kVersionWithDelays = 3;
-constexpr std::uint32_t kVersionWithDedupe = 4;
-constexpr std::uint32_t kVersionWithMoves = 5;
-constexpr std::uint32_t kVersionWithReplicas = 6;
+// The format version of a snapshot. Lower versions are read in the same way: they only promised
+// that some fields are unset.
+constexpr std::uint32_t kShardStateVersion = 6;
 
 Status bad_state(ShardId shard, const std::string& text) {
   return Status(Code::kCorruption, fmt::format("checkpoint of shard {}: {}", shard.value, text));
@@ -47,7 +42,6 @@ std::size_t runs_of(const EnqueueCommand& command) {
 }
 
 void save_replica(const ReplicaState& replica, v1::ShardState& state) {
-  state.set_version(kVersionWithReplicas);
   state.mutable_stamp()->set_epoch(replica.position.epoch);
   state.mutable_stamp()->set_index(replica.position.index);
   state.mutable_stamp()->set_catalog_index(replica.catalog_index);
@@ -72,11 +66,11 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   if (recovered.state.empty()) return {};
   v1::ShardState state;
   if (!state.ParseFromString(recovered.state)) return bad_state(id_, "not a ShardState");
-  if (state.version() < kBaseVersion || state.version() > kVersionWithReplicas) {
+  if (state.version() == 0 || state.version() > kShardStateVersion) {
     return bad_state(
         id_,
         fmt::format("version {} was written by a newer Segue; this release reads up to version {}",
-                    state.version(), kVersionWithReplicas));
+                    state.version(), kShardStateVersion));
   }
   for (const v1::QueueState& saved : state.queues()) {
     if (saved.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
@@ -98,7 +92,6 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
     Lane* lane = find_for_apply(QueueId{saved.queue_id()});
     if (lane == nullptr) return foreign_queue(id_, QueueId{saved.queue_id()});
     lane->messages.restore(saved);
-    next_dead_number_ = std::max(next_dead_number_, saved.next_dead_letter());
     if (lane->as_queue() == nullptr) continue;
     Queue& queue = *lane->as_queue();
     queue.had_consumer = saved.had_consumer();
@@ -161,7 +154,7 @@ void ShardStateMachine::finish_replay(LogIndex end) {
 
 std::string ShardStateMachine::snapshot() const {
   v1::ShardState state;
-  state.set_version(next_dead_number_ > 0 ? kVersionWithDeadLetters : kBaseVersion);
+  state.set_version(kShardStateVersion);
   for (std::size_t i = 0; i < lanes_.size(); ++i) {
     const LaneMessages& messages = lanes_[i].messages;
     v1::QueueState saved;
@@ -171,16 +164,12 @@ std::string ShardStateMachine::snapshot() const {
     const bool logged = lanes_[i].logged();
     const bool has_state = logged && (messages.save(saved) || window != nullptr);
     if (!has_state && !had_consumer) continue;
-    if (lanes_[i].schedule) state.set_version(std::max(state.version(), kVersionWithDelays));
     saved.set_had_consumer(had_consumer);
     // Set the id and next sequence here, because LaneMessages::save() skips a queue that never had
     // a message.
     saved.set_queue_id(messages.id().value);
     saved.set_next_sequence(logged ? messages.window().applied_through().value + 1 : 1);
-    if (logged && window != nullptr) {
-      window->save(*saved.mutable_dedupe());
-      state.set_version(kVersionWithDedupe);
-    }
+    if (logged && window != nullptr) window->save(*saved.mutable_dedupe());
     *state.add_queues() = std::move(saved);
   }
   producers_.save(state);
@@ -191,7 +180,6 @@ std::string ShardStateMachine::snapshot() const {
     state.mutable_seal()->set_copy(seal_->copy);
     state.mutable_seal()->set_record_version(seal_->record_version);
   }
-  if (seal_ || epoch_ > 0) state.set_version(kVersionWithMoves);
   if (is_replicated()) save_replica(replica_, state);
   return state.SerializeAsString();
 }

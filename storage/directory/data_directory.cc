@@ -16,7 +16,7 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint32_t kIdentityVersion = 2;  // version 2 added the line with the catalog's id
+constexpr std::uint32_t kIdentityVersion = 2;
 constexpr std::size_t kMaxIdentityBytes = 64u << 10;
 constexpr std::string_view kIdentityName = "/identity";
 constexpr std::string_view kTemporaryName = "/identity.new";
@@ -50,11 +50,17 @@ Result<Identity> parse_identity(const std::string& path, std::string_view text) 
                     "version {}. Use the newer Segue that wrote it",
                     path, *version, kIdentityVersion));
   }
+  if (*version < kIdentityVersion) {
+    return refuse(
+        fmt::format("{}: has format version {} from an early Segue, which this program cannot "
+                    "read. Nothing was changed. Use that Segue to export the definitions and "
+                    "messages, and import them into a new cluster",
+                    path, *version));
+  }
   const auto cluster = take_line(rest, "cluster: ");
   const auto node = take_line(rest, "node: ");
   const auto shards = take_number_line<std::uint32_t>(rest, "shards: ");
-  const auto history = *version == 1 ? std::optional<std::uint64_t>(0)
-                                     : take_number_line<std::uint64_t>(rest, "catalog: ");
+  const auto history = take_number_line<std::uint64_t>(rest, "catalog: ");
   if (!cluster || !node || !shards || !history || !rest.empty()) return corrupt;
   return Identity{std::string(*cluster), std::string(*node), *shards, *history};
 }

@@ -262,20 +262,5 @@ TEST_F(ShardRolesTest, DeadLettersKeepTheirIdsAndNumbersOnANodeWithASlowerClock)
   EXPECT_EQ(outbox.sent[3], outbox.sent[1]);
 }
 
-TEST_F(ShardRolesTest, ReadsTheDeadLetterCounterOfAnOlderCheckpoint) {
-  v1::ShardState state;
-  state.set_version(2);
-  v1::QueueState& queue = *state.add_queues();
-  queue.set_queue_id(1);
-  queue.set_next_sequence(50);
-  queue.set_next_dead_letter(42);
-  ASSERT_TRUE(source.host().open({kId, LogIndex{5}, state.SerializeAsString(), {}}).is_ok());
-  source.declare_with(1, true, {{"x-max-length", 0}}, {{"x-dead-letter-exchange", "dead"}});
-  source.center->forward_dead_letters(outbox);
-  source.send(1, {1});
-  source.run();
-  EXPECT_EQ(outbox.sent.at(0).second, 42u);
-}
-
 }  // namespace
 }  // namespace segue::node

@@ -47,14 +47,17 @@ TEST(DataDirectory, PersistsTheCatalogHistory) {
   auto again = DataDirectory::open(files, "/var/segue", kMine);
   ASSERT_TRUE(again) << again.status().to_string();
   EXPECT_EQ((*again)->catalog_history(), ~0ull);
-  again = Status(Code::kNotFound, "closed");
-  // A version 1 identity file does not record which catalog the node belongs to, so
-  // catalog_history() is 0.
-  files.set_content("/var/segue/identity",
-                    with_checksum("segue-identity 1\ncluster: orders\nnode: n1\nshards: 32\n"));
-  again = DataDirectory::open(files, "/var/segue", kMine);
-  ASSERT_TRUE(again) << again.status().to_string();
-  EXPECT_EQ((*again)->catalog_history(), 0u);
+}
+
+TEST(DataDirectory, RefusesAnOlderFormat) {
+  FaultyFileSystem files;
+  const std::string old =
+      with_checksum("segue-identity 1\ncluster: orders\nnode: n1\nshards: 32\n");
+  files.set_content("/var/segue/identity", old);
+  const Status status = open_status(files, kMine);
+  EXPECT_EQ(status.code(), Code::kInvalidConfig);
+  EXPECT_THAT(status.message(), HasSubstr("version 1 from an early Segue"));
+  EXPECT_EQ(files.content("/var/segue/identity"), old);
 }
 
 TEST(DataDirectory, RefusesASecondProcess) {
