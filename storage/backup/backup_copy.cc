@@ -16,6 +16,7 @@ namespace segue::storage {
 
 namespace {
 
+constexpr std::size_t kBackupChunkBytes = 1 << 20;
 constexpr std::uint64_t kSyncEvery = 8u << 20;
 /// Estimated disk overhead of each file.
 constexpr std::uint64_t kBytesPerFile = 4096;
@@ -27,61 +28,6 @@ bool is_shard_name(std::string_view name) {
 }
 
 }  // namespace
-
-FileCopy::FileCopy(std::unique_ptr<File> from, std::unique_ptr<File> to, std::uint64_t max_bytes,
-                   std::uint64_t padded)
-    : from_(std::move(from)), to_(std::move(to)), max_bytes_(max_bytes), padded_(padded) {}
-
-Result<std::unique_ptr<FileCopy>> FileCopy::open(FileSystem& files, const std::string& from,
-                                                 const std::string& to, std::uint64_t max_bytes,
-                                                 std::uint64_t padded) {
-  auto source = files.open(from, OpenMode::kRead);
-  if (!source.is_ok()) return source.status();
-  auto copy = files.open(to, OpenMode::kReadWrite);
-  if (!copy.is_ok()) return copy.status();
-  SEGUE_RETURN_IF_ERROR((*copy)->truncate(0));
-  return std::unique_ptr<FileCopy>(
-      new FileCopy(std::move(*source), std::move(*copy), max_bytes, padded));
-}
-
-Result<bool> FileCopy::step() {
-  const std::size_t wanted = std::min<std::uint64_t>(kChunkBytes, max_bytes_ - offset_);
-  if (buffer_.size() < wanted) {
-    // Avoid allocating a full chunk for a small file.
-    const auto size = from_->size();
-    if (!size.is_ok()) return size.status();
-    const std::uint64_t left = *size > offset_ ? *size - offset_ : 0;
-    buffer_.resize(std::min<std::uint64_t>(wanted, left + 1));
-  }
-  const std::size_t room = std::min(wanted, buffer_.size());
-  const auto read =
-      room == 0 ? Result<std::size_t>(std::size_t{0}) : from_->read(offset_, buffer_.data(), room);
-  if (!read.is_ok()) return read.status();
-  const std::string_view chunk(buffer_.data(), *read);
-  if (!chunk.empty()) {
-    SEGUE_RETURN_IF_ERROR(to_->write(offset_, std::span(&chunk, 1)));
-    checksum_.update(chunk);
-    offset_ += chunk.size();
-  }
-  const bool ended = chunk.size() < room || offset_ == max_bytes_;
-  if (ended && offset_ < padded_) SEGUE_RETURN_IF_ERROR(pad());
-  if (offset_ - synced_ >= kSyncEvery || (ended && synced_ > 0)) {
-    SEGUE_RETURN_IF_ERROR(to_->sync());
-    synced_ = offset_;
-  }
-  return ended;
-}
-
-Status FileCopy::pad() {
-  SEGUE_RETURN_IF_ERROR(to_->truncate(padded_));
-  const std::string zeros(std::min<std::uint64_t>(kChunkBytes, padded_ - offset_), '\0');
-  while (offset_ < padded_) {
-    const std::uint64_t bytes = std::min<std::uint64_t>(zeros.size(), padded_ - offset_);
-    checksum_.update(std::string_view(zeros).substr(0, bytes));
-    offset_ += bytes;
-  }
-  return {};
-}
 
 Result<std::vector<std::string>> BackupWalk::list(const std::string& relative_path) const {
   auto names = files_.list(root_ + "/" + relative_path);
@@ -190,12 +136,10 @@ Status check_outside_data(FileSystem& files, const std::string& path) {
 
 }  // namespace
 
-Status prepare_empty_directory(FileSystem& files, const std::string& path,
-                               const std::string& ignored, std::string& created) {
-  SEGUE_RETURN_IF_ERROR(check_outside_data(files, path));
-  created.clear();
-  for (std::string at = path; !at.empty() && !files.exists(at);) {
-    created = at;
+Status BackupTarget::prepare(const std::string& ignored) {
+  SEGUE_RETURN_IF_ERROR(check_outside_data(files_, path_));
+  for (std::string at = path_; !at.empty() && !files_.exists(at);) {
+    created_ = at;
     const std::size_t slash = at.rfind('/');
     at.resize(slash == std::string::npos ? 0 : slash);
   }
@@ -203,34 +147,125 @@ Status prepare_empty_directory(FileSystem& files, const std::string& path,
     // Errors such as a full disk are unrelated to the chosen path, so return them unchanged.
     if (status.code() != Code::kIoError && status.code() != Code::kNotFound) return status;
     return Status(Code::kInvalidConfig, fmt::format("{}: {} ({}). Choose an empty or new directory",
-                                                    path, what, status.message()));
+                                                    path_, what, status.message()));
   };
-  if (!created.empty()) {
-    const Status status = files.make_directories(path);
+  if (!created_.empty()) {
+    const Status status = files_.make_directories(path_);
     return status ? status : unusable("cannot be created", status);
   }
-  const auto names = files.list(path);
+  const auto names = files_.list(path_);
   if (!names.is_ok()) return unusable("is not a directory", names.status());
   for (const std::string& name : *names) {
     if (name == ignored || name == "lost+found") continue;
     return Status(
         Code::kInvalidConfig,
         fmt::format(
-            "{}: is not empty ('{}'). Choose an empty or new directory; nothing was written", path,
+            "{}: is not empty ('{}'). Choose an empty or new directory; nothing was written", path_,
             name));
   }
   return {};
 }
 
-Status remove_created_directories(FileSystem& files, const std::string& path,
-                                  const std::string& created) {
-  if (created.empty()) return {};
-  SEGUE_RETURN_IF_ERROR(files.remove_directory(path));
-  for (std::string at = path; at.size() > created.size();) {
+Result<std::string> BackupTarget::claim(const std::string& path) {
+  const std::string name = path.substr(0, path.find('/'));
+  if (std::ranges::find(names_, name) == names_.end()) names_.push_back(name);
+  std::string full_path = path_ + "/" + path;
+  if (parent_of(full_path) != last_directory_) {
+    last_directory_ = parent_of(full_path);
+    SEGUE_RETURN_IF_ERROR(files_.make_directories(last_directory_));
+  }
+  return full_path;
+}
+
+Result<bool> BackupTarget::copy_chunk(FileSystem& reader, const BackupSource& source) {
+  if (!copy_) {
+    SEGUE_ASSIGN_OR_RETURN(full_path, claim(source.path));
+    SEGUE_ASSIGN_OR_RETURN(from, reader.open(source.from, OpenMode::kRead));
+    SEGUE_ASSIGN_OR_RETURN(to, files_.open(full_path, OpenMode::kReadWrite));
+    SEGUE_RETURN_IF_ERROR(to->truncate(0));
+    copy_ = std::make_unique<Copy>();
+    copy_->from = std::move(from);
+    copy_->to = std::move(to);
+  }
+  SEGUE_ASSIGN_OR_RETURN(ended, copy_->step(source));
+  if (!ended) return false;
+  add({source.path, copy_->offset, copy_->checksum.digest()});
+  copy_.reset();
+  return true;
+}
+
+Result<bool> BackupTarget::Copy::step(const BackupSource& source) {
+  const std::size_t wanted = std::min<std::uint64_t>(kBackupChunkBytes, source.max_bytes - offset);
+  if (buffer.size() < wanted) {
+    // Avoid allocating a full chunk for a small file.
+    const auto size = from->size();
+    if (!size.is_ok()) return size.status();
+    const std::uint64_t left = *size > offset ? *size - offset : 0;
+    buffer.resize(std::min<std::uint64_t>(wanted, left + 1));
+  }
+  const std::size_t room = std::min(wanted, buffer.size());
+  const auto read =
+      room == 0 ? Result<std::size_t>(std::size_t{0}) : from->read(offset, buffer.data(), room);
+  if (!read.is_ok()) return read.status();
+  const std::string_view chunk(buffer.data(), *read);
+  if (!chunk.empty()) {
+    SEGUE_RETURN_IF_ERROR(to->write(offset, std::span(&chunk, 1)));
+    checksum.update(chunk);
+    offset += chunk.size();
+  }
+  const bool ended = chunk.size() < room || offset == source.max_bytes;
+  if (ended && offset < source.padded) SEGUE_RETURN_IF_ERROR(pad(source.padded));
+  if (offset - synced >= kSyncEvery || (ended && synced > 0)) {
+    SEGUE_RETURN_IF_ERROR(to->sync());
+    synced = offset;
+  }
+  return ended;
+}
+
+Status BackupTarget::Copy::pad(std::uint64_t size) {
+  SEGUE_RETURN_IF_ERROR(to->truncate(size));
+  const std::string zeros(std::min<std::uint64_t>(kBackupChunkBytes, size - offset), '\0');
+  while (offset < size) {
+    const std::uint64_t bytes = std::min<std::uint64_t>(zeros.size(), size - offset);
+    checksum.update(std::string_view(zeros).substr(0, bytes));
+    offset += bytes;
+  }
+  return {};
+}
+
+Status BackupTarget::add_written(const std::string& path) {
+  SEGUE_ASSIGN_OR_RETURN(file, measure_backup_file(files_, path_, path));
+  add(std::move(file));
+  return {};
+}
+
+void BackupTarget::add(BackupFile file) {
+  finished_bytes_ += file.bytes;
+  copied_.push_back(std::move(file));
+}
+
+Status BackupTarget::finish(BackupManifest& manifest) {
+  SEGUE_RETURN_IF_ERROR(files_.sync_all(path_));
+  names_.push_back(std::string(kBackupManifestName) + ".new");
+  names_.emplace_back(kBackupManifestName);
+  manifest.files = copied_;
+  return write_backup_manifest(files_, path_, manifest);
+}
+
+Status BackupTarget::discard() {
+  copy_.reset();
+  // The manifest and `identity` are written last. Remove them first, so that nobody can use what an
+  // interrupted cleanup leaves behind.
+  for (; !names_.empty(); names_.pop_back()) {
+    SEGUE_RETURN_IF_ERROR(remove_tree(files_, path_ + "/" + names_.back()));
+  }
+  if (created_.empty()) return {};
+  SEGUE_RETURN_IF_ERROR(files_.remove_directory(path_));
+  for (std::string at = path_; at.size() > created_.size();) {
     at.resize(at.rfind('/'));
-    const auto names = files.list(at);
+    const auto names = files_.list(at);
     if (!names.is_ok() || !names->empty()) break;  // another node's backup may share this parent
-    SEGUE_RETURN_IF_ERROR(files.remove_directory(at));
+    SEGUE_RETURN_IF_ERROR(files_.remove_directory(at));
   }
   return {};
 }

@@ -4,47 +4,79 @@
 #include <limits>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/checksum.h"
 #include "common/base/status.h"
+#include "storage/backup/backup_manifest.h"
 #include "storage/io/file_system.h"
 
 namespace segue::storage {
 
-/// Copies one file in chunks and computes its checksum. The source may grow during the copy. Not
-/// thread-safe.
-class FileCopy {
- public:
-  static constexpr std::size_t kChunkBytes = 1 << 20;
-
-  /// Starts copying up to `max_bytes` of `from` to a new file `to`. The copy is then extended with
-  /// zeros to `padded` bytes, as a sparse file where supported.
-  static Result<std::unique_ptr<FileCopy>> open(FileSystem& files, const std::string& from,
-                                                const std::string& to,
-                                                std::uint64_t max_bytes = kAll,
-                                                std::uint64_t padded = 0);
+/// A file to be copied into a BackupTarget. It may grow during the copy.
+struct BackupSource {
   static constexpr std::uint64_t kAll = std::numeric_limits<std::uint64_t>::max();
 
-  /// Copies the next chunk and returns true after the last. Syncs large files periodically to limit
-  /// dirty pages. The caller must sync small files.
-  Result<bool> step();
-  std::uint64_t bytes() const { return offset_; }
-  std::uint64_t checksum() const { return checksum_.digest(); }
+  std::string from;  // the full path of the source file
+  std::string path;  // the path of the copy, relative to the target
+  std::uint64_t max_bytes = kAll;
+  /// The copy is extended with zeros to this size, as a sparse file where supported.
+  std::uint64_t padded = 0;
+};
+
+/// The directory that an online backup, an offline backup or a restore writes. Copies files into it
+/// in chunks, and computes their checksums. Not thread-safe.
+class BackupTarget {
+ public:
+  BackupTarget(FileSystem& files, std::string path) : files_(files), path_(std::move(path)) {}
+
+  /// Creates the directory, or checks that it is empty. An entry named `ignored` is allowed.
+  /// Returns INVALID_CONFIG if it is not empty, or is inside a data directory or backup.
+  Status prepare(const std::string& ignored = "");
+  /// Returns the full path for the relative `path`, and creates its parent directory. discard()
+  /// will remove the file.
+  Result<std::string> claim(const std::string& path);
+  /// Copies the next chunk of `source`, which is read through `reader`. Returns true after the last
+  /// chunk, and must be called with the same source until then. Syncs large files periodically to
+  /// limit dirty pages.
+  Result<bool> copy_chunk(FileSystem& reader, const BackupSource& source);
+  /// Adds a claimed file that the caller has written to copied().
+  Status add_written(const std::string& path);
+  /// Syncs all files, and then writes `manifest` with the list of copied files.
+  Status finish(BackupManifest& manifest);
+  /// Removes the claimed and copied files, and the directories that prepare() created.
+  Status discard();
+
+  const std::string& path() const { return path_; }
+  const std::vector<BackupFile>& copied() const { return copied_; }
+  /// Includes the chunks of an unfinished file.
+  std::uint64_t copied_bytes() const { return finished_bytes_ + (copy_ ? copy_->offset : 0); }
 
  private:
-  FileCopy(std::unique_ptr<File> from, std::unique_ptr<File> to, std::uint64_t max_bytes,
-           std::uint64_t padded);
-  Status pad();
+  /// The file that is being copied.
+  struct Copy {
+    std::unique_ptr<File> from;
+    std::unique_ptr<File> to;
+    std::uint64_t offset = 0;
+    std::uint64_t synced = 0;
+    StreamingChecksum checksum;
+    std::string buffer;
 
-  std::unique_ptr<File> from_;
-  std::unique_ptr<File> to_;
-  const std::uint64_t max_bytes_;
-  const std::uint64_t padded_;
-  std::uint64_t offset_ = 0;
-  std::uint64_t synced_ = 0;
-  StreamingChecksum checksum_;
-  std::string buffer_;
+    Result<bool> step(const BackupSource& source);
+    Status pad(std::uint64_t size);
+  };
+
+  void add(BackupFile file);
+
+  FileSystem& files_;
+  const std::string path_;
+  std::string created_;             // the outermost directory that prepare() created, if any
+  std::vector<std::string> names_;  // the files and folders claimed directly in `path_`, in order
+  std::string last_directory_;      // avoids a repeated mkdir for every file in a directory
+  std::unique_ptr<Copy> copy_;
+  std::vector<BackupFile> copied_;
+  std::uint64_t finished_bytes_ = 0;
 };
 
 /// Lists the files to back up from a data directory. These are the segments, the checkpoints, and
@@ -74,17 +106,6 @@ class BackupWalk {
 /// Returns `size` if the segment is sealed or its last record cannot be found.
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size);
-
-/// Creates the directory `path`, or checks that it is empty. An entry named `ignored` is allowed.
-/// Sets `created` to the topmost new directory, or to "" if `path` already existed. Returns
-/// INVALID_CONFIG if `path` is not empty, or is inside a data directory or backup.
-Status prepare_empty_directory(FileSystem& files, const std::string& path,
-                               const std::string& ignored, std::string& created);
-
-/// Undoes prepare_empty_directory(): removes the empty `path` and its empty parents up to
-/// `created`. Does nothing if `created` is empty.
-Status remove_created_directories(FileSystem& files, const std::string& path,
-                                  const std::string& created);
 
 /// Returns NO_SPACE unless `count` files totalling `bytes` fit at `path` with `keep_free` bytes to
 /// spare.

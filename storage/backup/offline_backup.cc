@@ -45,81 +45,18 @@ Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& 
   return paths;
 }
 
-/// A destination directory. The destructor removes the copied files unless keep() was called.
-class Target {
- public:
-  Target(FileSystem& files, std::string path) : files_(files), path_(std::move(path)) {}
-  ~Target() {
-    if (!prepared_ || kept_) return;
-    for (const std::string& name : names_) (void)remove_tree(files_, path_ + "/" + name);
-    if (!created_.empty()) (void)remove_tree(files_, path_);
-    (void)remove_created_directories(files_, path_, created_);
-  }
-  Target(const Target&) = delete;
-  Target& operator=(const Target&) = delete;
-
-  Status prepare(const std::string& ignored) {
-    SEGUE_RETURN_IF_ERROR(prepare_empty_directory(files_, path_, ignored, created_));
-    prepared_ = true;
-    return {};
-  }
-  /// Returns the full path for the relative `path`, creating its parent directory.
-  Result<std::string> prepare_file(const std::string& path) {
-    const std::string first = path.substr(0, path.find('/'));
-    if (names_.empty() || names_.back() != first) names_.push_back(first);
-    const std::string full_path = path_ + "/" + path;
-    if (parent_of(full_path) != directory_) {
-      directory_ = parent_of(full_path);
-      SEGUE_RETURN_IF_ERROR(files_.make_directories(directory_));
+/// Copies the file `path` from `directory` to the target, and reports each chunk to `progress`.
+Status copy_with_progress(FileSystem& files, const std::string& directory, const std::string& path,
+                          BackupTarget& target, const BackupProgress& progress,
+                          std::uint64_t total_bytes) {
+  while (true) {
+    SEGUE_ASSIGN_OR_RETURN(ended, target.copy_chunk(files, {directory + "/" + path, path}));
+    if (progress && !progress(target.copied_bytes(), total_bytes)) {
+      return Status(Code::kConnectionForced, "the copy was interrupted");
     }
-    return full_path;
+    if (ended) return {};
   }
-  void keep() { kept_ = true; }
-  const std::string& path() const { return path_; }
-
- private:
-  FileSystem& files_;
-  const std::string path_;
-  std::vector<std::string> names_;  // files and folders created directly in `path_`, for cleanup
-  std::string directory_;           // most recently created subdirectory
-  /// The outermost directory that prepare() had to create, so that cleanup can remove it. Empty if
-  /// `path_` already existed.
-  std::string created_;
-  bool prepared_ = false;
-  bool kept_ = false;
-};
-
-class BackupCopier {
- public:
-  BackupCopier(FileSystem& files, Target& target, const BackupProgress& progress,
-               std::uint64_t total)
-      : files_(files), target_(target), progress_(progress), total_(total) {}
-
-  Result<BackupFile> copy(const std::string& from, const std::string& path) {
-    auto to = target_.prepare_file(path);
-    if (!to.is_ok()) return to.status();
-    auto copy = FileCopy::open(files_, from, *to);
-    if (!copy.is_ok()) return copy.status();
-    Result<bool> ended = false;
-    while (!*ended) {
-      const std::uint64_t before = (*copy)->bytes();
-      ended = (*copy)->step();
-      if (!ended.is_ok()) return ended.status();
-      copied_ += (*copy)->bytes() - before;
-      if (progress_ && !progress_(copied_, total_)) {
-        return Status(Code::kConnectionForced, "the copy was interrupted");
-      }
-    }
-    return BackupFile{path, (*copy)->bytes(), (*copy)->checksum()};
-  }
-
- private:
-  FileSystem& files_;
-  Target& target_;
-  const BackupProgress& progress_;
-  const std::uint64_t total_;
-  std::uint64_t copied_ = 0;
-};
+}
 
 Result<Identity> identity_of(FileSystem& files, const std::string& directory) {
   auto identity = DataDirectory::read_identity(files, directory);
@@ -142,29 +79,11 @@ Status check_disjoint(const std::string& directory, const std::string& target) {
           target, directory));
 }
 
-Result<std::uint64_t> total_bytes(FileSystem& files, const std::string& directory,
-                                  const std::vector<std::string>& paths) {
-  std::uint64_t total = 0;
-  for (const std::string& path : paths) {
-    auto file = files.open(fmt::format("{}/{}", directory, path), OpenMode::kRead);
-    if (!file.is_ok()) return file.status();
-    auto size = (*file)->size();
-    if (!size.is_ok()) return size.status();
-    total += *size;
-  }
-  return total;
-}
-
-}  // namespace
-
-Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std::string& directory,
-                               const std::string& target_path, const BackupProgress& progress) {
-  const std::string root = without_slash(directory);
-  Target target(files, without_slash(target_path));
+Result<BackupManifest> back_up_to(BackupTarget& target, FileSystem& files, const Clock& clock,
+                                  const std::string& root, const BackupProgress& progress) {
   SEGUE_RETURN_IF_ERROR(check_disjoint(root, target.path()));
   SEGUE_RETURN_IF_ERROR(expect_directory(files, root));
-  auto identity = identity_of(files, root);
-  if (!identity.is_ok()) return identity.status();
+  SEGUE_ASSIGN_OR_RETURN(identity, identity_of(files, root));
   auto lock = DataDirectory::lock_existing(files, root);
   if (!lock.is_ok()) {
     return Status(lock.status().code(),
@@ -172,31 +91,25 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
                       ", or back up the running node with `segue backup --online TARGET`");
   }
   BackupManifest manifest;
-  manifest.identity = std::move(*identity);
+  manifest.identity = std::move(identity);
   manifest.taken_ms = clock.wall_ms();
-  auto paths = files_of(files, root);
-  if (!paths.is_ok()) return paths.status();
-  auto total = total_bytes(files, root, *paths);
-  if (!total.is_ok()) return total.status();
-  SEGUE_RETURN_IF_ERROR(target.prepare(""));
-  SEGUE_RETURN_IF_ERROR(check_free_space(files, target.path(), *total, paths->size(), 0));
-  BackupCopier copier(files, target, progress, *total);
-  for (const std::string& path : *paths) {
-    auto file = copier.copy(fmt::format("{}/{}", root, path), path);
-    if (!file.is_ok()) return file.status();
-    manifest.files.push_back(std::move(*file));
+  SEGUE_ASSIGN_OR_RETURN(paths, files_of(files, root));
+  std::uint64_t total = 0;
+  for (const std::string& path : paths) {
+    SEGUE_ASSIGN_OR_RETURN(size, size_of(files, fmt::format("{}/{}", root, path)));
+    total += size;
   }
-  SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
-  SEGUE_RETURN_IF_ERROR(target.prepare_file(kBackupManifestName).status());
-  SEGUE_RETURN_IF_ERROR(write_backup_manifest(files, target.path(), manifest));
-  target.keep();
+  SEGUE_RETURN_IF_ERROR(target.prepare());
+  SEGUE_RETURN_IF_ERROR(check_free_space(files, target.path(), total, paths.size(), 0));
+  for (const std::string& path : paths) {
+    SEGUE_RETURN_IF_ERROR(copy_with_progress(files, root, path, target, progress, total));
+  }
+  SEGUE_RETURN_IF_ERROR(target.finish(manifest));
   return manifest;
 }
 
-Result<BackupManifest> restore(FileSystem& files, const std::string& source,
-                               const std::string& directory, const BackupProgress& progress) {
-  const std::string from = without_slash(source);
-  Target target(files, without_slash(directory));
+Result<BackupManifest> restore_to(BackupTarget& target, FileSystem& files, const std::string& from,
+                                  const BackupProgress& progress) {
   SEGUE_RETURN_IF_ERROR(check_disjoint(from, target.path()));
   SEGUE_RETURN_IF_ERROR(expect_directory(files, from));
   auto manifest = read_backup_manifest(files, from);
@@ -209,13 +122,13 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
                                             ": is in use by another process (it holds node.lock). "
                                             "Stop that process or choose another directory");
   }
-  SEGUE_RETURN_IF_ERROR(target.prepare_file(kNodeLock).status());
+  SEGUE_RETURN_IF_ERROR(target.claim(kNodeLock).status());
   SEGUE_RETURN_IF_ERROR(
       check_free_space(files, target.path(), manifest->bytes(), manifest->files.size(), 0));
-  const auto marker = target.prepare_file(kRestoredMarkerName);
+  const auto marker = target.claim(kRestoredMarkerName);
   if (!marker.is_ok()) return marker.status();
   SEGUE_RETURN_IF_ERROR(files.open(*marker, OpenMode::kReadWrite).status());
-  BackupCopier copier(files, target, progress, manifest->bytes());
+  const std::uint64_t total = manifest->bytes();
   // A node can start as soon as the `identity` file exists. That file is the manifest's last entry,
   // and is copied only after all other files are synced.
   for (const BackupFile& expected : manifest->files) {
@@ -227,13 +140,13 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
           path +
               ": is missing, but the manifest lists it. Use another backup; nothing was restored");
     }
-    auto copied = copier.copy(path, expected.path);
-    if (!copied.is_ok()) return copied.status();
-    if (*copied == expected) continue;
+    SEGUE_RETURN_IF_ERROR(copy_with_progress(files, from, expected.path, target, progress, total));
+    const BackupFile& copied = target.copied().back();
+    if (copied == expected) continue;
     const std::string what =
-        copied->bytes == expected.bytes
+        copied.bytes == expected.bytes
             ? "fails its checksum"
-            : fmt::format("has {} bytes, but the manifest lists {}", copied->bytes, expected.bytes);
+            : fmt::format("has {} bytes, but the manifest lists {}", copied.bytes, expected.bytes);
     return Status(
         Code::kCorruption,
         fmt::format("{}: is damaged: it {}. Use another backup; nothing was restored", path, what));
@@ -242,7 +155,24 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
   // The backup may be from before the node's removal, and `segue up` skips a node with this marker.
   SEGUE_RETURN_IF_ERROR(files.remove(target.path() + ".removed"));
   SEGUE_RETURN_IF_ERROR(files.sync_directory(parent_of(target.path())));
-  target.keep();
+  return manifest;
+}
+
+}  // namespace
+
+Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std::string& directory,
+                               const std::string& target_path, const BackupProgress& progress) {
+  BackupTarget target(files, without_slash(target_path));
+  auto manifest = back_up_to(target, files, clock, without_slash(directory), progress);
+  if (!manifest) (void)target.discard();
+  return manifest;
+}
+
+Result<BackupManifest> restore(FileSystem& files, const std::string& source,
+                               const std::string& directory, const BackupProgress& progress) {
+  BackupTarget target(files, without_slash(directory));
+  auto manifest = restore_to(target, files, without_slash(source), progress);
+  if (!manifest) (void)target.discard();
   return manifest;
 }
 

@@ -74,6 +74,7 @@ Status OnlineBackup::begin(BackupOptions options) {
   cancelled_ = false;
   work_ = std::make_shared<Work>();
   work_->options = std::move(options);
+  work_->target = std::make_unique<BackupTarget>(parts_.files, state_.target);
   work_->manifest.identity = parts_.identity;
   work_->manifest.taken_ms = parts_.clock.wall_ms();
   work_->manifest.online = true;
@@ -129,7 +130,7 @@ void OnlineBackup::post(Step step, bool idle, std::uint64_t max_cost) {
 }
 
 void OnlineBackup::post_next() {
-  constexpr std::uint64_t kAll = FileCopy::kAll;
+  constexpr std::uint64_t kAll = BackupSource::kAll;
   switch (phase_) {
     case Phase::kLink:
       return post(&OnlineBackup::link_some, false, kAll);
@@ -150,8 +151,8 @@ void OnlineBackup::post_next() {
 
 void OnlineBackup::on_job_done() {
   busy_ = false;
-  state_.files = work_->manifest.files.size();
-  state_.copied_bytes += std::exchange(work_->job_bytes, 0);
+  state_.files = work_->target->copied().size();
+  state_.copied_bytes = work_->target->copied_bytes();
   const std::uint64_t cost = std::exchange(work_->job_cost, 0);
   state_.total_bytes = work_->total_bytes;
   if (phase_ == Phase::kCleanUp) {
@@ -202,7 +203,7 @@ void OnlineBackup::end_hold() {
 /// Requires that the segments and checkpoints are already hard-linked for the backup. This ensures
 /// that they are not newer than the backup's WAL.
 void OnlineBackup::take_log_extent() {
-  std::vector<Item> log;
+  std::vector<BackupSource> log;
   for (const WalFileUse& file : parts_.log_extent()) {
     const std::string path = "wal/" + wal_file_name(file.number);
     // Pad the copy to the full size, because recovery treats a shorter WAL file as corrupt.
@@ -233,8 +234,7 @@ Result<bool> OnlineBackup::link_some(Work& work) const {
 }
 
 Status OnlineBackup::prepare(Work& work) const {
-  SEGUE_RETURN_IF_ERROR(
-      prepare_empty_directory(parts_.files, work.options.target, "", work.created_target));
+  SEGUE_RETURN_IF_ERROR(work.target->prepare());
   work.target_prepared = true;
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
   return parts_.files.make_directories(links());
@@ -271,30 +271,23 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
 Result<bool> OnlineBackup::copy_catalog_file(Work& work) const {
   const std::string from = parts_.root + "/catalog.db";
   if (!parts_.files.exists(from)) return true;
-  const std::string& target = work.options.target;
-  SEGUE_RETURN_IF_ERROR(copy_catalog(from, target + "/catalog.db"));
-  auto copied = measure_backup_file(parts_.files, target, "catalog.db");
-  if (!copied.is_ok()) return copied.status();
-  work.total_bytes += copied->bytes;
-  work.job_bytes += copied->bytes;
-  work.manifest.files.push_back(*std::move(copied));
+  SEGUE_ASSIGN_OR_RETURN(to, work.target->claim("catalog.db"));
+  SEGUE_RETURN_IF_ERROR(copy_catalog(from, to));
+  SEGUE_RETURN_IF_ERROR(work.target->add_written("catalog.db"));
+  work.total_bytes += work.target->copied().back().bytes;
   return true;
 }
 
-Result<bool> OnlineBackup::copy_some(Work& work, const std::vector<Item>& items) const {
+Result<bool> OnlineBackup::copy_some(Work& work, const std::vector<BackupSource>& items) const {
   std::uint64_t copied = 0;
   while (copied < kBackupStepBytes && work.next < items.size()) {
-    const Item& item = items[work.next];
-    if (work.copy == nullptr) SEGUE_RETURN_IF_ERROR(open_next(work, item));
-    const std::uint64_t before = work.copy->bytes();
-    auto ended = work.copy->step();
-    if (!ended.is_ok()) return ended.status();
-    const std::uint64_t bytes = work.copy->bytes() - before;
-    copied += bytes + kFileCost;
-    work.job_bytes += bytes;
-    if (!*ended) continue;
-    work.manifest.files.push_back({item.path, work.copy->bytes(), work.copy->checksum()});
-    work.copy.reset();
+    const BackupSource& item = items[work.next];
+    const bool messages = item.path.ends_with(".data") || item.path.ends_with(".index");
+    const std::uint64_t before = work.target->copied_bytes();
+    SEGUE_ASSIGN_OR_RETURN(
+        ended, work.target->copy_chunk(messages ? parts_.messages : parts_.files, item));
+    copied += work.target->copied_bytes() - before + kFileCost;
+    if (!ended) continue;
     if (item.from.starts_with(links())) SEGUE_RETURN_IF_ERROR(parts_.files.remove(item.from));
     ++work.next;
   }
@@ -302,48 +295,20 @@ Result<bool> OnlineBackup::copy_some(Work& work, const std::vector<Item>& items)
   return work.next == items.size();
 }
 
-Status OnlineBackup::open_next(Work& work, const Item& item) const {
-  const std::string to = work.options.target + "/" + item.path;
-  if (parent_of(to) != work.last_directory) {
-    work.last_directory = parent_of(to);
-    SEGUE_RETURN_IF_ERROR(parts_.files.make_directories(work.last_directory));
-  }
-  const bool messages = item.path.ends_with(".data") || item.path.ends_with(".index");
-  auto copy = FileCopy::open(messages ? parts_.messages : parts_.files, item.from, to, item.bytes,
-                             item.padded);
-  if (!copy.is_ok()) return copy.status();
-  work.copy = std::move(*copy);
-  return {};
-}
-
 /// Completes the backup by writing the `identity` file and the manifest. These two files come last,
 /// so that a partial backup cannot be used.
 Result<bool> OnlineBackup::finish(Work& work) const {
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
-  const std::string& target = work.options.target;
-  auto identity = FileCopy::open(parts_.files, parts_.root + "/identity", target + "/identity");
-  if (!identity.is_ok()) return identity.status();
-  Result<bool> ended = false;
-  while (ended.is_ok() && !*ended) ended = (*identity)->step();
-  if (!ended.is_ok()) return ended.status();
-  work.manifest.files.push_back({"identity", (*identity)->bytes(), (*identity)->checksum()});
-  work.job_bytes += (*identity)->bytes();
-  SEGUE_RETURN_IF_ERROR(parts_.files.sync_all(target));
-  SEGUE_RETURN_IF_ERROR(write_backup_manifest(parts_.files, target, work.manifest));
-  return true;
+  SEGUE_ASSIGN_OR_RETURN(
+      ended, work.target->copy_chunk(parts_.files, {parts_.root + "/identity", "identity"}));
+  if (ended) SEGUE_RETURN_IF_ERROR(work.target->finish(work.manifest));
+  return ended;
 }
 
 Result<bool> OnlineBackup::clean_up(Work& work) const {
-  work.copy.reset();
+  const Status discarded = work.target->discard();
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
-  if (!work.target_prepared) return true;
-  const std::string& target = work.options.target;
-  // Remove the manifest first, so that an interrupted cleanup does not look like a backup.
-  for (const char* const name : {"manifest", "manifest.new", "identity", "log_ends", "quarantine",
-                                 "catalog.db", "wal", "shards"}) {
-    SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, target + "/" + name));
-  }
-  SEGUE_RETURN_IF_ERROR(remove_created_directories(parts_.files, target, work.created_target));
+  SEGUE_RETURN_IF_ERROR(discarded);
   return true;
 }
 

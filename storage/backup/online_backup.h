@@ -53,29 +53,19 @@ class OnlineBackup {
 
  private:
   enum class Phase { kLink, kCatalog, kHeld, kThrottled, kFinish, kCleanUp };
-  /// A file to be copied.
-  struct Item {
-    std::string from;  // absolute path of the source file
-    std::string path;  // destination path, relative to the backup directory
-    std::uint64_t bytes = 0;
-    std::uint64_t padded = 0;  // the copy is padded with zeros to this size
-  };
   /// The state of one backup. Needs no lock: only one background job uses this state at a time, and
   /// the reactor thread uses it only between jobs.
   struct Work {
     BackupOptions options;
-    /// The outermost directory that this backup created. It is removed if the backup fails.
-    std::string created_target;
+    std::unique_ptr<BackupTarget> target;
     bool target_prepared = false;
-    std::vector<Item> held;  // files to copy while checkpoints are suspended
-    std::vector<Item> throttled;
+    std::vector<BackupSource> held;  // files to copy while checkpoints are suspended
+    std::vector<BackupSource> throttled;
     std::size_t next = 0;  // index of the next file to copy in the current phase's list
-    std::unique_ptr<FileCopy> copy;
     std::unique_ptr<BackupWalk> walk;
     BackupManifest manifest;
     std::uint64_t log_bytes = 0;
     std::uint64_t total_bytes = 0;
-    std::uint64_t job_bytes = 0;  // bytes copied by the current background job
     /// The bytes that the current job counts against the rate limit. Includes an overhead per file.
     std::uint64_t job_cost = 0;
     /// The directory created last. Avoids a repeated mkdir for every file in that directory.
@@ -99,8 +89,7 @@ class OnlineBackup {
   Result<bool> copy_catalog_file(Work& work) const;
   Result<bool> copy_held(Work& work) const { return copy_some(work, work.held); }
   Result<bool> copy_throttled(Work& work) const { return copy_some(work, work.throttled); }
-  Result<bool> copy_some(Work& work, const std::vector<Item>& items) const;
-  Status open_next(Work& work, const Item& item) const;
+  Result<bool> copy_some(Work& work, const std::vector<BackupSource>& items) const;
   Result<bool> finish(Work& work) const;
   Result<bool> clean_up(Work& work) const;
   std::string links() const { return parts_.root + "/" + kBackupLinksName; }
