@@ -200,19 +200,16 @@ Status Node::open_disk() {
 }
 
 Status Node::check_catalog(const storage::VerifiedLog& log) {
-  for (const storage::ReplayedRecord& record : log.elsewhere) {
+  for (const storage::ReplayedRecord& record : log.catalog_records) {
     v1::CatalogEntry entry;
-    if (record.shard != kCatalogLogId ||
-        !entry.ParseFromArray(record.command.data(), static_cast<int>(record.command.size()))) {
+    if (!entry.ParseFromArray(record.command.data(), static_cast<int>(record.command.size()))) {
       return Status(Code::kCorruption,
                     fmt::format("cannot parse entry {} of the catalog log (shard {})",
                                 record.index.value, record.shard.value));
     }
     catalog_start_.logged.push_back(entry);
   }
-  for (const storage::Committed& end : log.durable_elsewhere) {
-    if (end.shard == kCatalogLogId) catalog_start_.durable_end = end.up_to;
-  }
+  catalog_start_.durable_end = log.catalog_durable_end;
   const ClusterConfig& config = environment_.config;
   catalog_start_.leads = leader_of(config).id == self_.id && !environment_.joins;
   catalog_start_.node_id = self_.id;

@@ -61,11 +61,11 @@ class DiskDataCenter : public DiskLog, public MessageStore, public DiskMaintenan
 /// The result of verifying the entire log at startup.
 struct VerifiedLog {
   /// The WAL records that hold changes to the catalog (the cluster's metadata), in order. They
-  /// belong to no real shard, so their shard number is `shard_count` or above.
-  std::vector<ReplayedRecord> elsewhere;
+  /// belong to no real shard, so their shard number is kCatalogLogId.
+  std::vector<ReplayedRecord> catalog_records;
   /// The log index of the last catalog change known to be on disk before this restart. Used to
   /// detect data loss: the recovered catalog must include that change.
-  std::vector<Committed> durable_elsewhere;
+  LogIndex catalog_durable_end;
   /// The random id of the catalog that the stored messages belong to, or 0 if none is recorded.
   std::uint64_t catalog_history = 0;
 };

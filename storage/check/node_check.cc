@@ -288,7 +288,7 @@ void NodeCheck::check_log() {
 void NodeCheck::check_ends() {
   if (!log_) return;
   if (identity_) {
-    const Status reached = log_ends_.check(identity_->shard_count, shards_, *log_);
+    const Status reached = log_ends_.check(shards_, *log_);
     if (!reached.is_ok()) report_.problem(path_of("log_ends"), reached);
   }
   const auto noted = log_ends_.noted().ends.find(kCatalogLogId);

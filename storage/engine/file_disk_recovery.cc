@@ -38,7 +38,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   if (!log.is_ok()) return log.status();
   readings.verifying = now() - verifying;
   for (const WalFileUse& file : log->files) readings.bytes += file.used_bytes;
-  SEGUE_RETURN_IF_ERROR(log_ends_.check(options_.shard_count, *shards, *log));
+  SEGUE_RETURN_IF_ERROR(log_ends_.check(*shards, *log));
   std::map<ShardId, LogIndex> ends;
   for (const RecoveredShard& shard : *shards) ends[shard.shard] = shard.applied;
   for (const Committed& end : log->ends) ends[end.shard] = std::max(ends[end.shard], end.up_to);
@@ -46,7 +46,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   const bool may_go_back = !*has_log_ends || options_.accepts_old_copy ||
                            files_.exists(directory_->path_of(kRestoredMarkerName));
   if (outer_log_ends_ && !may_go_back && outer_log_ends_->load()) {
-    SEGUE_RETURN_IF_ERROR(outer_log_ends_->check_not_old_copy(options_.shard_count, ends));
+    SEGUE_RETURN_IF_ERROR(outer_log_ends_->check_not_old_copy(ends));
   }
   auto live = copy_table_.load(files_, directory_->path(), *shards);
   if (!live.is_ok()) return live.status();
@@ -140,14 +140,18 @@ WalRecoveryOptions FileDiskDataCenter::log_options(
 
 Result<RecoveredWal> FileDiskDataCenter::verify_log(const std::vector<RecoveredShard>& shards,
                                                     VerifiedLog& found) {
-  for (const auto& [shard, index] : log_ends_.noted().ends) {
-    if (shard.value >= options_.shard_count) found.durable_elsewhere.push_back({shard, index});
-  }
+  const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
+  if (noted != log_ends_.noted().ends.end()) found.catalog_durable_end = noted->second;
   WalRecoveryOptions options = log_options(shards);
-  options.first_shard = options_.shard_count;
+  options.replays_known_shards = false;
   options.reading = WalReading::kCached;
   auto log = recover_wal(files_, options, [&](const ReplayedRecord& record) {
-    found.elsewhere.push_back(record);
+    if (record.shard != kCatalogLogId) {
+      return Status(Code::kCorruption,
+                    fmt::format("{}: has records of shard {}, which does not exist",
+                                options.directory, record.shard.value));
+    }
+    found.catalog_records.push_back(record);
     return Status();
   });
   if (log.is_ok() && log->torn) {
@@ -166,7 +170,7 @@ Status FileDiskDataCenter::replay_log(const std::vector<RecoveredShard>& shards,
   WalRecoveryOptions options = log_options(shards);
   options.reading = WalReading::kAgain;
   const auto log = recover_wal(files_, options, [&](ReplayedRecord record) -> Status {
-    if (options_.log_verified && record.shard.value >= options_.shard_count) return {};
+    if (options_.log_verified && record.shard == kCatalogLogId) return {};
     record.index = copy_table_.log_index(record.shard, record.index);
     return replay(record);
   });

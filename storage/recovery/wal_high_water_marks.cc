@@ -93,10 +93,9 @@ Status WalHighWaterMarks::load() {
   return {};
 }
 
-Status WalHighWaterMarks::check(std::uint32_t shard_count,
-                                const std::vector<RecoveredShard>& checkpoints,
+Status WalHighWaterMarks::check(const std::vector<RecoveredShard>& checkpoints,
                                 const RecoveredWal& log) const {
-  std::string problem = lost_records(shard_count, checkpoints, log.ends);
+  std::string problem = lost_records(checkpoints, log.ends);
   // Check that the newest WAL file was not lost. The `log_ends` file records its number. If a later
   // WAL file contains records, that number is just out of date and the file need not exist.
   const bool present = marks_.last_file == 0 || log.last_written > marks_.last_file ||
@@ -110,14 +109,13 @@ Status WalHighWaterMarks::check(std::uint32_t shard_count,
   return Status(Code::kCorruption, fmt::format("{}{} {}", problem, kLostWalHint, path_));
 }
 
-std::string WalHighWaterMarks::lost_records(std::uint32_t shard_count,
-                                            const std::vector<RecoveredShard>& checkpoints,
+std::string WalHighWaterMarks::lost_records(const std::vector<RecoveredShard>& checkpoints,
                                             const std::vector<Committed>& log) const {
   std::string problem;
   std::uint32_t others = 0;
   for (const auto& [noted_shard, index] : marks_.ends) {
     const ShardId shard = noted_shard;
-    if (shard.value >= shard_count) continue;  // skip the catalog, which has no checkpoint file
+    if (shard == kCatalogLogId) continue;  // the catalog has no checkpoint file
     const auto checkpoint =
         std::find_if(checkpoints.begin(), checkpoints.end(),
                      [&](const RecoveredShard& found) { return found.shard == shard; });
@@ -144,12 +142,11 @@ std::string WalHighWaterMarks::lost_records(std::uint32_t shard_count,
   return problem + ". ";
 }
 
-Status WalHighWaterMarks::check_not_old_copy(std::uint32_t shard_count,
-                                             const std::map<ShardId, LogIndex>& found) const {
+Status WalHighWaterMarks::check_not_old_copy(const std::map<ShardId, LogIndex>& found) const {
   std::uint64_t records = 0;
   for (const auto& [shard, index] : marks_.ends) {
     const LogIndex end = found.contains(shard) ? found.at(shard) : LogIndex{0};
-    if (shard.value < shard_count && end < index) records += index.value - end.value;
+    if (shard != kCatalogLogId && end < index) records += index.value - end.value;
   }
   if (records == 0) return {};
   return Status(

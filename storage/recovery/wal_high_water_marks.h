@@ -46,14 +46,11 @@ class WalHighWaterMarks {
   const WalMarks& noted() const { return marks_; }
   /// Checks that recovery found everything that was recorded as durable. Returns CORRUPTION if the
   /// recorded WAL file is missing, or if a shard's recovered data ends before its recorded log
-  /// index. Checks only the first `shard_count` shards.
-  Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
-               const RecoveredWal& log) const;
+  /// index. Ignores the catalog's log.
+  Status check(const std::vector<RecoveredShard>& checkpoints, const RecoveredWal& log) const;
   /// Returns INVALID_CONFIG if the data directory, whose shards end at `found`, is an old copy. For
-  /// positions that were recorded outside the directory. Checks only the first `shard_count`
-  /// shards.
-  Status check_not_old_copy(std::uint32_t shard_count,
-                            const std::map<ShardId, LogIndex>& found) const;
+  /// positions that were recorded outside the directory. Ignores the catalog's log.
+  Status check_not_old_copy(const std::map<ShardId, LogIndex>& found) const;
   /// Stops expecting the empty files at the end of the WAL to exist. Call before recycling them, or
   /// a later startup could report them as lost. Updates the `log_ends` file, or deletes it if the
   /// write fails.
@@ -71,8 +68,7 @@ class WalHighWaterMarks {
 
  private:
   /// Describes the durable records that recovery did not find. Returns "" if there are none.
-  std::string lost_records(std::uint32_t shard_count,
-                           const std::vector<RecoveredShard>& checkpoints,
+  std::string lost_records(const std::vector<RecoveredShard>& checkpoints,
                            const std::vector<Committed>& log) const;
 
   FileSystem& files_;

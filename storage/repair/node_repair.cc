@@ -269,7 +269,7 @@ Status NodeRepair::rebuild_checkpoint(ShardId shard, const LogCoverage& coverage
 // ---- log_ends
 
 Status NodeRepair::repair_log_ends() {
-  Status reached = log_ends_.check(identity_.shard_count, shards_, log_);
+  Status reached = log_ends_.check(shards_, log_);
   const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
   if (reached.is_ok() && catalog_ && noted != log_ends_.noted().ends.end()) {
     LogIndex end = *catalog_;

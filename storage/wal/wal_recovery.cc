@@ -144,7 +144,8 @@ Status Recovery::take_group(const WalGroupView& group, WalFileUse& use) {
     ends_[shard] = index;
     use.highest[shard] = index;
     ++result_.records;
-    if (index <= applied(shard) || header.shard < options_.first_shard) continue;
+    if (index <= applied(shard)) continue;
+    if (!options_.replays_known_shards && options_.applied.contains(shard)) continue;
     SEGUE_RETURN_IF_ERROR(replay_(record.copy()));
   }
   return Status::ok();

@@ -57,8 +57,8 @@ struct WalRecoveryOptions {
   /// to that index are not replayed and may be missing. For a shard not in this map, the log may
   /// start at any index.
   std::map<ShardId, LogIndex> applied;
-  /// Records of shards with an id below this value are verified but not replayed.
-  std::uint32_t first_shard = 0;
+  /// If false, the records of the shards in `applied` are verified but not replayed.
+  bool replays_known_shards = true;
   WalReading reading = WalReading::kPastCache;
 };
 
