@@ -256,6 +256,7 @@ Router::~Router() = default;
 void Router::update_time() {
   components_->time.now = clock_.now();
   components_->time.wall_ms = clock_.wall_ms();
+  components_->time.recent_pause = clock_.recent_pause();
 }
 
 std::uint64_t Router::incarnation() const {

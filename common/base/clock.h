@@ -18,6 +18,9 @@ class Clock {
   virtual TimePoint now() const = 0;
   /// Returns the Unix time in milliseconds, which may jump in either direction.
   virtual std::int64_t wall_ms() const = 0;
+  /// Returns the length of a pause that now() left out within the last few seconds, or 0. See
+  /// RunningClock.
+  virtual Duration recent_pause() const { return {}; }
 };
 
 /// The operating system's clocks. Thread-safe.

@@ -12,6 +12,7 @@ struct LoopTime {
   TimePoint now{};
   /// Milliseconds since 1970-01-01 UTC.
   std::int64_t wall_ms = 0;
+  Duration recent_pause{};  // see Clock::recent_pause()
 };
 
 }  // namespace segue

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <utility>
 
 #include "common/base/clock.h"
 
@@ -23,16 +24,25 @@ class RunningClock final : public Clock {
 
   TimePoint now() const override {
     const TimePoint reading = source_.now();
-    now_ += std::min(reading - read_at_, kMaxStep);
-    read_at_ = reading;
+    const Duration step = reading - std::exchange(read_at_, reading);
+    now_ += std::min(step, kMaxStep);
+    if (step - kMaxStep > recent_pause()) {
+      pause_ = step - kMaxStep;
+      forget_pause_at_ = now_ + kPauseMemory;
+    }
     return now_;
   }
   std::int64_t wall_ms() const override { return source_.wall_ms(); }
+  Duration recent_pause() const override { return now_ < forget_pause_at_ ? pause_ : Duration{}; }
 
  private:
+  static constexpr Duration kPauseMemory = std::chrono::seconds(5);
+
   const Clock& source_;
   mutable TimePoint read_at_;
   mutable TimePoint now_;
+  mutable Duration pause_{};
+  mutable TimePoint forget_pause_at_{};
 };
 
 }  // namespace segue

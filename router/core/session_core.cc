@@ -258,8 +258,7 @@ void SessionCore::destroy_session(SessionId id) {
   session->output().on_closed(*session, draining_);
   paths_.publish.end_session(*session);
   // A client disconnects when it misses heartbeats because the router is paused.
-  if (draining_ || pauses_.was_paused_for(session->output().heartbeat()))
-    session->set_interrupted();
+  if (draining_ || time_.recent_pause > session->output().heartbeat()) session->set_interrupted();
   paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);
   log_closed(*session);
@@ -289,7 +288,6 @@ void SessionCore::log_opened(Session& session) {
 }
 
 void SessionCore::on_tick() {
-  pauses_.update();
   std::erase_if(sessions_to_check_, [&](SessionId id) {
     Session& session = *sessions_.find(id);
     close_if_revoked(session);

@@ -10,7 +10,6 @@
 #include "common/process/logging.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/exclusive_queues.h"
-#include "router/core/pause_detector.h"
 #include "router/delivery/delivery_path.h"
 #include "router/login/authenticator.h"
 #include "router/publish/publish_path.h"
@@ -137,7 +136,6 @@ class SessionCore {
   SessionTable& sessions_;
   const LoopTime& time_;
   Logger& log_;
-  PauseDetector pauses_{time_};
   bool draining_ = false;
   bool users_changed_ = false;
   Session::EndedList ended_;
