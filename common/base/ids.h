@@ -33,7 +33,8 @@ using QueueId = StrongId<struct QueueIdTag, std::uint64_t>;
 using Sequence = StrongId<struct SequenceTag, std::uint64_t>;
 /// A record's position in its shard's write-ahead log. Records are numbered consecutively from 1.
 using LogIndex = StrongId<struct LogIndexTag, std::uint64_t>;
-/// A shard's leadership term, like a Kafka leader epoch. Always 1 without replication.
+/// A shard's leadership term, like a Kafka leader epoch. Starts at 1, and rises with each move,
+/// failover or handover. docs/glossary.md lists the other meanings of "epoch".
 using Epoch = StrongId<struct EpochTag, std::uint64_t>;
 /// A position in the change log of the catalog (the cluster's metadata). 0 is the empty catalog.
 using CatalogIndex = StrongId<struct CatalogIndexTag, std::uint64_t>;

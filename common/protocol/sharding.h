@@ -9,10 +9,10 @@
 
 namespace segue {
 
-/// Returns a queue's shard: XXH3-64(u32le length of vhost, vhost, queue name) mod shard_count.
+/// Returns a new queue's shard: XXH3-64(u32le length of vhost, vhost, queue name) mod shard_count.
 /// Requires 1 to kMaxShards shards.
 ///
-/// This is part of the disk format: a change would strand every queue on the wrong shard.
+/// The catalog stores the result in the queue's definition. Use that value for an existing queue.
 /// The default virtual host is "/"; names may be any bytes.
 ShardId shard_of(std::string_view vhost, std::string_view queue_name, std::uint16_t shard_count);
 
