@@ -282,7 +282,7 @@ void Node::configure_replication(const ClusterConfig& config) {
 
 void Node::create_mover() {
   const ClusterConfig& config = environment_.config;
-  MoveOptions options;
+  TransferOptions options;
   options.node_id = self_.id;
   options.link = outgoing_link();
   options.replicated = environment_.joins;
@@ -294,9 +294,9 @@ void Node::create_mover() {
     links_.send_transfer_status(peer, status);
   };
   placement_ = std::make_unique<CatalogPlacement>(*catalog_, clock_);
-  mover_ = std::make_unique<ShardMover>(
-      MoveContext{std::move(options), *placement_, memory_.shards(), opened_.disk->copies(),
-                  *opened_.disk, connect_, reply, clock_, environment_.random, environment_.log});
+  mover_ = std::make_unique<PlacementController>(TransferContext{
+      std::move(options), *placement_, memory_.shards(), opened_.disk->copies(), *opened_.disk,
+      connect_, reply, clock_, environment_.random, environment_.log});
 }
 
 void Node::distrust_restored_placement() {

@@ -15,13 +15,13 @@
 #include "node/catalog/node_catalog.h"
 #include "node/dead_letter/dead_letter_links.h"
 #include "node/host/memory_data_center.h"
-#include "node/move/catalog_placement.h"
-#include "node/move/shard_mover.h"
 #include "node/node_platform.h"
 #include "node/peer/link_server.h"
 #include "node/peer_dispatch.h"
+#include "node/placement/placement_controller.h"
 #include "node/reactor.h"
 #include "node/replication/replicator.h"
+#include "node/single_copy/catalog_placement.h"
 #include "storage/api/disk_data_center.h"
 #include "storage/io/file_system.h"
 
@@ -65,7 +65,7 @@ class Node {
   Reactor& reactor() { return *reactor_; }
   NodeCatalog& catalog() { return *catalog_; }
   MemoryDataCenter& memory() { return memory_; }
-  ShardMover& mover() { return *mover_; }
+  PlacementController& mover() { return *mover_; }
   /// Returns null unless the node is configured for replication.
   const Replicator* replicator() const {
     return replicator_->is_active() ? replicator_.get() : nullptr;
@@ -109,7 +109,7 @@ class Node {
   bool recovering_ = false;
   std::unique_ptr<NodeCatalog> catalog_;
   std::unique_ptr<CatalogPlacement> placement_;
-  std::unique_ptr<ShardMover> mover_;
+  std::unique_ptr<PlacementController> mover_;
   std::unique_ptr<Replicator> replicator_;
   std::unique_ptr<PeerDispatch> dispatch_;
   std::unique_ptr<DeadLetterLinks> dead_letters_;

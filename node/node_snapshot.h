@@ -52,7 +52,7 @@ class NodeSnapshot final : public metrics::Snapshot {
   const std::uint64_t memory_limit_;
   const std::uint64_t free_disk_limit_;
   const HostStatistics host_;
-  const ShardMover::Statistics shards_;
+  const PlacementController::Statistics shards_;
   const bool leads_catalog_;
   const bool catalog_is_current_;
   const std::uint64_t accepted_links_;

@@ -2,22 +2,22 @@
 
 #include "node/catalog/node_catalog.h"
 #include "node/host/memory_data_center.h"
-#include "node/move/shard_mover.h"
 #include "node/peer/peer_handler.h"
+#include "node/placement/placement_controller.h"
 #include "node/replication/replicator.h"
 
 namespace segue::node {
 
 /// Dispatches the frames received from routers and other nodes. Queue operations go to
 /// MemoryDataCenter, which hosts this node's queues. Catalog operations go to CatalogLeader or
-/// CatalogFeed, shard transfers to ShardMover, and log entries to Replicator. Validates each
-/// frame's type and body size. Reactor thread only.
+/// CatalogFeed, shard transfers to PlacementController, and log entries to Replicator. Validates
+/// each frame's type and body size. Reactor thread only.
 class PeerDispatch final : public PeerHandler {
  public:
   struct Parts {
     MemoryDataCenter& memory;
     NodeCatalog& catalog;
-    ShardMover& mover;
+    PlacementController& mover;
     Replicator& replicator;
     PeerOutput& output;
   };

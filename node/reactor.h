@@ -7,8 +7,8 @@
 #include "node/catalog/node_catalog.h"
 #include "node/dead_letter/dead_letter_links.h"
 #include "node/host/memory_data_center.h"
-#include "node/move/shard_mover.h"
 #include "node/peer/link_server.h"
+#include "node/placement/placement_controller.h"
 #include "node/replication/replicator.h"
 #include "storage/api/disk_log.h"
 
@@ -23,7 +23,7 @@ class Reactor {
     MemoryDataCenter& memory;
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;
-    ShardMover& mover;
+    PlacementController& mover;
     Replicator& replicator;
     LinkServer& links;
     const Clock& clock;

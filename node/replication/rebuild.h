@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
-#include "node/move/shard_sender.h"
 #include "node/replication/replica_leader.h"
+#include "node/transfer/shard_sender.h"
 
 namespace segue::node {
 

@@ -8,7 +8,7 @@
 #include "common/config/config.h"
 #include "node/catalog/node_catalog.h"
 #include "node/host/replica_host.h"
-#include "node/move/shard_mover.h"
+#include "node/placement/placement_controller.h"
 #include "node/replication/placement_records.h"
 #include "node/replication/replica_link.h"
 
@@ -45,7 +45,7 @@ struct ReplicationStatistics {
 /// The settings, state and collaborators that the parts of Replicator share.
 struct ReplicationContext {
   /// Has the node's id, its copies of shards, and a clock that leaves out pauses of the process.
-  MoveContext& node;
+  TransferContext& node;
   ReplicaHost& host;
   NodeCatalog& catalog;
   PlacementRecords& records;

@@ -22,7 +22,7 @@ class Replicator {
  public:
   using Statistics = ReplicationStatistics;
   struct Parts {
-    ShardMover& mover;
+    PlacementController& mover;
     ReplicaHost& host;
     NodeCatalog& catalog;
     LinkServer& links;

@@ -6,8 +6,8 @@
 #include <optional>
 
 #include "common/net/cluster_protocol.h"
-#include "node/move/catalog_placement.h"
 #include "node/peer_dispatch.h"
+#include "node/single_copy/catalog_placement.h"
 #include "tests/fakes/fake_catalog_db.h"
 #include "tests/fakes/fake_network.h"
 #include "tests/node/host/memory_data_center_fixture.h"
@@ -34,23 +34,23 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
         follower,
         NodeCatalog::Parts{disk, *center, peers, connect, clock, catalog_random_, logger.logger()});
     EXPECT_TRUE(catalog->load(std::make_unique<storage::FakeCatalogDb>(stored), {}, LogIndex(0)));
-    mover_.emplace(MoveContext{{},
-                               placement_.emplace(*catalog, clock),
-                               center->shards(),
-                               disk.copies(),
-                               disk,
-                               {},
-                               {},
-                               clock,
-                               catalog_random_,
-                               logger.logger()});
+    mover_.emplace(TransferContext{{},
+                                   placement_.emplace(*catalog, clock),
+                                   center->shards(),
+                                   disk.copies(),
+                                   disk,
+                                   {},
+                                   {},
+                                   clock,
+                                   catalog_random_,
+                                   logger.logger()});
     return catalog;
   }
 
   FakeNetwork leader_network_;
   SeededRandom catalog_random_{2};
   std::optional<CatalogPlacement> placement_;
-  std::optional<ShardMover> mover_;
+  std::optional<PlacementController> mover_;
 };
 
 TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {

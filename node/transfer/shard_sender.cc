@@ -1,9 +1,9 @@
-#include "node/move/shard_sender.h"
+#include "node/transfer/shard_sender.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "node/move/transfer_encoding.h"
+#include "node/transfer/transfer_encoding.h"
 
 namespace segue::node {
 namespace {
@@ -17,7 +17,7 @@ constexpr Duration kRateBurst = std::chrono::milliseconds(100);
 
 }  // namespace
 
-ShardSender::ShardSender(MoveContext& context, ShardId shard, std::uint64_t bytes_per_second,
+ShardSender::ShardSender(TransferContext& context, ShardId shard, std::uint64_t bytes_per_second,
                          TransferLink& link, Convergence& convergence)
     : context_(context),
       shard_(shard),

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "node/move/outgoing_move.h"
+#include "node/single_copy/outgoing_move.h"
 
 namespace segue::node {
 
@@ -14,7 +14,7 @@ namespace segue::node {
 class OutgoingMoves {
  public:
   /// The references must outlive this object.
-  OutgoingMoves(MoveContext& context, LocalShards& local) : context_(context), local_(local) {}
+  OutgoingMoves(TransferContext& context, LocalShards& local) : context_(context), local_(local) {}
 
   /// Advances the running attempt, or ends it.
   void step();
@@ -43,7 +43,7 @@ class OutgoingMoves {
   bool can_start(const v1::ShardPlacement& record) const;
   bool is_running(const v1::ShardPlacement& record) const;
 
-  MoveContext& context_;
+  TransferContext& context_;
   LocalShards& local_;
   std::optional<OutgoingMove> running_;
   TimePoint next_schedule_ = TimePoint::max();

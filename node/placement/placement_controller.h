@@ -2,24 +2,24 @@
 
 #include <utility>
 
-#include "node/move/incoming_moves.h"
-#include "node/move/local_shards.h"
-#include "node/move/move_context.h"
-#include "node/move/outgoing_moves.h"
+#include "node/single_copy/local_shards.h"
+#include "node/single_copy/outgoing_moves.h"
+#include "node/transfer/incoming_transfers.h"
+#include "node/transfer/transfer_context.h"
 
 namespace segue::node {
 
 /// Carries out the placement records on one node: serves the shards that are placed on it, and
 /// sends and receives those that move. See docs/design/shard-moves.md. Reactor thread only.
-class ShardMover {
+class PlacementController {
  public:
   /// The objects in `context` must outlive the mover. Call close() before stopping the disk, and
   /// stop the disk before destroying the mover.
-  explicit ShardMover(MoveContext context) : context_(std::move(context)) {}
+  explicit PlacementController(TransferContext context) : context_(std::move(context)) {}
 
   void set_free_disk_limit(std::uint64_t bytes) { context_.options.free_disk_limit = bytes; }
-  ShardMover(const ShardMover&) = delete;
-  ShardMover& operator=(const ShardMover&) = delete;
+  PlacementController(const PlacementController&) = delete;
+  PlacementController& operator=(const PlacementController&) = delete;
 
   /// Does all the work that is due. Call once per loop iteration, between polling and flushing the
   /// disk.
@@ -31,8 +31,8 @@ class ShardMover {
   /// Abandons the running moves. step() must not be called afterwards.
   void close();
 
-  MoveContext& context() { return context_; }
-  IncomingMoves& incoming() { return incoming_; }
+  TransferContext& context() { return context_; }
+  IncomingTransfers& incoming() { return incoming_; }
   OutgoingMoves& outgoing() { return outgoing_; }
   LocalShards& local() { return local_; }
   /// Describes the shards that are placed on this node.
@@ -50,9 +50,9 @@ class ShardMover {
   Statistics statistics() const;
 
  private:
-  MoveContext context_;
+  TransferContext context_;
   LocalShards local_{context_};
-  IncomingMoves incoming_{context_, local_};
+  IncomingTransfers incoming_{context_, local_};
   OutgoingMoves outgoing_{context_, local_};
   CatalogIndex seen_;
 };

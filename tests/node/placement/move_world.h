@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "common/net/cluster_protocol.h"
-#include "node/move/shard_mover.h"
+#include "node/placement/placement_controller.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_disk_data_center.h"
 #include "tests/fakes/fake_network.h"
@@ -198,7 +198,7 @@ class MoveWorld : public testing::Test {
     storage::FakeDiskDataCenter disk;
     FakeNetwork network;
     std::optional<LinkServer> links;
-    std::optional<ShardMover> mover;
+    std::optional<PlacementController> mover;
   };
 
   MoveWorld() {
@@ -214,10 +214,10 @@ class MoveWorld : public testing::Test {
     LinkServer::Options server;
     server.node_id = side.id;
     side.links.emplace(server, side.network, logger.logger()).set_handler(side);
-    MoveOptions options{side.id, {}, kWindow};
+    TransferOptions options{side.id, {}, kWindow};
     options.link.hello.set_protocol_version(kClusterProtocolVersion);
     options.link.hello.set_id(side.id);
-    side.mover.emplace(MoveContext{
+    side.mover.emplace(TransferContext{
         options, store, side.shard, side.shard, side.disk,
         [this](const std::string&) { return std::make_unique<FakeNetwork::Client>(b.network); },
         [this, &side](PeerId peer, const v1::TransferStatus& status) {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "node/move/move_context.h"
+#include "node/transfer/transfer_context.h"
 
 namespace segue::node {
 
@@ -14,7 +14,7 @@ namespace segue::node {
 class TransferLink final : private NodeLink::Events {
  public:
   /// `context` must outlive the link. The first poll() connects.
-  TransferLink(MoveContext& context, const std::string& target);
+  TransferLink(TransferContext& context, const std::string& target);
   ~TransferLink() override { link_.close(context_.clock.now()); }
 
   /// Reads the target's answers. Returns an error once the link or the target has failed.
@@ -39,7 +39,7 @@ class TransferLink final : private NodeLink::Events {
   void on_down(const Status&) override {}
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
-  MoveContext& context_;
+  TransferContext& context_;
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
   v1::TransferStatus target_;

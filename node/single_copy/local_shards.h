@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "node/move/move_context.h"
+#include "node/transfer/transfer_context.h"
 
 namespace segue::node {
 
@@ -13,7 +13,7 @@ namespace segue::node {
 class LocalShards {
  public:
   /// `context` must outlive this object. Stop the disk before destroying it.
-  explicit LocalShards(MoveContext& context) : context_(context) {}
+  explicit LocalShards(TransferContext& context) : context_(context) {}
 
   /// Schedules a comparison of the shard with its record. Call when either has changed.
   void review(ShardId shard) { unsettled_.insert(shard); }
@@ -41,7 +41,7 @@ class LocalShards {
   Status lead(const v1::ShardPlacement& record);
   void drop(ShardId shard, std::uint64_t version);
 
-  MoveContext& context_;
+  TransferContext& context_;
   std::set<ShardId> unsettled_;
   std::set<ShardId> dropping_;
   std::set<ShardId> reported_;  // shards whose lost copy has been logged

@@ -1,4 +1,4 @@
-#include "node/move/outgoing_move.h"
+#include "node/single_copy/outgoing_move.h"
 
 #include <fmt/core.h>
 
@@ -18,7 +18,7 @@ constexpr std::size_t kMaxHandoverBytes = 128 << 20;
 
 }  // namespace
 
-OutgoingMove::OutgoingMove(MoveContext& context, LocalShards& local,
+OutgoingMove::OutgoingMove(TransferContext& context, LocalShards& local,
                            const v1::ShardPlacement& record)
     : context_(context),
       local_(local),

@@ -1,4 +1,4 @@
-#include "node/move/transfer_link.h"
+#include "node/transfer/transfer_link.h"
 
 #include <fmt/core.h>
 
@@ -8,7 +8,7 @@
 namespace segue::node {
 namespace {
 
-NodeLink::Options transfer_link_options(const MoveContext& context, const std::string& target) {
+NodeLink::Options transfer_link_options(const TransferContext& context, const std::string& target) {
   NodeLink::Options options = context.options.link;
   options.node_id = target;
   options.endpoint = context.store.endpoint_of(target);
@@ -18,7 +18,7 @@ NodeLink::Options transfer_link_options(const MoveContext& context, const std::s
 
 }  // namespace
 
-TransferLink::TransferLink(MoveContext& context, const std::string& target)
+TransferLink::TransferLink(TransferContext& context, const std::string& target)
     : context_(context),
       transport_(context.connect(context.store.endpoint_of(target))),
       link_(transfer_link_options(context, target), *transport_, *this, context.random,

@@ -6,9 +6,9 @@
 #include <optional>
 #include <vector>
 
-#include "node/move/convergence.h"
-#include "node/move/move_context.h"
-#include "node/move/transfer_link.h"
+#include "node/transfer/convergence.h"
+#include "node/transfer/transfer_context.h"
+#include "node/transfer/transfer_link.h"
 
 namespace segue::node {
 
@@ -18,7 +18,7 @@ class ShardSender {
  public:
   /// `bytes_per_second` limits the first round of the snapshot; 0 means no limit. Later rounds and
   /// the log must outrun the publishers. The references must outlive the sender.
-  ShardSender(MoveContext& context, ShardId shard, std::uint64_t bytes_per_second,
+  ShardSender(TransferContext& context, ShardId shard, std::uint64_t bytes_per_second,
               TransferLink& link, Convergence& convergence);
   ~ShardSender();
   ShardSender(const ShardSender&) = delete;
@@ -46,7 +46,7 @@ class ShardSender {
   storage::ReplayedRecord pop_tail();
   std::uint64_t frame_bytes() const;
 
-  MoveContext& context_;
+  TransferContext& context_;
   const ShardId shard_;
   std::uint64_t bytes_per_second_;  // 0 after the first round
   TransferLink& link_;

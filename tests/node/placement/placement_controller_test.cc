@@ -1,18 +1,18 @@
-#include "node/move/shard_mover.h"
+#include "node/placement/placement_controller.h"
 
 #include <gtest/gtest.h>
 
-#include "node/move/transfer_encoding.h"
-#include "tests/node/move/move_world.h"
+#include "node/transfer/transfer_encoding.h"
+#include "tests/node/placement/move_world.h"
 
 namespace segue::node {
 namespace {
 
 using namespace std::chrono_literals;
 
-class ShardMoverTest : public MoveWorld {};
+class PlacementControllerTest : public MoveWorld {};
 
-TEST_F(ShardMoverTest, MovesTheLogAndTheHandoverWithoutWaitingForATimer) {
+TEST_F(PlacementControllerTest, MovesTheLogAndTheHandoverWithoutWaitingForATimer) {
   request_move();
   ASSERT_TRUE(run_until([&] { return !a.serves(); }));
   const std::vector<std::string> sealed = a.shard.commands;
@@ -24,7 +24,7 @@ TEST_F(ShardMoverTest, MovesTheLogAndTheHandoverWithoutWaitingForATimer) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, KeepsTheOldCopyUntilTheNewEpochHasCommitted) {
+TEST_F(PlacementControllerTest, KeepsTheOldCopyUntilTheNewEpochHasCommitted) {
   request_move();
   ASSERT_TRUE(run_until([&] { return b.serves(); }));
   b.disk_hangs = true;
@@ -34,7 +34,7 @@ TEST_F(ShardMoverTest, KeepsTheOldCopyUntilTheNewEpochHasCommitted) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, LimitsTheRateAndReportsProgress) {
+TEST_F(PlacementControllerTest, LimitsTheRateAndReportsProgress) {
   request_move(256 << 10);
   run_for(2s);
   EXPECT_EQ(a.report().phase(), v1::ShardReport::PHASE_COPYING);
@@ -43,7 +43,7 @@ TEST_F(ShardMoverTest, LimitsTheRateAndReportsProgress) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, SendsOneWindowToAStalledTargetAndThenStartsAgain) {
+TEST_F(PlacementControllerTest, SendsOneWindowToAStalledTargetAndThenStartsAgain) {
   b.disk_hangs = true;
   request_move();
   run_for(1s);
@@ -54,7 +54,7 @@ TEST_F(ShardMoverTest, SendsOneWindowToAStalledTargetAndThenStartsAgain) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, ToleratesAStallAsLongAsTheCopyHasTaken) {
+TEST_F(PlacementControllerTest, ToleratesAStallAsLongAsTheCopyHasTaken) {
   request_move(8 << 10);
   run_for(120s);
   b.disk_hangs = true;
@@ -64,7 +64,7 @@ TEST_F(ShardMoverTest, ToleratesAStallAsLongAsTheCopyHasTaken) {
   EXPECT_TRUE(logger.contains("made no progress"));
 }
 
-TEST_F(ShardMoverTest, SlowsPublishersThatOutrunTheTarget) {
+TEST_F(PlacementControllerTest, SlowsPublishersThatOutrunTheTarget) {
   a.shard.snapshot_bytes = 0;
   b.shard.appends_per_poll = 1;
   request_move();
@@ -79,7 +79,7 @@ TEST_F(ShardMoverTest, SlowsPublishersThatOutrunTheTarget) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, DoesNotSealWhileTheStoreIsUnreachable) {
+TEST_F(PlacementControllerTest, DoesNotSealWhileTheStoreIsUnreachable) {
   request_move();
   ASSERT_TRUE(run_until([&] { return record.move().copy() != 0; }));
   store.current = false;
@@ -90,7 +90,7 @@ TEST_F(ShardMoverTest, DoesNotSealWhileTheStoreIsUnreachable) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, ResumesIfTheTargetDoesNotSyncTheSeal) {
+TEST_F(PlacementControllerTest, ResumesIfTheTargetDoesNotSyncTheSeal) {
   request_move();
   ASSERT_TRUE(run_until([&] { return a.is_sealed(); }));
   b.disk_hangs = true;
@@ -100,7 +100,7 @@ TEST_F(ShardMoverTest, ResumesIfTheTargetDoesNotSyncTheSeal) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, StaysSealedAcrossARestartBecauseItsSwapMayArriveLate) {
+TEST_F(PlacementControllerTest, StaysSealedAcrossARestartBecauseItsSwapMayArriveLate) {
   request_move();
   ASSERT_TRUE(run_until([&] { return b.is_sealed() && !store.requests.empty(); }));
   store.current = false;
@@ -114,7 +114,7 @@ TEST_F(ShardMoverTest, StaysSealedAcrossARestartBecauseItsSwapMayArriveLate) {
   EXPECT_FALSE(b.shard.led_with_handover);
 }
 
-TEST_F(ShardMoverTest, ACancelCanWinAgainstTheSwap) {
+TEST_F(PlacementControllerTest, ACancelCanWinAgainstTheSwap) {
   request_move();
   ASSERT_TRUE(run_until([&] { return b.is_sealed() && !store.requests.empty(); }));
   record.clear_move();
@@ -124,7 +124,7 @@ TEST_F(ShardMoverTest, ACancelCanWinAgainstTheSwap) {
   EXPECT_FALSE(b.has_copy());
 }
 
-TEST_F(ShardMoverTest, RetriesAfterARestartOfEitherNode) {
+TEST_F(PlacementControllerTest, RetriesAfterARestartOfEitherNode) {
   request_move();
   for (Side* side : {&a, &b}) {
     ASSERT_TRUE(run_until([&] { return a.is_sealed() && !a.serves(); }));
@@ -134,7 +134,7 @@ TEST_F(ShardMoverTest, RetriesAfterARestartOfEitherNode) {
   EXPECT_TRUE(move_completes());
 }
 
-TEST_F(ShardMoverTest, GivesUpIfTheTargetLacksSpaceBeforeOrDuringTheCopy) {
+TEST_F(PlacementControllerTest, GivesUpIfTheTargetLacksSpaceBeforeOrDuringTheCopy) {
   b.disk.free_bytes = 1000;
   request_move();
   ASSERT_TRUE(run_until([&] { return !record.has_move(); }));
@@ -149,14 +149,14 @@ TEST_F(ShardMoverTest, GivesUpIfTheTargetLacksSpaceBeforeOrDuringTheCopy) {
   EXPECT_TRUE(a.serves());
 }
 
-TEST_F(ShardMoverTest, GivesUpOnDamage) {
+TEST_F(PlacementControllerTest, GivesUpOnDamage) {
   a.shard.read_failure = Status(Code::kCorruption, "a file is lost");
   request_move();
   ASSERT_TRUE(run_until([&] { return !record.has_move(); }));
   EXPECT_EQ(record.move_failure(), "a file is lost");
 }
 
-TEST_F(ShardMoverTest, AnOutdatedRecordNeitherRevivesNorDeletesACopy) {
+TEST_F(PlacementControllerTest, AnOutdatedRecordNeitherRevivesNorDeletesACopy) {
   const v1::ShardPlacement original = record;
   request_move();
   ASSERT_TRUE(move_completes());
@@ -173,7 +173,7 @@ TEST_F(ShardMoverTest, AnOutdatedRecordNeitherRevivesNorDeletesACopy) {
   EXPECT_TRUE(b.has_copy());
 }
 
-TEST_F(ShardMoverTest, StopsServingAnOldDiskImageOnceTheRecordArrives) {
+TEST_F(PlacementControllerTest, StopsServingAnOldDiskImageOnceTheRecordArrives) {
   step();
   ASSERT_TRUE(a.serves());
   record.set_copy(7);
@@ -184,7 +184,7 @@ TEST_F(ShardMoverTest, StopsServingAnOldDiskImageOnceTheRecordArrives) {
   EXPECT_TRUE(a.is_sealed() && a.has_copy());
 }
 
-TEST_F(ShardMoverTest, StartsWithoutTheStoreUnlessRestored) {
+TEST_F(PlacementControllerTest, StartsWithoutTheStoreUnlessRestored) {
   store.current = store.confirmed = false;
   step();
   EXPECT_FALSE(a.serves());
@@ -193,7 +193,7 @@ TEST_F(ShardMoverTest, StartsWithoutTheStoreUnlessRestored) {
   EXPECT_TRUE(a.serves());
 }
 
-TEST_F(ShardMoverTest, ServesALostCopyOnlyAfterTheLossIsAccepted) {
+TEST_F(PlacementControllerTest, ServesALostCopyOnlyAfterTheLossIsAccepted) {
   record.set_copy(7);
   record.set_epoch(2);
   const std::pair<const char*, std::optional<storage::ShardCopy>> cases[] = {
@@ -215,7 +215,7 @@ TEST_F(ShardMoverTest, ServesALostCopyOnlyAfterTheLossIsAccepted) {
   }
 }
 
-TEST_F(ShardMoverTest, RefusesInvalidTransfers) {
+TEST_F(PlacementControllerTest, RefusesInvalidTransfers) {
   request_move();
   record.mutable_move()->set_copy(7);
   const auto answer_to = [&](const std::vector<v1::Transfer>& messages) {

@@ -4,11 +4,11 @@
 #include <cstdint>
 #include <optional>
 
-#include "node/move/convergence.h"
-#include "node/move/local_shards.h"
-#include "node/move/move_context.h"
-#include "node/move/shard_sender.h"
-#include "node/move/transfer_link.h"
+#include "node/single_copy/local_shards.h"
+#include "node/transfer/convergence.h"
+#include "node/transfer/shard_sender.h"
+#include "node/transfer/transfer_context.h"
+#include "node/transfer/transfer_link.h"
 
 namespace segue::node {
 
@@ -18,7 +18,7 @@ class OutgoingMove {
  public:
   /// `record` must describe a queued move of a serving shard. The references must outlive this
   /// object, and the shard must stay open.
-  OutgoingMove(MoveContext& context, LocalShards& local, const v1::ShardPlacement& record);
+  OutgoingMove(TransferContext& context, LocalShards& local, const v1::ShardPlacement& record);
 
   /// Reads the shard's record. Returns false if it ends the attempt, because the shard has moved or
   /// the operator has changed the move. Call before each step().
@@ -48,7 +48,7 @@ class OutgoingMove {
   std::chrono::seconds stall_limit() const;
   std::uint64_t milliseconds_since(TimePoint start) const;
 
-  MoveContext& context_;
+  TransferContext& context_;
   LocalShards& local_;
   v1::ShardPlacement record_;
   const ShardId shard_;

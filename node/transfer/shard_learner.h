@@ -4,8 +4,8 @@
 #include <deque>
 #include <memory>
 
-#include "node/move/local_shards.h"
-#include "node/move/move_context.h"
+#include "node/single_copy/local_shards.h"
+#include "node/transfer/transfer_context.h"
 
 namespace segue::node {
 
@@ -17,7 +17,7 @@ namespace segue::node {
 class ShardLearner {
  public:
   /// The references must outlive the learner.
-  ShardLearner(MoveContext& context, LocalShards& local, ShardId shard)
+  ShardLearner(TransferContext& context, LocalShards& local, ShardId shard)
       : context_(context), local_(local), shard_(shard) {}
   ~ShardLearner() { local_.review(shard_); }
   ShardLearner(const ShardLearner&) = delete;
@@ -43,7 +43,7 @@ class ShardLearner {
   Status on_entries(const v1::TransferEntries& header, const SharedBytes& bytes);
   Status append_entries();
 
-  MoveContext& context_;
+  TransferContext& context_;
   LocalShards& local_;
   const ShardId shard_;
   Phase phase_ = Phase::kAccepted;

@@ -1,4 +1,4 @@
-#include "node/move/convergence.h"
+#include "node/transfer/convergence.h"
 
 #include <algorithm>
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "node/catalog/node_catalog.h"
-#include "node/move/placement_store.h"
+#include "node/single_copy/placement_store.h"
 
 namespace segue::node {
 

@@ -1,4 +1,4 @@
-#include "node/move/catalog_placement.h"
+#include "node/single_copy/catalog_placement.h"
 
 #include <utility>
 

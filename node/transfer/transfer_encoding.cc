@@ -1,4 +1,4 @@
-#include "node/move/transfer_encoding.h"
+#include "node/transfer/transfer_encoding.h"
 
 #include <fmt/core.h>
 

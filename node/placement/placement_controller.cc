@@ -1,8 +1,8 @@
-#include "node/move/shard_mover.h"
+#include "node/placement/placement_controller.h"
 
 namespace segue::node {
 
-void ShardMover::step() {
+void PlacementController::step() {
   context_.store.step();
   const bool changed = has_new_records();
   if (changed) {
@@ -18,12 +18,12 @@ void ShardMover::step() {
   outgoing_.schedule(changed);
 }
 
-void ShardMover::close() {
+void PlacementController::close() {
   outgoing_.close();
   incoming_.close();
 }
 
-v1::ShardReports ShardMover::report() const {
+v1::ShardReports PlacementController::report() const {
   v1::ShardReports reports;
   reports.set_available_bytes(context_.available_bytes());
   for (const v1::ShardPlacement& record : context_.store.records()) {
@@ -40,7 +40,7 @@ v1::ShardReports ShardMover::report() const {
   return reports;
 }
 
-ShardMover::Statistics ShardMover::statistics() const {
+PlacementController::Statistics PlacementController::statistics() const {
   Statistics sum;
   for (const v1::ShardPlacement& record : context_.store.records()) {
     if (record.move().target() == context_.options.node_id) ++sum.incoming;

@@ -1,10 +1,10 @@
-#include "node/move/shard_learner.h"
+#include "node/transfer/shard_learner.h"
 
 #include <fmt/core.h>
 
 #include <utility>
 
-#include "node/move/transfer_encoding.h"
+#include "node/transfer/transfer_encoding.h"
 
 namespace segue::node {
 

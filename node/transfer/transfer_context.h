@@ -8,14 +8,14 @@
 
 #include "common/net/node_link.h"
 #include "node/host/shard_host.h"
-#include "node/move/placement_store.h"
 #include "node/peer/peer_output.h"
+#include "node/single_copy/placement_store.h"
 #include "storage/api/disk_maintenance.h"
 #include "storage/api/shard_copies.h"
 
 namespace segue::node {
 
-struct MoveOptions {
+struct TransferOptions {
   std::string node_id = {};
   NodeLink::Options link = {};  // for links to targets, without their id and endpoint
   /// Limits each of three buffers: the data in flight from this node, the data in flight to it, and
@@ -29,9 +29,9 @@ struct MoveOptions {
   bool replicated = false;
 };
 
-/// The settings and collaborators that the parts of ShardMover share.
-struct MoveContext {
-  MoveOptions options;
+/// The settings and collaborators that the parts of PlacementController share.
+struct TransferContext {
+  TransferOptions options;
   PlacementStore& store;
   ShardHost& host;
   storage::ShardCopies& copies;

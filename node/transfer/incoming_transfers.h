@@ -4,16 +4,17 @@
 #include <optional>
 #include <string>
 
-#include "node/move/shard_learner.h"
+#include "node/transfer/shard_learner.h"
 
 namespace segue::node {
 
 /// Admits the shards that other nodes offer to this one, one at a time and oldest link first.
 /// Reactor thread only.
-class IncomingMoves {
+class IncomingTransfers {
  public:
   /// The references must outlive this object.
-  IncomingMoves(MoveContext& context, LocalShards& local) : context_(context), local_(local) {}
+  IncomingTransfers(TransferContext& context, LocalShards& local)
+      : context_(context), local_(local) {}
 
   /// Handles an untrusted message. An invalid one ends its sender's attempt.
   void on_message(PeerId peer, const v1::Transfer& transfer, const SharedBytes& bytes);
@@ -31,7 +32,7 @@ class IncomingMoves {
   void admit_next();
   void refuse(PeerId peer, const Status& reason);
 
-  MoveContext& context_;
+  TransferContext& context_;
   LocalShards& local_;
   std::map<PeerId, v1::TransferOffer> offers_;
   std::optional<ShardLearner> learner_;

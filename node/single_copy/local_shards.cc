@@ -1,4 +1,4 @@
-#include "node/move/local_shards.h"
+#include "node/single_copy/local_shards.h"
 
 #include <fmt/core.h>
 

@@ -1,4 +1,4 @@
-#include "node/move/incoming_moves.h"
+#include "node/transfer/incoming_transfers.h"
 
 #include <fmt/core.h>
 
@@ -9,8 +9,8 @@
 
 namespace segue::node {
 
-void IncomingMoves::on_message(PeerId peer, const v1::Transfer& transfer,
-                               const SharedBytes& bytes) {
+void IncomingTransfers::on_message(PeerId peer, const v1::Transfer& transfer,
+                                   const SharedBytes& bytes) {
   if (learner_ && peer == source_) {
     if (const Status handled = learner_->on_message(transfer, bytes); !handled)
       refuse(peer, handled);
@@ -20,17 +20,17 @@ void IncomingMoves::on_message(PeerId peer, const v1::Transfer& transfer,
   // Any other message belongs to an attempt that has ended.
 }
 
-void IncomingMoves::forget(PeerId peer) {
+void IncomingTransfers::forget(PeerId peer) {
   offers_.erase(peer);
   if (peer == source_) learner_.reset();
 }
 
-void IncomingMoves::abandon(ShardId shard) {
+void IncomingTransfers::abandon(ShardId shard) {
   if (!learner_ || learner_->shard() != shard) return;
   refuse(source_, Status(Code::kStaleEpoch, "the shard's record has changed"));
 }
 
-void IncomingMoves::step() {
+void IncomingTransfers::step() {
   // The source needs no notice, because it sees the same record.
   if (learner_ && learner_->is_obsolete()) learner_.reset();
   admit_next();
@@ -43,7 +43,7 @@ void IncomingMoves::step() {
   }
 }
 
-void IncomingMoves::admit_next() {
+void IncomingTransfers::admit_next() {
   while (!learner_ && !offers_.empty()) {
     const auto [peer, offer] = *offers_.begin();
     offers_.erase(peer);
@@ -57,7 +57,7 @@ void IncomingMoves::admit_next() {
   }
 }
 
-Status IncomingMoves::check_offer(const v1::TransferOffer& offer) const {
+Status IncomingTransfers::check_offer(const v1::TransferOffer& offer) const {
   const ShardId shard(static_cast<std::uint16_t>(offer.shard()));
   if (offer.shard() >= kMaxShards || !context_.arriving_copy(shard)) {
     return Status(Code::kStaleEpoch, fmt::format("shard {} is not moving here", offer.shard()));
@@ -75,7 +75,7 @@ Status IncomingMoves::check_offer(const v1::TransferOffer& offer) const {
                             shard.value, human_bytes(offer.bytes()), human_bytes(available)));
 }
 
-void IncomingMoves::refuse(PeerId peer, const Status& reason) {
+void IncomingTransfers::refuse(PeerId peer, const Status& reason) {
   v1::TransferStatus status;
   status.set_error_code(static_cast<std::uint32_t>(reason.code()));
   status.set_error_text(printable(reason.message()));

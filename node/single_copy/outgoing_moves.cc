@@ -1,4 +1,4 @@
-#include "node/move/outgoing_moves.h"
+#include "node/single_copy/outgoing_moves.h"
 
 #include <algorithm>
 #include <set>
@@ -22,7 +22,7 @@ bool needs_operator(const Status& failure) {
 /// Picks one of `startable`, preferably with a target that is not receiving a shard. The choice is
 /// random, so that sources spread over the targets and one failing move cannot block the others.
 const v1::ShardPlacement& pick_move(std::vector<const v1::ShardPlacement*> startable,
-                                    MoveContext& context) {
+                                    TransferContext& context) {
   std::set<std::string> busy;
   for (const v1::ShardPlacement& record : context.store.records()) {
     if (record.move().copy() != 0) busy.insert(record.move().target());
