@@ -81,7 +81,7 @@ void ShardRoles::close(ShardId id) {
 
 Status ShardRoles::append(const storage::ReplayedRecord& entry) {
   Shard& shard = parts_.shards.at(entry.shard);
-  if (!EntryStamp::read(entry.command.view())) return shard.follower.append(entry);
+  if (!EntryStamp::read(entry.command.view())) return shard.move_target.append(entry);
   shard.replica.trim(0, false);
   parts_.context.admission.check_memory();
   // Uncommitted entries cannot be spilled, and only later entries show that they have committed.
@@ -97,7 +97,7 @@ void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
   Shard* shard = parts_.shards.find(id);
   if (shard == nullptr) return;
   if (shard->replica.is_active()) return shard->replica.on_synced(up_to);
-  if (shard->state.following()) return shard->follower.on_committed(up_to);
+  if (shard->state.following()) return shard->move_target.on_committed(up_to);
   shard->leader.on_committed(up_to);
   stop_logging_transient_if_idle(*shard);
 }

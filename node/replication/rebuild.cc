@@ -29,8 +29,8 @@ bool Rebuild::is_best_source() {
   return *verified_ && !context_.host.log(shard_)->defect();
 }
 
-Result<bool> Rebuild::step(ReplicaLeader& leadership) {
-  const FollowerStream* target = leadership.find_copy(copy_);
+Result<bool> Rebuild::step(ReplicaLeader& leader) {
+  const FollowerStream* target = leader.find_copy(copy_);
   if (target == nullptr || target->state() == FollowerStream::State::kStreaming) return true;
   SEGUE_RETURN_IF_ERROR(link_.poll());
   if (!offered_ && !is_best_source()) return false;
@@ -55,7 +55,7 @@ Result<bool> Rebuild::step(ReplicaLeader& leadership) {
   SEGUE_RETURN_IF_ERROR(sent);
   if (link_.target().has_applied()) convergence_.limit_publishers(true);
   const TimePoint progress_at = std::max({began_, link_.answered_at(), sender_->next_chunk_at()});
-  leadership.set_rebuilding(
+  leader.set_rebuilding(
       copy_, convergence_.holds_publishers() && now - progress_at < context_.timeouts.lease());
   if (now - progress_at < std::max(kRebuildStallLimit, progress_at - began_)) return false;
   return Status(Code::kTimeout, "the transfer makes no progress; check the disks of both nodes");

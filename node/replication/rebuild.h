@@ -23,7 +23,7 @@ class Rebuild {
   const std::string& node() const { return node_; }
   /// Advances the transfer. Returns true once it is complete or no longer needed. An error is
   /// final.
-  Result<bool> step(ReplicaLeader& leadership);
+  Result<bool> step(ReplicaLeader& leader);
   TimePoint next_timer() const { return link_.next_timer(); }
 
  private:

@@ -25,10 +25,10 @@ ReplicaLog* Replica::usable_log() const {
 
 void Replica::step() {
   follow_record();
-  if (leadership_) give_up_defective_copy();
-  if (!leadership_) return;
-  leadership_->step();
-  if (leadership_->must_resign()) end_leadership();
+  if (leader_) give_up_defective_copy();
+  if (!leader_) return;
+  leader_->step();
+  if (leader_->must_resign()) end_leadership();
 }
 
 void Replica::follow_record() {
@@ -38,9 +38,9 @@ void Replica::follow_record() {
   const bool first_record = seen_epoch_ == 0;
   const bool new_epoch = std::exchange(seen_epoch_, current->epoch()) != current->epoch();
   ReplicaLog* log = usable_log();
-  if (leadership_ && (new_epoch || log == nullptr)) end_leadership();
+  if (leader_ && (new_epoch || log == nullptr)) end_leadership();
   if (changed || log == nullptr) election_.reset();
-  if (changed && leadership_) leadership_->follow_record();
+  if (changed && leader_) leader_->follow_record();
   if (new_epoch) {
     // A claim or handover can land after its leader has failed.
     heard_at_ = context_.now();
@@ -51,48 +51,47 @@ void Replica::follow_record() {
     if (leader_restarted_ && !first_record)
       heard_at_ = context_.now() + context_.timeouts.heartbeat();
   }
-  if (log == nullptr) return following_.reset();
-  if (!following_) following_.emplace(context_, *log);
+  if (log == nullptr) return follower_.reset();
+  if (!follower_) follower_.emplace(context_, *log);
 
-  if (!has_won() || !following_->may_support(*current)) return;
-  const bool handed_over = current->token() == following_->handover_token();
+  if (!has_won() || !follower_->may_support(*current)) return;
+  const bool handed_over = current->token() == follower_->handover_token();
   if (!handed_over && log->is_active()) {
     ++context_.counted.failovers;
     context_.node.log.warn("shard_claimed", {{"shard", shard_}, {"epoch", current->epoch()}});
   }
   led_epoch_ = current->epoch();
   election_.reset();
-  following_->set_complete();
-  following_->start_session();
-  leadership_.emplace(context_, *log, *current,
-                      handed_over ? following_->take_handover() : std::nullopt);
+  follower_->set_complete();
+  follower_->start_session();
+  leader_.emplace(context_, *log, *current,
+                  handed_over ? follower_->take_handover() : std::nullopt);
   context_.host.logs().changed.insert(shard_);
 }
 
 bool Replica::has_won() const {
   const v1::ReplicaSet& current = *record();
-  return following_ && current.leader() == context_.self() && current.epoch() != led_epoch_ &&
-         (current.token() == claim_token_ || current.token() == following_->handover_token());
+  return follower_ && current.leader() == context_.self() && current.epoch() != led_epoch_ &&
+         (current.token() == claim_token_ || current.token() == follower_->handover_token());
 }
 
 void Replica::end_leadership() {
   const v1::ReplicaSet& current = *record();
-  if (leadership_->has_handed_over_with(current)) {
+  if (leader_->has_handed_over_with(current)) {
     ++context_.counted.handovers;
     context_.node.log.info("shard_handed_over", {{"shard", shard_}, {"node", current.leader()}});
     if (ReplicaLink* link = context_.link(current.leader()))
       *link->requests().add_records() = current;
   } else if (!closed_) {
-    context_.node.log.warn("leadership_ended",
-                           {{"shard", shard_}, {"epoch", leadership_->epoch()}});
+    context_.node.log.warn("leadership_ended", {{"shard", shard_}, {"epoch", leader_->epoch()}});
   }
-  leadership_.reset();
+  leader_.reset();
   heard_at_ = context_.now();
 }
 
 void Replica::close() {
   closed_ = true;
-  if (leadership_) end_leadership();
+  if (leader_) end_leadership();
 }
 
 void Replica::on_tick() {
@@ -103,7 +102,7 @@ void Replica::on_tick() {
   if (log != nullptr && !log->damage().empty() && !std::exchange(counted_damage_, true)) {
     ++context_.counted.damaged_copies;
   }
-  if (leadership_) return leadership_->on_tick();
+  if (leader_) return leader_->on_tick();
   // A node whose data predates the conversion may still be serving its single copy.
   if (context_.node.serves(shard_)) {
     context_.host.pause(shard_);
@@ -123,13 +122,13 @@ void Replica::give_up_defective_copy() {
   if (!log.defect()) return;
   const v1::ReplicaSet& current = *record();
   const std::uint32_t in_sync = count_in_sync(current);
-  if (leadership_ && in_sync == 1) return log.clear_defect();
+  if (leader_ && in_sync == 1) return log.clear_defect();
   // Without etcd there is no successor. The affected queue waits, because its reads fail.
-  if (leadership_ && leadership_->is_serving() && !context_.records.is_reachable()) return;
+  if (leader_ && leader_->is_serving() && !context_.records.is_reachable()) return;
   const bool awaits_replacement = is_in_sync(current, context_.self()) &&
                                   in_sync <= current.min_in_sync() &&
                                   std::cmp_less(in_sync, current.replicas_size());
-  if (!leadership_ && awaits_replacement && !log.defect()->hidden) return;
+  if (!leader_ && awaits_replacement && !log.defect()->hidden) return;
   log.set_damaged(log.defect()->reason);
   follow_record();
 }
@@ -174,7 +173,7 @@ std::uint64_t Replica::awaited_copy() const {
   const v1::ReplicaSet::Replica* listed =
       record() != nullptr ? find_replica(*record(), context_.self()) : nullptr;
   if (listed == nullptr || listed->in_sync() || changing_copy_ || forcing_) return 0;
-  return following_ && following_->has_matched() ? 0 : listed->copy();
+  return follower_ && follower_->has_matched() ? 0 : listed->copy();
 }
 
 void Replica::create_record() {
@@ -243,18 +242,18 @@ Status Replica::force_leader() {
 
 std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const v1::Append& append,
                                                   std::span<const SharedBytes> parts) {
-  if (following_ && append.handover_token() != 0) following_->on_handover(append);
+  if (follower_ && append.handover_token() != 0) follower_->on_handover(append);
   follow_record();
   const v1::ReplicaSet* current = record();
   if (current == nullptr || current->epoch() != append.epoch() || current->leader() != node ||
-      leadership_) {
+      leader_) {
     return reply_to(append, v1::AppendReply::RESULT_RETRY);
   }
   heard_at_ = context_.now();
   leader_restarted_ = false;
   election_.reset();
-  if (following_) {
-    std::optional<v1::AppendReply> answer = following_->on_append(*current, append, parts);
+  if (follower_) {
+    std::optional<v1::AppendReply> answer = follower_->on_append(*current, append, parts);
     // A leader takes a new copy that has never matched for one that is yet to arrive.
     if (answer && answer->result() == v1::AppendReply::RESULT_MATCHED) give_up_defective_copy();
     return answer;
@@ -272,7 +271,7 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
 }
 
 std::optional<v1::AppendReply> Replica::take_acknowledgement() {
-  return following_ && !leadership_ ? following_->take_acknowledgement() : std::nullopt;
+  return follower_ && !leader_ ? follower_->take_acknowledgement() : std::nullopt;
 }
 
 // ---- Elections
@@ -292,14 +291,14 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
   v1::Vote vote;
   vote.set_shard(shard_.value);
   vote.set_version(poll.version());
-  if (record() == nullptr || record()->version() != poll.version() || leadership_ || has_won())
+  if (record() == nullptr || record()->version() != poll.version() || leader_ || has_won())
     return vote;
   leader_restarted_ |= node == record()->leader();
-  if (!following_) {
+  if (!follower_) {
     if (!changing_copy_) vote.set_result(v1::Vote::RESULT_NO_COPY);
   } else if (suspects_leader()) {
-    following_->start_session();
-    following_->await_claim();
+    follower_->start_session();
+    follower_->await_claim();
     vote.set_result(v1::Vote::RESULT_GRANTED);
     vote.set_last_epoch(usable_log()->last().epoch);
     vote.set_last_index(usable_log()->last().index);
@@ -309,7 +308,7 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
 
 void Replica::run_election() {
   const v1::ReplicaSet& current = *record();
-  if (!following_ || !is_in_sync(current, context_.self()) || !suspects_leader() || has_won()) {
+  if (!follower_ || !is_in_sync(current, context_.self()) || !suspects_leader() || has_won()) {
     return election_.reset();
   }
   // Members take turns by rank, so that the shards of a failed node are spread over the others.
@@ -335,9 +334,9 @@ void Replica::on_vote(const std::string& node, const v1::Vote& vote) {
 
 void Replica::claim_if_elected() {
   if (!context_.records.can_swap(shard_)) return;
-  if (auto claim = election_->decide(usable_log()->last(), following_->is_complete())) {
+  if (auto claim = election_->decide(usable_log()->last(), follower_->is_complete())) {
     claim_token_ = context_.records.swap(std::move(*claim));
-    following_->await_claim();
+    follower_->await_claim();
   }
 }
 
@@ -346,7 +345,7 @@ void Replica::claim_if_elected() {
 bool Replica::delays_shutdown() const {
   const v1::ReplicaSet* current = record();
   if (current == nullptr || !is_in_sync(*current, context_.self())) return false;
-  if (leadership_) return leadership_->can_hand_over();
+  if (leader_) return leader_->can_hand_over();
   const auto staying = std::ranges::count_if(current->replicas(), [&](const auto& replica) {
     const ReplicaLink* link = context_.link(replica.node());
     return replica.in_sync() && link != nullptr && !link->health().leaving();
@@ -359,10 +358,10 @@ bool Replica::delays_shutdown() const {
 }
 
 std::string Replica::problem() const {
-  if (leadership_) return leadership_->problem();
+  if (leader_) return leader_->problem();
   if (election_) return election_->problem();
   const v1::ReplicaSet::Replica* listed = find_replica(*record(), context_.self());
-  if (listed == nullptr || (following_ && listed->in_sync()) ||
+  if (listed == nullptr || (follower_ && listed->in_sync()) ||
       !suspects_leader(context_.timeouts.stall())) {
     return {};
   }
@@ -374,17 +373,17 @@ std::string Replica::problem() const {
       "too few replicas to choose a leader: none of the in-sync replicas ({}) can lead, and the "
       "copy on {} is {}. Start them if they are down. If all their copies are lost, see `segue "
       "shard force-leader --help`",
-      members, context_.self(), following_ ? "out of date" : "lost or damaged");
+      members, context_.self(), follower_ ? "out of date" : "lost or damaged");
 }
 
 std::optional<v1::ShardNotice> Replica::notice() const {
   if (record() == nullptr) return std::nullopt;
   v1::ShardNotice announced;
   announced.set_shard(shard_.value);
-  announced.set_epoch(leadership_ ? leadership_->epoch() : record()->epoch());
-  announced.set_leads(leadership_.has_value());
+  announced.set_epoch(leader_ ? leader_->epoch() : record()->epoch());
+  announced.set_leads(leader_.has_value());
   announced.set_problem(problem());
-  if (!leadership_ && announced.problem().empty()) return std::nullopt;
+  if (!leader_ && announced.problem().empty()) return std::nullopt;
   return announced;
 }
 
@@ -403,7 +402,7 @@ std::optional<v1::ReplicaReport> Replica::report() const {
     described.set_committed(log->applied());
     described.set_last_message_ms(log->last_message_ms());
   }
-  if (leadership_) leadership_->describe(described);
+  if (leader_) leader_->describe(described);
   return described;
 }
 

@@ -33,7 +33,7 @@ class Replica {
   std::optional<v1::AppendReply> take_acknowledgement();
 
   /// Returns null unless this node leads the shard.
-  ReplicaLeader* leadership() { return leadership_ ? &*leadership_ : nullptr; }
+  ReplicaLeader* leader() { return leader_ ? &*leader_ : nullptr; }
   /// Returns the id of the copy that may arrive as a snapshot, or 0.
   std::uint64_t awaited_copy() const;
   /// Makes this node the only replica, with whatever data it has.
@@ -83,9 +83,9 @@ class Replica {
   bool forcing_ = false;
   bool counted_damage_ = false;
   bool closed_ = false;
-  std::optional<ReplicaFollower> following_;  // set while the node has a usable copy
+  std::optional<ReplicaFollower> follower_;  // set while the node has a usable copy
   std::optional<Election> election_;
-  std::optional<ReplicaLeader> leadership_;
+  std::optional<ReplicaLeader> leader_;
 };
 
 }  // namespace segue::node

@@ -92,7 +92,7 @@ void Replicator::tick() {
   }
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
     replicas_[shard].on_tick();
-    if (replicas_[shard].leadership() != nullptr) changed_.insert(shard_number(shard));
+    if (replicas_[shard].leader() != nullptr) changed_.insert(shard_number(shard));
     if (leaving_since_ && replicas_[shard].delays_shutdown()) busy_at_ = context_.now();
   }
   if (std::exchange(was_ready_, is_ready()) != was_ready_) state_changed_ = true;
@@ -194,12 +194,11 @@ void Replicator::choose_catalog_source() {
 
 void Replicator::step_replica(ShardId shard) {
   Replica& replica = replicas_[shard.value];
-  const bool led = replica.leadership() != nullptr;
+  const bool led = replica.leader() != nullptr;
   replica.step();
-  const ReplicaLeader* leadership = replica.leadership();
-  state_changed_ |= leadership != nullptr && (!led || !leadership->is_serving());
-  if (leadership != nullptr && leadership->has_unsent() &&
-      std::ranges::count(unsent_, shard) == 0) {
+  const ReplicaLeader* leader = replica.leader();
+  state_changed_ |= leader != nullptr && (!led || !leader->is_serving());
+  if (leader != nullptr && leader->has_unsent() && std::ranges::count(unsent_, shard) == 0) {
     unsent_.push_back(shard);
   }
   const auto caller = callers_.find(leader_peers_[shard.value]);
@@ -214,10 +213,10 @@ void Replicator::send_entries() {
   for (std::size_t waiting = 0; waiting < unsent_.size();) {
     const ShardId shard = unsent_.front();
     unsent_.pop_front();
-    ReplicaLeader* leadership = replicas_[shard.value].leadership();
-    if (leadership == nullptr) continue;
-    const bool sent = leadership->send();
-    if (!leadership->has_unsent()) continue;
+    ReplicaLeader* leader = replicas_[shard.value].leader();
+    if (leader == nullptr) continue;
+    const bool sent = leader->send();
+    if (!leader->has_unsent()) continue;
     unsent_.push_back(shard);
     waiting = sent ? 0 : waiting + 1;
   }
@@ -253,8 +252,8 @@ TimePoint Replicator::next_timer() const {
 
 void Replicator::step_rebuild() {
   if (rebuild_) {
-    ReplicaLeader* leadership = replicas_[rebuild_->shard().value].leadership();
-    const Result<bool> done = leadership != nullptr ? rebuild_->step(*leadership) : true;
+    ReplicaLeader* leader = replicas_[rebuild_->shard().value].leader();
+    const Result<bool> done = leader != nullptr ? rebuild_->step(*leader) : true;
     if (done && !*done) return;
     if (done) {
       ++context_.counted.rebuilds;
@@ -275,19 +274,19 @@ void Replicator::step_rebuild() {
   const std::uint64_t start = context_.node.random.below(shards);
   for (std::uint32_t count = 0; count < 2 * shards; ++count) {
     const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shards));
-    const ReplicaLeader* leadership = replicas_[shard.value].leadership();
-    if (leadership == nullptr || (count < shards && leadership->is_serving())) continue;
-    if (const FollowerStream* target = leadership->find_snapshot_target()) {
+    const ReplicaLeader* leader = replicas_[shard.value].leader();
+    if (leader == nullptr || (count < shards && leader->is_serving())) continue;
+    if (const FollowerStream* target = leader->find_snapshot_target()) {
       rebuild_.emplace(context_, shard, *target,
-                       leadership->is_serving() ? rebuild_bytes_per_second_ : 0);
+                       leader->is_serving() ? rebuild_bytes_per_second_ : 0);
       return;
     }
   }
 }
 
 void Replicator::end_rebuild() {
-  if (ReplicaLeader* leadership = replicas_[rebuild_->shard().value].leadership()) {
-    leadership->set_rebuilding(0, false);
+  if (ReplicaLeader* leader = replicas_[rebuild_->shard().value].leader()) {
+    leader->set_rebuilding(0, false);
   }
   rebuild_.reset();
 }
@@ -374,8 +373,8 @@ void Replicator::on_replies(const std::string& node, const v1::ReplicationReplie
   for (const ShardId shard : records_.take_changed()) step_replica(shard);
   for (const v1::AppendReply& reply : replies.appends()) {
     Replica* replica = find(reply.shard());
-    if (replica == nullptr || replica->leadership() == nullptr) continue;
-    replica->leadership()->on_reply(node, reply);
+    if (replica == nullptr || replica->leader() == nullptr) continue;
+    replica->leader()->on_reply(node, reply);
     changed_.insert(shard_number(reply.shard()));
   }
   for (const v1::Vote& vote : replies.votes()) {
@@ -384,7 +383,7 @@ void Replicator::on_replies(const std::string& node, const v1::ReplicationReplie
   // The frame only reports the node's health, which may end a wait for it.
   if (!replies.appends().empty() || !replies.votes().empty()) return;
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
-    if (replicas_[shard].leadership() != nullptr) changed_.insert(shard_number(shard));
+    if (replicas_[shard].leader() != nullptr) changed_.insert(shard_number(shard));
   }
 }
 

@@ -17,17 +17,17 @@ struct Shard {
   /// The references must outlive the shard.
   Shard(ShardId id, const ShardContext& context, ReplicaLogs& logs)
       : state(id, context),
-        follower(state, context),
+        move_target(state, context),
         leader(state, context),
         replica(state, leader, context, logs),
         publisher(state, leader, context),
         settler(leader, context) {}
 
   /// Returns the index of the last entry that was submitted to this node's WAL.
-  LogIndex last_index() const { return std::max(follower.last_index(), leader.last_index()); }
+  LogIndex last_index() const { return std::max(move_target.last_index(), leader.last_index()); }
 
   ShardStateMachine state;
-  MoveTargetLog follower;
+  MoveTargetLog move_target;
   ShardLeader leader;
   ReplicaLog replica;
   ShardPublisher publisher;
