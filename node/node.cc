@@ -80,7 +80,7 @@ Node::Node(Environment environment, NodePlatform& platform)
 
 Node::~Node() {
   if (replicator_ != nullptr) replicator_->close();
-  if (mover_ != nullptr) mover_->close();
+  if (placement_ != nullptr) placement_->close();
   // Stop the disk threads before destroying the objects that they call back into.
   if (opened_.disk != nullptr) opened_.disk->stop();
 }
@@ -92,12 +92,12 @@ Status Node::start(std::optional<FetchedCatalog> first_catalog) {
                                           std::move(*first_catalog), false, environment_.random));
   }
   SEGUE_RETURN_IF_ERROR(load_catalog());
-  SEGUE_RETURN_IF_ERROR(check_replication_settings());
   assemble();
+  SEGUE_RETURN_IF_ERROR(check_replication_settings());
   configure_replication(environment_.config);
   distrust_restored_placement();
   distrust_repaired_copies();
-  mover_->step();
+  placement_->step();
   return {};
 }
 
@@ -113,12 +113,12 @@ Status Node::recover(FetchedCatalog source, bool accept_loss) {
   SEGUE_RETURN_IF_ERROR(load_catalog());
   assemble();
   if (accept_loss) {
-    SEGUE_RETURN_IF_ERROR(mover_->local().accept_loss([this] {
+    SEGUE_RETURN_IF_ERROR(placement_->local().accept_loss([this] {
       opened_.disk->poll();
       std::this_thread::yield();
     }));
   }
-  mover_->step();
+  placement_->step();
   reactor_->stop();
   return {};
 }
@@ -240,34 +240,31 @@ Status Node::load_catalog() {
 }
 
 void Node::assemble() {
-  create_mover();
+  create_placement();
   replicator_ = std::make_unique<Replicator>(
       environment_.config.shards,
-      Replicator::Parts{*mover_, memory_.replicas(), *catalog_, links_, environment_.clock});
+      Replicator::Parts{placement_->context(), *placement_, memory_.replicas(), *catalog_, links_,
+                        environment_.clock});
+  placement_->set_replicator(*replicator_);
   dispatch_ = std::make_unique<PeerDispatch>(
-      PeerDispatch::Parts{memory_, *catalog_, *mover_, *replicator_, links_});
+      PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, links_});
   links_.set_handler(*dispatch_);
   links_.set_catalog(catalog_->position(), clock_.now());
   connect_dead_letters();
   reactor_ = std::make_unique<Reactor>(
-      Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, *mover_, *replicator_,
+      Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, *placement_, *replicator_,
                      links_, clock_, environment_.log},
       environment_.config.timeouts.shutdown);
 }
 
 void Node::set_limits(const ClusterConfig& config) {
   memory_.set_limits(config.storage.free_disk_limit, config.limits.max_sessions);
-  mover_->set_free_disk_limit(config.storage.free_disk_limit);
+  placement_->context().options.free_disk_limit = config.storage.free_disk_limit;
   configure_replication(config);
 }
 
 Status Node::check_replication_settings() {
-  const auto& placements = catalog_->state().placements();
-  bool replicated = !placements.empty() && placements[0].mode() != v1::ShardPlacement::MODE_SINGLE;
-  for (std::uint16_t shard = 0; shard < environment_.config.shards; ++shard) {
-    replicated |= memory_.shards().status(ShardId(shard)).value_or(ShardStatus()).replicated;
-  }
-  if (!replicated || environment_.config.replication.enabled()) return {};
+  if (!placement_->needs_etcd() || environment_.config.replication.enabled()) return {};
   return Status(Code::kInvalidConfig,
                 fmt::format("{} belongs to a replicated cluster, but the configuration has no "
                             "replication.etcd.endpoints; add the replication settings again",
@@ -280,12 +277,11 @@ void Node::configure_replication(const ClusterConfig& config) {
   replicator_->configure(config, new_store ? platform_.open_record_store(config) : nullptr);
 }
 
-void Node::create_mover() {
+void Node::create_placement() {
   const ClusterConfig& config = environment_.config;
   TransferOptions options;
   options.node_id = self_.id;
   options.link = outgoing_link();
-  options.replicated = environment_.joins;
   options.window_bytes = std::min(options.window_bytes, self_.memory_limit / 64);
   options.held_wal_bytes =
       kHeldCheckpoints * (config.storage.checkpoint_wal_bytes + config.storage.wal_file_bytes);
@@ -293,10 +289,13 @@ void Node::create_mover() {
   const auto reply = [this](PeerId peer, const v1::TransferStatus& status) {
     links_.send_transfer_status(peer, status);
   };
-  placement_ = std::make_unique<CatalogPlacement>(*catalog_, clock_);
-  mover_ = std::make_unique<PlacementController>(TransferContext{
-      std::move(options), *placement_, memory_.shards(), opened_.disk->copies(), *opened_.disk,
-      connect_, reply, clock_, environment_.random, environment_.log});
+  placement_store_ = std::make_unique<CatalogPlacement>(*catalog_, clock_);
+  placement_ = std::make_unique<PlacementController>(
+      SingleCopyContext{
+          {std::move(options), memory_.shards(), opened_.disk->copies(), *opened_.disk, connect_,
+           reply, clock_, environment_.random, environment_.log},
+          *placement_store_},
+      config.shards, environment_.joins);
 }
 
 void Node::distrust_restored_placement() {
@@ -304,7 +303,7 @@ void Node::distrust_restored_placement() {
   if (!environment_.files.exists(marker)) return;
   environment_.log.info("waiting_for_placement",
                         {{"reason", "shards may have moved since the restored backup was made"}});
-  placement_->await_confirmation([this, marker] {
+  placement_store_->await_confirmation([this, marker] {
     // A marker that survives only makes the next start wait again.
     opened_.disk->run_in_background([this, marker] { (void)environment_.files.remove(marker); },
                                     [this] { environment_.log.info("placement_confirmed"); });

@@ -65,7 +65,7 @@ class Node {
   Reactor& reactor() { return *reactor_; }
   NodeCatalog& catalog() { return *catalog_; }
   MemoryDataCenter& memory() { return memory_; }
-  PlacementController& mover() { return *mover_; }
+  PlacementController& placement() { return *placement_; }
   /// Returns null unless the node is configured for replication.
   const Replicator* replicator() const {
     return replicator_->is_active() ? replicator_.get() : nullptr;
@@ -85,7 +85,7 @@ class Node {
   NodeCatalog::Options catalog_options();
   LinkServer::Options link_options() const;
   void connect_dead_letters();
-  void create_mover();
+  void create_placement();
   Status check_replication_settings();
   void configure_replication(const ClusterConfig& config);
   /// If the data directory was restored from a backup, makes its shards wait for a current catalog.
@@ -108,8 +108,8 @@ class Node {
   CatalogStart catalog_start_;
   bool recovering_ = false;
   std::unique_ptr<NodeCatalog> catalog_;
-  std::unique_ptr<CatalogPlacement> placement_;
-  std::unique_ptr<PlacementController> mover_;
+  std::unique_ptr<CatalogPlacement> placement_store_;
+  std::unique_ptr<PlacementController> placement_;
   std::unique_ptr<Replicator> replicator_;
   std::unique_ptr<PeerDispatch> dispatch_;
   std::unique_ptr<DeadLetterLinks> dead_letters_;

@@ -32,7 +32,7 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
       memory_limit_(self.memory_limit),
       free_disk_limit_(config.storage.free_disk_limit),
       host_(node.memory().statistics()),
-      shards_(node.mover().statistics()),
+      shards_(node.placement().statistics()),
       leads_catalog_(node.catalog().leads()),
       catalog_is_current_(node.catalog().is_current()),
       accepted_links_(node.links().accepted_links()) {

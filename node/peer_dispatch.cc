@@ -17,7 +17,7 @@ void PeerDispatch::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 
 void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   parts_.memory.on_peer_lost(peer);
-  parts_.mover.incoming().forget(peer);
+  parts_.placement.incoming().forget(peer);
   parts_.replicator.on_peer_lost(peer);
   parts_.catalog.on_peer_lost(peer, identity);
 }
@@ -81,7 +81,7 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       parts_.catalog.feed().on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
       return {};
     case v1::PeerFrame::kTransfer:
-      parts_.mover.incoming().on_message(peer, frame.transfer(), bodies);
+      parts_.placement.incoming().on_message(peer, frame.transfer(), bodies);
       return {};
     case v1::PeerFrame::kReplication:
       return parts_.replicator.on_requests(peer, frame.replication(), bodies);
@@ -125,7 +125,7 @@ void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
   if (request.has_report_shards()) {
-    *reply.mutable_shard_reports() = parts_.mover.report();
+    *reply.mutable_shard_reports() = parts_.placement.report();
     for (v1::ReplicaReport& report : parts_.replicator.reports()) {
       *reply.mutable_shard_reports()->add_replicas() = std::move(report);
     }

@@ -17,7 +17,7 @@ class PeerDispatch final : public PeerHandler {
   struct Parts {
     MemoryDataCenter& memory;
     NodeCatalog& catalog;
-    PlacementController& mover;
+    PlacementController& placement;
     Replicator& replicator;
     PeerOutput& output;
   };

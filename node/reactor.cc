@@ -44,7 +44,7 @@ bool Reactor::run_iteration() {
   if (now_ >= next_tick_) tick();
 
   if (!draining_) parts_.replicator.step();
-  if (!draining_) parts_.mover.step();
+  if (!draining_) parts_.placement.step();
   parts_.catalog.propose(now_);
   parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
   if (!draining_) parts_.dead_letters.flush(now_);
@@ -61,7 +61,7 @@ bool Reactor::run_iteration() {
       parts_.catalog.reaches_leader() != reported_reaching_leader_) {
     report_state();
   }
-  if (!draining_ && parts_.mover.has_new_records()) parts_.mover.step();
+  if (!draining_ && parts_.placement.has_new_records()) parts_.placement.step();
   // Some requests wait until this node has a newer catalog version. Handle those that can now
   // proceed. They may write to disk, so they need another loop iteration.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
@@ -121,7 +121,7 @@ Duration Reactor::idle_time() const {
   if (const auto wait = parts_.memory.next_timer_in()) until = std::min(until, now_ + *wait);
   if (!draining_) {
     until = std::min({until, parts_.links.next_timer(), parts_.catalog.next_timer(),
-                      parts_.dead_letters.next_timer(), parts_.mover.next_timer(),
+                      parts_.dead_letters.next_timer(), parts_.placement.next_timer(),
                       parts_.replicator.next_timer()});
   }
   return until - parts_.clock.now();
@@ -144,7 +144,7 @@ void Reactor::drain() {
   deadline_ = now_ + shutdown_timeout_;
   parts_.catalog.begin_shutdown(now_);
   parts_.dead_letters.close(now_);
-  parts_.mover.close();
+  parts_.placement.close();
   parts_.memory.begin_shutdown([this] { checkpointed_ = true; });
 }
 

@@ -23,7 +23,7 @@ class Reactor {
     MemoryDataCenter& memory;
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;
-    PlacementController& mover;
+    PlacementController& placement;
     Replicator& replicator;
     LinkServer& links;
     const Clock& clock;

@@ -15,6 +15,11 @@ namespace segue {
 /// The shard whose log carries the catalog in a replicated cluster.
 inline constexpr ShardId kCatalogCarrier{0};
 
+/// Returns the shard that `record` describes.
+inline ShardId placed_shard(const v1::ShardPlacement& record) {
+  return ShardId(static_cast<std::uint16_t>(record.shard()));
+}
+
 /// Returns true if etcd decides where the shard is served.
 inline bool is_replicated(const v1::ShardPlacement& placement) {
   return placement.mode() >= v1::ShardPlacement::MODE_CONVERTED;

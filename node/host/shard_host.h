@@ -50,7 +50,8 @@ class ShardHost {
   /// Frees the shard's memory, whatever its role. Its files remain. Call before dropping them.
   virtual void close(ShardId shard) = 0;
 
-  /// Writes a leader's committed entry to a follower's WAL. It is applied when it commits here.
+  /// Writes an entry that a move's source has committed to the WAL. Applies it once it commits
+  /// here.
   ///
   /// Returns SHARD_BLOCKED while memory or the WAL is short; retry the same entry later. Returns
   /// NO_SPACE if the disk is full, and CORRUPTION if the entry is invalid or out of order.

@@ -80,8 +80,11 @@ void ShardRoles::close(ShardId id) {
 }
 
 Status ShardRoles::append(const storage::ReplayedRecord& entry) {
+  return parts_.shards.at(entry.shard).move_target.append(entry);
+}
+
+Status ShardRoles::append_to_replica(const storage::ReplayedRecord& entry) {
   Shard& shard = parts_.shards.at(entry.shard);
-  if (!EntryStamp::read(entry.command.view())) return shard.move_target.append(entry);
   shard.replica.trim(0, false);
   parts_.context.admission.check_memory();
   // Uncommitted entries cannot be spilled, and only later entries show that they have committed.

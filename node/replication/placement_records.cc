@@ -51,6 +51,7 @@ void PlacementRecords::learn(const v1::ReplicaSet& record) {
   const v1::ReplicaSet* current = find(shard_of(record));
   if (record.version() <= (current != nullptr ? current->version() : 0) || !is_valid(record))
     return;
+  if (current == nullptr) ++count_;
   Known& known = known_[shard_of(record)];
   known.record = record;
   known.swap.reset();

@@ -32,6 +32,8 @@ class PlacementRecords {
   /// Returns null if the shard has no known record. A record stays at its address, and may be
   /// outdated.
   const v1::ReplicaSet* find(ShardId shard) const;
+  /// Returns the number of shards that have a known record. It never decreases.
+  std::size_t count() const { return count_; }
   /// Adopts a record that was once in the store, if it is valid and newer than the known one.
   void learn(const v1::ReplicaSet& record);
   /// Returns and clears the shards whose known record has changed.
@@ -78,6 +80,7 @@ class PlacementRecords {
   std::unique_ptr<RecordStore> store_;
   std::uint64_t history_ = 0;
   std::map<ShardId, Known> known_;
+  std::size_t count_ = 0;
   StoredRecords stored_;
   std::map<ShardId, RecordSwap> restores_;
   std::map<ShardId, std::string> frozen_;  // with the reason

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
 
 #include "node/replication/replica_leader.h"
@@ -11,8 +10,7 @@
 namespace segue::node {
 
 /// Sends a snapshot of a shard to a new replica, and then the WAL, until the replica has reached
-/// the entries that the leader has in memory. Uses the transfer of shard moves. Reactor thread
-/// only.
+/// the entries that the leader has in memory. Reactor thread only.
 class Rebuild {
  public:
   /// `context` must outlive this object, and the shard must stay open.
@@ -20,11 +18,11 @@ class Rebuild {
           std::uint64_t bytes_per_second);
 
   ShardId shard() const { return shard_; }
-  const std::string& node() const { return node_; }
+  const std::string& node() const { return sender_.link().node(); }
   /// Advances the transfer. Returns true once it is complete or no longer needed. An error is
   /// final.
   Result<bool> step(ReplicaLeader& leader);
-  TimePoint next_timer() const { return link_.next_timer(); }
+  TimePoint next_timer() const { return sender_.link().next_timer(); }
 
  private:
   /// Returns true once this copy is known to be intact, or no other member could be the source.
@@ -32,15 +30,9 @@ class Rebuild {
 
   ReplicationContext& context_;
   const ShardId shard_;
-  const std::string node_;
   const std::uint64_t copy_;
-  const std::uint64_t bytes_per_second_;
-  TransferLink link_;
-  Convergence convergence_;
+  ShardSender sender_;
   std::shared_ptr<const bool> verified_;
-  bool offered_ = false;
-  TimePoint began_{};
-  std::optional<ShardSender> sender_;
 };
 
 }  // namespace segue::node

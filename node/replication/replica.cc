@@ -150,13 +150,9 @@ void Replica::drop_unlisted_copy() {
   }
   changing_copy_ = true;
   counted_damage_ = false;
-  context_.node.end_transfer(shard_);
-  context_.node.host.close(shard_);
-  context_.node.copies.drop(shard_, record()->version(), [this](const Status& status) {
-    changing_copy_ = false;
-    if (status) return context_.node.log.info("shard_dropped", {{"shard", shard_}});
-    context_.node.log.warn("shard_not_dropped", {{"shard", shard_}, {"reason", status}});
-  });
+  context_.transfers.end_transfers(shard_);
+  context_.node.drop_copy(shard_, record()->version(),
+                          [this](const Status&) { changing_copy_ = false; });
 }
 
 void Replica::create_copy(std::uint64_t id, std::uint64_t version) {
@@ -225,7 +221,7 @@ Status Replica::force_leader() {
   forcing_ = true;
   if (changing_copy_ || !context_.records.can_swap(shard_)) return {};
   if (log == nullptr) {
-    context_.node.end_transfer(shard_);
+    context_.transfers.end_transfers(shard_);
     create_copy(context_.node.random.next_u64() | 1, record()->version() + 1);
     return {};
   }
@@ -262,7 +258,7 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
   const auto copy = context_.node.copies.copy(shard_);
   if (append.create_copy() != 0 && append.create_copy() == awaited_copy() &&
       (!copy || copy->dropped)) {
-    context_.node.end_transfer(shard_);
+    context_.transfers.end_transfers(shard_);
     create_copy(append.create_copy(), current->version());
   }
   v1::AppendReply reply = reply_to(append, v1::AppendReply::RESULT_NO_COPY);

@@ -59,7 +59,8 @@ void ReplicaLeader::on_reply(const std::string& node, const v1::AppendReply& rep
 bool ReplicaLeader::begin() {
   if (first_index_ == 0) {
     const ShardStatus status = *context_.node.host.status(shard_);
-    if (!status.replicated && status.applied < status.last_index) return false;
+    // A shard that is being converted must first commit the entries of its single copy.
+    if (status.applied < status.last_index) return false;
     context_.host.follow(shard_);
     log_.lead(epoch_, record_.growing(), [this] { return context_.catalog.position().index; });
     if (!log_.propose(PlacementCommand{record_}, true)) return false;

@@ -8,9 +8,10 @@
 #include "common/config/config.h"
 #include "node/catalog/node_catalog.h"
 #include "node/host/replica_host.h"
-#include "node/placement/placement_controller.h"
 #include "node/replication/placement_records.h"
 #include "node/replication/replica_link.h"
+#include "node/transfer/transfer_context.h"
+#include "node/transfer/transfer_owner.h"
 
 namespace segue::node {
 
@@ -44,12 +45,12 @@ struct ReplicationStatistics {
 
 /// The settings, state and collaborators that the parts of Replicator share.
 struct ReplicationContext {
-  /// Has the node's id, its copies of shards, and a clock that leaves out pauses of the process.
   TransferContext& node;
+  TransferOwner& transfers;
   ReplicaHost& host;
   NodeCatalog& catalog;
   PlacementRecords& records;
-  /// Includes pauses, which must end a lease.
+  /// Keeps running while the process is suspended, so that a suspended leader's lease expires.
   const Clock& lease_clock;
   /// Returns the number of connected routers.
   std::function<std::size_t()> routers;

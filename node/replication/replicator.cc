@@ -23,9 +23,9 @@ ShardId shard_number(std::uint32_t number) {
 Replicator::Replicator(std::uint32_t shard_count, Parts parts)
     : shard_count_(shard_count),
       parts_(parts),
-      records_(shard_count, parts.mover.context().clock, parts.mover.context().random,
-               parts.mover.context().log),
-      context_{parts.mover.context(),
+      records_(shard_count, parts.node.clock, parts.node.random, parts.node.log),
+      context_{parts.node,
+               parts.transfers,
                parts.host,
                parts.catalog,
                records_,
@@ -40,6 +40,7 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
   records_.set_store(std::move(store));
   if (is_active()) return;
   context_.timeouts.failure = config.replication.failure_timeout;
+  next_tick_ = {};
   leader_peers_.resize(shard_count_);
   read_other_sources();
   for (std::uint32_t number = 0; number < shard_count_; ++number) {
@@ -48,20 +49,11 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
     // An empty copy has an identity, but recovery does not open it.
     const auto copy = context_.node.copies.copy(shard);
     if (copy && !copy->dropped && !context_.node.host.status(shard) &&
-        !parts_.mover.local().is_dropping(shard)) {
+        !context_.node.dropping.contains(shard)) {
       SEGUE_CHECK(context_.node.host.open({shard, {}, {}, {}}).is_ok());
     }
     if (const ReplicaLog* log = context_.host.log(shard)) records_.learn(log->newest_record());
   }
-  context_.node.replica_set = [this](ShardId shard) { return records_.find(shard); };
-  context_.node.awaited_copy = [this](ShardId shard) {
-    return replicas_[shard.value].awaited_copy();
-  };
-  context_.node.end_transfer = [this](ShardId shard) {
-    parts_.mover.incoming().abandon(shard);
-    parts_.mover.outgoing().abandon(shard);
-    if (rebuild_ && rebuild_->shard() == shard) end_rebuild();
-  };
 }
 
 Replica* Replicator::find(std::uint32_t shard) {
@@ -71,7 +63,6 @@ Replica* Replicator::find(std::uint32_t shard) {
 // ---- Event loop
 
 bool Replicator::poll() {
-  if (!is_active()) return false;
   const TimePoint now = context_.now();
   bool more = false;
   for (const auto& [id, link] : context_.links) more |= link->poll(now);
@@ -242,13 +233,22 @@ void Replicator::send_replies() {
 }
 
 TimePoint Replicator::next_timer() const {
-  if (!is_active()) return TimePoint::max();
   TimePoint next = rebuild_ ? std::min(next_tick_, rebuild_->next_timer()) : next_tick_;
   for (const auto& [id, link] : context_.links) next = std::min(next, link->next_timer());
   return next;
 }
 
 // ---- Snapshots
+
+std::optional<storage::ShardCopy> Replicator::arriving_copy(ShardId shard) const {
+  const std::uint64_t copy = replicas_.at(shard.value).awaited_copy();
+  if (copy == 0) return std::nullopt;
+  return storage::ShardCopy{copy, records_.find(shard)->version()};
+}
+
+void Replicator::abandon_rebuild(ShardId shard) {
+  if (rebuild_ && rebuild_->shard() == shard) end_rebuild();
+}
 
 void Replicator::step_rebuild() {
   if (rebuild_) {
@@ -300,7 +300,7 @@ void Replicator::leave() {
 
 bool Replicator::has_left() const {
   // Routers need a moment to take their consumers to the new leaders.
-  return !is_active() || !records_.is_reachable() || records_.frozen_shards() > 0 ||
+  return !records_.is_reachable() || records_.frozen_shards() > 0 ||
          context_.now() - busy_at_ >= context_.timeouts.heartbeat() ||
          context_.now() - *leaving_since_ >= context_.timeouts.stall();
 }
@@ -321,9 +321,9 @@ Status Replicator::on_requests(PeerId peer, const std::string& serialized,
                                const SharedBytes& bytes) {
   const auto found = callers_.find(peer);
   v1::ReplicationRequests requests;
-  if (!is_active() || found == callers_.end() || !requests.ParseFromString(serialized)) {
-    return Status(Code::kFrameError, is_active() ? "invalid replication requests"
-                                                 : "this node is not configured for replication");
+  if (!is_active()) return Status(Code::kFrameError, "this node is not configured for replication");
+  if (found == callers_.end() || !requests.ParseFromString(serialized)) {
+    return Status(Code::kFrameError, "invalid replication requests");
   }
   Caller& caller = found->second;
   caller.replies.set_received_bytes(caller.replies.received_bytes() + bytes.size());

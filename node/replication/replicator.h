@@ -22,11 +22,12 @@ class Replicator {
  public:
   using Statistics = ReplicationStatistics;
   struct Parts {
-    PlacementController& mover;
+    TransferContext& node;
+    TransferOwner& transfers;
     ReplicaHost& host;
     NodeCatalog& catalog;
     LinkServer& links;
-    const Clock& lease_clock;  // must include pauses of the process
+    const Clock& lease_clock;  // must keep running while the process is suspended
   };
 
   /// The objects in `parts` must outlive the replicator. Call close() before stopping the disk, and
@@ -38,6 +39,7 @@ class Replicator {
   void configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store);
   bool is_active() const { return !replicas_.empty(); }
   const ReplicationConfig& config() const { return context_.config; }
+  const PlacementRecords& records() const { return records_; }
 
   // ---- Event loop
 
@@ -65,6 +67,15 @@ class Replicator {
   /// Handles an untrusted frame of requests. An error closes the link.
   Status on_requests(PeerId peer, const std::string& requests, const SharedBytes& bytes);
   Status override_placement(const v1::OverridePlacement& request);
+
+  // ---- Transfers. See TransferOwner. The first two require that the shard has a record.
+
+  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const;
+  Status append(const storage::ReplayedRecord& entry) {
+    return context_.host.append_to_replica(entry);
+  }
+  /// Stops sending a snapshot of `shard`, if this node is doing so.
+  void abandon_rebuild(ShardId shard);
 
   // ---- Reports
 
@@ -108,7 +119,7 @@ class Replicator {
   std::optional<Rebuild> rebuild_;
   std::uint64_t rebuild_bytes_per_second_ = 0;
   TimePoint next_rebuild_{};
-  TimePoint next_tick_{};
+  TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store
   TimePoint had_space_at_{};
   std::optional<TimePoint> leaving_since_;
   TimePoint busy_at_{};  // when a shard last delayed the shutdown

@@ -29,11 +29,17 @@ Status lost_copy(const v1::ShardPlacement& record, std::string_view state) {
 void LocalShards::step() {
   if (!context_.store.is_confirmed()) return;
   std::erase_if(unsettled_, [this](ShardId shard) {
-    if (dropping_.contains(shard)) return false;
-    if (context_.is_replicated(shard)) return true;
+    if (!context_.shards.contains(shard)) return true;
+    if (context_.dropping.contains(shard)) return false;
     const v1::ShardPlacement& record = context_.record(shard);
     return record.node() == context_.options.node_id ? serve(record) : release(record);
   });
+}
+
+std::optional<storage::ShardCopy> LocalShards::arriving_copy(ShardId shard) const {
+  const v1::ShardPlacement& record = context_.record(shard);
+  if (record.move().target() != context_.options.node_id) return std::nullopt;
+  return storage::ShardCopy{record.move().copy(), record.version()};
 }
 
 void LocalShards::keep_handover(ShardId shard, v1::ShardHandover handover) {
@@ -42,11 +48,6 @@ void LocalShards::keep_handover(ShardId shard, v1::ShardHandover handover) {
 
 Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
   const ShardId shard = placed_shard(record);
-  if (record.mode() != v1::ShardPlacement::MODE_SINGLE && !record.has_replica_set()) {
-    return Status(Code::kShardUnavailable,
-                  "replication has not started; check that the nodes run and can reach etcd");
-  }
-  if (context_.is_replicated(shard)) return {};
   const auto stored = context_.copies.copy(shard);
   // The copy that the cluster started with leaves no trace until it is first used.
   const storage::ShardCopy copy = stored.value_or(storage::ShardCopy());
@@ -138,28 +139,22 @@ bool LocalShards::fence(const v1::ShardPlacement& record) {
 }
 
 void LocalShards::drop(ShardId shard, std::uint64_t version) {
-  context_.host.close(shard);
   handovers_.erase(shard);
-  dropping_.insert(shard);
-  context_.copies.drop(shard, version, [this, shard](const Status& status) {
-    dropping_.erase(shard);
-    if (status) return context_.log.info("shard_dropped", {{"shard", shard}});
-    context_.log.warn("shard_not_dropped", {{"shard", shard}, {"reason", status}});
-    next_drop_ = context_.clock.now() + kDropRetryDelay;
+  context_.drop_copy(shard, version, [this](const Status& status) {
+    if (!status) next_drop_ = context_.clock.now() + kDropRetryDelay;
   });
 }
 
 Status LocalShards::accept_loss(const std::function<void()>& poll_disk) {
   std::vector<const v1::ShardPlacement*> adopted;
-  for (const v1::ShardPlacement& record : context_.store.records()) {
-    if (record.node() != context_.options.node_id || why_not_served(record) ||
-        context_.is_replicated(placed_shard(record)))
-      continue;
+  for (const ShardId shard : context_.shards) {
+    const v1::ShardPlacement& record = context_.record(shard);
+    if (record.node() != context_.options.node_id || why_not_served(record)) continue;
     // A seal of the current move is no loss, and only the store may lift it.
-    const auto status = context_.host.status(placed_shard(record));
+    const auto status = context_.host.status(shard);
     if (status && status->seal && status->seal->copy == record.move().copy()) continue;
     std::optional<Status> stored;
-    context_.copies.set_copy(placed_shard(record), record.copy(), record.version(),
+    context_.copies.set_copy(shard, record.copy(), record.version(),
                              [&stored](Status result) { stored = std::move(result); });
     while (!stored) poll_disk();
     SEGUE_RETURN_IF_ERROR(*stored);

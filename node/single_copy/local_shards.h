@@ -1,27 +1,28 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
-#include "node/transfer/transfer_context.h"
+#include "node/single_copy/single_copy_context.h"
 
 namespace segue::node {
 
-/// Makes this node's copies of shards agree with the placement records. This is the only class that
-/// starts serving a shard or deletes one, at startup as well as after a move. Reactor thread only.
+/// Makes this node's single copies agree with the placement records. This is the only class that
+/// starts serving one or deletes one, at startup as well as after a move. Reactor thread only.
 class LocalShards {
  public:
   /// `context` must outlive this object. Stop the disk before destroying it.
-  explicit LocalShards(TransferContext& context) : context_(context) {}
+  explicit LocalShards(SingleCopyContext& context) : context_(context) {}
 
   /// Schedules a comparison of the shard with its record. Call when either has changed.
   void review(ShardId shard) { unsettled_.insert(shard); }
   /// Acts on the scheduled shards. Those that have to wait remain scheduled.
   void step();
 
-  /// Returns true while the shard's files are being deleted. It must not be opened meanwhile.
-  bool is_dropping(ShardId shard) const { return dropping_.contains(shard); }
+  /// Returns the copy that a move to this node may create. Its id is 0 while the move is queued.
+  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const;
   /// Keeps the unlogged state of a sealed shard until this node serves or deletes the shard.
   void keep_handover(ShardId shard, v1::ShardHandover handover);
   /// Returns why this node must not serve a shard that is placed on it, or OK. SHARD_UNAVAILABLE
@@ -41,9 +42,8 @@ class LocalShards {
   Status lead(const v1::ShardPlacement& record);
   void drop(ShardId shard, std::uint64_t version);
 
-  TransferContext& context_;
+  SingleCopyContext& context_;
   std::set<ShardId> unsettled_;
-  std::set<ShardId> dropping_;
   std::set<ShardId> reported_;  // shards whose lost copy has been logged
   TimePoint next_drop_{};
   std::map<ShardId, v1::ShardHandover> handovers_;

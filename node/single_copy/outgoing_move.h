@@ -1,14 +1,9 @@
 #pragma once
 
-#include <chrono>
 #include <cstdint>
-#include <optional>
 
 #include "node/single_copy/local_shards.h"
-#include "node/transfer/convergence.h"
 #include "node/transfer/shard_sender.h"
-#include "node/transfer/transfer_context.h"
-#include "node/transfer/transfer_link.h"
 
 namespace segue::node {
 
@@ -18,14 +13,14 @@ class OutgoingMove {
  public:
   /// `record` must describe a queued move of a serving shard. The references must outlive this
   /// object, and the shard must stay open.
-  OutgoingMove(TransferContext& context, LocalShards& local, const v1::ShardPlacement& record);
+  OutgoingMove(SingleCopyContext& context, LocalShards& local, const v1::ShardPlacement& record);
 
   /// Reads the shard's record. Returns false if it ends the attempt, because the shard has moved or
   /// the operator has changed the move. Call before each step().
   bool follow_record();
   /// Advances the attempt. An error is final.
   Status step();
-  TimePoint next_timer() const;
+  TimePoint next_timer() const { return sender_.next_timer(); }
 
   /// Returns the record that the attempt runs under.
   const v1::ShardPlacement& record() const { return record_; }
@@ -33,34 +28,23 @@ class OutgoingMove {
   void describe(v1::ShardReport& report) const;
 
  private:
-  enum class Phase { kConnecting, kOffered, kCopying, kCatchingUp, kSealed };
+  enum class Phase { kOffering, kCopying, kCatchingUp, kSealed };
 
-  void offer();
   void claim();
   void begin();
   void catch_up();
   void seal();
   void hand_over();
-  void enter(Phase phase);
-  /// Returns how long the target has shown no progress.
-  Duration stalled_for() const;
-  /// Returns the value of stalled_for() at which the attempt fails.
-  std::chrono::seconds stall_limit() const;
   std::uint64_t milliseconds_since(TimePoint start) const;
 
-  TransferContext& context_;
+  SingleCopyContext& context_;
   LocalShards& local_;
   v1::ShardPlacement record_;
   const ShardId shard_;
   const std::uint64_t copy_;
-  TransferLink link_;
-  Convergence convergence_;
-  std::optional<ShardSender> sender_;  // set from kCopying on
-  Phase phase_ = Phase::kConnecting;
-  TimePoint began_{};
-  TimePoint phase_began_{};
-  TimePoint stepped_at_{};
-  TimePoint caught_up_at_{};
+  ShardSender sender_;
+  Phase phase_ = Phase::kOffering;
+  TimePoint sealed_at_{};
 };
 
 }  // namespace segue::node

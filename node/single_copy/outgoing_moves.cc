@@ -22,7 +22,7 @@ bool needs_operator(const Status& failure) {
 /// Picks one of `startable`, preferably with a target that is not receiving a shard. The choice is
 /// random, so that sources spread over the targets and one failing move cannot block the others.
 const v1::ShardPlacement& pick_move(std::vector<const v1::ShardPlacement*> startable,
-                                    TransferContext& context) {
+                                    SingleCopyContext& context) {
   std::set<std::string> busy;
   for (const v1::ShardPlacement& record : context.store.records()) {
     if (record.move().copy() != 0) busy.insert(record.move().target());
@@ -80,10 +80,9 @@ void OutgoingMoves::schedule(bool records_changed) {
     return entry.second.version() != context_.record(entry.first).version();
   });
   std::vector<const v1::ShardPlacement*> startable;
-  for (const v1::ShardPlacement& record : context_.store.records()) {
-    if (!record.has_move() || record.node() != context_.options.node_id ||
-        context_.is_replicated(placed_shard(record)))
-      continue;
+  for (const ShardId shard : context_.shards) {
+    const v1::ShardPlacement& record = context_.record(shard);
+    if (!record.has_move() || record.node() != context_.options.node_id) continue;
     next_schedule_ = context_.clock.now() + kMinMoveBackoff;
     if (!is_running(record) && !withdraw(record) && can_start(record)) startable.push_back(&record);
   }

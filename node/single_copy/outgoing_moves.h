@@ -14,7 +14,8 @@ namespace segue::node {
 class OutgoingMoves {
  public:
   /// The references must outlive this object.
-  OutgoingMoves(TransferContext& context, LocalShards& local) : context_(context), local_(local) {}
+  OutgoingMoves(SingleCopyContext& context, LocalShards& local)
+      : context_(context), local_(local) {}
 
   /// Advances the running attempt, or ends it.
   void step();
@@ -43,7 +44,7 @@ class OutgoingMoves {
   bool can_start(const v1::ShardPlacement& record) const;
   bool is_running(const v1::ShardPlacement& record) const;
 
-  TransferContext& context_;
+  SingleCopyContext& context_;
   LocalShards& local_;
   std::optional<OutgoingMove> running_;
   TimePoint next_schedule_ = TimePoint::max();

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/catalog/catalog_state.h"
+#include "common/catalog/replica_sets.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
@@ -33,10 +34,5 @@ class PlacementStore {
   /// Repeat the call until the version has changed; the store limits the rate of requests.
   virtual void compare_and_swap(v1::ShardPlacement changed) = 0;
 };
-
-/// Returns the shard that `record` describes.
-inline ShardId placed_shard(const v1::ShardPlacement& record) {
-  return ShardId(static_cast<std::uint16_t>(record.shard()));
-}
 
 }  // namespace segue::node

@@ -22,7 +22,13 @@ void IncomingTransfers::on_message(PeerId peer, const v1::Transfer& transfer,
 
 void IncomingTransfers::forget(PeerId peer) {
   offers_.erase(peer);
-  if (peer == source_) learner_.reset();
+  if (learner_ && peer == source_) end_attempt();
+}
+
+void IncomingTransfers::end_attempt() {
+  const ShardId shard = learner_->shard();
+  learner_.reset();
+  owner_.on_transfer_ended(shard);
 }
 
 void IncomingTransfers::abandon(ShardId shard) {
@@ -32,7 +38,7 @@ void IncomingTransfers::abandon(ShardId shard) {
 
 void IncomingTransfers::step() {
   // The source needs no notice, because it sees the same record.
-  if (learner_ && learner_->is_obsolete()) learner_.reset();
+  if (learner_ && learner_->is_obsolete()) end_attempt();
   admit_next();
   if (!learner_) return;
   const Result<v1::TransferStatus> progress = learner_->step();
@@ -53,13 +59,13 @@ void IncomingTransfers::admit_next() {
     }
     source_ = peer;
     reported_.clear();
-    learner_.emplace(context_, local_, ShardId(static_cast<std::uint16_t>(offer.shard())));
+    learner_.emplace(context_, owner_, ShardId(static_cast<std::uint16_t>(offer.shard())));
   }
 }
 
 Status IncomingTransfers::check_offer(const v1::TransferOffer& offer) const {
   const ShardId shard(static_cast<std::uint16_t>(offer.shard()));
-  if (offer.shard() >= kMaxShards || !context_.arriving_copy(shard)) {
+  if (offer.shard() >= kMaxShards || !owner_.arriving_copy(shard)) {
     return Status(Code::kStaleEpoch, fmt::format("shard {} is not moving here", offer.shard()));
   }
   const auto copy = context_.copies.copy(shard);

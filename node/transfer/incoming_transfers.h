@@ -13,8 +13,8 @@ namespace segue::node {
 class IncomingTransfers {
  public:
   /// The references must outlive this object.
-  IncomingTransfers(TransferContext& context, LocalShards& local)
-      : context_(context), local_(local) {}
+  IncomingTransfers(TransferContext& context, TransferOwner& owner)
+      : context_(context), owner_(owner) {}
 
   /// Handles an untrusted message. An invalid one ends its sender's attempt.
   void on_message(PeerId peer, const v1::Transfer& transfer, const SharedBytes& bytes);
@@ -24,16 +24,17 @@ class IncomingTransfers {
   void abandon(ShardId shard);
   /// Advances the running attempt and reports its progress, or admits the next offer.
   void step();
-  /// Abandons the running attempt.
+  /// Abandons the running attempt for a shutdown, without notifying the owner.
   void close() { learner_.reset(); }
 
  private:
   Status check_offer(const v1::TransferOffer& offer) const;
   void admit_next();
+  void end_attempt();
   void refuse(PeerId peer, const Status& reason);
 
   TransferContext& context_;
-  LocalShards& local_;
+  TransferOwner& owner_;
   std::map<PeerId, v1::TransferOffer> offers_;
   std::optional<ShardLearner> learner_;
   PeerId source_;         // the peer that feeds `learner_`

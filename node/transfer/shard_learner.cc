@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <array>
 #include <utility>
 
 #include "node/transfer/transfer_encoding.h"
@@ -13,11 +14,14 @@ Status ShardLearner::on_message(const v1::Transfer& transfer, const SharedBytes&
   if (transfer.has_begin() && phase_ == Phase::kAccepted) return begin(transfer.begin());
   if (v1::ShardHandover handover; transfer.has_handover() && phase_ == Phase::kFollowing &&
                                   handover.ParseFromString(transfer.handover())) {
-    local_.keep_handover(shard_, std::move(handover));
+    owner_.keep_handover(shard_, std::move(handover));
     return {};
   }
   if (received_cost_ - processed_cost_ >= context_.options.window_bytes) {
-    return Status(Code::kNoCredit, "the source exceeded the transfer window");
+    return Status(
+        Code::kNoCredit,
+        fmt::format("shard {}: the source exceeded the transfer window; the transfer will restart",
+                    shard_.value));
   }
   if (transfer.has_chunk() && phase_ == Phase::kCopying) {
     return on_chunk(bytes, transfer.chunk().last());
@@ -25,7 +29,13 @@ Status ShardLearner::on_message(const v1::Transfer& transfer, const SharedBytes&
   if (transfer.has_entries() && phase_ >= Phase::kInstalling) {
     return on_entries(transfer.entries(), bytes);
   }
-  return Status(Code::kFrameError, "a transfer message is invalid or out of order");
+  constexpr std::array kPhases{"accepted", "copying", "installing", "following"};
+  const char* received = transfer.has_chunk()     ? "a chunk"
+                         : transfer.has_entries() ? "log entries"
+                                                  : "an invalid message";
+  return Status(Code::kFrameError,
+                fmt::format(R"(shard {}: received {} in phase "{}"; the transfer will restart)",
+                            shard_.value, received, kPhases.at(static_cast<std::size_t>(phase_))));
 }
 
 Status ShardLearner::begin(std::uint64_t copy) {
@@ -33,7 +43,7 @@ Status ShardLearner::begin(std::uint64_t copy) {
     return Status(Code::kStaleEpoch, fmt::format("the move of shard {} has changed", shard_.value));
   }
   copy_ = copy;
-  import_ = context_.copies.import_shard(shard_, copy, context_.arriving_copy(shard_)->version);
+  import_ = context_.copies.import_shard(shard_, copy, owner_.arriving_copy(shard_)->version);
   phase_ = Phase::kCopying;
   return {};
 }
@@ -76,7 +86,7 @@ Status ShardLearner::on_entries(const v1::TransferEntries& header, const SharedB
 
 Status ShardLearner::append_entries() {
   for (; !entries_.empty(); entries_.pop_front()) {
-    const Status appended = context_.host.append(entries_.front());
+    const Status appended = owner_.append(entries_.front());
     if (appended.code() == Code::kShardBlocked) break;
     SEGUE_RETURN_IF_ERROR(appended);
     processed_cost_ += transfer_cost(entries_.front());

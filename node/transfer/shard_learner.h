@@ -4,8 +4,8 @@
 #include <deque>
 #include <memory>
 
-#include "node/single_copy/local_shards.h"
 #include "node/transfer/transfer_context.h"
+#include "node/transfer/transfer_owner.h"
 
 namespace segue::node {
 
@@ -17,9 +17,8 @@ namespace segue::node {
 class ShardLearner {
  public:
   /// The references must outlive the learner.
-  ShardLearner(TransferContext& context, LocalShards& local, ShardId shard)
-      : context_(context), local_(local), shard_(shard) {}
-  ~ShardLearner() { local_.review(shard_); }
+  ShardLearner(TransferContext& context, TransferOwner& owner, ShardId shard)
+      : context_(context), owner_(owner), shard_(shard) {}
   ShardLearner(const ShardLearner&) = delete;
   ShardLearner& operator=(const ShardLearner&) = delete;
 
@@ -35,7 +34,7 @@ class ShardLearner {
   enum class Phase { kAccepted, kCopying, kInstalling, kFollowing };
 
   bool is_expected(std::uint64_t copy) const {
-    return context_.arriving_copy(shard_).value_or(storage::ShardCopy()).id == copy;
+    return owner_.arriving_copy(shard_).value_or(storage::ShardCopy()).id == copy;
   }
   Status begin(std::uint64_t copy);
   Status on_chunk(const SharedBytes& chunk, bool last);
@@ -44,7 +43,7 @@ class ShardLearner {
   Status append_entries();
 
   TransferContext& context_;
-  LocalShards& local_;
+  TransferOwner& owner_;
   const ShardId shard_;
   Phase phase_ = Phase::kAccepted;
   std::uint64_t copy_ = 0;

@@ -1,5 +1,7 @@
 #include "node/transfer/shard_sender.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -14,25 +16,70 @@ constexpr std::uint64_t kMinTransferFrameBytes = 4 << 10;
 constexpr std::uint64_t kMinChunksPerSecond = 10;
 // How much lost time the rate limit lets a transfer make up for.
 constexpr Duration kRateBurst = std::chrono::milliseconds(100);
+// The least time that a copy waits for progress. A checkpoint or an install is slow on a busy disk.
+constexpr std::chrono::seconds kCopyStallLimit{60};
 
 }  // namespace
 
-ShardSender::ShardSender(TransferContext& context, ShardId shard, std::uint64_t bytes_per_second,
-                         TransferLink& link, Convergence& convergence)
+ShardSender::ShardSender(TransferContext& context, ShardId shard, const Options& options)
     : context_(context),
       shard_(shard),
-      bytes_per_second_(bytes_per_second),
-      link_(link),
-      convergence_(convergence),
-      next_chunk_at_(context.clock.now()),
-      remaining_bytes_(context.shard_bytes(shard)) {
+      bytes_per_second_(options.bytes_per_second),
+      keeps_tail_(options.keeps_tail),
+      link_(context, options.node, options.endpoint),
+      convergence_(2 * context.options.window_bytes) {}
+
+ShardSender::~ShardSender() {
+  if (has_begun()) context_.host.end_export(shard_);
+}
+
+Status ShardSender::poll() {
+  polled_at_ = context_.clock.now();
+  return link_.poll();
+}
+
+bool ShardSender::offer(CatalogPosition after) {
+  if (link_.is_up() && !std::exchange(offered_, true)) {
+    v1::Transfer transfer;
+    transfer.mutable_offer()->set_shard(shard_.value);
+    transfer.mutable_offer()->set_bytes(context_.shard_bytes(shard_));
+    link_.send_after(after, std::move(transfer));
+  }
+  return link_.target().window_bytes() > 0;
+}
+
+void ShardSender::begin(std::uint64_t copy, CatalogPosition after) {
+  v1::Transfer transfer;
+  transfer.set_begin(copy);
+  link_.send_after(after, std::move(transfer));
+  began_ = next_chunk_at_ = context_.clock.now();
+  remaining_bytes_ = context_.shard_bytes(shard_);
   context_.host.begin_export(
       shard_, [this](storage::ReplayedRecord entry) { on_committed(std::move(entry)); });
   export_ = context_.copies.export_shard(shard_, context_.options.held_wal_bytes);
 }
 
-ShardSender::~ShardSender() {
-  context_.host.end_export(shard_);
+TimePoint ShardSender::next_timer() const {
+  if (next_chunk_at_ <= polled_at_) return link_.next_timer();
+  return std::min(link_.next_timer(), next_chunk_at_);
+}
+
+Duration ShardSender::stalled_for() const {
+  return polled_at_ - std::max({link_.answered_at(), caught_up_at_, next_chunk_at_});
+}
+
+Status ShardSender::check_progress(std::optional<std::chrono::seconds> limit) const {
+  // A checkpoint and the install report no progress. Like the copy, they take longer with every
+  // file, so a fixed limit would restart the transfer of a shard with very many queues forever.
+  const Duration progressed = has_begun() ? polled_at_ - stalled_for() - began_ : Duration::zero();
+  const std::chrono::seconds allowed = limit.value_or(
+      std::max(kCopyStallLimit, std::chrono::ceil<std::chrono::seconds>(progressed)));
+  if (stalled_for() < allowed) return {};
+  return Status(
+      Code::kTimeout,
+      fmt::format("the transfer to node {} made no progress for {} s; check the disks and "
+                  "memory of both nodes",
+                  link_.node(), allowed.count()));
 }
 
 Status ShardSender::step() {
@@ -89,8 +136,7 @@ void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
 
 void ShardSender::on_committed(storage::ReplayedRecord entry) {
   convergence_.on_logged(transfer_cost(entry));
-  // A replica gets the recent entries from its leader's ReplicaLog.
-  if (!final_round_ || context_.host.status(shard_)->replicated) return;
+  if (!final_round_ || !keeps_tail_) return;
   tail_cost_ += transfer_cost(entry);
   tail_.push_back(std::move(entry));
   // An entry that is larger than the limit stays, so that a seal need not wait for the WAL reader.

@@ -1,9 +1,11 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "node/transfer/convergence.h"
@@ -12,23 +14,53 @@
 
 namespace segue::node {
 
-/// Streams a serving shard to a ShardLearner: first a snapshot, then every committed log entry.
-/// Recent entries come from memory and older ones from the WAL. Reactor thread only.
+/// One attempt to send a shard to a ShardLearner, for a move or a rebuild. Offers the shard, and
+/// then streams a snapshot and every committed log entry after it. Every error is final. Reactor
+/// thread only.
 class ShardSender {
  public:
-  /// `bytes_per_second` limits the first round of the snapshot; 0 means no limit. Later rounds and
-  /// the log must outrun the publishers. The references must outlive the sender.
-  ShardSender(TransferContext& context, ShardId shard, std::uint64_t bytes_per_second,
-              TransferLink& link, Convergence& convergence);
+  struct Options {
+    std::string node;
+    std::string endpoint;
+    /// Limits the first round of the snapshot; 0 means no limit. Later rounds and the log are not
+    /// limited, because they must outrun the publishers.
+    std::uint64_t bytes_per_second = 0;
+    /// Keeps the latest entries in memory, so that a sealed shard does not wait for a WAL read. A
+    /// rebuild does not need this, because the leader sends those entries from its ReplicaLog.
+    bool keeps_tail = false;
+  };
+
+  /// `context` must outlive the sender, and the shard must stay open.
+  ShardSender(TransferContext& context, ShardId shard, const Options& options);
   ~ShardSender();
   ShardSender(const ShardSender&) = delete;
   ShardSender& operator=(const ShardSender&) = delete;
 
-  /// Sends as much as the window and the rate allow. An error is final.
+  /// Reads the target's answers. Call first in each loop iteration.
+  Status poll();
+  /// Offers the shard as soon as the link is up, and returns true once the target has accepted. The
+  /// target accepts only after its other transfers, so this wait has no time limit. It handles this
+  /// message and that of begin() only once its catalog has reached `after`.
+  bool offer(CatalogPosition after = {});
+  /// Starts the stream, from which the target creates the copy with the id `copy`.
+  void begin(std::uint64_t copy, CatalogPosition after = {});
+  /// Sends as much as the window and the rate allow. Requires begin().
   Status step();
-  /// Returns the time before which the rate limit allows no further chunk. May be in the past.
-  TimePoint next_chunk_at() const { return next_chunk_at_; }
+  TimePoint next_timer() const;
 
+  /// Counts this moment as progress. An idle shard causes no answers, which is not a stall.
+  void note_caught_up() { caught_up_at_ = polled_at_; }
+  /// Returns how long the target had shown no progress at the last poll().
+  Duration stalled_for() const;
+  /// Returns TIMEOUT once stalled_for() has reached `limit`. The default suits a running copy.
+  Status check_progress(std::optional<std::chrono::seconds> limit = std::nullopt) const;
+
+  TransferLink& link() { return link_; }
+  const TransferLink& link() const { return link_; }
+  Convergence& convergence() { return convergence_; }
+  bool has_offered() const { return offered_; }
+  bool has_begun() const { return export_ != nullptr; }
+  TimePoint began() const { return began_; }
   /// Returns true while the stream waits for the disk.
   bool is_reading() const { return reading_; }
   std::uint64_t sent_bytes() const { return sent_bytes_; }
@@ -49,14 +81,19 @@ class ShardSender {
   TransferContext& context_;
   const ShardId shard_;
   std::uint64_t bytes_per_second_;  // 0 after the first round
-  TransferLink& link_;
-  Convergence& convergence_;
+  const bool keeps_tail_;
+  TransferLink link_;
+  Convergence convergence_;
+  bool offered_ = false;
+  TimePoint began_{};
+  TimePoint polled_at_{};
+  TimePoint caught_up_at_{};
   std::unique_ptr<storage::ShardExport> export_;
   bool reading_ = false;
   Status failure_;
-  TimePoint next_chunk_at_;
+  TimePoint next_chunk_at_{};  // the rate limit allows no chunk before this time
   std::uint64_t sent_bytes_ = 0;
-  std::uint64_t remaining_bytes_;
+  std::uint64_t remaining_bytes_ = 0;
   bool final_round_ = false;
   std::optional<LogIndex> sent_;              // the end of the sent log, once the snapshot is sent
   std::deque<storage::ReplayedRecord> tail_;  // the latest committed entries, without gaps

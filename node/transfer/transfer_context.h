@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
-#include <optional>
+#include <set>
 #include <string>
 
 #include "common/net/node_link.h"
 #include "node/host/shard_host.h"
 #include "node/peer/peer_output.h"
-#include "node/single_copy/placement_store.h"
 #include "storage/api/disk_maintenance.h"
 #include "storage/api/shard_copies.h"
 
@@ -25,53 +24,32 @@ struct TransferOptions {
   std::uint64_t held_wal_bytes = 1ull << 30;
   /// The disk space that arriving shards must leave free, in bytes.
   std::uint64_t free_disk_limit = 0;
-  /// True if the cluster is known to be replicated, whatever the node's catalog says.
-  bool replicated = false;
 };
 
-/// The settings and collaborators that the parts of PlacementController share.
+/// The settings and collaborators with which a node sends, receives and drops copies of shards, in
+/// either cluster mode.
 struct TransferContext {
   TransferOptions options;
-  PlacementStore& store;
   ShardHost& host;
   storage::ShardCopies& copies;
   const storage::DiskMaintenance& disk;
   LinkConnector connect;
-  /// Answers the source of an incoming move. Must not call back into the mover.
+  /// Answers the source of an incoming transfer. Must not call back into IncomingTransfers.
   std::function<void(PeerId, const v1::TransferStatus&)> reply;
+  /// Stands still while the process is suspended, so that a pause here times out no other node.
   const Clock& clock;
   Random& random;
   Logger& log;
+  /// The shards whose files are being deleted. They must not be opened until that has ended.
+  std::set<ShardId> dropping = {};
 
-  // The next three are set once the node replicates.
-  /// Returns the shard's record in etcd, or null if none is known.
-  std::function<const v1::ReplicaSet*(ShardId)> replica_set = {};
-  /// Returns the id of the replica that may arrive as a snapshot, or 0.
-  std::function<std::uint64_t(ShardId)> awaited_copy = {};
-  /// Ends any transfer of the shard from or to this node.
-  std::function<void(ShardId)> end_transfer = {};
+  /// Closes the shard, and replaces its copy with a tombstone of the record `version`. Requires
+  /// that no transfer uses the shard. Logs the outcome and passes it to `done`; retry after an
+  /// error.
+  void drop_copy(ShardId shard, std::uint64_t version, std::function<void(const Status&)> done);
 
-  /// Returns true if the shard is left to the Replicator. The catalog may not show that yet.
-  bool is_replicated(ShardId shard) const {
-    return options.replicated || shard.value >= store.records().size() ||
-           record(shard).mode() != v1::ShardPlacement::MODE_SINGLE ||
-           (replica_set && replica_set(shard) != nullptr) ||
-           host.status(shard).value_or(ShardStatus()).replicated;
-  }
-  /// Returns the copy that a transfer to this node may create. Its id is 0 while a move is queued.
-  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const {
-    if (replica_set && replica_set(shard) != nullptr) {
-      if (awaited_copy(shard) == 0) return std::nullopt;
-      return storage::ShardCopy{awaited_copy(shard), replica_set(shard)->version()};
-    }
-    if (is_replicated(shard) || record(shard).move().target() != options.node_id)
-      return std::nullopt;
-    return storage::ShardCopy{record(shard).move().copy(), record(shard).version()};
-  }
-  /// Requires a shard that the store knows. The result is valid until the records change.
-  const v1::ShardPlacement& record(ShardId shard) const { return store.records().at(shard.value); }
   bool serves(ShardId shard) const { return host.status(shard).value_or(ShardStatus()).serving; }
-  /// Returns about how many bytes a move of the shard would copy.
+  /// Returns about how many bytes a transfer of the shard would copy.
   std::uint64_t shard_bytes(ShardId shard) const {
     return copies.bytes(shard) + (host.status(shard) ? host.unstored_bytes(shard) : 0);
   }

@@ -8,20 +8,22 @@
 namespace segue::node {
 namespace {
 
-NodeLink::Options transfer_link_options(const TransferContext& context, const std::string& target) {
+NodeLink::Options transfer_link_options(const TransferContext& context, const std::string& target,
+                                        const std::string& endpoint) {
   NodeLink::Options options = context.options.link;
   options.node_id = target;
-  options.endpoint = context.store.endpoint_of(target);
+  options.endpoint = endpoint;
   options.hello.set_kind(v1::PEER_KIND_TRANSFER);
   return options;
 }
 
 }  // namespace
 
-TransferLink::TransferLink(TransferContext& context, const std::string& target)
+TransferLink::TransferLink(TransferContext& context, const std::string& target,
+                           const std::string& endpoint)
     : context_(context),
-      transport_(context.connect(context.store.endpoint_of(target))),
-      link_(transfer_link_options(context, target), *transport_, *this, context.random,
+      transport_(context.connect(endpoint)),
+      link_(transfer_link_options(context, target, endpoint), *transport_, *this, context.random,
             context.log) {}
 
 Status TransferLink::poll() {
@@ -42,8 +44,7 @@ void TransferLink::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
   answered_at_ = context_.clock.now();
 }
 
-void TransferLink::send_after_records(v1::Transfer transfer) {
-  const CatalogPosition position = context_.store.position();
+void TransferLink::send_after(CatalogPosition position, v1::Transfer transfer) {
   v1::PeerFrame frame;
   frame.set_catalog_history(position.history);
   frame.set_catalog_index(position.index.value);

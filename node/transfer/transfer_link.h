@@ -5,25 +5,27 @@
 #include <string>
 #include <vector>
 
+#include "common/catalog/catalog_state.h"
 #include "node/transfer/transfer_context.h"
 
 namespace segue::node {
 
-/// The source's end of the link for one attempt to move a shard. Tracks the target's progress and
+/// The source's end of the link for one attempt to send a shard. Tracks the target's progress and
 /// the flow-control window. Its first failure is final. Reactor thread only.
 class TransferLink final : private NodeLink::Events {
  public:
   /// `context` must outlive the link. The first poll() connects.
-  TransferLink(TransferContext& context, const std::string& target);
+  TransferLink(TransferContext& context, const std::string& target, const std::string& endpoint);
   ~TransferLink() override { link_.close(context_.clock.now()); }
 
   /// Reads the target's answers. Returns an error once the link or the target has failed.
   Status poll();
   TimePoint next_timer() const { return link_.next_timer(); }
+  const std::string& node() const { return link_.node_id(); }
   bool is_up() const { return link_.is_up(); }
 
-  /// Sends a message that the target handles once its records are as new as this node's.
-  void send_after_records(v1::Transfer transfer);
+  /// Sends a message that the target handles only once its catalog has reached `position`.
+  void send_after(CatalogPosition position, v1::Transfer transfer);
   /// Sends a message that takes `cost` bytes of the window. The next poll() reports a failure.
   void send(v1::Transfer transfer, const std::vector<SharedBytes>& bytes = {},
             std::uint64_t cost = 0);

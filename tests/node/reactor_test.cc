@@ -22,7 +22,7 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
   void on_down(const Status& reason) override { ADD_FAILURE() << reason.message(); }
   void on_frame(v1::NodeFrame&, SharedBytes) override {}
 
-  /// Returns the catalog of node n2, whose leader never answers. Also creates `mover_`.
+  /// Returns the catalog of node n2, whose leader never answers. Also creates `placement_`.
   std::unique_ptr<NodeCatalog> load_follower(CatalogState& stored, PeerOutput& peers) {
     NodeCatalog::Options follower;
     follower.node_id = "n2";
@@ -34,23 +34,24 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
         follower,
         NodeCatalog::Parts{disk, *center, peers, connect, clock, catalog_random_, logger.logger()});
     EXPECT_TRUE(catalog->load(std::make_unique<storage::FakeCatalogDb>(stored), {}, LogIndex(0)));
-    mover_.emplace(TransferContext{{},
-                                   placement_.emplace(*catalog, clock),
-                                   center->shards(),
-                                   disk.copies(),
-                                   disk,
-                                   {},
-                                   {},
-                                   clock,
-                                   catalog_random_,
-                                   logger.logger()});
+    placement_.emplace(SingleCopyContext{{{},
+                                          center->shards(),
+                                          disk.copies(),
+                                          disk,
+                                          {},
+                                          {},
+                                          clock,
+                                          catalog_random_,
+                                          logger.logger()},
+                                         placement_store_.emplace(*catalog, clock)},
+                       0);
     return catalog;
   }
 
   FakeNetwork leader_network_;
   SeededRandom catalog_random_{2};
-  std::optional<CatalogPlacement> placement_;
-  std::optional<PlacementController> mover_;
+  std::optional<CatalogPlacement> placement_store_;
+  std::optional<PlacementController> placement_;
 };
 
 TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
@@ -61,8 +62,9 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   const auto catalog = load_follower(state, *output);
   FakeNetwork network;
   LinkServer links({}, network, logger.logger());
-  Replicator replicator(0, {*mover_, center->replicas(), *catalog, links, clock});
-  PeerDispatch dispatch({*center, *catalog, *mover_, replicator, *output});
+  Replicator replicator(
+      0, {placement_->context(), *placement_, center->replicas(), *catalog, links, clock});
+  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, *output});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
   frame.mutable_publishes();
@@ -83,8 +85,9 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   CatalogState stored;
   stored.reset({}, CatalogIndex(1));
   const auto catalog = load_follower(stored, links);
-  Replicator replicator(0, {*mover_, center->replicas(), *catalog, links, clock});
-  PeerDispatch dispatch({*center, *catalog, *mover_, replicator, links});
+  Replicator replicator(
+      0, {placement_->context(), *placement_, center->replicas(), *catalog, links, clock});
+  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, links});
   links.set_handler(dispatch);
   declare(1);
 
@@ -104,8 +107,9 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   ASSERT_TRUE(router.send(frame, {joined({"a"})}, clock.now()));
 
   DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
-  Reactor reactor({disk, *center, *catalog, dead_letters, *mover_, replicator, links, clock, log},
-                  std::chrono::seconds(1));
+  Reactor reactor(
+      {disk, *center, *catalog, dead_letters, *placement_, replicator, links, clock, log},
+      std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);
   ASSERT_EQ(output->confirms.size(), 1u);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/net/cluster_protocol.h"
+#include "node/peer/link_server.h"
 #include "node/placement/placement_controller.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_disk_data_center.h"
@@ -174,7 +175,7 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
   std::vector<std::function<void()>> pending_;
 };
 
-/// Two movers with real links. Shard 0 starts on node "a", and moves only to node "b".
+/// Two controllers with real links. Shard 0 starts on node "a", and moves only to node "b".
 class MoveWorld : public testing::Test {
  protected:
   static constexpr std::uint64_t kWindow = 256 << 10;
@@ -182,15 +183,17 @@ class MoveWorld : public testing::Test {
   struct Side final : PeerHandler {
     explicit Side(std::string name) : id(std::move(name)) {}
     void on_peer_up(PeerId, const PeerIdentity&) override {}
-    void on_peer_lost(PeerId peer, const PeerIdentity&) override { mover->incoming().forget(peer); }
+    void on_peer_lost(PeerId peer, const PeerIdentity&) override {
+      placement->incoming().forget(peer);
+    }
     Status on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bytes) override {
-      mover->incoming().on_message(peer, frame.transfer(), bytes);
+      placement->incoming().on_message(peer, frame.transfer(), bytes);
       return {};
     }
     bool serves() const { return shard.state && shard.state->serving; }
     bool is_sealed() const { return shard.state && shard.state->seal; }
     bool has_copy() const { return shard.identity && !shard.identity->dropped; }
-    v1::ShardReport report() const { return mover->report().shards(0); }
+    v1::ShardReport report() const { return placement->report().shards(0); }
 
     std::string id;
     bool disk_hangs = false;
@@ -198,7 +201,7 @@ class MoveWorld : public testing::Test {
     storage::FakeDiskDataCenter disk;
     FakeNetwork network;
     std::optional<LinkServer> links;
-    std::optional<PlacementController> mover;
+    std::optional<PlacementController> placement;
   };
 
   MoveWorld() {
@@ -209,7 +212,7 @@ class MoveWorld : public testing::Test {
 
   void restart(Side& side) {
     side.shard.poll();
-    side.mover.reset();
+    side.placement.reset();
     if (side.shard.state) side.shard.state->serving = false;
     LinkServer::Options server;
     server.node_id = side.id;
@@ -217,14 +220,18 @@ class MoveWorld : public testing::Test {
     TransferOptions options{side.id, {}, kWindow};
     options.link.hello.set_protocol_version(kClusterProtocolVersion);
     options.link.hello.set_id(side.id);
-    side.mover.emplace(TransferContext{
-        options, store, side.shard, side.shard, side.disk,
-        [this](const std::string&) { return std::make_unique<FakeNetwork::Client>(b.network); },
-        [this, &side](PeerId peer, const v1::TransferStatus& status) {
-          last_reply = status;
-          side.links->send_transfer_status(peer, status);
-        },
-        clock, random, logger.logger()});
+    side.placement.emplace(
+        SingleCopyContext{{options, side.shard, side.shard, side.disk,
+                           [this](const std::string&) {
+                             return std::make_unique<FakeNetwork::Client>(b.network);
+                           },
+                           [this, &side](PeerId peer, const v1::TransferStatus& status) {
+                             last_reply = status;
+                             side.links->send_transfer_status(peer, status);
+                           },
+                           clock, random, logger.logger()},
+                          store},
+        1);
   }
 
   /// Runs one loop iteration of both nodes, which takes 5 ms.
@@ -236,7 +243,7 @@ class MoveWorld : public testing::Test {
       side->links->poll(clock.now());
       side->links->on_timers(clock.now());
       if (!side->disk_hangs) side->shard.poll();
-      side->mover->step();
+      side->placement->step();
     }
     EXPECT_FALSE(a.serves() && b.serves());
   }

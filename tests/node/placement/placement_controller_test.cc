@@ -208,11 +208,30 @@ TEST_F(PlacementControllerTest, ServesALostCopyOnlyAfterTheLossIsAccepted) {
     EXPECT_FALSE(a.serves());
     EXPECT_EQ(a.shard.identity, identity);
     EXPECT_NE(a.report().problem().find(problem), std::string::npos) << a.report().problem();
-    ASSERT_TRUE(a.mover->local().accept_loss([&] { a.shard.poll(); }));
+    ASSERT_TRUE(a.placement->local().accept_loss([&] { a.shard.poll(); }));
     restart(a);
     step();
     EXPECT_TRUE(a.serves());
   }
+}
+
+TEST_F(PlacementControllerTest, LeavesAReplicatedLogAloneEvenIfTheCatalogIsOlder) {
+  EXPECT_FALSE(a.placement->needs_etcd());
+  a.shard.state.emplace().replicated = true;
+  restart(a);
+  step();
+  EXPECT_TRUE(a.placement->needs_etcd());
+  EXPECT_FALSE(a.serves());
+}
+
+TEST_F(PlacementControllerTest, NeitherSendsNorAcceptsAMoveOfAConvertedShard) {
+  step();
+  record.set_mode(v1::ShardPlacement::MODE_CONVERTED);
+  request_move();
+  run_for(std::chrono::seconds(1));
+  EXPECT_TRUE(a.serves());
+  EXPECT_FALSE(b.placement->arriving_copy(ShardId(0)));
+  EXPECT_EQ(record.move().copy(), 0u);
 }
 
 TEST_F(PlacementControllerTest, RefusesInvalidTransfers) {
@@ -220,9 +239,9 @@ TEST_F(PlacementControllerTest, RefusesInvalidTransfers) {
   record.mutable_move()->set_copy(7);
   const auto answer_to = [&](const std::vector<v1::Transfer>& messages) {
     for (const v1::Transfer& message : messages) {
-      b.mover->incoming().on_message(PeerId(9), message,
-                                     SharedBytes::from(std::string(kWindow, 'x')));
-      b.mover->step();
+      b.placement->incoming().on_message(PeerId(9), message,
+                                         SharedBytes::from(std::string(kWindow, 'x')));
+      b.placement->step();
     }
     return code_from_number(last_reply.error_code());
   };

@@ -1,0 +1,19 @@
+#include "node/transfer/transfer_context.h"
+
+#include <utility>
+
+namespace segue::node {
+
+void TransferContext::drop_copy(ShardId shard, std::uint64_t version,
+                                std::function<void(const Status&)> done) {
+  host.close(shard);
+  dropping.insert(shard);
+  copies.drop(shard, version, [this, shard, report = std::move(done)](const Status& status) {
+    dropping.erase(shard);
+    report(status);
+    if (status) return log.info("shard_dropped", {{"shard", shard}});
+    log.warn("shard_not_dropped", {{"shard", shard}, {"reason", status}});
+  });
+}
+
+}  // namespace segue::node
