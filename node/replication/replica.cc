@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 #include "node/replication/replica_choice.h"
 
@@ -23,6 +24,15 @@ ReplicaLog* Replica::usable_log() const {
 
 // ---- Roles
 
+void Replica::become(Role next) {
+  SEGUE_CHECK(next == Role::kClosed ||
+              (role_ != Role::kClosed && (role_ == Role::kFollower) != (next == Role::kFollower)));
+  role_ = next;
+  election_.reset();
+  leader_.reset();
+  if (next == Role::kNoCopy) follower_.reset();
+}
+
 void Replica::step() {
   follow_record();
   if (leader_) give_up_defective_copy();
@@ -33,13 +43,13 @@ void Replica::step() {
 
 void Replica::follow_record() {
   const v1::ReplicaSet* current = record();
-  if (current == nullptr || closed_) return;
+  if (current == nullptr || role_ == Role::kClosed) return;
   const bool changed = std::exchange(seen_version_, current->version()) != current->version();
   const bool first_record = seen_epoch_ == 0;
   const bool new_epoch = std::exchange(seen_epoch_, current->epoch()) != current->epoch();
   ReplicaLog* log = usable_log();
   if (leader_ && (new_epoch || log == nullptr)) end_leadership();
-  if (changed || log == nullptr) election_.reset();
+  if (changed || log == nullptr) end_election();
   if (changed && leader_) leader_->follow_record();
   if (new_epoch) {
     // A claim or handover can land after its leader has failed.
@@ -51,8 +61,11 @@ void Replica::follow_record() {
     if (leader_restarted_ && !first_record)
       heard_at_ = context_.now() + context_.timeouts.heartbeat();
   }
-  if (log == nullptr) return follower_.reset();
-  if (!follower_) follower_.emplace(context_, *log);
+  if (log == nullptr && role_ != Role::kNoCopy) become(Role::kNoCopy);
+  if (log != nullptr && role_ == Role::kNoCopy) {
+    become(Role::kFollower);
+    follower_.emplace(context_, *log);
+  }
 
   if (!has_won() || !follower_->may_support(*current)) return;
   const bool handed_over = current->token() == follower_->handover_token();
@@ -61,7 +74,8 @@ void Replica::follow_record() {
     context_.node.log.warn("shard_claimed", {{"shard", shard_}, {"epoch", current->epoch()}});
   }
   led_epoch_ = current->epoch();
-  election_.reset();
+  end_election();
+  become(Role::kLeader);
   follower_->set_complete();
   follower_->start_session();
   leader_.emplace(context_, *log, *current,
@@ -75,23 +89,27 @@ bool Replica::has_won() const {
          (current.token() == claim_token_ || current.token() == follower_->handover_token());
 }
 
-void Replica::end_leadership() {
+void Replica::end_leadership(Role next) {
   const v1::ReplicaSet& current = *record();
   if (leader_->has_handed_over_with(current)) {
     ++context_.counted.handovers;
     context_.node.log.info("shard_handed_over", {{"shard", shard_}, {"node", current.leader()}});
     if (ReplicaLink* link = context_.link(current.leader()))
       *link->requests().add_records() = current;
-  } else if (!closed_) {
+  } else if (next != Role::kClosed) {
     context_.node.log.warn("leadership_ended", {{"shard", shard_}, {"epoch", leader_->epoch()}});
   }
-  leader_.reset();
+  become(next);
   heard_at_ = context_.now();
 }
 
+void Replica::end_election() {
+  if (role_ == Role::kCandidate) become(Role::kFollower);
+}
+
 void Replica::close() {
-  closed_ = true;
-  if (leader_) end_leadership();
+  if (leader_) return end_leadership(Role::kClosed);
+  become(Role::kClosed);
 }
 
 void Replica::on_tick() {
@@ -247,7 +265,7 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
   }
   heard_at_ = context_.now();
   leader_restarted_ = false;
-  election_.reset();
+  end_election();
   if (follower_) {
     std::optional<v1::AppendReply> answer = follower_->on_append(*current, append, parts);
     // A leader takes a new copy that has never matched for one that is yet to arrive.
@@ -305,7 +323,7 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
 void Replica::run_election() {
   const v1::ReplicaSet& current = *record();
   if (!follower_ || !is_in_sync(current, context_.self()) || !suspects_leader() || has_won()) {
-    return election_.reset();
+    return end_election();
   }
   // Members take turns by rank, so that the shards of a failed node are spread over the others.
   const auto rank = [&](const std::string& node) {
@@ -316,7 +334,10 @@ void Replica::run_election() {
            rank(replica.node()) < rank(context_.self());
   });
   if (!suspects_leader(context_.timeouts.tick() * 2 * ahead)) return;
-  if (!election_) election_.emplace(context_, current);
+  if (role_ != Role::kCandidate) {
+    become(Role::kCandidate);
+    election_.emplace(context_, current);
+  }
   election_->poll();
   claim_if_elected();
 }

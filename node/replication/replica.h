@@ -47,13 +47,25 @@ class Replica {
   std::optional<v1::ReplicaReport> report() const;
 
  private:
+  enum class Role {
+    kNoCopy,     // the record does not name an intact copy on this node
+    kFollower,   // has `follower_`, which the next two roles keep
+    kCandidate,  // has `election_`
+    kLeader,     // has `leader_`
+    kClosed,     // final
+  };
+
+  /// Changes the role, and destroys the state of the old one. Except for closing, each change leads
+  /// from or to kFollower.
+  void become(Role next);
   const v1::ReplicaSet* record() const { return context_.records.find(shard_); }
   /// Returns null unless this node has an intact copy with the id that the record names.
   ReplicaLog* usable_log() const;
   void follow_record();
   /// Returns true if the record names this node as the leader of an epoch that it has yet to start.
   bool has_won() const;
-  void end_leadership();
+  void end_leadership(Role next = Role::kFollower);
+  void end_election();
   /// Gives up a copy that has a defect, unless the shard cannot do without it for now. Requires
   /// that this node leads, or has just heard from the leader.
   void give_up_defective_copy();
@@ -82,8 +94,8 @@ class Replica {
   bool changing_copy_ = false;
   bool forcing_ = false;
   bool counted_damage_ = false;
-  bool closed_ = false;
-  std::optional<ReplicaFollower> follower_;  // set while the node has a usable copy
+  Role role_ = Role::kNoCopy;
+  std::optional<ReplicaFollower> follower_;
   std::optional<Election> election_;
   std::optional<ReplicaLeader> leader_;
 };

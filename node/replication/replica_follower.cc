@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 
 namespace segue::node {
@@ -51,6 +52,7 @@ bool ReplicaFollower::may_answer(const v1::ReplicaSet& record) {
 std::optional<v1::AppendReply> ReplicaFollower::on_append(const v1::ReplicaSet& record,
                                                           const v1::Append& append,
                                                           std::span<const SharedBytes> parts) {
+  SEGUE_CHECK(append.epoch() == record.epoch() && log_.leading_epoch() == 0);
   // An old disk image does not show that the leader has been replaced, but etcd does.
   const bool usable =
       append.session() == session_ && context_.records.has_tried() && may_answer(record);
@@ -88,6 +90,7 @@ v1::AppendReply::Result ReplicaFollower::accept(const std::string& leader, const
     }
     return v1::AppendReply::RESULT_RETRY;
   }
+  SEGUE_CHECK(matched_ <= log_.last().index);
   log_.commit(std::min(append.committed(), matched_));
   // Once an epoch has committed, all earlier leaders have stopped serving.
   if (log_.position(log_.applied()).epoch == append.epoch()) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 #include "common/text/number_format.h"
 #include "node/replication/replica_choice.h"
@@ -73,7 +74,9 @@ bool ReplicaLeader::begin() {
 }
 
 void ReplicaLeader::step() {
+  SEGUE_CHECK(record_.epoch() == epoch_ && record_.leader() == context_.self());
   if (resigned_ || (!followers_ && !begin())) return;
+  SEGUE_CHECK(log_.leading_epoch() == epoch_ && log_.last().epoch == epoch_);
   if (log_.newest_record().version() < record_.version() || must_revoke_handover_) {
     // Repeated if the WAL is full.
     if (log_.propose(PlacementCommand{record_}, true)) must_revoke_handover_ = false;
@@ -91,6 +94,7 @@ void ReplicaLeader::step() {
 
   if (!successor_.empty()) return continue_handover();
   if (is_serving() || !can_serve()) return;
+  SEGUE_CHECK(log_.applied() >= first_index_);
   context_.host.resume(shard_, handover_ ? &*handover_ : nullptr);
   handover_.reset();
   context_.node.log.info("shard_serving", {{"shard", shard_}, {"epoch", epoch_}});
@@ -228,6 +232,7 @@ void ReplicaLeader::start_handover() {
 }
 
 void ReplicaLeader::continue_handover() {
+  SEGUE_CHECK(!is_serving());
   FollowerStream* successor = followers_->find(successor_);
   if (successor == nullptr || log_.applied() < log_.last().index ||
       successor->synced() < log_.last().index || !context_.records.can_swap(shard_)) {

@@ -67,6 +67,14 @@ void ReplicaLog::check_missing_files() {
 
 // ---- Positions
 
+void ReplicaLog::check_invariants() const {
+  SEGUE_CHECK(last().index == base_.index + slots_.size());
+  SEGUE_CHECK(base_.index <= applied_ && applied_ <= committed_ && committed_ <= last().index);
+  // A checkpoint covers the applied entries, so a crash must not be able to take one from the WAL.
+  SEGUE_CHECK(applied_ <= synced_ && synced_ <= last().index);
+  SEGUE_CHECK(wal_synced_ <= wal_end_);
+}
+
 LogPosition ReplicaLog::position(std::uint64_t index) const {
   return index == base_.index ? base_ : entry(index).position;
 }
@@ -189,6 +197,8 @@ Result<LogIndex> ReplicaLog::write(const Entry& written, bool uses_reserve) {
 }
 
 void ReplicaLog::push(Slot added) {
+  const LogPosition at = added.entry.position;
+  SEGUE_CHECK(at.index == last().index + 1 && at.epoch >= last().epoch);
   if (applied_ == last().index) apply_progress_at_ = context_.clock.now;
   added.end_offset =
       offset(last().index) + added.entry.command.size() + added.entry.bodies.size() + kSlotBytes;
@@ -209,12 +219,12 @@ void ReplicaLog::on_synced(LogIndex index) {
 }
 
 void ReplicaLog::commit(std::uint64_t index) {
-  SEGUE_CHECK(index <= last().index);
   committed_ = std::max(committed_, index);
   apply_committed();
 }
 
 void ReplicaLog::apply_committed() {
+  check_invariants();
   // A checkpoint among the rewritten records would skip the originals of those that are not synced.
   if (rewrite_) return;
   const std::uint64_t retained_before = retained_bytes();
@@ -246,6 +256,7 @@ void ReplicaLog::trim(std::uint64_t index, bool urgent) {
     base_ = slots_.front().entry.position;
     slots_.pop_front();
   }
+  check_invariants();
 }
 
 void ReplicaLog::rewrite_stalled_tail() {

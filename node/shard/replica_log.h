@@ -162,6 +162,7 @@ class ReplicaLog {
   void push(Slot added);
   void apply_committed();
   void apply(Slot& next);
+  void check_invariants() const;
 
   ShardStateMachine& state_;
   ShardLeader& leader_;

@@ -122,7 +122,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
 }
 
 Status ShardStateMachine::replay(const storage::ReplayedRecord& record) {
-  SEGUE_CHECK(following_);
+  SEGUE_CHECK(following());
   if (record.index <= applied_) return {};
   const Result<ShardCommand> command = decode(record);
   if (!command) return command.status();
@@ -148,7 +148,7 @@ Result<ShardCommand> ShardStateMachine::decode(const storage::ReplayedRecord& re
 }
 
 void ShardStateMachine::finish_replay(LogIndex end) {
-  SEGUE_CHECK(following_);
+  SEGUE_CHECK(following());
   applied_ = std::max(applied_, end);
 }
 
@@ -186,10 +186,15 @@ std::string ShardStateMachine::snapshot() const {
 
 // ---- Roles
 
+void ShardStateMachine::become(Role next) {
+  SEGUE_CHECK(next == (following() ? Role::kServing
+                       : serving() ? Role::kPaused
+                                   : Role::kFollowing));
+  role_ = next;
+}
+
 void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
-  SEGUE_CHECK(following_);
-  following_ = false;
-  serving_ = true;
+  become(Role::kServing);
   log_transient(false);
   first_dead_number_ = std::max(context_.first_dead_number, next_dead_number_);
   // A forced leader may lack the numbers that its predecessor used.
@@ -219,7 +224,7 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
 }
 
 void ShardStateMachine::stop_serving(v1::ShardHandover& handover) {
-  serving_ = false;
+  become(Role::kPaused);
   for (Lane* lane : lanes_) {
     v1::LaneHandover& saved = *handover.add_lanes();
     lane->messages.hand_over(saved);
@@ -234,8 +239,8 @@ void ShardStateMachine::stop_serving(v1::ShardHandover& handover) {
 }
 
 void ShardStateMachine::follow() {
-  SEGUE_CHECK(!serving_);
-  if (std::exchange(following_, true)) return;
+  if (following()) return;
+  become(Role::kFollowing);
   producers_.forget_proposed();
   for (Lane* lane : lanes_) {
     lane->messages.forget_proposed();
@@ -257,7 +262,7 @@ void ShardStateMachine::log_transient(bool on) {
 }
 
 void ShardStateMachine::close() {
-  SEGUE_CHECK(!serving_);
+  SEGUE_CHECK(!serving());
   unstored_.take_all();
   for (Lane* lane : lanes_.take_all()) context_.queues.erase(*lane);
 }
@@ -273,7 +278,7 @@ Lane& ShardStateMachine::add_lane(QueueId id) {
   Lane& lane = context_.queues.find_or_add(id, id_);
   lanes_.add(lane);
   lane.exported = logs_transient_;
-  if (!serving_) context_.queues.hide(lane);
+  if (!serving()) context_.queues.hide(lane);
   raise_dead_number(lane);
   return lane;
 }
@@ -372,7 +377,7 @@ void ShardStateMachine::drop_lane(Lane& lane) {
 
 void ShardStateMachine::apply(LogIndex index, const ShardCommand& command) {
   SEGUE_CHECK(index > applied_);
-  if (following_ && !missing_.empty()) track_replayed_command(command, missing_);
+  if (following() && !missing_.empty()) track_replayed_command(command, missing_);
   std::visit([this](const auto& typed) { this->apply(typed); }, command);
   applied_ = index;
 }
@@ -380,14 +385,14 @@ void ShardStateMachine::apply(LogIndex index, const ShardCommand& command) {
 Lane* ShardStateMachine::find_for_apply(QueueId id) {
   // A follower does not use the catalog, so it creates queues on demand. On the leader, an unknown
   // id means that the queue was deleted.
-  return following_ && context_.queues.find_any(id) == nullptr ? &add_lane(id) : find_lane(id);
+  return following() && context_.queues.find_any(id) == nullptr ? &add_lane(id) : find_lane(id);
 }
 
 void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
                                 const MessageBatchPtr& batch, std::int64_t time_ms,
                                 bool was_delayed) {
   context_.queues.note_memory(lane);
-  if (NodeActivity& activity = context_.queues.activity(); !following_ && !was_delayed) {
+  if (NodeActivity& activity = context_.queues.activity(); !following() && !was_delayed) {
     if (target.first_dead_number > 0) {
       activity.count_dead_lettered(lane, DiscardReason::kMaxlen, target.count(*batch));
     } else {
@@ -405,7 +410,7 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
   lane.messages.apply_mark(target.mark);
   context_.queues.note_ready(
       lane, lane.messages.expiry().rule().due(target.first, time_ms, batch->min_expiration()));
-  if (following_ || !lane.schedule) return;
+  if (following() || !lane.schedule) return;
   for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];
     lane.schedule->add({batch->due(position, time_ms), target.first.next(i)});
@@ -421,16 +426,16 @@ void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
     Queue* const queue = lane != nullptr ? lane->as_queue() : nullptr;
     // The queue may have been deleted, or its deduplication disabled, while this command was
     // waiting to commit.
-    if (queue == nullptr || (!following_ && !queue->dedupe)) continue;
+    if (queue == nullptr || (!following() && !queue->dedupe)) continue;
     DedupeWindow& window = make_dedupe(*queue);
-    if (following_ && window.limits() != target.dedupe) {
+    if (following() && window.limits() != target.dedupe) {
       window.set_limits(target.dedupe, command.time_ms);
     }
     // A follower's clock may differ from the leader's, so it expires ids by the logged time.
-    if (following_) window.forget_old(command.time_ms, 2 * std::size_t{command.batch->count()});
+    if (following()) window.forget_old(command.time_ms, 2 * std::size_t{command.batch->count()});
     if (!ids) ids = std::make_unique<DedupeIds>(*command.batch);
     ids->each(*command.batch, target.positions, [&](const DedupeId& id) {
-      if (!following_) window.end_proposed(id);
+      if (!following()) window.end_proposed(id);
       window.add(id, command.time_ms);
     });
   }
@@ -447,7 +452,7 @@ void ShardStateMachine::apply(const EnqueueCommand& command) {
     if (lane == nullptr) continue;
     unstored_.add(*lane);
     enqueue(*lane, target, command.batch, command.time_ms, !command.taken.sequences.empty());
-    if (!following_) release_proposed(*lane, target, *command.batch);
+    if (!following()) release_proposed(*lane, target, *command.batch);
   }
   remember_ids(command);
   if (!command.producer_id.empty()) {
@@ -482,7 +487,7 @@ void ShardStateMachine::apply(const RequeueCommand& command) {
     if (lane == nullptr) continue;
     for (const NumberRange& range : part.sequences) {
       lane->messages.history().apply_requeue(range);
-      if (following_) {
+      if (following()) {
         lane->messages.schedule_retry(range, part.retry_at_ms);
       } else {
         lane->messages.history().end_proposed_requeue(range);
@@ -520,13 +525,12 @@ void ShardStateMachine::apply(const DeleteQueueCommand& command) {
   // Only a follower deletes the queue here. On the leader, ShardLeader::delete_lane() has
   // already deleted it.
   Lane* lane = find_lane(command.queue);
-  if (following_ && lane != nullptr) drop_lane(*lane);
+  if (following() && lane != nullptr) drop_lane(*lane);
 }
 
 void ShardStateMachine::apply(const SealCommand& command) {
-  SEGUE_CHECK(!serving_);
   seal_ = command;
-  following_ = true;
+  if (!following()) become(Role::kFollowing);
 }
 
 void ShardStateMachine::apply(const EpochStartCommand& command) {

@@ -53,11 +53,15 @@ class ShardStateMachine {
 
   // ---- Roles
 
-  /// Returns true between start_serving() and stop_serving(). Otherwise all queues are hidden.
-  bool serving() const { return serving_; }
-  /// Returns false from start_serving() until a seal is applied or follow() is called. During that
-  /// time, the applied commands are this node's own proposals.
-  bool following() const { return following_; }
+  /// A shard passes through the roles in this order, and then starts again.
+  enum class Role {
+    kFollowing,  // applies the commands of another node or an earlier run; all queues are hidden
+    kServing,    // from start_serving(): applies its own proposals, and clients see its queues
+    kPaused,  // from stop_serving() until a seal or follow(): hidden, but its proposals still apply
+  };
+
+  bool serving() const { return role_ == Role::kServing; }
+  bool following() const { return role_ == Role::kFollowing; }
   /// Makes the messages ready. `handover` must be valid, or null to start as after a restart. Each
   /// queue then needs a call to define().
   void start_serving(const v1::ShardHandover* handover);
@@ -118,6 +122,7 @@ class ShardStateMachine {
   auto& unstored() { return unstored_; }
 
  private:
+  void become(Role next);
   void define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals);
   void define_dedupe(Queue& queue);
   DedupeWindow& make_dedupe(Queue& queue);
@@ -140,8 +145,7 @@ class ShardStateMachine {
 
   const ShardId id_;
   const ShardContext& context_;
-  bool following_ = true;
-  bool serving_ = false;
+  Role role_ = Role::kFollowing;
   bool logs_transient_ = false;
   std::uint64_t epoch_ = 0;
   std::optional<SealCommand> seal_;
