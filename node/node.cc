@@ -304,7 +304,7 @@ void Node::distrust_restored_placement() {
   environment_.log.info("waiting_for_placement",
                         {{"reason", "shards may have moved since the restored backup was made"}});
   placement_store_->await_confirmation([this, marker] {
-    // A marker that survives only makes the next start wait again.
+    // Ignore a failure to delete the marker. At worst, the next start waits for the catalog again.
     opened_.disk->run_in_background([this, marker] { (void)environment_.files.remove(marker); },
                                     [this] { environment_.log.info("placement_confirmed"); });
   });

@@ -87,7 +87,8 @@ Status ShardRoles::append_to_replica(const storage::ReplayedRecord& entry) {
   Shard& shard = parts_.shards.at(entry.shard);
   shard.replica.trim(0, false);
   parts_.context.admission.check_memory();
-  // Uncommitted entries cannot be spilled, and only later entries show that they have committed.
+  // Uncommitted entries cannot be spilled, and only later entries show that they have committed. If
+  // they cause the shortage, accept more, or the rebuild would wait forever.
   const bool frees_memory =
       !admission().closed_for_disk() &&
       shard.replica.bytes_after(shard.replica.applied()) > parts_.context.memory.used() / 2;
@@ -210,7 +211,8 @@ void ShardRoles::end_export(ShardId id) {
   stop_logging_transient_if_idle(shard);
 }
 
-// An unlogged change must not overtake a logged change of the same queue.
+// Waits until no command is pending, because an unlogged change would otherwise overtake a logged
+// change of the same queue.
 void ShardRoles::stop_logging_transient_if_idle(Shard& shard) {
   if (!shard.state.serving() || shard.leader.has_listener()) return;
   if (!shard.leader.has_pending() && !shard.settler.has_unflushed()) {
@@ -266,7 +268,8 @@ void ShardRoles::resume(ShardId id, const v1::ShardHandover* handover) {
 std::optional<v1::ShardHandover> ShardRoles::pause(ShardId id) {
   Shard& shard = parts_.shards.at(id);
   SEGUE_CHECK(shard.state.serving());
-  // A shard that is being converted keeps the messages of its transient queues.
+  // Log the transient queues from here on, so that a shard that is being converted keeps their
+  // messages.
   shard.state.log_transient(true);
   parts_.tasks.finish_all();
   shard.settler.flush();

@@ -24,7 +24,8 @@ bool is_ready(const ReplicationContext& context, const std::string& node) {
   return node == context.self() || (link != nullptr && link->state().replicates());
 }
 
-// Older versions cannot read a replicated log, and a move needs the catalog to end.
+// Converts only when every node is ready and no move is running. A node without the replication
+// settings could not follow, and only the single-copy protocol can finish a move that it began.
 bool can_convert(const ReplicationContext& context, const CatalogState& catalog) {
   for (const auto& [id, endpoint] : context.catalog.members()) {
     if (!is_ready(context, id)) return false;

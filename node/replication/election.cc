@@ -49,7 +49,8 @@ std::optional<v1::ReplicaSet> Election::decide(LogPosition last, bool complete) 
   }
   if (granted < std::min(record_.min_in_sync(), with_copy)) return std::nullopt;
   if (!complete && granted == 1 && with_copy > 1) return std::nullopt;
-  // Members that time out a moment later should stay in the set.
+  // The claim removes every member that has not granted its vote. Wait one heartbeat for those that
+  // time out a moment later, so that they stay in the in-sync set.
   if (expects_more && context_.now() - began_ < context_.timeouts.heartbeat()) return std::nullopt;
   return claim;
 }

@@ -90,7 +90,8 @@ bool FollowerSet::has_lease() const {
     if (follower.unanswered_for() >= context_.timeouts.stall()) return false;
     if (follower.unanswered_for() >= context_.timeouts.lease()) ++silent;
   }
-  // A pending swap may have lowered the record's minimum to the configured one.
+  // Another leader needs `min_in_sync` votes, so the lease holds while fewer members are silent. A
+  // pending swap may have lowered that minimum to the configured one, so use the smaller value.
   return silent <
          std::min({record_.min_in_sync(), context_.config.min_in_sync, count_in_sync(record_)});
 }
@@ -103,7 +104,7 @@ std::uint32_t FollowerSet::healthy_members() const {
 
 std::uint64_t FollowerSet::keep_after() const {
   const std::uint64_t base = log_.base().index;
-  // While the entire log is in memory, a new replica needs no snapshot.
+  // Keep the entire log while replicas are still to be added, so that they need no snapshot.
   if (base == 0 && streams_.size() + 1 < context_.config.factor) return 0;
   std::uint64_t index = log_.applied();
   for (const FollowerStream& follower : streams_) {
@@ -128,14 +129,16 @@ bool FollowerSet::can_join(FollowerStream& follower) const {
       !follower.is_healthy()) {
     return false;
   }
-  // The log of shard 0 lacks the catalog entries that this node has already saved.
+  // The log of shard 0 lacks the catalog entries that this node has already saved. A follower must
+  // save them too before it joins, or it could be elected with an incomplete catalog.
   if (record_.shard() == kCatalogCarrier.value) {
     if (!follower.catalog_goal) follower.catalog_goal = context_.catalog.position().index;
     if (link->saved_catalog_index() < *follower.catalog_goal) return false;
   }
   if (follower.joining) return true;
   if (link->health().blocked() && count_in_sync(record_) >= record_.min_in_sync()) return false;
-  // Under a load that saturates it, a replica only gets closer once commits wait for it.
+  // Under a load that saturates it, a replica only gets closer once commits wait for it. After a
+  // while, it therefore starts to join however far behind it is.
   return log_.bytes_after(follower.synced()) <= kJoinLagBytes ||
          context_.now() - follower.changed_at >= context_.timeouts.stall();
 }
@@ -179,7 +182,8 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
       replica.set_copy(new_copy_id());
       replica.set_in_sync(false);
     } else if (follower->joining) {
-      // Until its first entry commits, a leader does not know the commit index.
+      // A member must have every committed entry. Until its first entry commits, a leader does not
+      // know which those are, so it requires all entries up to that one.
       replica.set_in_sync(follower->synced() >= std::max(log_.applied(), first_index_));
     } else if (replica.in_sync() && !follower->is_healthy()) {
       failed.push_back(&replica);
@@ -187,7 +191,8 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
       ++doubtful;
     }
   }
-  // If too many fail at once, it may be this node that is cut off. They must stay eligible then.
+  // If too many fail at once, it may be this node that is cut off. Keep them in the in-sync set, so
+  // that they can elect another leader.
   if (count_in_sync(next) - failed.size() - doubtful < needed_in_sync(next)) return;
   for (v1::ReplicaSet::Replica* replica : failed) replica->set_in_sync(false);
 }

@@ -27,7 +27,8 @@ FollowerStream::FollowerStream(ReplicationContext& context, const ReplicaLog& lo
       fresh_(fresh),
       heard_at_(changed_at),
       progress_at_(changed_at) {
-  // Replies to the stream of an earlier copy must not match any round of this one.
+  // Derive the round from the record's version, so that a late reply from an earlier copy cannot
+  // count as an acknowledgement by this one.
   round_ = record.version() << 32;
   restart(std::max(first_index - 1, log.base().index));
 }
@@ -90,7 +91,8 @@ bool FollowerStream::on_reply(const v1::AppendReply& reply) {
 }
 
 void FollowerStream::on_mismatch(const v1::AppendReply& reply) {
-  // A shorter log may still be a prefix. Otherwise, only its committed entries are sure to agree.
+  // A shorter log may still be a prefix, so probe its end. Otherwise go back to its committed
+  // entries, which are sure to agree. If those are no longer in memory, it needs a snapshot.
   const std::uint64_t previous = reply.last_index() < round_start_
                                      ? reply.last_index()
                                      : std::max(reply.committed(), log_.base().index);
@@ -189,7 +191,8 @@ bool FollowerStream::is_healthy() const {
   const auto link = context_.links.find(node_);
   if (link == context_.links.end() || !is_responsive()) return false;
   const v1::ReplicaHealth& health = link->second->health();
-  // If the leader's disk is full too, another follower would be no better.
+  // A full disk makes a follower unhealthy, unless the leader's is full too. Removing the follower
+  // would then cost a replica without letting any publish through.
   return context_.now() - progress_at_ < context_.timeouts.lease() && !health.leaving() &&
          (!health.disk_full() || context_.health.disk_full()) && state_ <= State::kStreaming;
 }

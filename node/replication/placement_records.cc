@@ -148,7 +148,8 @@ std::string PlacementRecords::read_stored(ShardId shard) {
         "replication.etcd.prefix",
         shard.value);
   }
-  // A record that arrived from another node during the read may be newer than the answer.
+  // A record that arrived from another node during the read may be newer than the answer. Compare
+  // with the version from before the read, or a healthy etcd would seem to have lost changes.
   const bool lost =
       known != known_.end() && (record.version() < known->second.version_before_read ||
                                 (record.version() == known->second.record.version() &&

@@ -52,12 +52,14 @@ void Replica::follow_record() {
   if (changed || log == nullptr) end_election();
   if (changed && leader_) leader_->follow_record();
   if (new_epoch) {
-    // A claim or handover can land after its leader has failed.
+    // A claim or handover can land after the new leader has failed. If its link is down, shorten
+    // the wait for it, so that the shard is not unavailable for a second full timeout.
     heard_at_ = context_.now();
     if (!first_record && context_.link(current->leader()) == nullptr)
       heard_at_ -= context_.timeouts.lease();
     leader_restarted_ = current->leader() == context_.self();
-    // The record of a handover can overtake the request that goes with it.
+    // etcd may name this node before the old leader's handover message arrives. Wait one heartbeat
+    // for it before starting an election.
     if (leader_restarted_ && !first_record)
       heard_at_ = context_.now() + context_.timeouts.heartbeat();
   }
@@ -121,7 +123,8 @@ void Replica::on_tick() {
     ++context_.counted.damaged_copies;
   }
   if (leader_) return leader_->on_tick();
-  // A node whose data predates the conversion may still be serving its single copy.
+  // A node whose data predates the conversion may still be serving its single copy. Stop that,
+  // because only the leader in the record may serve.
   if (context_.node.serves(shard_)) {
     context_.host.pause(shard_);
   } else if (log != nullptr && !log->is_active()) {
@@ -141,7 +144,8 @@ void Replica::give_up_defective_copy() {
   const v1::ReplicaSet& current = *record();
   const std::uint32_t in_sync = count_in_sync(current);
   if (leader_ && in_sync == 1) return log.clear_defect();
-  // Without etcd there is no successor. The affected queue waits, because its reads fail.
+  // Without etcd no successor can be elected, so keep serving the other queues. The affected queue
+  // waits, because its reads fail.
   if (leader_ && leader_->is_serving() && !context_.records.is_reachable()) return;
   const bool awaits_replacement = is_in_sync(current, context_.self()) &&
                                   in_sync <= current.min_in_sync() &&
@@ -202,7 +206,8 @@ void Replica::create_record() {
     return;
   }
   if (!context_.node.host.status(shard_)) return create_copy(copy->id, copy->version);
-  // The log of shard 0 continues the catalog that this node has saved.
+  // The log of shard 0 will carry only later catalog changes, so the earlier ones must be saved
+  // first.
   if (shard_ == kCatalogCarrier && !context_.catalog.is_written()) return;
   v1::ReplicaSet first;
   first.set_shard(shard_.value);
@@ -268,7 +273,8 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
   end_election();
   if (follower_) {
     std::optional<v1::AppendReply> answer = follower_->on_append(*current, append, parts);
-    // A leader takes a new copy that has never matched for one that is yet to arrive.
+    // Give up a defective copy only after it has matched. Until then, the leader would assume that
+    // the copy has yet to arrive, and would never replace it.
     if (answer && answer->result() == v1::AppendReply::RESULT_MATCHED) give_up_defective_copy();
     return answer;
   }
@@ -367,7 +373,8 @@ bool Replica::delays_shutdown() const {
     const ReplicaLink* link = context_.link(replica.node());
     return replica.in_sync() && link != nullptr && !link->health().leaving();
   });
-  // A successor needs this node for its first entry, even if the set cannot shrink.
+  // A successor cannot commit its first entry without this node. Wait for that, even if the in-sync
+  // set is too small for this node to leave it.
   const ReplicaLog* log = usable_log();
   const bool awaited = log != nullptr && log->state().record.epoch() < current->epoch();
   return context_.link(current->leader()) != nullptr &&

@@ -89,7 +89,7 @@ class Replica {
   std::uint64_t seen_epoch_ = 0;
   std::uint64_t led_epoch_ = 0;
   TimePoint heard_at_;
-  bool leader_restarted_ = false;  // the record's leader is known not to lead
+  bool leader_restarted_ = false;  // if so, an election need not wait for the timeout
   std::uint64_t claim_token_ = 0;  // of the last record in which this node named itself
   bool changing_copy_ = false;
   bool forcing_ = false;

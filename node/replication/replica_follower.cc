@@ -20,7 +20,8 @@ v1::AppendReply reply_to(const v1::Append& append, v1::AppendReply::Result resul
 
 ReplicaFollower::ReplicaFollower(ReplicationContext& context, ReplicaLog& log)
     : context_(context), log_(log), answered_epoch_(log.newest_record().epoch()) {
-  // An earlier run of this node may have made promises just before it ended.
+  // An earlier run of this node may have made promises just before it ended. They are not stored,
+  // so assume one to every member that could have been the leader.
   for (const v1::ReplicaSet::Replica& replica : log.newest_record().replicas()) {
     if (replica.in_sync()) promises_[replica.node()] = context.now() + context.timeouts.failure;
   }
@@ -33,7 +34,8 @@ void ReplicaFollower::start_session() {
 }
 
 bool ReplicaFollower::may_support(const v1::ReplicaSet& record) const {
-  // An earlier leader that is in the set stops serving before it lets the new one commit.
+  // A promise to a member of the in-sync set can be ignored. The new leader cannot commit without
+  // that member, which stops serving before it answers.
   return !is_in_sync(record, context_.self()) ||
          std::ranges::all_of(promises_, [&](const auto& promise) {
            return promise.second <= context_.now() || is_in_sync(record, promise.first);
@@ -53,7 +55,8 @@ std::optional<v1::AppendReply> ReplicaFollower::on_append(const v1::ReplicaSet& 
                                                           const v1::Append& append,
                                                           std::span<const SharedBytes> parts) {
   SEGUE_CHECK(append.epoch() == record.epoch() && log_.leading_epoch() == 0);
-  // An old disk image does not show that the leader has been replaced, but etcd does.
+  // Answer only after trying to read etcd. A node on an old disk image could otherwise support a
+  // leader that has been replaced.
   const bool usable =
       append.session() == session_ && context_.records.has_tried() && may_answer(record);
   const bool same_round = reply_.epoch() == append.epoch() && reply_.round() == append.round();
@@ -92,7 +95,8 @@ v1::AppendReply::Result ReplicaFollower::accept(const std::string& leader, const
   }
   SEGUE_CHECK(matched_ <= log_.last().index);
   log_.commit(std::min(append.committed(), matched_));
-  // Once an epoch has committed, all earlier leaders have stopped serving.
+  // Once an epoch has committed, all earlier leaders have stopped serving. Forget the promises to
+  // them, so that they do not delay the next failover.
   if (log_.position(log_.applied()).epoch == append.epoch()) {
     std::erase_if(promises_, [&](const auto& promise) { return promise.first != leader; });
   }

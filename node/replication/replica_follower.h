@@ -18,27 +18,31 @@ class ReplicaFollower {
   ReplicaFollower(ReplicationContext& context, ReplicaLog& log);
 
   /// Handles an untrusted request from the leader of `record`. `parts` has the command and the
-  /// bodies of each entry. Returns the reply, unless it should wait for take_acknowledgement().
+  /// bodies of each entry. Returns nullopt if new entries were accepted; take_acknowledgement()
+  /// returns their reply after the sync.
   std::optional<v1::AppendReply> on_append(const v1::ReplicaSet& record, const v1::Append& append,
                                            std::span<const SharedBytes> parts);
   /// Handles an untrusted request that has a handover token. Its epoch may already have ended.
   void on_handover(const v1::Append& append);
   /// Returns a reply if more of the leader's log has been synced since the last one.
   std::optional<v1::AppendReply> take_acknowledgement();
-  /// Invalidates all acknowledgements so far, and all requests that are on their way.
+  /// Invalidates all acknowledgements so far, and all requests that are on their way. The leader
+  /// must then ask every follower again before it commits more.
   void start_session();
   /// Stops answering the current leader for a moment, because a claim is on its way. A leader that
   /// returns just then would renew the promise, and make the winner wait for another timeout.
   void await_claim() { quiet_until_ = context_.now() + 2 * context_.timeouts.heartbeat(); }
 
-  /// Returns true if no earlier leader can hold a lease with this node's help once the leader of
-  /// `record` commits.
+  /// Returns false while an earlier leader may still hold a lease that rests on this node's
+  /// promise. Helping the leader of `record` to commit during that time could let both serve.
   bool may_support(const v1::ReplicaSet& record) const;
 
   /// Returns true if the log has had every committed entry at some time since the node started.
+  /// Until then it may be an old disk image, so its own vote is not enough to elect it.
   bool is_complete() const { return complete_; }
   void set_complete() { complete_ = true; }
-  /// Returns true once a leader has sent entries that continue this log.
+  /// Returns true once a leader has sent entries that continue this log, so that it needs no
+  /// snapshot.
   bool has_matched() const { return has_matched_; }
   /// Returns the token of the record with which the leader hands the shard to this node, or 0.
   std::uint64_t handover_token() const { return handover_token_; }

@@ -24,7 +24,8 @@ ReplicaLeader::ReplicaLeader(ReplicationContext& context, ReplicaLog& log,
       handover_(std::move(handover)),
       paused_at_(began_),
       commit_progress_at_(began_) {
-  // A shard that is being converted is still served from its single copy.
+  // A shard that is being converted is still served from its single copy. Pause it, so that its
+  // next command goes to the replicated log.
   if (is_serving()) handover_ = context_.host.pause(shard_);
 }
 
@@ -50,7 +51,8 @@ void ReplicaLeader::on_reply(const std::string& node, const v1::AppendReply& rep
   FollowerStream* follower = followers_ ? followers_->find(node) : nullptr;
   if (follower == nullptr || reply.epoch() != epoch_ || !follower->on_reply(reply)) return;
   // The follower has restarted or granted a poll, so another member may be about to lead with a log
-  // that has lost what it acknowledged. After a handover, the follower itself may already have led.
+  // that has lost what it acknowledged. Have every follower acknowledge again before committing
+  // more. After a handover, the follower itself may already have led, so this leader must resign.
   if (handover_token_ != 0) resigned_ = true;
   for (FollowerStream& each : followers_->all()) each.start_round();
 }
@@ -67,7 +69,8 @@ bool ReplicaLeader::begin() {
     if (!log_.propose(PlacementCommand{record_}, true)) return false;
     first_index_ = log_.last().index;
   }
-  // Followers discard entries for this epoch's, so a restart must not make this node forget it.
+  // Send nothing until the epoch's first entry is synced here. Followers discard their older
+  // entries in favour of it, so this node must still have it after a restart.
   if (log_.synced() < first_index_) return false;
   followers_.emplace(context_, log_, record_, first_index_);
   return true;
@@ -78,7 +81,7 @@ void ReplicaLeader::step() {
   if (resigned_ || (!followers_ && !begin())) return;
   SEGUE_CHECK(log_.leading_epoch() == epoch_ && log_.last().epoch == epoch_);
   if (log_.newest_record().version() < record_.version() || must_revoke_handover_) {
-    // Repeated if the WAL is full.
+    // Log the new replica set. If the WAL is full, the next step() tries again.
     if (log_.propose(PlacementCommand{record_}, true)) must_revoke_handover_ = false;
   }
   if (const std::uint64_t index = followers_->synced_everywhere(); index >= first_index_) {
@@ -147,7 +150,8 @@ void ReplicaLeader::on_tick() {
     resigned_ = true;
   }
   if (!successor_.empty() && now - paused_at_ >= context_.timeouts.lease()) {
-    // The successor needs this node's acknowledgement, so it cannot serve at the same time.
+    // Give up the handover, and serve again. That is safe even if its swap lands later, because the
+    // successor cannot serve until this node has stopped and acknowledged the new epoch.
     successor_.clear();
     must_revoke_handover_ = handover_token_ != 0;
     next_handover_ = now + context_.timeouts.stall();
@@ -165,7 +169,8 @@ bool ReplicaLeader::predecessors_have_stopped() {
       context_.now() - began_ >= context_.timeouts.predecessor()) {
     return true;
   }
-  // An epoch that has committed an entry has outlasted all earlier ones.
+  // An epoch commits only after all earlier leaders have stopped. If the previous epoch has
+  // committed, it is therefore enough that its leader now follows this one.
   const v1::ReplicaSet& committed = log_.state().record;
   const FollowerStream* predecessor = followers_->find(committed.leader());
   return committed.epoch() + 1 == epoch_ && predecessor != nullptr &&
@@ -173,7 +178,8 @@ bool ReplicaLeader::predecessors_have_stopped() {
 }
 
 void ReplicaLeader::change_record() {
-  // An earlier leader may be serving with the help of a member that has not answered.
+  // An earlier leader may be serving with the help of a member that has not answered. Removing that
+  // member would let both leaders serve, so wait.
   if (!predecessors_have_stopped()) return;
   if (std::optional<v1::ReplicaSet> next = followers_->plan(rebuilding_)) {
     context_.records.swap(std::move(*next));
@@ -187,7 +193,8 @@ std::string ReplicaLeader::choose_successor() const {
   const v1::ShardPlacement& placement = context_.placement(shard_);
   const std::vector<std::string> wanted = followers_->wanted_nodes();
   const bool urgent = context_.health.leaving() || context_.health.disk_full();
-  // An interim leader would cause a second pause, and restart the home's snapshot.
+  // Keep leading while the preferred leader catches up. An interim leader would cause a second
+  // pause, and restart the snapshot that the preferred leader is receiving.
   const bool awaits_home = std::ranges::any_of(followers_->all(), [&](const auto& follower) {
     return follower.node() == preferred_leader(placement) && follower.is_responsive() &&
            std::ranges::count(wanted, follower.node()) > 0;
@@ -203,7 +210,8 @@ std::string ReplicaLeader::choose_successor() const {
   };
   for (const FollowerStream& follower : followers_->all()) {
     if (!followers_->is_required(follower)) continue;
-    // The log must commit before the handover.
+    // The log must commit before the handover. Without this follower it cannot, so a handover would
+    // only pause the shard until it times out.
     const ReplicaLink* link = context_.link(follower.node());
     if (link == nullptr || follower.state() != FollowerStream::State::kStreaming ||
         !follower.is_responsive()) {
@@ -223,7 +231,7 @@ std::string ReplicaLeader::choose_successor() const {
 void ReplicaLeader::start_handover() {
   const bool at_home = preferred_leader(context_.placement(shard_)) == context_.self();
   const bool urgent = context_.health.leaving() || context_.health.disk_full();
-  // A handover would restart the snapshot that this node is sending.
+  // Unless it is urgent, a handover waits for a running rebuild, which it would restart.
   if (context_.now() < next_handover_ || (!urgent && (at_home || rebuilding_ != 0))) return;
   successor_ = choose_successor();
   if (successor_.empty()) return;

@@ -38,7 +38,8 @@ class ReplicaLeader {
   bool has_unsent() const;
   /// Checks the lease, sends heartbeats and changes the record.
   void on_tick();
-  /// Returns true if this node must stop leading, although the record still names it.
+  /// Returns true if this node must stop leading, although the record still names it. Its silence
+  /// then makes the followers elect a leader.
   bool must_resign() const { return resigned_; }
 
   /// Returns a follower that waits for a snapshot, or null.

@@ -11,7 +11,8 @@
 namespace segue::node {
 namespace {
 
-// A follower reports the bytes that it has received at least this often.
+// A follower reports the bytes that it has received at least this often, so that the leader's
+// window stays open while the follower has nothing to acknowledge.
 constexpr std::uint64_t kUnreportedBytes = 512 << 10;
 
 ShardId shard_number(std::uint32_t number) {
@@ -46,7 +47,7 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
   for (std::uint32_t number = 0; number < shard_count_; ++number) {
     const ShardId shard = shard_number(number);
     replicas_.emplace_back(context_, shard);
-    // An empty copy has an identity, but recovery does not open it.
+    // Recovery does not open a copy that has no data yet. Open it here, or it would count as lost.
     const auto copy = context_.node.copies.copy(shard);
     if (copy && !copy->dropped && !context_.node.host.status(shard) &&
         !context_.node.dropping.contains(shard)) {
@@ -152,7 +153,7 @@ bool Replicator::step() {
   update_health();
   records_.step();
   changed_.merge(records_.take_changed());
-  // Serving and committing can add entries.
+  // Serving and committing can add entries, so repeat until no log has changed.
   std::set<ShardId>& logs = context_.host.logs().changed;
   const bool stepped = !changed_.empty() || !logs.empty();
   while (!changed_.empty() || !logs.empty()) {
@@ -171,7 +172,8 @@ bool Replicator::step() {
 void Replicator::choose_catalog_source() {
   const v1::ReplicaSet* carrier = records_.find(kCatalogCarrier);
   if (carrier == nullptr) return;
-  // Requests wait for this node's catalog, so it must not depend on a single link.
+  // Requests wait until this node's catalog is current. If the link to the catalog leader is down,
+  // get the catalog from any other node, so that one broken link does not block them.
   const auto direct = context_.links.find(carrier->leader());
   auto source = direct;
   if (direct != context_.links.end() &&
@@ -299,7 +301,8 @@ void Replicator::leave() {
 }
 
 bool Replicator::has_left() const {
-  // Routers need a moment to take their consumers to the new leaders.
+  // Stay for one more heartbeat after the last handover, so that routers can take their consumers
+  // to the new leaders. Without etcd nothing can be handed over, so do not wait at all.
   return !records_.is_reachable() || records_.frozen_shards() > 0 ||
          context_.now() - busy_at_ >= context_.timeouts.heartbeat() ||
          context_.now() - *leaving_since_ >= context_.timeouts.stall();
@@ -380,7 +383,8 @@ void Replicator::on_replies(const std::string& node, const v1::ReplicationReplie
   for (const v1::Vote& vote : replies.votes()) {
     if (Replica* replica = find(vote.shard())) replica->on_vote(node, vote);
   }
-  // The frame only reports the node's health, which may end a wait for it.
+  // A frame without answers reports the node's health. Step all led shards, because they may be
+  // holding publishers or entries back for that node.
   if (!replies.appends().empty() || !replies.votes().empty()) return;
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
     if (replicas_[shard].leader() != nullptr) changed_.insert(shard_number(shard));

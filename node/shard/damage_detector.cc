@@ -53,6 +53,7 @@ bool DamageDetector::on_damage(const storage::SegmentDamage& damage) {
     known_.push_back({damage.queue, damage.first, damage.last, copy});
   } else if (known->copy != copy) {
     // The damage has survived a rebuild, whose source sends it only if it has no better replica.
+    // Another rebuild would not help, so let the readers give up the messages.
     return false;
   }
   shard->replica.note_defect({damage.reason, damage.hidden});

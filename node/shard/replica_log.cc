@@ -32,7 +32,7 @@ void ReplicaLog::restore() {
 Status ReplicaLog::replay(const storage::ReplayedRecord& record) {
   if (record.index <= state_.applied()) return {};
   finish_replay(record.index);
-  // The other replicas have the entries that a repair has replaced or left out.
+  // A repair can leave gaps. Mark the copy as damaged, so that it is rebuilt from another replica.
   if (const Status added = add(record.command, record.bodies, record.index); !added) {
     set_damaged(added.message());
     replay_after_gap(record);
@@ -57,7 +57,8 @@ void ReplicaLog::finish_replay(LogIndex end) {
 
 void ReplicaLog::check_missing_files() {
   storage::MissingMessages missing = state_.missing();
-  // The settles that emptied a file may not be known to be committed yet.
+  // The settles that emptied a file may not be known to be committed yet. Count them too, or a file
+  // that was rightly deleted would cause a rebuild.
   for (const Slot& unapplied : slots_) {
     if (unapplied.decoded) track_replayed_command(*unapplied.decoded, missing);
   }
@@ -88,7 +89,7 @@ std::uint64_t ReplicaLog::bytes_after(std::uint64_t index) const {
 }
 
 bool ReplicaLog::matches(LogPosition other) const {
-  // Every leader has the committed entries.
+  // Entries before the base are committed, so every leader has them and they need no comparison.
   if (other.index < base_.index) return other.epoch <= base_.epoch;
   return other.index <= last().index && position(other.index) == other;
 }
@@ -139,7 +140,8 @@ Status ReplicaLog::propose(const ShardCommand& command, bool uses_reserve) {
 Status ReplicaLog::append(const SharedBytes& command, const SharedBytes& bodies) {
   SEGUE_CHECK(state_.following() && leading_epoch_ == 0);
   SEGUE_RETURN_IF_ERROR(add(command, bodies, std::nullopt));
-  // The leader slows down only once this node reports a shortage, so that cannot wait for a tick.
+  // Check now instead of at the next tick, because the leader keeps sending at full speed until
+  // this node reports a shortage.
   context_.admission.check_memory();
   return {};
 }
@@ -225,7 +227,8 @@ void ReplicaLog::commit(std::uint64_t index) {
 
 void ReplicaLog::apply_committed() {
   check_invariants();
-  // A checkpoint among the rewritten records would skip the originals of those that are not synced.
+  // Apply nothing until the rewritten tail is synced. A checkpoint in the middle of it would make
+  // recovery skip the originals, and a crash could then lose both versions of an entry.
   if (rewrite_) return;
   const std::uint64_t retained_before = retained_bytes();
   while (applied_ < std::min(committed_, synced_)) apply(slot(++applied_));
@@ -239,7 +242,8 @@ void ReplicaLog::apply(Slot& next) {
   apply_progress_at_ = context_.clock.now;
   if (!next.decoded && !state_.following()) return leader_.on_committed(next.wal_index);
   if (!next.decoded) {
-    // The node proposed this entry, and stopped serving before it committed.
+    // The node proposed this entry, and stopped serving before it committed. The ShardLeader has
+    // forgotten it, so apply it as a follower would.
     Result<ShardCommand> decoded = decode_command(next.entry.command, next.entry.bodies);
     SEGUE_CHECK(decoded.is_ok());
     next.decoded = std::move(*decoded);
@@ -267,7 +271,8 @@ void ReplicaLog::rewrite_stalled_tail() {
   apply_progress_at_ = context_.clock.now;
   const LogIndex before = wal_end_;
   for (std::uint64_t index = applied_ + 1; index <= last().index; ++index) {
-    // Recovery skips the copies if the originals precede them.
+    // If the WAL fills up, leave the rewrite unfinished. Recovery skips the extra records, because
+    // it has already read the originals.
     if (!write(entry(index), false)) return;
   }
   for (std::uint64_t index = applied_ + 1; index <= last().index; ++index) {

@@ -49,7 +49,8 @@ void LocalShards::keep_handover(ShardId shard, v1::ShardHandover handover) {
 Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
   const ShardId shard = placed_shard(record);
   const auto stored = context_.copies.copy(shard);
-  // The copy that the cluster started with leaves no trace until it is first used.
+  // The copy that the cluster started with leaves no trace until it is first used, so treat a
+  // missing copy as an empty one with id 0.
   const storage::ShardCopy copy = stored.value_or(storage::ShardCopy());
   const ShardStatus status = context_.host.status(shard).value_or(ShardStatus());
   if (!context_.store.is_confirmed())
@@ -65,7 +66,8 @@ Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
   if (seal && (record.version() <= seal->record_version || record.move().copy() == seal->copy)) {
     return awaits_placement("the shard is sealed for a move");
   }
-  // Only the seal proves that a copy has received the previous leader's entire log.
+  // Only the seal proves that a copy has received the previous leader's entire log. Serving without
+  // it could lose confirmed messages.
   if (status.epoch < record.epoch() && (!seal || seal->copy != record.copy())) {
     return lost_copy(record, "incomplete");
   }
@@ -75,7 +77,7 @@ Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
 bool LocalShards::serve(const v1::ShardPlacement& record) {
   const ShardId shard = placed_shard(record);
   const ShardStatus status = context_.host.status(shard).value_or(ShardStatus());
-  // One of the entries that have not committed yet may be a seal.
+  // Wait for the log to commit, because one of its entries may be a seal that forbids serving.
   if (!status.serving && status.applied < status.last_index) return false;
   if (const Status problem = why_not_served(record); !problem) {
     if (status.serving && !fence(record)) return false;
@@ -150,7 +152,8 @@ Status LocalShards::accept_loss(const std::function<void()>& poll_disk) {
   for (const ShardId shard : context_.shards) {
     const v1::ShardPlacement& record = context_.record(shard);
     if (record.node() != context_.options.node_id || why_not_served(record)) continue;
-    // A seal of the current move is no loss, and only the store may lift it.
+    // Leave a shard that is sealed for its current move. The target may already be serving it, so
+    // only the store may lift the seal.
     const auto status = context_.host.status(shard);
     if (status && status->seal && status->seal->copy == record.move().copy()) continue;
     std::optional<Status> stored;

@@ -83,7 +83,7 @@ void OutgoingMove::catch_up() {
     context_.log.info("shard_copied", {{"shard", shard_}, {"bytes", sender_.sent_bytes()}});
   }
   const LogIndex applied = context_.host.status(shard_)->applied;
-  // The pause must not include reading the WAL.
+  // Do not seal during a WAL read, which would add to the time that clients wait.
   const bool close =
       phase_ == Phase::kCatchingUp &&
       convergence.is_close(applied, LogIndex(target.applied()), context_.clock.now()) &&

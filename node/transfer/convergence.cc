@@ -6,7 +6,8 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kShortLap = std::chrono::milliseconds(10);
-// A slow link or disk allows no short lap. This little data adds nothing to its round trip.
+// A lap with this little data also counts as short. Otherwise a move over a slow link or disk,
+// where even an empty lap takes longer than kShortLap, would hold publishers for nothing.
 constexpr std::uint64_t kShortLapBytes = 256 << 10;
 // Holding publishers does not stop settles or delayed messages, so accept a longer pause in the
 // end.
@@ -33,7 +34,7 @@ bool Convergence::is_close(LogIndex source, LogIndex target, TimePoint now) {
   const bool short_lap =
       lap_ && (now - lap_->began <= kShortLap || lap_->logged_bytes <= kShortLapBytes);
   if (target >= source || short_lap || long_laps_ == kMaxLaps) {
-    // The seal may have to wait, for example for the catalog. Publishers must not wait with it.
+    // Release the publishers now, because the seal may have to wait, for example for the catalog.
     lap_.reset();
     long_laps_ = 0;
     limit_publishers(false);

@@ -17,7 +17,7 @@ void IncomingTransfers::on_message(PeerId peer, const v1::Transfer& transfer,
   } else if (transfer.has_offer()) {
     offers_[peer] = transfer.offer();
   }
-  // Any other message belongs to an attempt that has ended.
+  // Ignore any other message, because it belongs to an attempt that has ended.
 }
 
 void IncomingTransfers::forget(PeerId peer) {

@@ -16,7 +16,8 @@ namespace segue::storage {
 struct CopyFile {
   ShardId shard = {};
   ShardCopy copy = {};
-  /// The shard's WAL records up to this stored index belong to earlier copies.
+  /// Recovery skips this shard's WAL records up to this stored index. They were written before the
+  /// shard last left this node.
   LogIndex log_start = {};
   /// Added to a log index to get the stored index, which the node's files use. Stored indexes only
   /// increase, even if a new copy has a shorter log than the previous one.

@@ -80,7 +80,8 @@ void CopyChanges::hold(bool holds) {
 
 void CopyChanges::enqueue(std::function<void()> start, Done done) {
   changes_.push_back({std::move(start), std::move(done)});
-  // A change can fail at once, and its callback must not run inside the caller.
+  // Start the change later, because it can fail at once, and its callback must not run inside the
+  // caller.
   context_.executor.post_done([this] { start_next(); });
 }
 

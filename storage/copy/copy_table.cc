@@ -16,7 +16,8 @@ Result<std::vector<RecoveredShard>> CopyTable::load(FileSystem& files, const std
     if (!read) return read.status();
     if (!read->has_value()) continue;
     if ((*read)->shard != shard) return wrong_shard_error(directory + "/copy", (*read)->shard);
-    // The previous process may have been killed before it made the file's name durable.
+    // The previous process may have been killed before it made the file's name durable. Sync it
+    // now, or a power loss could undo a change that this run relies on.
     SEGUE_RETURN_IF_ERROR(files.sync_directory(directory));
     set(**read);
   }

@@ -48,7 +48,7 @@ void ExportTask::on_checkpoint(const std::shared_ptr<CheckpointJob>& job, LogInd
   if (job->snapshot().shard != shard_ || round_ == Round::kFinished || round_ == Round::kRunning)
     return;
   round_ = Round::kRunning;
-  hold_wal(applied);  // the round may turn out to be the final one
+  hold_wal(applied);  // if this round is the final one, the target needs the log after it
   auto plan = [this, job, applied, begun = false]() mutable {
     planned_ = job->status();
     if (!planned_) return true;
