@@ -10,8 +10,6 @@ namespace {
 
 // A shard sends about this much before the next shard gets its share of the link.
 constexpr std::uint64_t kAppendBytes = 256 << 10;
-// A larger handover may not fit in a frame. Without it, the shard starts as after a failover.
-constexpr std::size_t kMaxAppendHandoverBytes = 128 << 20;
 
 }  // namespace
 
@@ -173,7 +171,7 @@ void FollowerStream::send_handover(std::uint64_t token, const v1::ShardHandover*
   if (link == nullptr) return;
   v1::Append& append = add_append(*link, 0);
   append.set_handover_token(token);
-  if (handover != nullptr && handover->ByteSizeLong() <= kMaxAppendHandoverBytes) {
+  if (handover != nullptr && handover->ByteSizeLong() <= kMaxHandoverBytes) {
     handover->SerializeToString(append.mutable_handover());
   }
 }

@@ -10,8 +10,6 @@ namespace {
 // stall.
 constexpr std::chrono::seconds kSealStallLimit{3};
 constexpr std::chrono::seconds kHoldStallLimit{1};
-// A larger handover may not fit in a frame. Without it, the shard starts as after a restart.
-constexpr std::size_t kMaxHandoverBytes = 128 << 20;
 
 }  // namespace
 

@@ -14,6 +14,10 @@
 
 namespace segue::node {
 
+/// A larger v1::ShardHandover may not fit in a frame, so it is not sent. The shard's next leader
+/// then starts as after a restart.
+inline constexpr std::size_t kMaxHandoverBytes = 128 << 20;
+
 struct TransferOptions {
   std::string node_id = {};
   NodeLink::Options link = {};  // for links to targets, without their id and endpoint
