@@ -27,7 +27,7 @@ namespace segue::node {
 ///
 /// Each loop iteration has a budget of work. Further operations wait in order of arrival, and a
 /// deletion that exceeds the budget is spread over several entries.
-class CatalogLeader final : public LogFollower {
+class CatalogLeader {
  public:
   struct Options {
     std::string cluster;
@@ -88,7 +88,7 @@ class CatalogLeader final : public LogFollower {
   void on_tick(TimePoint now);
   /// Logs the queued changes as one entry. Call once per loop iteration.
   void end_iteration();
-  void on_committed(LogIndex index) override;
+  void on_committed(LogIndex index);
   /// Continues the waiting operations and the deletion of virtual hosts. Call once per loop
   /// iteration, before end_iteration().
   void step();

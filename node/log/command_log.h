@@ -24,19 +24,11 @@ struct Proposal {
 class CommandLog {
  public:
   virtual ~CommandLog() = default;
-  /// Appends a command and returns its index. LogFollower::on_committed() reports the commit later.
+  /// Appends a command and returns its index. The proposer's on_committed() is called later.
   /// On failure (NO_SPACE, STALE_EPOCH) nothing is logged.
   virtual Result<LogIndex> propose(Proposal proposal) = 0;
   virtual Epoch epoch() const = 0;
   virtual LogIndex last_index() const = 0;
-};
-
-/// Receives a log's commit notifications, in order, on the reactor thread.
-class LogFollower {
- public:
-  virtual ~LogFollower() = default;
-  /// Reports that every command up to `index` has committed.
-  virtual void on_committed(LogIndex index) = 0;
 };
 
 }  // namespace segue::node

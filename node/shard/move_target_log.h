@@ -2,7 +2,6 @@
 
 #include <deque>
 
-#include "node/log/command_log.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_state_machine.h"
 
@@ -10,14 +9,15 @@ namespace segue::node {
 
 /// Writes the entries that another node has committed to this node's WAL, under the same indexes.
 /// Applies each entry once it has committed here too. Reactor thread only.
-class MoveTargetLog final : public LogFollower {
+class MoveTargetLog {
  public:
   MoveTargetLog(ShardStateMachine& state, const ShardContext& context)
       : state_(state), context_(context) {}
 
   /// Validates and logs `entry`. See ShardHost::append() for the errors.
   Status append(const storage::ReplayedRecord& entry);
-  void on_committed(LogIndex index) override;
+  /// Applies the entries through `index`, which have committed on this node.
+  void on_committed(LogIndex index);
   LogIndex last_index() const { return state_.applied().next(pending_.size()); }
 
  private:

@@ -34,7 +34,7 @@ using DeferredReply = std::variant<DeferredConfirm, DeferredEvent, DeferredQueue
 
 /// Proposes commands to a shard's log. When a command commits, applies it to the state machine and
 /// then sends the replies that were waiting for it. Reactor thread only.
-class ShardLeader final : public LogFollower {
+class ShardLeader {
  public:
   ShardLeader(ShardStateMachine& state, const ShardContext& context)
       : state_(state), context_(context) {}
@@ -51,7 +51,8 @@ class ShardLeader final : public LogFollower {
   /// With `sync`, the command commits after an fsync. Otherwise it commits as soon as it is
   /// written.
   Status propose(ShardCommand& command, bool sync);
-  void on_committed(LogIndex index) override;
+  /// Applies the commands through `index`, which have committed, and sends their replies.
+  void on_committed(LogIndex index);
   LogIndex last_index() const {
     return pending_.empty() ? state_.applied() : pending_.back().index;
   }
