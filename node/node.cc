@@ -348,7 +348,6 @@ v1::PeerHello Node::hello() const {
 NodeCatalog::Options Node::catalog_options() {
   const ClusterConfig& config = environment_.config;
   NodeCatalog::Options options;
-  options.node_id = self_.id;
   options.definitions = std::move(environment_.definitions);
   options.recovered = recovering_;
   options.joins = environment_.joins;

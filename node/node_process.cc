@@ -9,12 +9,12 @@
 #include <string_view>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "common/config/config_security.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "common/text/number_format.h"
-#include "node/catalog/carried_log.h"
 #include "node/catalog/first_start.h"
 #include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"

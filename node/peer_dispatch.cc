@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "node/base/status_error.h"
-#include "node/catalog/carried_log.h"
 
 namespace segue::node {
 
@@ -146,12 +145,10 @@ void PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
   const PeerIdentity* const node = find_node(peer);
   CatalogLeadership* const leadership = catalog.leadership();
   if (leadership != nullptr && node != nullptr && !follow.was_removed()) {
-    // A node that is no member may have the data of another cluster, which proves nothing.
     StaleLeaderDetector& detector = leadership->stale_detector();
-    // The leader of a replicated catalog is never stale.
-    if (!is_catalog_replicated(catalog.state()) &&
-        (catalog.members().contains(node->id) ||
-         (!after.is_empty() && after.history == catalog.position().history))) {
+    // Ignore a non-member with the data of another cluster, or it could make this leader stale.
+    if (catalog.members().contains(node->id) ||
+        (!after.is_empty() && after.history == catalog.position().history)) {
       detector.on_follow(node->id, after, catalog.state(), QueueId(follow.highest_queue_id()));
     }
     if (!follow.fetch_only() && detector.stale_reason().empty())

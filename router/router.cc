@@ -7,7 +7,6 @@
 #include <thread>
 #include <utility>
 
-#include "common/catalog/replica_sets.h"
 #include "common/process/machine.h"
 #include "router/amqp/amqp_server.h"
 #include "router/audit/audit_log.h"
@@ -22,6 +21,7 @@
 #include "router/login/authenticator.h"
 #include "router/memory/memory_governor.h"
 #include "router/memory/request_pool.h"
+#include "router/nodes/catalog_leader_tracker.h"
 #include "router/nodes/node_probes.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
@@ -88,11 +88,12 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         catalog(time, config.timeouts.request / 2, shares.hash_ring_bytes()),
         audit(catalog, time, log),
         leaders(catalog.state(), nodes),
-        follower(nodes, catalog, time, log),
+        catalog_leader(catalog.state(), nodes, leaders),
+        follower(nodes, catalog_leader, catalog, time, log),
         probes(catalog.state(), time),
         routes(shares.request_bytes(), catalog.state(), leaders, nodes, time, *this),
         node_requests(config.timeouts.request, routes, time),
-        catalog_requests(nodes, leaders, catalog.state(), random, kLeaderWait,
+        catalog_requests(nodes, catalog_leader, catalog.state(), random, kLeaderWait,
                          config.timeouts.request, time),
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
@@ -106,8 +107,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         lists(lookup, node_requests, usage, sessions),
         garbage(lookup, nodes, node_requests),
         backups(nodes, node_requests),
-        report(self_of(config, router_id, start.now), catalog, leaders, nodes, publish.shards(),
-               sessions, time),
+        report(self_of(config, router_id, start.now), catalog, leaders, catalog_leader, nodes,
+               publish.shards(), sessions, time),
         placement(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                   topology, report),
         connections(catalog, sessions, delivery),
@@ -158,15 +159,6 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     node_requests.send_waiting();
   }
 
-  /// Stops treating a frozen or cut-off node as the catalog leader once it has been replaced.
-  void drop_former_catalog_leaders() {
-    for (const auto& [id, node] : nodes.all()) {
-      if (!node->hello.catalog_leader() || !leaders.has_lost_catalog(*node)) continue;
-      node->hello.set_catalog_leader(false);
-      node->catalog_stale = false;
-    }
-  }
-
   /// Follows changes of the shard leaders and the catalog leader, and reports clock skew.
   void on_node_state(Node& node) {
     if (node.measure_clock_skew(time.wall_ms)) {
@@ -177,26 +169,18 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     }
     leaders.on_node_state(node);
     routes.follow_leaders();
-    drop_former_catalog_leaders();
-    follow_catalog_role(node);
-    // A former leader may be cut off from the other nodes, so its feed is not enough.
-    if (leaders.can_fail_over(kCatalogCarrier)) follower.follow_all_if_leaderless();
+    if (catalog_leader.on_node_state(node)) {
+      follower.on_node_up(node);
+      catalog_requests.send_waiting();
+    }
+    // A former leader may be cut off from the other nodes, so get the next changes from them too.
+    if (catalog_leader.can_fail_over()) follower.follow_all_if_leaderless();
     renew_catalog_lease();
   }
 
   void renew_catalog_lease() {
     follower.renew_lease();
     publish.release_held();
-  }
-
-  void follow_catalog_role(Node& node) {
-    const bool leads = node.state.leads_catalog() && !leaders.has_lost_catalog(node);
-    if (node.state.catalog_term() == 0 || leads == node.hello.catalog_leader()) return;
-    node.hello.set_catalog_leader(leads);
-    node.catalog_stale = false;
-    if (!leads) return;
-    follower.on_node_up(node);
-    catalog_requests.on_node_up(node);
   }
 
   std::function<void()> members_listener = [] {};
@@ -213,6 +197,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   CatalogView catalog;
   AuditLog audit;
   ShardLeaders leaders;
+  CatalogLeaderTracker catalog_leader;
   CatalogFollower follower;
   NodeProbes probes;
   ShardRoutes routes;
@@ -335,7 +320,7 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
                                     {"incarnation", hello.incarnation()},
                                     {"catalog_leader", hello.catalog_leader()}});
   components_->leaders.on_node_state(*node);
-  components_->drop_former_catalog_leaders();
+  components_->catalog_leader.on_node_up(*node);
   components_->follower.on_node_up(*node);
   components_->routes.on_node_up(*node);
   // Notify the publish path before the request paths, so that resent publishes reach the node ahead
@@ -343,7 +328,7 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   components_->publish.shards().on_node_up(*node);
   components_->delivery.on_node_up(*node);
   components_->node_requests.send_waiting();
-  components_->catalog_requests.on_node_up(*node);
+  components_->catalog_requests.send_waiting();
 }
 
 void Router::on_node_down(const std::string& id, const std::string& reason) {
@@ -351,6 +336,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   Node* node = components_->nodes.find(id);
   if (node == nullptr || !node->up) return;
   node->up = false;
+  components_->catalog_leader.forget(*node);
   components_->node_went_down = true;
   node->down_reason = reason;
   node->outbox.clear();
@@ -362,8 +348,8 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->publish.shards().on_node_down(*node);
   components_->delivery.on_node_down(*node);
   components_->routes.on_node_down(*node);
-  // The nodes that take over its shards will report the same bytes.
-  if (components_->leaders.can_fail_over(kCatalogCarrier)) components_->usage.forget_node(id);
+  // The nodes that take over its shards will report the same bytes, which must not count twice.
+  if (components_->catalog_leader.can_fail_over()) components_->usage.forget_node(id);
 }
 
 Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
@@ -392,7 +378,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
     case v1::NodeFrame::kCatalogFeed:
       components_->follower.on_feed(*node, frame.catalog_feed());
       components_->leaders.on_catalog_changed();
-      components_->drop_former_catalog_leaders();
+      components_->catalog_leader.on_catalog_changed();
       components_->routes.follow_leaders();
       components_->renew_catalog_lease();
       break;

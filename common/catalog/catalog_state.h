@@ -90,7 +90,7 @@ class CatalogState {
   const v1::ShardPlacement& placement(ShardId shard) const;
   /// Returns all placement records, indexed by shard.
   const std::vector<v1::ShardPlacement>& placements() const { return placements_; }
-  /// Returns the nodes by id, including removed ones. Empty if an older version leads the catalog.
+  /// Returns the nodes by id, including removed ones. Empty until the cluster is created.
   const std::map<std::string, v1::NodeMember>& members() const { return members_; }
   /// Returns the node, even if it was removed, or null. Valid until the next change.
   const v1::NodeMember* find_member(const std::string& node) const;

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "common/base/ids.h"
+#include "common/catalog/catalog_state.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue {
@@ -23,6 +24,11 @@ inline ShardId placed_shard(const v1::ShardPlacement& record) {
 /// Returns true if etcd decides where the shard is served.
 inline bool is_replicated(const v1::ShardPlacement& placement) {
   return placement.mode() >= v1::ShardPlacement::MODE_CONVERTED;
+}
+
+/// Returns true if the catalog's log continues in the log of kCatalogCarrier.
+inline bool is_catalog_replicated(const CatalogState& catalog) {
+  return is_replicated(catalog.placement(kCatalogCarrier));
 }
 
 /// Returns the node that should lead a replicated shard.

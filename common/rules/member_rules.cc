@@ -55,7 +55,7 @@ std::string remaining_duty(const CatalogState& state, const std::string& node) {
   });
   if (replicas > 0) return "has " + counted(static_cast<std::uint64_t>(replicas), "replica");
   const auto owned = std::ranges::count_if(state.placements(), [&](const auto& record) {
-    return record.node() == node || (is_replicated(record) && record.home() == node);
+    return record.node() == node || record.home() == node;
   });
   if (owned > 0) return "owns " + counted(static_cast<std::uint64_t>(owned), "shard");
   for (const v1::ShardPlacement& record : state.placements()) {
@@ -118,11 +118,6 @@ Status check_is_member(const MemberMap& members, const std::string& node) {
 
 Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChange& change) {
   MemberMap members = state.members();
-  if (members.empty()) {
-    return Status(
-        Code::kPreconditionFailed,
-        "the cluster has not finished its upgrade; upgrade and start every node and router first");
-  }
   for (const std::string& node : change.remove()) {
     SEGUE_RETURN_IF_ERROR(remove_member(state, members, node));
   }

@@ -122,7 +122,7 @@ void decide_delete_vhost(const CatalogState& state, const std::string& name,
                          CatalogDecision& decision) {
   decision.entity = name;
   if (name == kDefaultVhost) {
-    decision.status = Status(Code::kAccessRefused, "the virtual host '/' always exists");
+    decision.status = Status(Code::kAccessRefused, "cannot delete the default virtual host '/'");
     return;
   }
   const v1::VhostDefinition* const vhost = state.find_vhost(name);

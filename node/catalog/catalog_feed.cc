@@ -109,7 +109,8 @@ void CatalogFeed::end_iteration() {
 }
 
 void CatalogFeed::update(PeerId peer, Follower& follower, PackedEntries& snapshot) {
-  // A node that is about to lead may be behind its followers for a moment.
+  // A follower that subscribed while it was ahead of this node has not diverged if this node has
+  // since caught up with it. Replies must wait for it again.
   if (follower.applied == kDiverged && !options_.leads && state_.contains(follower.subscribed_at)) {
     follower.applied = follower.subscribed_at.index;
   }

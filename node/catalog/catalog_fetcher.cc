@@ -133,7 +133,7 @@ FetchedCatalog CatalogFetcher::wait(const Pause& pause) {
     if (fetched && !fetched->stale) return std::move(fetched).value();
     const std::string reason =
         fetched ? "the leader's catalog is outdated" : fetched.status().message();
-    // A short wait is normal when all nodes start together.
+    // Do not warn at first, because a short wait is normal when all nodes start together.
     if (backoff == parts_.link.reconnect_max && std::exchange(logged, reason) != reason) {
       parts_.log.warn("waiting_for_catalog_leader",
                       {{"reason", reason},

@@ -14,7 +14,7 @@ void CatalogFollower::request(const v1::CatalogOperation& operation, Reply reply
   request->set_request_id(++last_request_);
   *request->mutable_operation() = operation;
   requests_[last_request_] = std::move(reply);
-  if (!link_->send(frame, {}, clock_.now())) fail_requests();
+  if (!link_.send(frame, {}, clock_.now())) fail_requests();
 }
 
 void CatalogFollower::fail_requests() {
@@ -26,12 +26,12 @@ void CatalogFollower::fail_requests() {
 }
 
 bool CatalogFollower::check_source(const v1::NodeState& state) {
-  const std::uint64_t term = replica_.state().leader().catalog_term();
+  const std::uint64_t term = copy_.state().leader().catalog_term();
   if (any_source_ || source_leads_ || lags_ || state.catalog_term() > term) return true;
-  link_->reset(
+  link_.reset(
       Status(Code::kInvalidConfig,
              fmt::format(
-                 "node {} is not the catalog leader{}", link_->node_id(),
+                 "node {} is not the catalog leader{}", link_.node_id(),
                  term > 0 ? " yet" : "; set catalog.leader to the same node in every process")),
       clock_.now());
   return false;
@@ -46,7 +46,7 @@ void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
   frame.mutable_catalog_follow()->set_history(after.history);
   frame.mutable_catalog_follow()->set_epoch(after.epoch);
   frame.mutable_catalog_follow()->set_highest_queue_id(highest_queue_.value);
-  link_->send(frame, {}, clock_.now());
+  link_.send(frame, {}, clock_.now());
 }
 
 void CatalogFollower::on_down(const Status& /*reason*/) {
@@ -60,7 +60,7 @@ void CatalogFollower::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
     on_feed(*frame.mutable_catalog_feed());
   } else if (frame.has_catalog_replies()) {
     on_replies(frame.catalog_replies());
-  } else if (frame.state().catalog_term() > 0) {
+  } else if (frame.has_state()) {
     const bool led = source_leads_;
     source_leads_ = frame.state().leads_catalog() && (led || any_source_);
     if (check_source(frame.state()) && source_leads_ && !led && source_whole_) report_applied();
@@ -68,7 +68,7 @@ void CatalogFollower::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
 }
 
 CatalogPosition CatalogFollower::position() const {
-  const CatalogPosition copy = replica_.state().position();
+  const CatalogPosition copy = copy_.state().position();
   return copy.is_empty() ? CatalogPosition{messages_history_, {}} : copy;
 }
 
@@ -78,7 +78,7 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
     refuse("the leader created a new catalog, but this node has messages from a different one");
     return;
   }
-  if (replica_.state().epochs().diverge_from(feed, local.index)) {
+  if (copy_.state().epochs().diverge_from(feed, local.index)) {
     diverged_ = any_source_ && source_leads_;
     refuse("the catalogs of the leader and this node have diverged");
     return;
@@ -96,13 +96,13 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
     return;
   }
   for (const v1::CatalogEntry& entry : feed.entries()) {
-    // The node may have taken the entry from its own log, when it was about to lead.
-    if (replica_.apply(entry) || (any_source_ && entry.index() <= local.index.value)) continue;
-    link_->reset(
+    // Skip an entry that this node took from its own log when it was about to lead. It is no gap.
+    if (copy_.apply(entry) || (any_source_ && entry.index() <= local.index.value)) continue;
+    link_.reset(
         Status(
             Code::kStaleEpoch,
             fmt::format("gap in the catalog feed: received entry {}, but this node is at index {}",
-                        entry.index(), replica_.state().index().value)),
+                        entry.index(), copy_.state().index().value)),
         clock_.now());
     return;
   }
@@ -114,28 +114,30 @@ void CatalogFollower::on_snapshot(v1::CatalogFeed& feed) {
   if (!feed.snapshot_end()) return;
   const PackedEntries snapshot = std::exchange(snapshot_, {});
   const CatalogIndex index = snapshot.last_index();
-  if (index < replica_.state().index()) {
+  if (index < copy_.state().index()) {
     refuse(fmt::format("the leader is at catalog index {}, but this node is at {}", index.value,
-                       replica_.state().index().value));
+                       copy_.state().index().value));
     return;
   }
-  // Nodes without a leader may follow each other, and would pass a snapshot around forever.
-  if (any_source_ && index == replica_.state().index()) return report_applied();
-  log_.info("catalog_replaced", {{"index", index}, {"previous_index", replica_.state().index()}});
-  replica_.reset(snapshot, index);
+  // Ignore a snapshot without news. Installing it sends it on to all followers, so nodes that
+  // follow each other while there is no leader would pass it around forever.
+  if (any_source_ && index == copy_.state().index()) return report_applied();
+  log_.info("catalog_replaced", {{"index", index}, {"previous_index", copy_.state().index()}});
+  copy_.reset(snapshot, index);
   report_applied();
 }
 
 void CatalogFollower::report_applied() {
   if (source_leads_ && !lags_) caught_up_();
   v1::PeerFrame frame;
-  frame.mutable_catalog_applied()->set_index(replica_.state().index().value);
-  link_->send(frame, {}, clock_.now());
+  frame.mutable_catalog_applied()->set_index(copy_.state().index().value);
+  link_.send(frame, {}, clock_.now());
 }
 
 void CatalogFollower::refuse(const std::string& detail) {
   if (any_source_) {
-    // The source may simply be behind. Only a forced leader of shard 0 can lack committed entries.
+    // The source may simply be behind, so reconnect without an error in the log. Only a divergence
+    // from the leader is permanent, and needs the operator.
     const Status reason(Code::kPreconditionFailed, detail);
     if (diverged_ && !std::exchange(reported_divergence_, true)) {
       log_.error(
@@ -147,7 +149,7 @@ void CatalogFollower::refuse(const std::string& detail) {
             "this node takes no part in replication; stop it, move its data directory away and "
             "start it again"}});
     }
-    return link_->reset(reason, clock_.now());
+    return link_.reset(reason, clock_.now());
   }
   // The leader makes each entry durable before sending it. If it now lacks an entry that a follower
   // has, it has lost data. Adopting its catalog could delete every queue in the cluster.
@@ -157,7 +159,7 @@ void CatalogFollower::refuse(const std::string& detail) {
                   "and run it once with --recover-catalog (docs/how-to/recover-the-catalog.md)",
                   detail));
   log_.error("catalog_leader_is_behind", {{"reason", reason}});
-  link_->reset(reason, clock_.now());
+  link_.reset(reason, clock_.now());
 }
 
 void CatalogFollower::on_replies(const v1::CatalogReplies& replies) {

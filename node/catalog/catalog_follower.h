@@ -3,60 +3,70 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <vector>
+#include <memory>
 
 #include "common/net/node_link.h"
 #include "common/process/logging.h"
-#include "node/catalog/catalog_replica.h"
+#include "node/catalog/catalog_copy.h"
 
 namespace segue::node {
 
-/// Keeps this node's catalog replica in sync with the leader, and forwards the node's own requests
-/// to it. After a missed handover, catches up from any node with a higher catalog term. The replica
-/// is unchanged while the link is down and is never rolled back. Reactor thread only.
+/// Keeps this node's copy of the catalog up to date over a link to one node, the source. Also
+/// forwards this node's own requests to it. The source is normally the leader. After a missed
+/// handover, it can be any node with a higher catalog term. The copy is never rolled back.
+/// Reactor thread only.
 class CatalogFollower final : public NodeLink::Events {
  public:
-  /// Called each time the replica has applied an update from the leader.
-  using CaughtUp = std::function<void()>;
   using Reply = std::function<void(const v1::CatalogOutcome&)>;
+  struct Options {
+    NodeLink::Options link;
+    /// Every catalog has a random id, its "history". This is the id of the catalog that the node's
+    /// stored messages belong to, or 0 if it has no messages.
+    std::uint64_t messages_history = 0;
+    QueueId highest_queue = {};  // the highest id of a stored queue
+  };
 
-  /// Every catalog has a random id, its "history". `messages_history` is the id of the catalog that
-  /// this node's stored messages belong to, or 0 if it has no messages. `highest_queue` is the
-  /// highest id of a stored queue. The references must outlive this object.
-  CatalogFollower(CatalogReplica& replica, std::uint64_t messages_history, QueueId highest_queue,
-                  const Clock& clock, Logger& log, CaughtUp caught_up)
-      : replica_(replica),
-        messages_history_(messages_history),
-        highest_queue_(highest_queue),
+  /// Calls `caught_up` each time the copy has applied an update from the leader. The references
+  /// must outlive this object.
+  CatalogFollower(Options options, std::unique_ptr<LinkTransport> transport, CatalogCopy& copy,
+                  const Clock& clock, Random& random, Logger& log, std::function<void()> caught_up)
+      : copy_(copy),
+        messages_history_(options.messages_history),
+        highest_queue_(options.highest_queue),
         clock_(clock),
         log_(log),
-        caught_up_(std::move(caught_up)) {}
+        caught_up_(std::move(caught_up)),
+        transport_(std::move(transport)),
+        link_(std::move(options.link), *transport_, *this, random, log) {}
 
   /// Follows the source even while it does not lead. The next leader of a replicated catalog may
   /// first need this node to catch up.
   void accept_any_source() { any_source_ = true; }
-  /// Sets the link to the leader. Call before the link's first poll().
-  void set_link(NodeLink* link) { link_ = link; }
+  /// The owner must poll the link.
+  NodeLink& link() { return link_; }
+  const NodeLink& link() const { return link_; }
 
   /// Sends `operation` to the leader. Calls `reply` once, possibly before returning. If the link is
   /// down or fails, the outcome is CATALOG_UNAVAILABLE.
   void request(const v1::CatalogOperation& operation, Reply reply);
-  /// Returns true if the replica has caught up with a connected leader that is not stale.
+  /// Returns true if the copy has caught up with a connected leader that is not stale.
   bool is_current() const { return source_leads_ && source_whole_ && !lags_; }
   /// Returns true if the link is up, and the node at its other end leads the catalog.
-  bool reaches_leader() const { return source_leads_ && link_->is_up(); }
+  bool reaches_leader() const { return source_leads_ && link_.is_up(); }
   /// Returns true if the leader of a replicated catalog has replaced entries that this node has.
   bool has_diverged() const { return diverged_; }
-  /// Returns true if the source has announced entries that the replica still lacks.
+  /// Returns true if the source has announced entries that the copy still lacks.
   bool lags() const { return lags_; }
+  /// Returns true if the missing entries are on their way.
+  bool is_catching_up() const { return lags_ && link_.is_up(); }
 
   void on_up(const v1::PeerHelloOk& hello) override;
   void on_down(const Status& reason) override;
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
  private:
-  /// Returns the version of this node's catalog replica: the catalog's id and the last applied
-  /// index. If the replica is empty, the index is 0 and the id comes from the node's data
+  /// Returns the version of this node's copy of the catalog: the catalog's id and the last applied
+  /// index. If the copy is empty, the index is 0 and the id comes from the node's data
   /// directory.
   CatalogPosition position() const;
   /// Resets the link and returns false if the source neither leads nor has anything to pass on.
@@ -69,13 +79,14 @@ class CatalogFollower final : public NodeLink::Events {
   void refuse(const std::string& detail);
   void on_replies(const v1::CatalogReplies& replies);
 
-  CatalogReplica& replica_;
+  CatalogCopy& copy_;
   const std::uint64_t messages_history_;
   const QueueId highest_queue_;
   const Clock& clock_;
   Logger& log_;
-  CaughtUp caught_up_;
-  NodeLink* link_ = nullptr;
+  const std::function<void()> caught_up_;
+  const std::unique_ptr<LinkTransport> transport_;
+  NodeLink link_;
   bool any_source_ = false;
   bool diverged_ = false;
   bool reported_divergence_ = false;

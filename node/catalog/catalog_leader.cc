@@ -168,7 +168,7 @@ bool may_use_reserve(const v1::CatalogEntry& entry) {
     if (change.has_vhost_set() && change.vhost_set().closing()) continue;
     if (change.has_epoch_started() || change.has_node_joined() || change.has_routers_set())
       continue;
-    // Moving shards away is a remedy for a full disk.
+    // Allow changes of shards and members, so that the operator can move shards off a full disk.
     if (change.has_shard_assigned() || change.has_node_set()) continue;
     const auto kind = change.kind_case();
     if (kind != v1::CatalogChange::kQueueDeleted && kind != v1::CatalogChange::kBindingDeleted &&
@@ -278,7 +278,8 @@ void CatalogLeader::create_cluster() {
 }
 
 Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply) {
-  // A shard may be paused until its placement is swapped, and no other operation depends on that.
+  // A placement swap skips the queue, because its shard may be paused until it commits. That is
+  // safe, since no other operation depends on it.
   if (!is_busy() || operation.has_swap_placement()) return execute(operation, std::move(reply));
   waiting_.push_back({operation, std::move(reply)});
   waiting_work_ += work_of(operation);
@@ -480,7 +481,7 @@ void CatalogLeader::fail_batch(const Status& reason) {
   logger_.warn("catalog_change_refused",
                {{"changes", batch_.entry.changes_size()}, {"reason", reason}});
   undo_batch();
-  // The rest of a deletion may depend on changes that were just undone.
+  // Fail the rest of a deletion too, because it may depend on changes that were just undone.
   if (auto dropped = std::exchange(unfinished_, std::nullopt); dropped && dropped->waiter.reply) {
     batch_.replies.push_back(std::move(dropped->waiter));
   }

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "node/catalog/catalog_leader.h"
-#include "node/catalog/catalog_replica.h"
+#include "node/catalog/catalog_role.h"
 #include "node/catalog/definitions_at_start.h"
 #include "node/catalog/member_keeper.h"
 #include "node/catalog/stale_leader_detector.h"
@@ -23,22 +23,20 @@ class CatalogLeadership {
     Duration follower_timeout{};
   };
   struct Parts {
-    CatalogReplica& replica;
-    const CatalogFeed& feed;
+    CatalogCopy& copy;
     const CatalogPeers& peers;
     Random& random;
     Logger& log;
   };
 
-  /// `log` must continue the replica. The objects in `parts` must outlive this object.
+  /// `log` must continue the copy. The objects in `parts` must outlive this object.
   CatalogLeadership(const Options& options, Parts parts, std::unique_ptr<CommandLog> log);
 
   /// Starts leading, and begins to apply `definitions`. Fails like CatalogLeader::start().
-  Status start(std::vector<DefinitionsDocument> definitions, TimePoint now);
+  Status start(CatalogRole& role, std::vector<DefinitionsDocument> definitions, TimePoint now);
 
-  /// These require a successful start().
   CatalogLeader& leader() { return leader_; }
-  StaleLeaderDetector& stale_detector() { return *stale_detector_; }
+  StaleLeaderDetector& stale_detector() { return stale_detector_; }
   /// Returns true if the catalog is known to be the newest, and accepts changes.
   bool is_current(TimePoint now) const;
   /// Returns true if the catalog must not be sent to the followers yet.
@@ -50,14 +48,11 @@ class CatalogLeadership {
   void propose(TimePoint now);
 
  private:
-  void await_nodes(TimePoint now);
-
-  const Options options_;
   Parts parts_;
   const std::unique_ptr<CommandLog> log_;
   CatalogLeader leader_;
   MemberKeeper members_;
-  std::optional<StaleLeaderDetector> stale_detector_;
+  StaleLeaderDetector stale_detector_;
   std::optional<DefinitionsAtStart> definitions_;
 };
 

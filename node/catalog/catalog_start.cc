@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "node/catalog/carried_log.h"
+#include "common/catalog/replica_sets.h"
 #include "node/catalog/catalog_leader.h"
 
 namespace segue::node {
@@ -22,6 +22,12 @@ Status check_catalog_start(const PackedEntries& stored, const CatalogStart& star
         return true;
       }));
   SEGUE_RETURN_IF_ERROR(check_catalog_matches(state, start.cluster, start.shard_count));
+  if (state.shard_count() > 0 && state.members().empty()) {
+    return Status(Code::kInvalidConfig,
+                  "catalog.db lists no members, so it comes from a development version of Segue "
+                  "that is no longer supported. Nothing was changed. Export the definitions and "
+                  "messages with that version, and import them into a new cluster");
+  }
   SEGUE_RETURN_IF_ERROR(check_same_history(state, start.history, start.highest_queue));
   // Only the leader's catalog must be complete. A follower fetches missing entries from the leader.
   if (!start.is_leader_of(state)) return {};

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "node/catalog/carried_log.h"
+#include "common/catalog/replica_sets.h"
 
 namespace segue::node {
 namespace {
@@ -29,27 +29,15 @@ std::vector<v1::CatalogChange> MemberKeeper::first_members(const Options& option
 
 void MemberKeeper::on_tick(TimePoint now) {
   const CatalogState& state = leader_.proposed_state();
-  if (state.members().empty()) {
-    if (all_nodes_follow()) leader_.record(first_members(options_));
-    return;
-  }
   const std::vector<v1::NodeMember> followers = caught_up_members();
   previous_index_ = feed_.state().index();
-  // A leader without followers may have an old copy of the catalog, which a change would fork.
+  // Change nothing while no other node follows. This node may have been restored from an old copy,
+  // and a change would then fork the catalog.
   if (followers.empty() && member_nodes(state, {}).size() > 1) return;
   update_routers(now);
-  // The leadership of a replicated catalog moves with its shard.
+  // A replicated catalog needs no handover here, because the drain moves its shard away.
   if (state.leader().state() == v1::NodeMember::STATE_DRAINING && !is_catalog_replicated(state))
     hand_over(followers);
-}
-
-bool MemberKeeper::all_nodes_follow() const {
-  EndpointMap missing = options_.nodes;
-  missing.erase(options_.catalog_leader);
-  for (const auto& [id, peer] : peers_) {
-    if (peer.kind == v1::PEER_KIND_NODE && feed_.has_applied(id, {})) missing.erase(peer.id);
-  }
-  return missing.empty();
 }
 
 std::vector<v1::NodeMember> MemberKeeper::caught_up_members() const {
@@ -73,7 +61,7 @@ void MemberKeeper::update_routers(TimePoint now) {
         peer.endpoint.empty() && known != recorded.end() ? known->second : peer.endpoint;
     absent_since_.erase(peer.id);
   }
-  // Without any router, it is probably this node that is cut off.
+  // Without any router, it is probably this node that is cut off, so forget none of them.
   if (routers.empty()) return absent_since_.clear();
   std::erase_if(absent_since_,
                 [&](const auto& router) { return !recorded.contains(router.first); });

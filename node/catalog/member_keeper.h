@@ -15,9 +15,9 @@ namespace segue::node {
 /// The routers and catalog followers that are connected to this node.
 using CatalogPeers = std::map<PeerId, PeerIdentity>;
 
-/// Makes the membership changes that no operator requests. Records the members in a catalog from
-/// an older version, keeps the list of routers, and hands the catalog leadership over when the
-/// leader is draining. Runs on the catalog leader. Reactor thread only.
+/// Makes the membership changes that no operator requests. Keeps the list of routers, and hands the
+/// catalog leadership over when the leader is draining. Runs on the catalog leader. Reactor thread
+/// only.
 class MemberKeeper {
  public:
   /// The cluster as the configuration file describes it.
@@ -33,15 +33,13 @@ class MemberKeeper {
                const CatalogPeers& peers)
       : options_(std::move(options)), leader_(leader), feed_(feed), peers_(peers) {}
 
-  /// Returns the changes that record the configured nodes and routers.
+  /// Returns the changes that record the configured nodes and routers in a new catalog.
   static std::vector<v1::CatalogChange> first_members(const Options& options);
 
   /// Call about every 100 ms, while the leader's catalog is known to be current.
   void on_tick(TimePoint now);
 
  private:
-  /// Returns true if every other configured node follows this catalog.
-  bool all_nodes_follow() const;
   /// Returns the members that have applied the catalog as of the previous tick.
   std::vector<v1::NodeMember> caught_up_members() const;
   void update_routers(TimePoint now);

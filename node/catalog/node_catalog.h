@@ -8,11 +8,7 @@
 
 #include "common/net/node_link.h"
 #include "node/catalog/absent_routers.h"
-#include "node/catalog/catalog_feed.h"
-#include "node/catalog/catalog_file.h"
-#include "node/catalog/catalog_follower.h"
-#include "node/catalog/catalog_leadership.h"
-#include "node/catalog/catalog_replica.h"
+#include "node/catalog/catalog_roles.h"
 #include "node/catalog/catalog_start.h"
 #include "node/catalog/definitions_at_start.h"
 #include "node/catalog/leader_search.h"
@@ -22,16 +18,15 @@
 
 namespace segue::node {
 
-/// Owns and connects one node's catalog components. They store the node's copy of the catalog, send
-/// changes to followers and apply changes to the local queues. The leader node also runs a
-/// CatalogLeadership, and other nodes keep a link to it. The node changes roles when the catalog
-/// names another leader. Reactor thread only.
+/// Connects one node's catalog components. CatalogCopy stores the catalog, and LocalQueues applies
+/// it to this node's queues. The copy's entries come from a CatalogLeadership on the leader, and
+/// from a CatalogFollower on other nodes. A CatalogRole decides which of the two runs, so this
+/// class is the same in both cluster modes. Reactor thread only.
 class NodeCatalog {
  public:
   struct Options {
     CatalogLeadership::Options leadership;
     NodeLink::Options link;  // a template without the other node's id and endpoint
-    std::string node_id;
     /// Files that define the queues, exchanges and other objects to create at startup. Only the
     /// catalog leader uses them.
     std::vector<DefinitionsDocument> definitions;
@@ -41,8 +36,8 @@ class NodeCatalog {
     /// True if the operator has just replaced the catalog. load() then deletes the stored queues
     /// that the catalog lacks, and neither leads nor follows.
     bool recovered = false;
-    /// True if the cluster exists and is replicated. An empty catalog must then come from other
-    /// nodes.
+    /// True if etcd has records of the cluster. A node with an empty catalog then waits for the
+    /// catalog of the other nodes, instead of creating a new one.
     bool joins = false;
     /// Limits the delivery bytes in flight to one router from all nodes together.
     std::uint64_t router_delivery_bytes = 512ull << 20;
@@ -73,24 +68,25 @@ class NodeCatalog {
   bool is_current() const;
   /// Returns true if this node leads the catalog, or has a link to the node that does.
   bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
-  /// Returns true once the node has seen that its copy of a replicated catalog is on a lost branch.
+  /// Returns true once the node has seen that its copy of a replicated catalog has entries that the
+  /// leader has replaced. The node must then stay out of replication.
   bool has_diverged() const { return diverged_; }
-  CatalogFeed& feed() { return *feed_; }
+  CatalogFeed& feed() { return copy_.feed(); }
   /// Returns null unless this node is the catalog leader and accepts operations.
   CatalogLeadership* leadership() {
     return leads() && !leadership_->leader().has_resigned() ? &*leadership_ : nullptr;
   }
-  const CatalogState& state() const { return state_; }
+  const CatalogState& state() const { return copy_.state(); }
   const LocalQueues& local_queues() const { return *queues_; }
   LocalQueues& local_queues() { return *queues_; }
-  CatalogPosition position() const { return state_.position(); }
+  CatalogPosition position() const { return state().position(); }
   /// Returns the queue's name, or an empty string if the queue does not exist.
   std::string queue_name(QueueId queue) const;
   /// Asks the leader to delete the queue. The request may be lost and is not retried.
   void request_delete(QueueId queue);
 
-  /// Sends `operation` to the leader. Calls `reply` once,
-  /// from a later publish(). After CATALOG_UNAVAILABLE, the operation may still take effect.
+  /// Sends `operation` to the leader. Calls `reply` once, from a later publish(). After
+  /// CATALOG_UNAVAILABLE, the operation may still take effect.
   void submit(const v1::CatalogOperation& operation, CatalogLeader::Reply reply);
 
   // ---- Membership
@@ -98,17 +94,16 @@ class NodeCatalog {
   /// Returns the active and draining nodes.
   const EndpointMap& members() const { return members_; }
   /// Returns members() and the configured nodes that the catalog does not know.
-  EndpointMap seeds() const { return seed_nodes(state_, configured().nodes); }
-  std::string leader_id() const {
-    return carrier_leader_.empty() ? catalog_leader_id(state_, configured().catalog_leader)
-                                   : carrier_leader_;
-  }
+  EndpointMap seeds() const { return seed_nodes(state(), configured().nodes); }
+  std::string leader_id() const { return roles_.leader_id(); }
   /// Sets the leader of kCatalogCarrier, which leads a replicated catalog while it serves that
   /// shard. This node follows `source`, which is that leader or forwards its entries.
-  void set_carrier_leader(const std::string& node, const std::string& source);
+  void set_carrier_leader(const std::string& node, const std::string& source) {
+    role_outdated_ |= roles_.set_carrier_leader(node, source);
+  }
   /// Returns an empty string if `node` is unknown or was removed.
   std::string endpoint_of(const std::string& node) const {
-    return node_endpoint(state_, configured().nodes, node);
+    return node_endpoint(state(), configured().nodes, node);
   }
   /// Returns true if this node was a member during this run, and has since been removed.
   bool was_removed() const { return membership_ == Membership::kRemoved; }
@@ -121,7 +116,7 @@ class NodeCatalog {
   /// Processes frames from the leader. Returns true if more may be waiting.
   bool poll(TimePoint now);
   TimePoint next_timer() const {
-    return link_.has_value() ? link_->next_timer() : TimePoint::max();
+    return follower_.has_value() ? follower_->link().next_timer() : TimePoint::max();
   }
   void on_committed(LogIndex up_to);
   void on_tick(TimePoint now);
@@ -139,32 +134,22 @@ class NodeCatalog {
 
   /// Closes the link to the leader and writes pending changes to catalog.db without delay.
   void begin_shutdown(TimePoint now);
-  bool is_written() const { return !file_->is_dirty(); }
+  bool is_written() const { return copy_.is_saved(); }
   /// Returns the last index that is in catalog.db.
-  CatalogIndex saved_index() const { return saved_index_; }
+  CatalogIndex saved_index() const { return copy_.saved_index(); }
 
  private:
   enum class Membership { kUnknown, kWaiting, kMember, kRemoved };
 
   const MemberKeeper::Options& configured() const { return options_.leadership.members; }
-  bool is_carried() const;
-  bool serves_carrier() const;
-  /// Applies the catalog entries that have committed in the log of kCatalogCarrier.
-  void read_carrier(TimePoint now);
-  /// Returns true while a restarted node waits for its log of kCatalogCarrier to supply the entries
-  /// that catalog.db lacks. The other nodes may have restarted too, and could only send a snapshot.
-  bool awaits_carrier(TimePoint now) const {
-    return state_.index() < carrier_end_ && now < carrier_due_;
-  }
-  /// Returns true once a leader that must stop has finished or abandoned its entries.
-  bool step_down();
+  const std::string& self() const { return options_.leadership.leader.node_id; }
+  CatalogRole& role() { return roles_.current(); }
   Status start_leader();
-  Status check_knows_queues() const;
   void on_caught_up();
   /// Starts or stops leading, and connects to the node that this one should follow.
   void update_role(TimePoint now);
   void take_over(TimePoint now);
-  void follow(const std::string& node, TimePoint now);
+  void follow(const CatalogRole::Step& step, TimePoint now);
   void stop_following(TimePoint now);
   void search_for_leader(TimePoint now);
   /// Passes the numbers of nodes and routers on to the components that depend on them.
@@ -176,31 +161,20 @@ class NodeCatalog {
 
   Options options_;
   Parts parts_;
-  CatalogState state_;
-  std::optional<CatalogFile> file_;
-  std::optional<CatalogFeed> feed_;
-  std::optional<CatalogReplica> replica_;
+  CatalogCopy copy_;
+  CatalogRoles roles_;
   std::optional<LocalQueues> queues_;
   CatalogPeers peers_;
   AbsentRouters absent_routers_{configured().router_absence};
   EndpointMap members_;
   Membership membership_ = Membership::kUnknown;
-  LeaderSearch search_{options_.link, parts_.connect, state_};
-  LogIndex log_end_;  // the last catalog entry that this node has logged
-  CatalogIndex saved_index_;
-  std::string carrier_leader_;
-  std::string carrier_source_;
-  CatalogIndex carrier_end_;  // the last catalog entry in the shard's log at startup
-  TimePoint carrier_due_;
-  std::uint64_t carried_epoch_ = 0;  // the shard's epoch while this node leads through it, or 0
+  LeaderSearch search_{options_.link, parts_.connect, copy_.state()};
   std::optional<CatalogLeadership> leadership_;
   std::optional<CatalogFollower> follower_;
-  std::unique_ptr<LinkTransport> transport_;
-  std::optional<NodeLink> link_;
   bool role_outdated_ = false;                    // true if update_role() has something to check
   CatalogIndex role_index_;                       // the catalog index at the last update_role()
   TimePoint definitions_due_ = TimePoint::max();  // they are not applied after this time
-  bool take_over_failed_ = false;
+  bool take_over_failed_ = false;  // the node then does not try again until it restarts
   bool diverged_ = false;
   std::vector<std::pair<CatalogLeader::Reply, v1::CatalogOutcome>> replies_;  // for publish()
   /// True once MemoryDataCenter has been told that the catalog is up to date. Prevents telling it

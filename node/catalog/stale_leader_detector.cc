@@ -6,6 +6,7 @@ namespace segue::node {
 
 void StaleLeaderDetector::on_follow(const std::string& node, const CatalogPosition& remote,
                                     const CatalogState& local, QueueId highest_queue) {
+  if (!is_enabled()) return;
   awaited_.erase(node);
   any_connected_ = true;
   if (local.contains(remote) && local.assigned(highest_queue)) return;

@@ -18,6 +18,8 @@ namespace segue::node {
 /// first start from a lost disk. Reactor thread only.
 class StaleLeaderDetector {
  public:
+  /// Creates a disabled detector, for a leader that is known to have every committed entry.
+  StaleLeaderDetector() = default;
   /// `others` lists all nodes except the leader. The detector waits for them to connect until the
   /// deadline `until`. `new_catalog` is true if no other node has ever followed this catalog.
   StaleLeaderDetector(std::string leader, std::set<std::string> others, TimePoint until,
@@ -27,6 +29,7 @@ class StaleLeaderDetector {
         awaited_until_(until),
         new_catalog_(new_catalog) {}
 
+  bool is_enabled() const { return !leader_.empty(); }
   /// Call when `node` subscribes to catalog updates. Marks the leader as stale if the node has a
   /// newer or different catalog. `remote` is the node's catalog version, and `highest_queue` is the
   /// highest id of a queue that it stores. `local` is the leader's catalog.
@@ -44,10 +47,10 @@ class StaleLeaderDetector {
   const std::string& stale_reason() const { return stale_reason_; }
 
  private:
-  const std::string leader_;
+  std::string leader_;
   std::set<std::string> awaited_;
-  const TimePoint awaited_until_;
-  const bool new_catalog_;
+  TimePoint awaited_until_;
+  bool new_catalog_ = false;
   bool any_connected_ = false;
   std::string stale_reason_;
 };

@@ -258,7 +258,7 @@ bool Visibility::policies() const {
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,
                      const v1::Request& request) {
   if (user.empty()) return {};
-  // A session stays open briefly after its user has lost access.
+  // Check this for each request, because a session stays open briefly after its user loses access.
   SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost));
   PermissionCheck rights(users, user, vhost);
   switch (request.operation_case()) {

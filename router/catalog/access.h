@@ -45,7 +45,8 @@ class Visibility {
   /// Returns true for administrators and anonymous sessions.
   bool everything() const;
   /// Returns true if the user has any right on the queue. Exclusive queues with generated names are
-  /// hidden regardless of permissions, because knowing such a name is enough to send a reply.
+  /// hidden regardless of permissions, because anyone who knows such a name may publish to that
+  /// queue.
   bool queue(const std::string& name) const;
   bool exchange(const std::string& name) const;
   bool vhost(const std::string& name) const;

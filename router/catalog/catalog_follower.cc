@@ -3,18 +3,18 @@
 #include <algorithm>
 #include <limits>
 
-#include "common/catalog/replica_sets.h"
-
 namespace segue::router {
 namespace {
 
-// After a restart of the catalog leader, other nodes may reconnect to it this much earlier.
+// The router reports itself as cut off once only the nodes have reached the catalog leader for this
+// long. A shorter gap is normal after the leader restarts, and must not drive clients away.
 constexpr Duration kCutOffAfter = std::chrono::seconds(3);
 
 /// Returns true if the lost `leader` may still serve a router that `witness` does not.
 bool may_serve_other_router(const Node& leader, const Node& witness, TimePoint now) {
   if (leader.state.routers_size() <= 1) return false;
-  // The witness's links to the far side of a partition may not have timed out yet.
+  // Assume the worst until the witness's links to the far side of a partition have timed out. Its
+  // list of routers proves nothing before that.
   if (now < leader.last_frame_at + 3 * std::chrono::milliseconds(leader.hello.heartbeat_ms())) {
     return true;
   }
@@ -41,13 +41,12 @@ void CatalogFollower::follow_all() {
 bool CatalogFollower::follows_leader() const {
   return std::any_of(followed_.begin(), followed_.end(), [&](const auto& followed) {
     const Node* node = nodes_.find(followed.first);
-    return node != nullptr && node->leads_catalog();
+    return node != nullptr && tracker_.leads(*node);
   });
 }
 
 void CatalogFollower::on_node_up(Node& node) {
-  node.catalog_stale = false;
-  if (node.hello.catalog_leader() || !follows_leader()) follow(node);
+  if (tracker_.leads(node) || !follows_leader()) follow(node);
 }
 
 void CatalogFollower::on_node_down(Node& node) {
@@ -62,12 +61,9 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
   const auto followed = followed_.find(node.id);
   if (followed == followed_.end()) return;
   followed->second.node_index = CatalogIndex(feed.index());
-  if (!node.catalog_stale) apply_feed(node, feed, followed->second);
-  // A former leader still waits for acknowledgements before it sends its last replies.
-  if (node.hello.catalog_leader() || node.state.catalog_term() > 1 ||
-      is_replicated(view_.state().placement(kCatalogCarrier))) {
-    node.outbox.catalog_applied(view_.index());
-  }
+  if (!tracker_.is_stale(node)) apply_feed(node, feed, followed->second);
+  // Acknowledge every node's feed, or a former leader would withhold its last replies.
+  node.outbox.catalog_applied(view_.index());
 }
 
 std::int64_t CatalogFollower::lease_from(const Node& node) const {
@@ -75,19 +71,21 @@ std::int64_t CatalogFollower::lease_from(const Node& node) const {
   if (followed == followed_.end()) return 0;
   const Subscription& subscription = followed->second;
   const std::int64_t acknowledged_at = node.channel->acknowledged_at_ms();
-  // A node that is behind this router sends no feed, but it acknowledges later frames.
+  // A node that is behind this router sends no feed. Its acknowledgement of a later frame then
+  // proves that it has seen the subscription, and has nothing that the router lacks.
   const bool caught_up = subscription.node_index ? view_.index() >= *subscription.node_index
                                                  : acknowledged_at > subscription.requested_at_ms;
   return caught_up ? acknowledged_at + 2 * std::int64_t{node.hello.heartbeat_ms()} : 0;
 }
 
-// The leader counts as down if all other nodes have lost it too.
+// If all other nodes have lost the leader too, it cannot complete changes. They then renew the
+// lease in its place, so that publishes continue.
 std::int64_t CatalogFollower::lease_without_leader() const {
   std::int64_t lease = std::numeric_limits<std::int64_t>::max();
   const Node* missing = nullptr;
   const Node* witness = nullptr;
   for (const auto& [id, node] : nodes_.all()) {
-    if (!node->up || node->catalog_stale) {
+    if (!node->up || tracker_.is_stale(*node)) {
       if (std::exchange(missing, node.get()) != nullptr) return 0;
     } else {
       if (node->state.reaches_catalog_leader()) return 0;
@@ -96,19 +94,20 @@ std::int64_t CatalogFollower::lease_without_leader() const {
     }
   }
   if (witness == nullptr) return 0;
-  // The leader of two nodes completes changes even when it is isolated.
+  // The leader of two nodes completes changes even when it is isolated. Take no lease if another
+  // router may still send it some.
   const bool may_be_isolated = nodes_.all().size() == 2 && missing != nullptr &&
                                may_serve_other_router(*missing, *witness, time_.now);
   return may_be_isolated ? 0 : lease;
 }
 
 void CatalogFollower::renew_lease() {
-  const Node* leader = nodes_.catalog_leader();
+  const Node* leader = tracker_.leader();
   view_.set_lease_end(leader != nullptr ? lease_from(*leader) : lease_without_leader());
   const auto reaches_leader = [](const auto& entry) {
     return entry.second->up && entry.second->state.reaches_catalog_leader();
   };
-  if (leader != nullptr || nodes_.leader_is_stale() ||
+  if (leader != nullptr || tracker_.any_stale() ||
       std::ranges::none_of(nodes_.all(), reaches_leader)) {
     not_cut_off_at_ = time_.now;
   }
@@ -124,7 +123,7 @@ std::string_view CatalogFollower::why_cut_off() const {
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
                                  Subscription& subscription) {
   // A new leader is empty until its first entry commits. By the time its empty feed arrives,
-  // another node may have passed that entry on.
+  // another node may have passed that entry on. Ignore the feed, or the leader would seem stale.
   const bool overtaken = feed.index() == 0 && feed.history() == 0 &&
                          subscription.after.value == 0 && view_.state().position().history != 0;
   if (overtaken && feed.standing() != v1::CATALOG_STANDING_BEHIND) return;
@@ -133,7 +132,7 @@ void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
   const bool conflicts =
       (view_.index().value > 0 && feed.history() != view_.state().position().history) ||
       view_.state().epochs().diverge_from(feed, view_.index());
-  if (node.leads_catalog() && (conflicts || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
+  if (tracker_.leads(node) && (conflicts || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
     return reject_stale_leader(node, feed);
   }
   if (conflicts) return;
@@ -143,7 +142,7 @@ void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
   } else {
     view_.apply(feed.entries());
   }
-  if (node.leads_catalog() && feed.standing() == v1::CATALOG_STANDING_WHOLE) view_.set_complete();
+  if (tracker_.leads(node) && feed.standing() == v1::CATALOG_STANDING_WHOLE) view_.set_complete();
 }
 
 void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
@@ -155,9 +154,9 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
   // equal, install it only if it comes from the catalog leader.
   if (!parts.empty()) {
     const CatalogIndex index = parts.last_index();
-    if (index > view_.index() || (index == view_.index() && node.hello.catalog_leader())) {
+    if (index > view_.index() || (index == view_.index() && tracker_.leads(node))) {
       view_.replace(parts, index);
-    } else if (node.hello.catalog_leader() && index < subscription.after) {
+    } else if (tracker_.leads(node) && index < subscription.after) {
       reject_stale_leader(node, feed);
     }
   }
@@ -171,7 +170,7 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
 /// The router keeps its current catalog. It marks that catalog as incomplete if the leader reports
 /// that another node has newer entries.
 void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& feed) {
-  leader.catalog_stale = true;
+  tracker_.mark_stale(leader);
   if (!view_.complete() || feed.standing() == v1::CATALOG_STANDING_BEHIND) view_.set_incomplete();
   log_.error("catalog_leader_is_behind",
              {{"node", leader.id},

@@ -9,7 +9,7 @@
 
 #include "common/process/logging.h"
 #include "router/catalog/catalog_view.h"
-#include "router/nodes/node_table.h"
+#include "router/nodes/catalog_leader_tracker.h"
 
 namespace segue::router {
 
@@ -23,9 +23,11 @@ namespace segue::router {
 /// holds a lease, which ends before that can happen (docs/decisions/0015). Not thread-safe.
 class CatalogFollower {
  public:
-  CatalogFollower(NodeTable& nodes, CatalogView& view, const LoopTime& time, Logger& log)
-      : nodes_(nodes), view_(view), time_(time), log_(log) {}
+  CatalogFollower(NodeTable& nodes, CatalogLeaderTracker& tracker, CatalogView& view,
+                  const LoopTime& time, Logger& log)
+      : nodes_(nodes), tracker_(tracker), view_(view), time_(time), log_(log) {}
 
+  /// Call also when a connected node becomes the leader.
   void on_node_up(Node& node);
   void on_node_down(Node& node);
   /// Subscribes to all connected nodes, unless one of them leads the catalog.
@@ -59,6 +61,7 @@ class CatalogFollower {
   void reject_stale_leader(Node& leader, const v1::CatalogFeed& feed);
 
   NodeTable& nodes_;
+  CatalogLeaderTracker& tracker_;
   CatalogView& view_;
   const LoopTime& time_;
   Logger& log_;

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "common/catalog/catalog_memory.h"
-#include "common/catalog/replica_sets.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -17,13 +16,14 @@ constexpr int kMaxLinksLost = 3;
 }  // namespace
 
 void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bool no_op_only) {
-  // The leader cannot check this itself, because it could not parse the frame.
+  // Refuse arguments that are nested too deeply here. The leader could not parse the frame, and
+  // would drop the link.
   if (const Status nesting = check_nesting(operation); !nesting) {
     v1::CatalogOutcome refused;
     *refused.mutable_error() = make_error(nesting, "");
     return callback(refused);
   }
-  if (no_op_only || nodes_.catalog_leader() == nullptr) {
+  if (no_op_only || tracker_.leader() == nullptr) {
     if (auto outcome = no_op_outcome(operation)) return callback(*outcome);
   }
   if (no_op_only) {
@@ -44,7 +44,7 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
     operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
   }
   operation.set_catalog_memory_limit(catalog_memory_limit(memory_limit));
-  Node* const leader = nodes_.catalog_leader();
+  Node* const leader = tracker_.leader();
   const bool is_next = pending_.empty() || pending_.rbegin()->second.sent_to == leader;
   const std::uint64_t id = next_id_++;
   Pending& pending = pending_
@@ -75,7 +75,8 @@ std::optional<v1::CatalogOutcome> CatalogRequests::no_op_outcome(
 }
 
 TimePoint CatalogRequests::leader_deadline() const {
-  return time_.now + (can_fail_over() ? std::max(leader_wait_, timeout_ * 3 / 4) : leader_wait_);
+  return time_.now +
+         (tracker_.can_fail_over() ? std::max(leader_wait_, timeout_ * 3 / 4) : leader_wait_);
 }
 
 void CatalogRequests::send_to(Node& leader, Pending& pending) {
@@ -88,8 +89,10 @@ void CatalogRequests::on_reply(const Node& node, v1::CatalogReply& reply) {
   const auto found = pending_.find(reply.request_id());
   if (found == pending_.end() || found->second.sent_to != &node) return;
   if (reply.not_leader()) {
-    // A leader that loses its lease also returns operations that it has already logged.
-    if (can_fail_over()) found->second.may_be_applied = true;
+    // A leader that loses its lease also returns operations that it has already logged. They may
+    // still commit, so a later timeout must not claim that nothing has changed.
+    if (tracker_.can_fail_over()) found->second.may_be_applied = true;
+    tracker_.forget(node);
     return take_back(found->second);
   }
   const Callback callback = std::move(found->second.callback);
@@ -98,19 +101,19 @@ void CatalogRequests::on_reply(const Node& node, v1::CatalogReply& reply) {
 }
 
 void CatalogRequests::take_back(Pending& pending) {
-  if (pending.sent_to != nullptr) pending.sent_to->hello.set_catalog_leader(false);
   pending.sent_to = nullptr;
   pending.overdue_at.reset();
   pending.deadline = leader_deadline();
 }
 
-void CatalogRequests::on_node_up(Node& node) {
-  if (!node.leads_catalog()) return;
+void CatalogRequests::send_waiting() {
+  Node* const leader = tracker_.leader();
+  if (leader == nullptr) return;
   for (auto& [id, pending] : pending_) {
     if (pending.links_lost == kMaxLinksLost) continue;
-    if (pending.sent_to == nullptr) send_to(node, pending);
+    if (pending.sent_to == nullptr) send_to(*leader, pending);
     // A former leader may still return this operation, and later ones must not overtake it.
-    if (pending.sent_to != &node) return;
+    if (pending.sent_to != leader) return;
   }
 }
 
@@ -135,32 +138,10 @@ void CatalogRequests::abandon_former_leader(const Node& leader) {
                                      " does not answer, and has lost the catalog to another node"));
 }
 
-std::string CatalogRequests::why_expired(const Pending& pending) const {
-  if (pending.sent_to != nullptr) return "the catalog leader did not reply in time";
-  if (nodes_.leader_is_stale() && can_fail_over()) {
-    return "the catalog leader lacks changes that this router has seen; if shard 0 was given a "
-           "leader by force, or the cluster was restored, restart the routers";
-  }
-  if (nodes_.leader_is_stale()) {
-    return "the catalog leader lost its data or has an old copy: nothing can be declared, bound or "
-           "deleted until you run it once with --recover-catalog "
-           "(docs/how-to/recover-the-catalog.md)";
-  }
-  const std::string problem = can_fail_over() ? leaders_.problem(kCatalogCarrier) : "";
-  if (!problem.empty()) {
-    return "nothing can be declared, bound or deleted while shard 0, which stores the catalog, is "
-           "not served: " +
-           problem;
-  }
-  return "the catalog leader is not reachable: nothing can be declared, bound or deleted until it "
-         "is back";
-}
-
 void CatalogRequests::on_tick() {
-  if (Node* leader = nodes_.catalog_leader()) {
-    if (can_fail_over()) abandon_former_leader(*leader);
-    on_node_up(*leader);
-  }
+  const Node* leader = tracker_.leader();
+  if (leader != nullptr && tracker_.can_fail_over()) abandon_former_leader(*leader);
+  send_waiting();
   std::vector<std::pair<Callback, v1::CatalogOutcome>> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {
     Pending& pending = at->second;
@@ -169,7 +150,8 @@ void CatalogRequests::on_tick() {
       ++at;
       continue;
     }
-    std::string text = why_expired(pending);
+    std::string text = pending.sent_to != nullptr ? "the catalog leader did not reply in time"
+                                                  : tracker_.problem();
     if (pending.sent_to != nullptr || pending.may_be_applied) {
       text += "; the operation may have been applied";
     }

@@ -10,10 +10,8 @@
 #include "common/base/loop_time.h"
 #include "common/base/random.h"
 #include "common/catalog/catalog_state.h"
-#include "common/catalog/replica_sets.h"
 #include "common/rules/catalog_rules.h"
-#include "router/nodes/node_table.h"
-#include "router/nodes/shard_leaders.h"
+#include "router/nodes/catalog_leader_tracker.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue::router {
@@ -30,10 +28,10 @@ class CatalogRequests {
 
   /// An operation waits up to `leader_wait` for the leader to become available, or longer if a
   /// failover may be under way. Once sent, it waits up to `timeout` for the reply.
-  CatalogRequests(NodeTable& nodes, const ShardLeaders& leaders, const CatalogState& catalog,
+  CatalogRequests(NodeTable& nodes, CatalogLeaderTracker& tracker, const CatalogState& catalog,
                   Random& random, Duration leader_wait, Duration timeout, const LoopTime& time)
       : nodes_(nodes),
-        leaders_(leaders),
+        tracker_(tracker),
         catalog_(catalog),
         rules_(UINT32_MAX, random),
         leader_wait_(leader_wait),
@@ -46,7 +44,8 @@ class CatalogRequests {
   /// other operation fails with CATALOG_UNAVAILABLE.
   void send(v1::CatalogOperation operation, Callback callback, bool no_op_only = false);
   void on_reply(const Node& node, v1::CatalogReply& reply);
-  void on_node_up(Node& node);
+  /// Sends the waiting operations if there is a leader. Call when a node may have become one.
+  void send_waiting();
   void on_node_down(Node& node);
   void on_tick();
   std::size_t pending() const { return pending_.size(); }
@@ -67,11 +66,9 @@ class CatalogRequests {
     std::optional<TimePoint> overdue_at = {};  // set once another node than `sent_to` leads
   };
 
-  bool can_fail_over() const { return leaders_.can_fail_over(kCatalogCarrier); }
   TimePoint leader_deadline() const;
   /// Resets the link to a replaced leader that holds up the oldest operation.
   void abandon_former_leader(const Node& leader);
-  std::string why_expired(const Pending& pending) const;
   void send_to(Node& leader, Pending& pending);
   /// Takes `pending` from a node that is down or no longer leads, to wait for the next leader.
   void take_back(Pending& pending);
@@ -80,7 +77,7 @@ class CatalogRequests {
   std::optional<v1::CatalogOutcome> no_op_outcome(const v1::CatalogOperation& operation);
 
   NodeTable& nodes_;
-  const ShardLeaders& leaders_;
+  CatalogLeaderTracker& tracker_;
   const CatalogState& catalog_;
   CatalogRules rules_;
   const Duration leader_wait_;

@@ -43,7 +43,7 @@ void NodeProbes::poll(TimePoint now) {
 Status NodeProbes::check_catalog(const v1::PeerHelloOk& hello) const {
   const CatalogPosition remote{hello.catalog_history(), CatalogIndex(hello.catalog_index()),
                                hello.catalog_epoch()};
-  // A new node may be slightly ahead of this router, because it already follows the leader.
+  // Accept a node that is ahead of this router in the same catalog. It already follows the leader.
   if (remote.index > catalog_.index() ? remote.fits(catalog_.position())
                                       : catalog_.contains(remote)) {
     return {};

@@ -105,8 +105,8 @@ void NodeRequests::on_route_switched(const ShardRoute& route) {
   std::vector<std::pair<std::uint64_t, Callback>> lost;
   for (auto& [id, pending] : pending_) {
     if (pending.route != &route) continue;
-    // A leader answers every request that changed its shard before it hands the shard over. A
-    // leader that was replaced may not have.
+    // Before a handover, a leader answers every request that it has executed, so the others can be
+    // resent. A leader that failed may not have, so a request that removes messages must fail.
     if (pending.sent && route.can_fail_over() && removes_messages(pending.request)) {
       lost.emplace_back(id, std::move(pending.callback));
     }

@@ -38,8 +38,8 @@ class NodeRequests {
       : timeout_(timeout), routes_(routes), time_(time) {}
 
   /// Sends `request` and returns an id that can be passed to forget(). On an immediate failure,
-  /// runs `callback` with the error and returns 0. Pass a null `node` if `node_id` is not in the
-  /// router's configuration; the request then fails.
+  /// runs `callback` with the error and returns 0. Pass a null `node` if `node_id` is not a
+  /// member of the cluster; the request then fails.
   std::uint64_t send(Node* node, const std::string& node_id, v1::QueueRequest request,
                      CatalogIndex required_index, Options options, Callback callback);
   /// Sends a request about a queue to the leader of its shard. The request follows a moving shard.

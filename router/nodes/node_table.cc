@@ -10,10 +10,11 @@ namespace segue::router {
 namespace {
 
 constexpr std::int64_t kToleratedSkewMs = 2000;
-// Single reports may be old because the link or this process has stalled.
+// Warn of skew only after this many reports in a row. A single one may just be old, because the
+// link or this process has stalled.
 constexpr std::uint64_t kReportsToProveSkew = 8;
 
-/// The channel of removed nodes.
+/// Discards the frames for a removed node, to which routes and requests may still point.
 class ClosedChannel final : public NodeChannel {
  public:
   void send(v1::PeerFrame /*frame*/, const std::vector<SharedBytes>& /*bodies*/) override {}
@@ -66,19 +67,6 @@ void NodeTable::remove(const std::string& id) {
 Node* NodeTable::find(std::string_view id) {
   const auto found = nodes_.find(id);
   return found == nodes_.end() ? nullptr : found->second.get();
-}
-
-bool NodeTable::leader_is_stale() const {
-  return std::any_of(nodes_.begin(), nodes_.end(), [](const auto& node) {
-    return node.second->up && node.second->catalog_stale;
-  });
-}
-
-Node* NodeTable::catalog_leader() {
-  for (const auto& [id, node] : nodes_) {
-    if (node->leads_catalog()) return node.get();
-  }
-  return nullptr;
 }
 
 bool NodeTable::any_congested() const {

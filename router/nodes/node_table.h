@@ -23,12 +23,9 @@ struct Node {
   std::string down_reason = "not connected yet";
   /// The arrival time of the node's last frame. Initially the router's start time.
   TimePoint last_frame_at{};
-  /// The node's latest handshake reply and latest state report.
+  /// The node's latest handshake reply and latest state report, as they were received.
   v1::PeerHelloOk hello;
   v1::NodeState state;
-  /// True if the node is the catalog leader but its catalog is out of date, because its data
-  /// directory was lost or restored from an old copy.
-  bool catalog_stale = false;
   NodeOutbox outbox;
   /// How far the node's wall clock is ahead of the router's, or 0 if they roughly agree.
   std::int64_t clock_skew_ms = 0;
@@ -41,8 +38,6 @@ struct Node {
   std::string unreachable() const;
   /// Returns `down_reason` without the leading node name.
   std::string why_down() const;
-
-  bool leads_catalog() const { return up && hello.catalog_leader() && !catalog_stale; }
 };
 
 /// Owns the state of all nodes. Node pointers stay valid for the table's lifetime. Not
@@ -55,10 +50,6 @@ class NodeTable {
   void remove(const std::string& id);
   /// Returns the node, or null if it is unknown or was removed.
   Node* find(std::string_view id);
-  /// Returns the catalog leader, or null if it is down or its catalog is stale.
-  Node* catalog_leader();
-  /// Returns true if the catalog leader is connected but its catalog is stale.
-  bool leader_is_stale() const;
   /// Returns true if the link to any node is congested.
   bool any_congested() const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }

@@ -56,7 +56,8 @@ bool ShardLeaders::is_available(ShardId shard) const {
   if (const v1::ShardNotice* claim = leader_notice(shard)) return claim->problem().empty();
   const Node* node = nodes_.find(of(shard).node);
   if (node == nullptr || !node->up) return false;
-  // A converted shard is served as a single copy until it has a record in etcd.
+  // The leader of a converted shard announces nothing until the shard has a record in etcd. It
+  // serves its single copy meanwhile, so the shard is available.
   const v1::ShardPlacement& placement = catalog_.placement(shard);
   if (placement.mode() == v1::ShardPlacement::MODE_CONVERTED) {
     return !placement.has_replica_set() && problem(shard).empty();
@@ -65,7 +66,8 @@ bool ShardLeaders::is_available(ShardId shard) const {
 }
 
 std::string ShardLeaders::problem(ShardId shard) const {
-  // A follower that is cut off also misses its leader, so the leader's own word counts first.
+  // Prefer the leader's report. A follower that is cut off reports a missing leader even though the
+  // shard is served.
   if (const v1::ShardNotice* claim = leader_notice(shard)) return claim->problem();
   const v1::ShardNotice* newest = nullptr;
   for (const auto& [id, node] : nodes_.all()) {
@@ -79,14 +81,9 @@ std::string ShardLeaders::problem(ShardId shard) const {
              : "";
 }
 
-bool ShardLeaders::has_lost_catalog(const Node& node) const {
-  const ShardId first(0);
-  if (!can_fail_over(first)) return false;
-  const Node* leader = nodes_.find(of(first).node);
-  if (leader == &node) return false;
-  const v1::ShardNotice* own = notice(&node, first);
-  return (own != nullptr && own->leads()) ||
-         (leader != nullptr && leader->up && leader->state.leads_catalog());
+bool ShardLeaders::claims(const Node& node, ShardId shard) const {
+  const v1::ShardNotice* found = notice(&node, shard);
+  return found != nullptr && found->leads();
 }
 
 }  // namespace segue::router

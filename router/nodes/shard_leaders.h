@@ -43,9 +43,8 @@ class ShardLeaders {
   bool is_available(ShardId shard) const;
   /// Returns the announced reason why the shard is not served, or "" if there is none.
   std::string problem(ShardId shard) const;
-  /// Returns true if `node` must not be taken for the catalog leader, whatever it claims, because
-  /// another node has taken over shard 0.
-  bool has_lost_catalog(const Node& node) const;
+  /// Returns true if `node` is connected and says that it leads the shard, even in an old epoch.
+  bool claims(const Node& node, ShardId shard) const;
 
  private:
   void raise(ShardId shard, const std::string& node, std::uint64_t epoch);

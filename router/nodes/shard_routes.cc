@@ -221,7 +221,8 @@ void ShardRoutes::on_node_up(Node& node) {
   for (const auto& [shard, route] : routes_) {
     if (route.node == &node && route.paused()) request(route, v1::ShardAttach::STEP_JOIN);
   }
-  // The node may have been unknown when the catalog named it, and its hello announces its shards.
+  // Routes may be waiting for this node: it may have been unknown when the catalog named it, and
+  // its hello may announce new shards.
   follow_leaders();
 }
 

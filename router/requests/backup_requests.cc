@@ -11,9 +11,10 @@ namespace segue::router {
 void BackupRequests::node_backup(const RequestContext& context, const v1::NodeBackup& request) {
   Node* const node = nodes_.find(request.node());
   if (node == nullptr) {
-    return context.fail(make_error(
-        Code::kNotFound, request.node(),
-        fmt::format("node {} is not in this router's configuration", in_quotes(request.node()))));
+    return context.fail(
+        make_error(Code::kNotFound, request.node(),
+                   fmt::format("node {} is not a member of the cluster; see `segue status`",
+                               in_quotes(request.node()))));
   }
   v1::QueueRequest query;
   *query.mutable_backup() = request;

@@ -4,7 +4,6 @@
 #include <chrono>
 
 #include "common/catalog/membership.h"
-#include "common/catalog/replica_sets.h"
 
 namespace segue::router {
 
@@ -14,8 +13,8 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_version(SEGUE_VERSION);
   status.set_shard_count(catalog_.state().shard_count());
   status.set_catalog_index(catalog_.index().value);
-  status.set_catalog_leader(catalog_leader());
-  status.set_catalog_available(nodes_.catalog_leader() != nullptr && catalog_.complete());
+  status.set_catalog_leader(catalog_leader_.leader_id(self_.catalog_leader));
+  status.set_catalog_available(catalog_leader_.leader() != nullptr && catalog_.complete());
   status.set_link_heartbeat_ms(static_cast<std::uint32_t>(self_.link_heartbeat.count()));
   status.set_queues(catalog_.state().queue_count());
   status.set_exchanges(catalog_.state().exchange_count());
@@ -25,21 +24,13 @@ v1::ClusterStatusOk ClusterReport::report() const {
   return status;
 }
 
-std::string ClusterReport::catalog_leader() const {
-  if (!leaders_.can_fail_over(kCatalogCarrier)) {
-    return catalog_leader_id(catalog_.state(), self_.catalog_leader);
-  }
-  const Node* connected = nodes_.catalog_leader();
-  return connected != nullptr ? connected->id : leaders_.of(kCatalogCarrier).node;
-}
-
 std::uint64_t ClusterReport::milliseconds_since(TimePoint start) const {
   const auto since = std::chrono::duration_cast<std::chrono::milliseconds>(time_.now - start);
   return static_cast<std::uint64_t>(std::max<std::int64_t>(0, since.count()));
 }
 
 // Routers do not connect to each other, so this relies on the nodes' lists of connected routers.
-// Nodes of older versions send no list.
+// A list without even this router is from before its handshake, so it proves nothing.
 bool ClusterReport::is_down(const std::string& router) const {
   bool missing = false;
   for (const auto& [id, node] : nodes_.all()) {

@@ -8,8 +8,7 @@
 
 #include "common/config/config.h"
 #include "router/catalog/catalog_view.h"
-#include "router/nodes/node_table.h"
-#include "router/nodes/shard_leaders.h"
+#include "router/nodes/catalog_leader_tracker.h"
 #include "router/publish/inflight_publishes.h"
 #include "router/session/session_table.h"
 #include "segue/v1/client.pb.h"
@@ -30,11 +29,12 @@ class ClusterReport {
   };
 
   ClusterReport(Self self, const CatalogView& catalog, const ShardLeaders& leaders,
-                NodeTable& nodes, const InflightPublishes& shards, const SessionTable& sessions,
-                const LoopTime& time)
+                const CatalogLeaderTracker& catalog_leader, NodeTable& nodes,
+                const InflightPublishes& shards, const SessionTable& sessions, const LoopTime& time)
       : self_(std::move(self)),
         catalog_(catalog),
         leaders_(leaders),
+        catalog_leader_(catalog_leader),
         nodes_(nodes),
         shards_(shards),
         sessions_(sessions),
@@ -44,7 +44,6 @@ class ClusterReport {
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
 
  private:
-  std::string catalog_leader() const;
   bool is_down(const std::string& router) const;
   std::uint64_t milliseconds_since(TimePoint start) const;
   /// Returns this router and those in the catalog, starting with the configured ones.
@@ -57,6 +56,7 @@ class ClusterReport {
   std::uint64_t resident_bytes_ = 0;
   const CatalogView& catalog_;
   const ShardLeaders& leaders_;
+  const CatalogLeaderTracker& catalog_leader_;
   NodeTable& nodes_;
   const InflightPublishes& shards_;
   const SessionTable& sessions_;

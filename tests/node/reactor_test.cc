@@ -25,7 +25,7 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
   /// Returns the catalog of node n2, whose leader never answers. Also creates `placement_`.
   std::unique_ptr<NodeCatalog> load_follower(CatalogState& stored, PeerOutput& peers) {
     NodeCatalog::Options follower;
-    follower.node_id = "n2";
+    follower.leadership.leader.node_id = "n2";
     follower.leadership.members.catalog_leader = "n1";
     const LinkConnector connect = [this](const std::string&) {
       return std::make_unique<FakeNetwork::Client>(leader_network_);

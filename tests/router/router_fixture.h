@@ -208,6 +208,7 @@ class RouterFixture : public ::testing::Test {
   void node_state(const std::string& node, const std::string& blocked) {
     v1::NodeFrame frame;
     frame.mutable_state()->set_blocked_reason(blocked);
+    frame.mutable_state()->set_leads_catalog(node == "n1");
     from_node(node, frame);
   }
   void confirm(const std::string& node, std::uint64_t batch_id,

@@ -69,14 +69,11 @@ class CatalogFollowerTest : public testing::Test {
  protected:
   CatalogFollowerTest()
       : leader_(std::make_unique<Leader>(network_, log_.logger())),
-        file_(std::make_unique<storage::FakeCatalogDb>(stored_), state_, disk_, log_.logger(),
-              [](CatalogIndex) {}),
-        feed_({}, state_, *leader_->links),
-        replica_(state_, file_, feed_),
-        follower_(replica_, 0, QueueId(), clock_, log_.logger(), [this] { ++caught_up_; }),
-        transport_(network_),
-        link_(options(), transport_, follower_, random_, log_.logger()) {
-    follower_.set_link(&link_);
+        copy_(disk_, *leader_->links, log_.logger(), [] {}),
+        transport_(new FakeNetwork::Client(network_)),
+        follower_({options()}, std::unique_ptr<LinkTransport>(transport_), copy_, clock_, random_,
+                  log_.logger(), [this] { ++caught_up_; }) {
+    EXPECT_TRUE(copy_.load(std::make_unique<storage::FakeCatalogDb>(stored_), {}, LogIndex()));
   }
 
   static NodeLink::Options options() {
@@ -109,15 +106,13 @@ class CatalogFollowerTest : public testing::Test {
   FakeNetwork network_;
   std::unique_ptr<Leader> leader_;
   CatalogState stored_;
-  CatalogState state_;
   storage::FakeDiskDataCenter disk_;
-  CatalogFile file_;
-  CatalogFeed feed_;
-  CatalogReplica replica_;
+  CatalogCopy copy_;
+  const CatalogState& state_ = copy_.state();
   int caught_up_ = 0;
+  FakeNetwork::Client* transport_;  // owned by `follower_`
   CatalogFollower follower_;
-  FakeNetwork::Client transport_;
-  NodeLink link_;
+  NodeLink& link_ = follower_.link();
 };
 
 TEST_F(CatalogFollowerTest, TakesASnapshotThenEntries) {
@@ -131,7 +126,7 @@ TEST_F(CatalogFollowerTest, TakesASnapshotThenEntries) {
   EXPECT_EQ(leader_->applied, 101u);
   EXPECT_EQ(state_.queue_count(), 101u);
   EXPECT_EQ(state_.index(), leader_->state.index());
-  EXPECT_TRUE(file_.is_dirty());
+  EXPECT_FALSE(copy_.is_saved());
 }
 
 TEST_F(CatalogFollowerTest, CatchesUpWhenNothingChanged) {
@@ -142,7 +137,7 @@ TEST_F(CatalogFollowerTest, CatchesUpWhenNothingChanged) {
 TEST_F(CatalogFollowerTest, ResumesAfterLostFrame) {
   run();
   leader_->add_queue();
-  transport_.lose_to_client = 1;
+  transport_->lose_to_client = 1;
   run();
   leader_->add_queue();
   run();

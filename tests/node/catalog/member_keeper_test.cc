@@ -9,7 +9,7 @@
 namespace segue::node {
 namespace {
 
-/// Node n1 leads a catalog without members, as an older version would have created it.
+/// Node n1 leads a new catalog of three nodes.
 class MemberKeeperTest : public testing::Test {
  protected:
   MemberKeeperTest() {
@@ -31,7 +31,7 @@ class MemberKeeperTest : public testing::Test {
     leader_.end_iteration();
     leader_.on_committed(log_.last_index());
   }
-  void record_members() {
+  void connect_nodes() {
     connect(2, "n2");
     connect(3, "n3");
     tick();
@@ -54,25 +54,20 @@ class MemberKeeperTest : public testing::Test {
   CatalogState state_;
   CatalogPeers peers_;
   CatalogFeed feed_{{}, state_, output_};
-  CatalogLeader leader_{{.cluster = "c", .node_ids = {"n1", "n2", "n3"}},
+  const MemberKeeper::Options configured_{.nodes = {{"n1", "a"}, {"n2", "b"}, {"n3", "c"}},
+                                          .routers = {{"r1", "d"}},
+                                          .catalog_leader = "n1"};
+  CatalogLeader leader_{{.cluster = "c",
+                         .node_ids = {"n1", "n2", "n3"},
+                         .first_members = MemberKeeper::first_members(configured_)},
                         log_,
                         random_,
                         lines_,
                         [this](const v1::CatalogEntry& entry) { state_.apply(entry); }};
-  MemberKeeper keeper_{{.nodes = {{"n1", "a"}, {"n2", "b"}, {"n3", "c"}},
-                        .routers = {{"r1", "d"}},
-                        .catalog_leader = "n1"},
-                       leader_,
-                       feed_,
-                       peers_};
+  MemberKeeper keeper_{configured_, leader_, feed_, peers_};
 };
 
-TEST_F(MemberKeeperTest, RecordsMembersOnceEveryNodeIsConnected) {
-  connect(2, "n2");
-  tick();
-  EXPECT_TRUE(state_.members().empty());
-  connect(3, "n3");
-  tick();
+TEST_F(MemberKeeperTest, ANewCatalogHasTheConfiguredMembers) {
   EXPECT_EQ(member_nodes(state_, {{"n2", "moved"}, {"n9", "seed"}}),
             (EndpointMap{{"n1", "a"}, {"n2", "moved"}, {"n3", "c"}}));
   EXPECT_EQ(catalog_leader_id(state_, "n2"), "n1");
@@ -80,7 +75,7 @@ TEST_F(MemberKeeperTest, RecordsMembersOnceEveryNodeIsConnected) {
 
 TEST_F(MemberKeeperTest, HandsOverOnlyToAnActiveNodeThatHasCaughtUp) {
   lagging_ = "n3";
-  record_members();
+  connect_nodes();
   drain("n2");
   drain("n1");
   tick();
@@ -92,7 +87,7 @@ TEST_F(MemberKeeperTest, HandsOverOnlyToAnActiveNodeThatHasCaughtUp) {
 }
 
 TEST_F(MemberKeeperTest, KeepsLeadingUntilTheHandoverIsLogged) {
-  record_members();
+  connect_nodes();
   drain("n1");
   log_.broken = true;
   tick();
@@ -105,7 +100,7 @@ TEST_F(MemberKeeperTest, KeepsLeadingUntilTheHandoverIsLogged) {
 }
 
 TEST_F(MemberKeeperTest, ForgetsAnAbsentRouterOnlyWhileAnotherIsConnected) {
-  record_members();
+  connect_nodes();
   tick(std::chrono::hours(1));
   connect(4, "r2");
   tick();

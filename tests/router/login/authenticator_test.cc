@@ -59,7 +59,8 @@ class AuthenticatorTest : public testing::Test {
   CatalogView catalog_{time_};
   NodeTable nodes_;
   ShardLeaders leaders_{catalog_.state(), nodes_};
-  CatalogRequests leader_{nodes_, leaders_, catalog_.state(), random_, {}, {}, time_};
+  CatalogLeaderTracker tracker_{catalog_.state(), nodes_, leaders_};
+  CatalogRequests leader_{nodes_, tracker_, catalog_.state(), random_, {}, {}, time_};
   std::deque<std::pair<Task, Task>> work_;
   RunInBackground background_ = [this](Task work, Task done) {
     work_.emplace_back(std::move(work), std::move(done));

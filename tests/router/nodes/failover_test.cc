@@ -89,7 +89,7 @@ TEST_F(FailoverTest, ReplacesADeadLeaderWithoutTheCatalog) {
 
 TEST_F(FailoverTest, TheLeaderNeverGoesBack) {
   announce("n2", 3);
-  announce("n1", 2);
+  announce("n1", 2, "leads_catalog: true");
   place("n1", 2);
   node_sends("n2", "state {}");
   down("n2");
@@ -125,7 +125,7 @@ TEST_F(FailoverTest, ANewEpochOnTheSameNodeResendsOnlyWhatWasReturned) {
   client->publish_to("a", 1);
   client->publish_to("a", 2);
   const auto sent = n1.publishes();
-  announce("n1", 2);
+  announce("n1", 2, "leads_catalog: true");
   client->publish_to("a", 3);
   return_as_unknown(sent.at(0));
   join("n1");

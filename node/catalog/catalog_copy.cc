@@ -1,0 +1,47 @@
+#include "node/catalog/catalog_copy.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/catalog/catalog_start.h"
+
+namespace segue::node {
+
+Status CatalogCopy::load(std::unique_ptr<storage::CatalogDb> db, const PackedEntries& replayed,
+                         LogIndex log_end) {
+  Result<PackedEntries> stored = db->load();
+  if (!stored.is_ok()) return stored.status();
+  log_end_ = log_end;
+  saved_index_ = stored->last_index();
+  state_.reset(std::exchange(*stored, {}), saved_index_);
+  feed_.on_reset();
+  file_.emplace(std::move(db), state_, disk_, log_, [this](CatalogIndex saved) {
+    saved_index_ = saved;
+    release_log();
+    on_saved_();
+  });
+  return replay_catalog(state_, replayed,
+                        [this](const v1::CatalogEntry& entry) { return apply(entry); });
+}
+
+bool CatalogCopy::apply(const v1::CatalogEntry& entry) {
+  if (entry.index() != state_.index().value + 1) return false;
+  state_.apply(entry);
+  file_->add(entry);
+  feed_.on_entry(entry);
+  return true;
+}
+
+void CatalogCopy::reset(const PackedEntries& snapshot, CatalogIndex index) {
+  state_.reset(snapshot, index);
+  file_->replace();
+  feed_.on_reset();
+}
+
+void CatalogCopy::release_log() {
+  // A release counts as part of this node's log, so release only entries that it has logged itself.
+  // Check and repair would otherwise mistake a follower for the leader.
+  disk_.release_log(kCatalogLogId, std::min(LogIndex(saved_index_.value), log_end_));
+}
+
+}  // namespace segue::node

@@ -1,0 +1,164 @@
+#include "node/catalog/replicated_role.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "common/catalog/replica_sets.h"
+#include "node/host/replica_host.h"
+#include "node/host/shard_host.h"
+
+namespace segue::node {
+namespace {
+
+// A restarted node waits this long to learn whether the end of its log has committed. That is
+// enough unless the shard has no leader, or no replica here any more. The node then uses the feed.
+constexpr Duration kOwnLogWait = std::chrono::seconds(5);
+
+/// Returns null if this node has no copy of kCatalogCarrier.
+ReplicaLog* carrier_log(MemoryDataCenter& memory) {
+  return memory.replicas().log(kCatalogCarrier);
+}
+
+bool serves_carrier(MemoryDataCenter& memory) {
+  const auto status = memory.shards().status(kCatalogCarrier);
+  return status && status->serving && status->replicated;
+}
+
+/// Returns how far `log` continues a catalog at `index`. Includes the uncommitted entries.
+CatalogIndex last_carried_index(const ReplicaLog& log, CatalogIndex index) {
+  const auto extend = [&index](const CatalogCommand& command) {
+    if (command.index == index.value + 1) index = CatalogIndex(command.index);
+  };
+  std::ranges::for_each(log.state().catalog, extend);
+  for (std::uint64_t at = log.applied() + 1; at <= log.last().index; ++at) {
+    const Result<ShardCommand> command =
+        decode_command(log.entry(at).command, log.entry(at).bodies);
+    if (const auto* entry = command ? std::get_if<CatalogCommand>(&*command) : nullptr)
+      extend(*entry);
+  }
+  return index;
+}
+
+/// Appends the catalog's entries after `end` to the log of kCatalogCarrier, in one epoch.
+class CarriedLog final : public CommandLog {
+ public:
+  CarriedLog(MemoryDataCenter& memory, Epoch shard_epoch, LogIndex end)
+      : memory_(memory), epoch_(shard_epoch), last_(end) {}
+
+  Result<LogIndex> propose(Proposal proposal) override {
+    if (!serves_carrier(memory_) || carrier_log(memory_)->leading_epoch() != epoch_.value) {
+      return Status(Code::kCatalogUnavailable, "its leader is changing");
+    }
+    SEGUE_RETURN_IF_ERROR(carrier_log(memory_)->propose(
+        CatalogCommand{last_.next().value, std::move(proposal.command)}, proposal.uses_reserve));
+    return last_ = last_.next();
+  }
+  Epoch epoch() const override { return epoch_; }
+  LogIndex last_index() const override { return last_; }
+
+ private:
+  MemoryDataCenter& memory_;
+  const Epoch epoch_;
+  LogIndex last_;
+};
+
+}  // namespace
+
+bool ReplicatedRole::set_carrier_leader(const std::string& node, const std::string& source) {
+  if (node == carrier_leader_ && source == source_) return false;
+  carrier_leader_ = node;
+  source_ = source;
+  return true;
+}
+
+std::string ReplicatedRole::leader_id() const {
+  // Until etcd answers, the last leader that the catalog has recorded is the best guess.
+  return carrier_leader_.empty() ? catalog_leader_id(copy_.state(), options_.members.catalog_leader)
+                                 : carrier_leader_;
+}
+
+std::uint64_t ReplicatedRole::last_committed() const {
+  const std::deque<CatalogCommand>& committed = carrier_log(memory_)->state().catalog;
+  return committed.empty() ? 0 : committed.back().index;
+}
+
+CatalogRole::Step::Action ReplicatedRole::on_loaded(TimePoint now) {
+  if (const ReplicaLog* log = carrier_log(memory_)) {
+    own_log_end_ = last_carried_index(*log, copy_.state().index());
+    own_log_due_ = now + kOwnLogWait;
+  }
+  return Step::Action::kWait;
+}
+
+CatalogRole::Step ReplicatedRole::next_step(const CatalogFollower* follower,
+                                            const std::string& newer_node, TimePoint now) {
+  if (serves_carrier(memory_)) {
+    // A leader that lacked a committed entry would give its index to another change.
+    return {last_committed() > copy_.state().index().value ? Step::Action::kWait
+                                                           : Step::Action::kLead};
+  }
+  // Half a feed may name a leader of the past, so decide only when the rest has arrived.
+  if (follower != nullptr && follower->is_catching_up()) return {};
+  const std::string usual = source_.empty() ? leader_id() : source_;
+  const std::string& source = newer_node.empty() ? usual : newer_node;
+  // This node is about to serve the shard, so poll() takes the entries from its own log.
+  if (source == options_.leader.node_id) return {Step::Action::kStopFollowing};
+  return awaits_own_log(now) ? Step() : Step{Step::Action::kFollow, source, true};
+}
+
+bool ReplicatedRole::poll(CatalogLeader* leader, TimePoint now) {
+  const bool serves = serves_carrier(memory_);
+  if (ReplicaLog* log = carrier_log(memory_)) {
+    log->release_catalog(copy_.saved_index());
+    const bool has_news = last_committed() > copy_.state().index().value;
+    if (has_news && leader != nullptr) {
+      // In a later epoch, the same indexes may hold the entries of another leader.
+      if (log->leading_epoch() == epoch_) leader->on_committed(LogIndex(last_committed()));
+    } else if (has_news && (carrier_leader_ == options_.leader.node_id || awaits_own_log(now))) {
+      // No feed supplies these entries, because this node follows nobody.
+      for (const CatalogCommand& command : log->state().catalog) {
+        v1::CatalogEntry entry;
+        const bool is_next = command.index == copy_.state().index().value + 1;
+        if (is_next && entry.ParseFromString(command.entry)) copy_.apply(entry);
+      }
+    }
+  }
+  // Update the followers before this node takes over. One that subscribed while it was ahead of
+  // this node would otherwise be taken for diverged.
+  if (serves && leader == nullptr) copy_.feed().end_iteration();
+  return serves != (leader != nullptr);
+}
+
+Result<std::unique_ptr<CommandLog>> ReplicatedRole::open_log() {
+  epoch_ = carrier_log(memory_)->leading_epoch();
+  return std::unique_ptr<CommandLog>(
+      std::make_unique<CarriedLog>(memory_, Epoch(epoch_), LogIndex(copy_.state().index().value)));
+}
+
+StaleLeaderDetector ReplicatedRole::on_leading(CatalogLeader& leader, TimePoint /*now*/) {
+  // Take the next term, because other processes find the leader by its term.
+  const CatalogState& state = leader.proposed_state();
+  const v1::NodeMember* self = state.find_member(options_.leader.node_id);
+  if (self != nullptr && state.leader().id() != self->id()) {
+    v1::CatalogChange change;
+    *change.mutable_node_set() = *self;
+    change.mutable_node_set()->set_catalog_term(state.leader().catalog_term() + 1);
+    leader.record({change});
+  }
+  return {};
+}
+
+bool ReplicatedRole::step_down(CatalogLeader& leader, bool /*missed_handover*/) {
+  const ReplicaLog* log = carrier_log(memory_);
+  const bool same_epoch = log != nullptr && log->leading_epoch() == epoch_;
+  if (same_epoch && serves_carrier(memory_) && !leader.has_resigned()) return false;
+  leader.resign();
+  // A shard that pauses for a handover still commits its entries. Wait for them, so that their
+  // clients get real replies instead of "may have been applied".
+  if (same_epoch && !log->is_following() && !leader.is_finished()) return false;
+  leader.abandon();
+  return true;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+
+#include "node/catalog/catalog_leadership.h"
+#include "node/catalog/catalog_role.h"
+#include "node/host/memory_data_center.h"
+
+namespace segue::node {
+
+/// The catalog's role with replication (docs/decisions/0039). The catalog's entries are commands in
+/// the log of kCatalogCarrier. The node that serves this shard leads the catalog, so both fail over
+/// together, and the leader always has every committed entry.
+class ReplicatedRole final : public CatalogRole {
+ public:
+  /// The references must outlive this object.
+  ReplicatedRole(const CatalogLeadership::Options& options, CatalogCopy& copy,
+                 MemoryDataCenter& memory)
+      : options_(options), copy_(copy), memory_(memory) {}
+
+  /// See NodeCatalog::set_carrier_leader(). Returns true if either node has changed.
+  bool set_carrier_leader(const std::string& node, const std::string& source);
+
+  std::string leader_id() const override;
+  Step::Action on_loaded(TimePoint now) override;
+  Step next_step(const CatalogFollower* follower, const std::string& newer_node,
+                 TimePoint now) override;
+  /// Never fails. A replica's log may have queues that the feed has not delivered yet, but the
+  /// shard is not served until the catalog has caught up.
+  Status check_stored_queues() const override { return {}; }
+  /// Applies the catalog entries that have committed in the shard's log.
+  bool poll(CatalogLeader* leader, TimePoint now) override;
+  Result<std::unique_ptr<CommandLog>> open_log() override;
+  StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) override;
+  bool step_down(CatalogLeader& leader, bool missed_handover) override;
+
+ private:
+  /// Returns the last catalog entry that has committed in the shard's log, or 0 if it keeps none.
+  std::uint64_t last_committed() const;
+  /// Returns true while a restarted node waits for its log of the shard to supply the entries that
+  /// catalog.db lacks. The other nodes may have restarted too, and could only send a snapshot.
+  bool awaits_own_log(TimePoint now) const {
+    return copy_.state().index() < own_log_end_ && now < own_log_due_;
+  }
+
+  const CatalogLeadership::Options& options_;
+  CatalogCopy& copy_;
+  MemoryDataCenter& memory_;
+  std::string carrier_leader_;
+  std::string source_;
+  CatalogIndex own_log_end_;  // the last catalog entry in the shard's log at startup
+  TimePoint own_log_due_;
+  std::uint64_t epoch_ = 0;  // the shard's epoch when this node last began to lead the catalog
+};
+
+}  // namespace segue::node
