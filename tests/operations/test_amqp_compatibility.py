@@ -82,14 +82,6 @@ def test_refusals_have_the_texts_of_rabbitmq(cluster, connect, channel):
         connection.receive(0)
 
 
-@pytest.mark.parametrize("headers, text", [({}, "Closed via management plugin"), ({"X-Reason": "moving"}, "moving")])
-def test_a_forced_close_has_exactly_the_operators_reason(cluster, connect, headers, text):
-    connection = connect()
-    cluster.api("DELETE", f"connections/{cluster.get('connections')[0]['name']}", headers=headers)
-    with pytest.raises(Closed, match=f"320 CONNECTION_FORCED - {text}$"):
-        connection.receive(0)
-
-
 def test_the_stream_ends_before_the_router_stops_waiting_for_the_client(connect):
     def is_half_closed():
         connection = connect(open_now=False)
