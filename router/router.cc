@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/process/machine.h"
+#include "common/protocol/error_cause.h"
 #include "router/amqp/amqp_server.h"
 #include "router/audit/audit_log.h"
 #include "router/catalog/catalog_follower.h"
@@ -452,8 +453,9 @@ bool Router::drained() const {
 
 void Router::close_sessions() {
   update_time();
-  components_->core.close_all(Code::kConnectionForced,
-                              "the router is shutting down; use another router or retry later");
+  const Status reason(Code::kConnectionForced,
+                      "the router is shutting down; use another router or retry later");
+  components_->core.close_all(with_cause(reason, Cause::ROUTER_SHUTDOWN));
   end_iteration();
 }
 

@@ -66,9 +66,33 @@ Code code_from_number(std::uint32_t number) {
   return code_name(code) == "UNKNOWN" ? Code::kInternalError : code;
 }
 
+struct Status::Details {
+  std::string message;
+  std::shared_ptr<const v1::ErrorCause> cause;
+};
+
+Status::Status(Code code, std::string message) : Status(code, std::move(message), nullptr) {}
+
+Status::Status(Code code, std::string message, std::shared_ptr<const v1::ErrorCause> cause)
+    : code_(code),
+      details_(std::make_shared<Details>(Details{std::move(message), std::move(cause)})) {}
+
+const std::string& Status::message() const {
+  static const std::string kEmpty;
+  return details_ == nullptr ? kEmpty : details_->message;
+}
+
+const v1::ErrorCause* Status::cause() const {
+  return details_ == nullptr ? nullptr : details_->cause.get();
+}
+
+bool Status::operator==(const Status& other) const {
+  return code_ == other.code_ && message() == other.message();
+}
+
 std::string Status::to_string() const {
   if (is_ok()) return "OK";
-  return fmt::format("{}: {}", code_name(code_), message_);
+  return fmt::format("{}: {}", code_name(code_), message());
 }
 
 }  // namespace segue

@@ -7,6 +7,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/catalog_state.h"
+#include "common/protocol/error_cause.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/routing/exchange_router.h"
 
@@ -15,6 +16,14 @@ namespace {
 
 Status unmet(std::string text) {
   return Status(Code::kPreconditionFailed, std::move(text));
+}
+
+Status invalid_argument_value(const std::string& object, const std::string& name,
+                              const v1::FieldValue& value, const std::string& allowed) {
+  const std::string argument = quoted_name(name);
+  return with_cause(unmet(fmt::format("argument {} of {} is {}; it must be {}", argument, object,
+                                      describe(value), allowed)),
+                    Cause::INVALID_ARGUMENT, {object, argument, describe(value), allowed});
 }
 
 std::size_t bytes_of(const Arguments& arguments) {
@@ -88,11 +97,11 @@ class Comparison {
     const std::map<std::string, v1::FieldValue> wants(wanted.begin(), wanted.end());
     for (const auto& [name, value] : wants) {
       const auto found = has.find(name);
-      const std::string is = found == has.end() ? "not set" : describe(found->second);
+      const std::string is = found == has.end() ? "" : describe(found->second);
       if (is != describe(value)) return differs(name.c_str(), is, describe(value));
     }
     for (const auto& [name, value] : has) {
-      if (!wants.contains(name)) return differs(name.c_str(), describe(value), "not set");
+      if (!wants.contains(name)) return differs(name.c_str(), describe(value), "");
     }
     differs("arguments", "the ones it was declared with", "others");
   }
@@ -101,12 +110,21 @@ class Comparison {
   Status result() const { return result_; }
 
  private:
+  /// Quotes a value, unless it is a quoted string already or is not set.
+  static std::string quoted_value(const std::string& value) {
+    return value.empty() || value.front() == '\'' ? value : "'" + value + "'";
+  }
+
+  /// An empty value means that the argument is not set.
   void differs(const char* argument, const std::string& current, const std::string& wanted) {
     if (!result_.is_ok()) return;
-    result_ =
+    const std::string name = quoted_name(argument);
+    result_ = with_cause(
         unmet(fmt::format("{} exists and differs in {}: wanted {}, current value is {}; declare it "
                           "with its current settings, or delete it first{}",
-                          object_, quoted_name(argument), wanted, current, hint_));
+                          object_, name, wanted.empty() ? "not set" : wanted,
+                          current.empty() ? "not set" : current, hint_)),
+        Cause::ATTRIBUTE_DIFFERS, {object_, name, quoted_value(wanted), quoted_value(current)});
   }
 
   std::string object_;
@@ -276,9 +294,8 @@ Status check_exchange(const v1::ExchangeDefinition& exchange, bool ignore_unknow
   const auto alternate = exchange.arguments().find(std::string(kAlternateExchange));
   if (alternate == exchange.arguments().end()) return {};
   if (alternate->second.kind_case() != v1::FieldValue::kStringValue) {
-    return unmet(
-        fmt::format("argument 'alternate-exchange' of {} is {}; it must be the name of an exchange",
-                    object, describe(alternate->second)));
+    return invalid_argument_value(object, alternate->first, alternate->second,
+                                  "the name of an exchange");
   }
   if (alternate->second.string_value().empty()) return {};
   return check_name("alternate exchange", alternate->second.string_value());
@@ -300,8 +317,7 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
                                quoted_name(name), queue_argument_names()));
     }
     if (const std::string wanted = wants(*argument, value); !wanted.empty()) {
-      return unmet(fmt::format("argument '{}' of {} is {}; it must be {}", name, object,
-                               describe(value), wanted));
+      return invalid_argument_value(object, name, value, wanted);
     }
     const QueueArgument* const needed = missing_prerequisite(queue, argument);
     if (needed != nullptr && value_of(queue, *needed) == nullptr) {

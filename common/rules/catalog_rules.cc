@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "common/protocol/error_cause.h"
 #include "common/protocol/sharding.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
@@ -23,8 +24,11 @@ namespace {
 Status access_refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
 }
-Status not_found(std::string text) {
-  return Status(Code::kNotFound, std::move(text));
+
+Status missing_object(const char* kind, const std::string& name, const char* advice = "") {
+  const std::string object = fmt::format("{} {}", kind, quoted_name(name));
+  return with_cause(Status(Code::kNotFound, "there is no " + object + advice),
+                    Cause::NO_SUCH_OBJECT, {object});
 }
 
 bool is_reserved(const std::string& name) {
@@ -37,15 +41,16 @@ Status check_vhost(const CatalogState& state, const std::string& vhost) {
 
 Status not_the_default_exchange(const std::string& name) {
   if (!name.empty()) return {};
-  return access_refused(
-      "the default exchange cannot be declared, deleted or bound: every queue is bound to it by "
-      "its name");
+  return with_cause(access_refused("the default exchange cannot be declared, deleted or bound: "
+                                   "every queue is bound to it by its name"),
+                    Cause::DEFAULT_EXCHANGE);
 }
 
-Status not_reserved(const std::string& name) {
+Status not_reserved(const char* kind, const std::string& name) {
   if (!is_reserved(name)) return {};
-  return access_refused(
-      fmt::format("exchange {}: names that begin with 'amq.' are reserved", quoted_name(name)));
+  return with_cause(access_refused(fmt::format("{} {}: names that begin with 'amq.' are reserved",
+                                               kind, quoted_name(name))),
+                    Cause::RESERVED_NAME, {kind, quoted_name(name)});
 }
 
 bool is_internal(const v1::SessionOwner& asker) {
@@ -60,17 +65,17 @@ bool is_same_session(const v1::SessionOwner& a, const v1::SessionOwner& b) {
 /// Allows access to an exclusive queue only for its owning session and for internal operations.
 Status check_owner(const v1::QueueDefinition& queue, const v1::SessionOwner& asker) {
   if (!queue.exclusive() || is_internal(asker) || is_same_session(queue.owner(), asker)) return {};
-  return Status(Code::kResourceLocked, fmt::format("queue {} is exclusive to another session; use "
-                                                   "another name, or wait until that session ends",
-                                                   quoted_name(queue.name())));
+  const std::string object = "queue " + quoted_name(queue.name());
+  const std::string text =
+      object +
+      " is exclusive to another session; use another name, or wait until that session ends";
+  return with_cause(Status(Code::kResourceLocked, text), Cause::EXCLUSIVE_QUEUE, {object});
 }
 
 const v1::ExchangeDefinition* exchange_of(const CatalogState& state, const std::string& vhost,
                                           const std::string& name, Status& status) {
   const v1::ExchangeDefinition* exchange = state.find_exchange(vhost, name);
-  if (exchange == nullptr) {
-    status = not_found(fmt::format("there is no exchange {}; declare it first", quoted_name(name)));
-  }
+  if (exchange == nullptr) status = missing_object("exchange", name, "; declare it first");
   return exchange;
 }
 
@@ -145,7 +150,7 @@ void declare_exchange(const CatalogState& state, const v1::DeclareExchangeOp& op
     return;
   }
   const v1::ExchangeDefinition* current = state.find_exchange(wanted.vhost(), wanted.name());
-  if (current == nullptr && !(status = not_reserved(wanted.name())).is_ok()) return;
+  if (current == nullptr && !(status = not_reserved("exchange", wanted.name())).is_ok()) return;
   const bool lenient = operation.ignore_unknown_arguments();
   // RabbitMQ validates the arguments only of a new exchange.
   if (current == nullptr || !lenient) status = check_exchange(wanted, lenient);
@@ -162,14 +167,14 @@ void delete_exchange(const CatalogState& state, const v1::DeleteExchangeOp& oper
   decision.entity = operation.name();
   Status& status = decision.status;
   if (!(status = not_the_default_exchange(operation.name())).is_ok()) return;
-  if (!(status = not_reserved(operation.name())).is_ok()) return;
+  if (!(status = not_reserved("exchange", operation.name())).is_ok()) return;
   const v1::ExchangeDefinition* exchange = state.find_exchange(vhost, operation.name());
   if (exchange == nullptr) return;
   const std::set<std::uint64_t>& bindings = state.bindings_from(vhost, operation.name());
   if (operation.if_unused() && !bindings.empty()) {
-    status = Status(Code::kPreconditionFailed,
-                    fmt::format("exchange {} is in use: it has {}", quoted_name(operation.name()),
-                                counted(bindings.size(), "binding")));
+    const std::string object = "exchange " + quoted_name(operation.name());
+    const std::string text = object + " is in use: it has " + counted(bindings.size(), "binding");
+    status = with_cause(Status(Code::kPreconditionFailed, text), Cause::IN_USE, {object});
     return;
   }
   Deletion deletion(state, vhost, decision.changes);
@@ -208,8 +213,7 @@ Status check_destination(const CatalogState& state, const v1::BindingDefinition&
   const v1::QueueDefinition* queue = state.find_queue(binding.vhost(), binding.queue());
   if (queue != nullptr) return check_owner(*queue, asker);
   if (!must_exist) return {};
-  return not_found(
-      fmt::format("there is no queue {}; declare it first", quoted_name(binding.queue())));
+  return missing_object("queue", binding.queue(), "; declare it first");
 }
 
 void bind(const CatalogState& state, v1::BindingDefinition binding, const v1::SessionOwner& asker,
@@ -390,7 +394,7 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
   if (current != nullptr && !(status = check_owner(*current, asker)).is_ok()) return;
   if (operation.passive()) {
     if (current == nullptr) {
-      status = not_found("there is no queue " + quoted_name(wanted.name()));
+      status = missing_object("queue", wanted.name());
       return;
     }
     decision.queue = *current;
@@ -400,8 +404,7 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
     wanted.set_name(new_queue_name(state, wanted.vhost()));
     decision.entity = wanted.name();
   } else if (current == nullptr && is_reserved(wanted.name())) {
-    status = access_refused(fmt::format("queue {}: names that begin with 'amq.' are reserved",
-                                        quoted_name(wanted.name())));
+    status = not_reserved("queue", wanted.name());
     return;
   }
   // A change of the default type must not break the declares of the existing classic queues.

@@ -19,6 +19,7 @@ inline v1::Error status_error(const Status& status, std::string entity = {}) {
   error.set_name(std::string(code_name(code)));
   error.set_entity(std::move(entity));
   error.set_text(status.message());
+  if (status.cause() != nullptr) *error.mutable_cause() = *status.cause();
   return error;
 }
 

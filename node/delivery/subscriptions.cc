@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "common/protocol/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
 
@@ -91,11 +92,11 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
   }
 }
 
-void Subscriptions::refuse(PeerId peer, std::uint64_t number, Code code, std::string entity,
-                           std::string text) {
+void Subscriptions::refuse(PeerId peer, std::uint64_t number, std::string entity,
+                           const Status& error) {
   v1::ConsumerEvent event;
   event.set_consumer(number);
-  *event.mutable_cancelled() = status_error(code, std::move(entity), std::move(text));
+  *event.mutable_cancelled() = status_error(error, std::move(entity));
   output_.consumer_event(peer, std::move(event));
 }
 
@@ -113,28 +114,35 @@ bool Subscriptions::has_memory_for_consumer(const Queue& queue) const {
 
 void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms) {
   if (number == 0) {
-    return refuse(peer, number, Code::kNotAllowed, "",
-                  "subscribe: consumer number 0 is not allowed");
+    return refuse(peer, number, "",
+                  Status(Code::kNotAllowed, "subscribe: consumer number 0 is not allowed"));
   }
   Queue* queue = queues_.find_queue(QueueId{terms.queue_id()});
   if (queue == nullptr || !queue->defined || queue->deleting) {
     return refuse(
-        peer, number, Code::kNotFound, std::to_string(terms.queue_id()),
-        fmt::format("subscribe: no queue with id {} on this node; it was deleted or never declared",
-                    terms.queue_id()));
+        peer, number, std::to_string(terms.queue_id()),
+        Status(Code::kNotFound,
+               fmt::format(
+                   "subscribe: no queue with id {} on this node; it was deleted or never declared",
+                   terms.queue_id())));
   }
   if (find(peer, number) != nullptr) {
-    return refuse(peer, number, Code::kNotAllowed, "",
-                  fmt::format("subscribe: consumer {} is in use", number));
+    return refuse(
+        peer, number, "",
+        Status(Code::kNotAllowed, fmt::format("subscribe: consumer {} is in use", number)));
   }
   if (std::string refusal = refusal_of(*queue, terms); !refusal.empty()) {
-    return refuse(peer, number, Code::kAccessRefused, queue->display_name(), std::move(refusal));
+    return refuse(peer, number, queue->display_name(),
+                  with_cause(Status(Code::kAccessRefused, std::move(refusal)),
+                             Cause::EXCLUSIVE_CONSUMER, {"queue " + queue->display_name()}));
   }
   if (terms.subscribed_ms() == 0 && !has_memory_for_consumer(*queue)) {
-    return refuse(peer, number, Code::kResourceError, queue->display_name(),
-                  fmt::format("the node of queue {} has no memory for more consumers; cancel some "
-                              "or raise its memory_limit",
-                              queue->display_name()));
+    return refuse(
+        peer, number, queue->display_name(),
+        Status(Code::kResourceError,
+               fmt::format("the node of queue {} has no memory for more consumers; cancel some "
+                           "or raise its memory_limit",
+                           queue->display_name())));
   }
   Consumer& consumer = add(peer, number, *queue, terms);
   if (queue->auto_delete) shards_.of(*queue).leader.note_consumer(*queue);
@@ -399,8 +407,8 @@ void Subscriptions::end_consumers_of(Queue& queue) {
     std::vector<Unacked::Run> lost_with_the_queue;
     consumer->unacked().take_all(lost_with_the_queue);
     consumer->on_queue_deleted();
-    refuse(key.first, key.second, Code::kNotFound, queue.display_name(),
-           "queue " + queue.display_name() + " was deleted");
+    refuse(key.first, key.second, queue.display_name(),
+           Status(Code::kNotFound, "queue " + queue.display_name() + " was deleted"));
     peer.gone.push_back(key.second);
     // Under a small memory limit, these leftovers must not cause a shortage of their own.
     if (peer.gone.size() > std::min(kMaxOrphanedConsumers, memory_.limit() / (32 << 10))) {

@@ -177,7 +177,7 @@ class Subscriptions {
   /// event.
   void report_timeout(Consumer& consumer, NumberRange numbers);
   void log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages);
-  void refuse(PeerId peer, std::uint64_t number, Code code, std::string entity, std::string text);
+  void refuse(PeerId peer, std::uint64_t number, std::string entity, const Status& error);
 
   Limits limits_;
   QueueTable& queues_;

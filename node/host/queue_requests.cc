@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/protocol/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
 
@@ -275,20 +276,22 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, Queue& queue
   std::uint64_t dead = queue.dead();
   queue.each_lane([&](const Lane& lane) { dead += lane.messages.dying(); });
   const std::uint64_t delayed = queue.delayed();
+  const auto refuse = [&](Cause::Reason reason, std::string text) {
+    const Status error(Code::kPreconditionFailed, std::move(text));
+    *reply.mutable_error() = status_error(with_cause(error, reason, {"queue " + name}), name);
+  };
   if (conditions.if_unused() && queue.consumer_count() > 0) {
-    *reply.mutable_error() = status_error(
-        Code::kPreconditionFailed, name,
-        fmt::format("queue {} is in use: it has {}; cancel them, or delete it without if_unused",
-                    name, counted(queue.consumer_count(), "consumer")));
+    refuse(Cause::IN_USE,
+           fmt::format("queue {} is in use: it has {}; cancel them, or delete it without if_unused",
+                       name, counted(queue.consumer_count(), "consumer")));
   } else if (conditions.if_empty() && ready + dead + delayed > 0) {
-    *reply.mutable_error() = status_error(
-        Code::kPreconditionFailed, name,
-        fmt::format("queue {} is not empty: it has {}{}{}; purge "
-                    "it{}, or delete it without if_empty",
-                    name, counted(ready, "ready message"),
-                    dead == 0 ? "" : fmt::format(", and {} dead letters to forward", dead),
-                    delayed == 0 ? "" : fmt::format(", and {} delayed messages", delayed),
-                    delayed == 0 ? "" : " and cancel the delayed messages"));
+    refuse(Cause::NOT_EMPTY,
+           fmt::format("queue {} is not empty: it has {}{}{}; purge "
+                       "it{}, or delete it without if_empty",
+                       name, counted(ready, "ready message"),
+                       dead == 0 ? "" : fmt::format(", and {} dead letters to forward", dead),
+                       delayed == 0 ? "" : fmt::format(", and {} delayed messages", delayed),
+                       delayed == 0 ? "" : " and cancel the delayed messages"));
   }
   describe(queue, *reply.mutable_queue());
 }

@@ -186,7 +186,7 @@ void Connection::send_tune() {
 
 void Connection::on_session_closed(const v1::Close& close) {
   const auto code = static_cast<Code>(close.code());
-  const std::string text = rabbitmq_wording(close.text(), context_.client.vhost);
+  const std::string text = rabbitmq_wording(close.cause(), close.text(), context_.client.vhost);
   // The last confirms precede the close.
   channels_.run();
   if (!authenticated_ && code == Code::kAccessRefused) {

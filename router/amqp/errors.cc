@@ -1,7 +1,6 @@
 #include "router/amqp/errors.h"
 
 #include <fmt/core.h>
-#include <re2/re2.h>
 
 #include "common/base/utf8.h"
 #include "router/amqp/wire.h"
@@ -11,16 +10,17 @@ namespace segue::router::amqp {
 
 namespace {
 
-/// Replaces a whole error text. The replacement uses RE2's syntax, and {} for the virtual host.
-struct Wording {
-  RE2 pattern;
-  const char* replacement;
-};
-
 std::string_view name_of(Code code) {
   if (code == kCommandInvalid) return "COMMAND_INVALID";
   if (code == kUnexpectedFrame) return "UNEXPECTED_FRAME";
   return code_name(code);
+}
+
+/// Describes two values of an attribute. An empty value is not set.
+std::string difference_of(const std::string& requested, const std::string& current) {
+  if (requested.empty()) return "received none but current is the value " + current;
+  if (current.empty()) return fmt::format("received the value {} but current is none", requested);
+  return fmt::format("received {} but current is {}", requested, current);
 }
 
 }  // namespace
@@ -34,54 +34,60 @@ bool is_temporary(Code code) {
          code == Code::kTimeout || code == Code::kShardBlocked;
 }
 
-std::string rabbitmq_wording(std::string text, std::string_view vhost) {
-  static const Wording kWordings[] = {
-      {{"^(?:there is )?no (queue|exchange) ('.*')(?:; declare it first)?$"},
-       "no \\1 \\2 in vhost {}"},
-      {{"^(\\w+ '.*') exists and differs in ('.*'): wanted not set, current value is '?(.*?)'?; "
-        "declare .*"},
-       "inequivalent arg \\2 for \\1 in vhost {}: received none but current is the value '\\3'"},
-      {{"^(\\w+ '.*') exists and differs in ('.*'): wanted '?(.*?)'?, current value is not set; "
-        ".*"},
-       "inequivalent arg \\2 for \\1 in vhost {}: received the value '\\3' but current is none"},
-      {{"^(\\w+ '.*') exists and differs in ('.*'): wanted '?(.*?)'?, current value is "
-        "'?(.*?)'?; declare .*"},
-       "inequivalent arg \\2 for \\1 in vhost {}: received '\\3' but current is '\\4'"},
-      {{"^(queue '.*') is exclusive to another session.*"},
-       "cannot obtain exclusive access to locked \\1 in vhost {}. It could be originally declared "
-       "on another connection."},
-      {{"^(\\w+ '.*') is (in use|not empty).*"}, "\\1 in vhost {} \\2"},
-      {{"^the default exchange cannot .*"}, "operation not permitted on the default exchange"},
-      {{"^(exchange '.*') is internal: .*"}, "cannot publish to internal \\1 in vhost {}"},
-      {{"^the message's expiration is ('.*'); .*"}, "invalid expiration \\1"},
-      {{"^argument ('.*?') of (\\w+ '.*') (is .*; it must be .*)"},
-       "invalid arg \\1 for \\2 in vhost {}: it \\3"},
-      {{"^(\\w+) ('.*'): names that begin with 'amq.' are reserved$"},
-       "\\1 name \\2 contains reserved prefix 'amq.*'"},
-      {{"^(queue '.*') has .*an exclusive consumer.*"}, "\\1 in vhost {} in exclusive use"},
-      {{"^(user '.*') has no (\\w+) permission for (\\w+ '.*') in virtual host .*"},
-       "\\2 access to \\3 in vhost {} refused for \\1"},
-      {{"^(user '.*') has no permissions in virtual host .*"},
-       "access to vhost {} refused for \\1"},
-      {{"^no virtual host '(.*)'; create .*"}, "vhost \\1 not found"},
-      {{"^virtual host '.*' was deleted$"}, "vhost {} is deleted"},
-      {{"^closed by an operator$"}, "Closed via management plugin"},
-      {{"^closed by an operator: (.*)"}, "\\1"},
-      {{"^the router is shutting down; .*"},
-       "broker forced connection closure with reason 'shutdown'"},
+std::string rabbitmq_wording(const Cause& cause, const std::string& text, std::string_view vhost) {
+  const auto argument = [&](int index) {
+    return index < cause.arguments_size() ? cause.arguments(index) : std::string();
   };
-  std::string place = in_quotes(vhost);
-  RE2::GlobalReplace(&place, "\\\\", "\\\\\\\\");
-  for (const auto& [pattern, replacement] : kWordings) {
-    if (RE2::Replace(&text, pattern, fmt::format(fmt::runtime(replacement), place))) break;
+  const std::string place = in_quotes(vhost);
+  const std::string object = fmt::format("{} in vhost {}", argument(0), place);
+  switch (cause.reason()) {
+    case Cause::NO_SUCH_OBJECT:
+      return "no " + object;
+    case Cause::ATTRIBUTE_DIFFERS:
+      return fmt::format("inequivalent arg {} for {}: {}", argument(1), object,
+                         difference_of(argument(2), argument(3)));
+    case Cause::INVALID_ARGUMENT:
+      return fmt::format("invalid arg {} for {}: it is {}; it must be {}", argument(1), object,
+                         argument(2), argument(3));
+    case Cause::RESERVED_NAME:
+      return fmt::format("{} name {} contains reserved prefix 'amq.*'", argument(0), argument(1));
+    case Cause::DEFAULT_EXCHANGE:
+      return "operation not permitted on the default exchange";
+    case Cause::IN_USE:
+      return object + " in use";
+    case Cause::NOT_EMPTY:
+      return object + " not empty";
+    case Cause::EXCLUSIVE_QUEUE:
+      return "cannot obtain exclusive access to locked " + object +
+             ". It could be originally declared on another connection.";
+    case Cause::EXCLUSIVE_CONSUMER:
+      return object + " in exclusive use";
+    case Cause::INTERNAL_EXCHANGE:
+      return "cannot publish to internal " + object;
+    case Cause::INVALID_EXPIRATION:
+      return "invalid expiration " + argument(0);
+    case Cause::NO_PERMISSION:
+      return fmt::format("{} access to {} refused for user {}", argument(2), object, argument(1));
+    case Cause::NO_VHOST_ACCESS:
+      return fmt::format("access to vhost {} refused for user {}", place, argument(0));
+    case Cause::NO_SUCH_VHOST:
+      // This is the only text in which RabbitMQ does not quote the name.
+      return fmt::format("vhost {} not found", place.substr(1, place.size() - 2));
+    case Cause::VHOST_DELETED:
+      return fmt::format("vhost {} is deleted", place);
+    case Cause::CLOSED_BY_OPERATOR:
+      return argument(0).empty() ? "Closed via management plugin" : argument(0);
+    case Cause::ROUTER_SHUTDOWN:
+      return "broker forced connection closure with reason 'shutdown'";
+    default:
+      return text;
   }
-  return text;
 }
 
 Status translate_error(const v1::Error& error, std::string_view vhost) {
   const auto code = static_cast<Code>(error.code());
   return Status(code == Code::kContentTooLarge ? Code::kPreconditionFailed : code,
-                rabbitmq_wording(error.text(), vhost));
+                rabbitmq_wording(error.cause(), error.text(), vhost));
 }
 
 Code reply_code(Code code) {

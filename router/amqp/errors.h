@@ -18,7 +18,9 @@ bool is_channel_error(Code code);
 bool is_temporary(Code code);
 
 /// Returns RabbitMQ's wording of a common error or close reason, because applications match on it.
-std::string rabbitmq_wording(std::string text, std::string_view vhost);
+/// Returns `text` for any other error.
+std::string rabbitmq_wording(const v1::ErrorCause& cause, const std::string& text,
+                             std::string_view vhost);
 /// Converts an error of the session core.
 Status translate_error(const v1::Error& error, std::string_view vhost);
 

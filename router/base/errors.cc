@@ -20,7 +20,14 @@ v1::Error make_error(Code code, std::string_view entity, std::string text) {
 }
 
 v1::Error make_error(const Status& status, std::string_view entity) {
-  return make_error(status.code(), entity, status.message());
+  v1::Error error = make_error(status.code(), entity, status.message());
+  if (status.cause() != nullptr) *error.mutable_cause() = *status.cause();
+  return error;
+}
+
+Status no_such_object(const char* kind, std::string_view name) {
+  const std::string object = std::string(kind) + " " + in_quotes(name);
+  return with_cause(Status(Code::kNotFound, "no " + object), Cause::NO_SUCH_OBJECT, {object});
 }
 
 std::string in_quotes(std::string_view name) {

@@ -3,8 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/status.h"
-#include "segue/v1/types.pb.h"
+#include "common/protocol/error_cause.h"
 
 namespace segue::router {
 
@@ -12,6 +11,9 @@ namespace segue::router {
 v1::Error make_error(Code code, std::string_view entity, std::string text);
 
 v1::Error make_error(const Status& status, std::string_view entity);
+
+/// Returns NOT_FOUND for a "queue" or an "exchange".
+Status no_such_object(const char* kind, std::string_view name);
 
 /// Quotes an untrusted name for an error message. Truncates it after 80 bytes and escapes control
 /// characters.

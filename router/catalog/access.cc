@@ -95,8 +95,13 @@ class PermissionCheck {
     const char* const permission = right == Right::kConfigure ? "configure"
                                    : right == Right::kWrite   ? "write"
                                                               : "read";
-    status_ = match == Pattern::Match::kNo ? missing(permission, kind, name)
-                                           : undecided(permission, kind, name);
+    if (match == Pattern::Match::kNo) {
+      const std::string object = fmt::format("{} {}", kind, in_quotes(name));
+      status_ = with_cause(missing(permission, kind, name), Cause::NO_PERMISSION,
+                           {object, in_quotes(user_), permission});
+    } else {
+      status_ = undecided(permission, kind, name);
+    }
     return *this;
   }
   Status inspect(const char* kind, const std::string& name) const {
@@ -163,10 +168,11 @@ Status check_binding(PermissionCheck rights, const BindingRequest& binding) {
 Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost) {
   if (user.empty() || users.may_enter(user, vhost)) return {};
   if (vhost.empty() && users.find(user) != nullptr) return {};
-  return refused(
+  const Status error = refused(
       fmt::format("user {} has no permissions in virtual host {}; an administrator can grant them "
                   "(segue permission set)",
                   in_quotes(user), in_quotes(vhost)));
+  return with_cause(error, Cause::NO_VHOST_ACCESS, {in_quotes(user)});
 }
 
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,

@@ -141,8 +141,8 @@ void CatalogView::on_reset() {
   if (observer_ != nullptr) observer_->on_catalog_replaced();
 }
 
-Status CatalogView::not_found(std::string text) const {
-  return complete_ ? Status(Code::kNotFound, std::move(text)) : maybe_missing(std::move(text));
+Status CatalogView::not_found(const Status& error) const {
+  return complete_ ? error : maybe_missing(error.message());
 }
 
 Status CatalogView::maybe_missing(std::string text) {
@@ -195,12 +195,12 @@ std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::str
 Result<const v1::ExchangeDefinition*> CatalogView::entry_exchange(std::string_view vhost,
                                                                   std::string_view name) const {
   const v1::ExchangeDefinition* exchange = state_.find_exchange(vhost, name);
-  if (exchange == nullptr) return Status(Code::kNotFound, "no exchange " + in_quotes(name));
+  if (exchange == nullptr) return no_such_object("exchange", name);
   if (!exchange->internal()) return exchange;
-  return Status(
-      Code::kAccessRefused,
-      fmt::format("exchange {} is internal: it accepts messages only from other exchanges",
-                  in_quotes(name)));
+  const std::string object = "exchange " + in_quotes(name);
+  return with_cause(Status(Code::kAccessRefused,
+                           object + " is internal: it accepts messages only from other exchanges"),
+                    Cause::INTERNAL_EXCHANGE, {object});
 }
 
 std::shared_ptr<const Route> CatalogView::route_to(const std::vector<Destination>& destinations) {

@@ -88,9 +88,9 @@ class CatalogView final : private CatalogState::Listener {
   bool was_current_at(std::int64_t wall_ms) const { return wall_ms < lease_end_ms_; }
   /// Sets the time before which no change completes without this router (see CatalogFollower).
   void set_lease_end(std::int64_t wall_ms) { lease_end_ms_ = wall_ms; }
-  /// Returns the error for a missing object: NOT_FOUND with `text` (such as "no queue 'q'"), or
-  /// CATALOG_UNAVAILABLE if the object may only be missing from an outdated replica.
-  Status not_found(std::string text) const;
+  /// Returns the error for a missing object: `error` itself, or CATALOG_UNAVAILABLE if the object
+  /// may only be missing from an outdated replica.
+  Status not_found(const Status& error) const;
   /// Returns the CATALOG_UNAVAILABLE form of not_found().
   static Status maybe_missing(std::string text);
 

@@ -10,13 +10,14 @@ namespace segue::router {
 Result<const v1::QueueDefinition*> QueueLookup::usable(const RequestContext& context,
                                                        const std::string& name) const {
   const v1::QueueDefinition* queue = catalog_.state().find_queue(context.vhost(), name);
-  if (queue == nullptr) return catalog_.not_found("no queue " + in_quotes(name));
+  if (queue == nullptr) return catalog_.not_found(no_such_object("queue", name));
   if (queue->exclusive()) {
     const v1::SessionOwner& queue_owner = queue->owner();
     if (queue_owner.router_id() != router_id_ || queue_owner.router_incarnation() != incarnation_ ||
         queue_owner.session_id() != context.session().value) {
-      return Status(Code::kResourceLocked,
-                    fmt::format("queue {} is exclusive to another session", in_quotes(name)));
+      const std::string object = "queue " + in_quotes(name);
+      return with_cause(Status(Code::kResourceLocked, object + " is exclusive to another session"),
+                        Cause::EXCLUSIVE_QUEUE, {object});
     }
   }
   return queue;

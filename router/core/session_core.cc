@@ -86,7 +86,7 @@ void SessionCore::authenticate(SessionId id, const Credentials& credentials, Cat
   paths_.authenticator.log_in(
       id, credentials, [this, id, credentials, index](const Result<std::string>& user) {
         Session& session = *sessions_.find(id);
-        if (!user) return session.close(user.status().code(), user.status().message());
+        if (!user) return session.close(user.status());
         if (session.ended()) return;
         if (catalog_.index() >= index) return open(session, *user);
         // Log in again after the wait, because the users may have changed.
@@ -125,7 +125,7 @@ void SessionCore::open(Session& session, const std::string& user) {
   session.set_user(user, user.empty() && !catalog_.complete());
   if (const Status status = check_admission(session); !status) {
     paths_.audit.on_refused(session, "open_vhost", session.identity().vhost, status);
-    return session.close(status.code(), status.message());
+    return session.close(status);
   }
   register_producer(session);
   sessions_.open(session);
@@ -190,9 +190,11 @@ void SessionCore::register_producer(Session& session) {
 Status SessionCore::check_vhost(const std::string& name) const {
   const v1::VhostDefinition* vhost = catalog_.state().find_vhost(name);
   if (vhost == nullptr) {
-    return catalog_.not_found(
+    const Status missing(
+        Code::kNotFound,
         fmt::format("no virtual host {}; create it first (segue vhost create), or use another",
                     in_quotes(name)));
+    return with_cause(catalog_.not_found(missing), Cause::NO_SUCH_VHOST);
   }
   if (vhost->closing()) {
     return Status(Code::kNotFound,
@@ -302,8 +304,8 @@ void SessionCore::on_vhost_closed() {
     const std::string& name = session.identity().vhost;
     const v1::VhostDefinition* vhost = catalog_.state().find_vhost(name);
     if (!session.open() || name.empty() || (vhost != nullptr && !vhost->closing())) return;
-    session.close(Code::kConnectionForced,
-                  fmt::format("virtual host {} was deleted", in_quotes(name)));
+    const std::string text = fmt::format("virtual host {} was deleted", in_quotes(name));
+    session.close(with_cause(Status(Code::kConnectionForced, text), Cause::VHOST_DELETED));
   });
 }
 
@@ -344,11 +346,11 @@ void SessionCore::close_if_revoked(Session& session) {
   const std::optional<Session::Revocation>& revocation = session.revocation();
   if (!revocation || (paths_.request.has_pending(session) && time_.now < revocation->deadline))
     return;
-  session.close(revocation->reason.code(), revocation->reason.message());
+  session.close(revocation->reason);
 }
 
-void SessionCore::close_all(Code code, const std::string& text) {
-  sessions_.for_each([&](Session& session) { session.close(code, text); });
+void SessionCore::close_all(const Status& reason) {
+  sessions_.for_each([&](Session& session) { session.close(reason); });
   end_iteration();
 }
 

@@ -113,7 +113,7 @@ class SessionCore {
   /// Ensures that the sessions of a deleted user end even if the name is used again.
   void on_user_deleted(const std::string& name);
   /// Closes every session and notifies its client.
-  void close_all(Code code, const std::string& text);
+  void close_all(const Status& reason);
 
  private:
   /// Calls `next` once the catalog has reached `index`, or closes the session after a timeout.

@@ -164,13 +164,13 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
                            const v1::QueueDefinition& queue, Callback callback) {
   const Status allowed = check_new(session, consume.consumer());
   if (!allowed) {
-    const v1::Error error = make_error(allowed.code(), queue.name(), allowed.message());
+    const v1::Error error = make_error(allowed, queue.name());
     return callback(&error);
   }
   v1::Subscribe subscription;
   if (const Status status = read_arguments(consume, session.identity().is_amqp, subscription);
       !status) {
-    const v1::Error error = make_error(status.code(), queue.name(), status.message());
+    const v1::Error error = make_error(status, queue.name());
     return callback(&error);
   }
   const ShardRoute& route = routes_.of(queue);
@@ -419,7 +419,7 @@ void DeliveryPath::recheck_access(Session& session) {
   // The protocol has no frame that withdraws a message fetched with Get.
   for (const auto& [queue, subscription] : state->gets.subscriptions()) {
     const Status allowed = check(queue);
-    if (!allowed) return session.close(allowed.code(), allowed.message());
+    if (!allowed) return session.close(allowed);
   }
 }
 

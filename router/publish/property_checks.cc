@@ -13,11 +13,13 @@ namespace {
 
 std::optional<v1::Error> bad_expiration(const std::string& expiration) {
   if (expiration.empty() || parse_expiration(expiration)) return {};
-  return make_error(
-      Code::kPreconditionFailed, "expiration",
+  const Status error(
+      Code::kPreconditionFailed,
       fmt::format(
           "the message's expiration is {}; it must be an integer from 0 to {} (milliseconds)",
           in_quotes(expiration), kMaxExpirationMs));
+  return make_error(with_cause(error, Cause::INVALID_EXPIRATION, {in_quotes(expiration)}),
+                    "expiration");
 }
 
 std::optional<v1::Error> bad_time(const char* name, const char* description, std::int64_t value,

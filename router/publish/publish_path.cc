@@ -86,6 +86,7 @@ void hide_queue_names(const Visibility& visible, v1::Rejected& rejected) {
   v1::Error& error = *rejected.mutable_error();
   if (error.entity().empty() || !hidden(error.entity())) return;
   error.clear_entity();
+  error.clear_cause();
   error.set_text("a queue that this user cannot list refused the message; ask an administrator");
 }
 
@@ -171,7 +172,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   const std::uint64_t cost = body_bytes + kMessageCost * count;
   const Status admitted =
       session.ledger()->admit(publish.first_seq(), count, cost, batch.value()->serialized().size());
-  if (!admitted) return session.close(admitted.code(), admitted.message());
+  if (!admitted) return session.close(admitted);
   counts_.received += count;
 
   route_batch(session,
@@ -398,7 +399,7 @@ bool PublishPath::rewrite_batch(Incoming& incoming) {
       result = *std::move(rewritten);
       return true;
     }
-    incoming.session.close(rewritten.status().code(), rewritten.status().message());
+    incoming.session.close(rewritten.status());
     return false;
   };
   return rewrite(incoming.replacements, incoming.batch) &&
@@ -567,7 +568,7 @@ bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
         {});
   } else if (!header.route->status.is_ok()) {
     const Status& status = header.route->status;
-    ledger.reject(seq, seq, cost, make_error(status.code(), header.exchange, status.message()), {});
+    ledger.reject(seq, seq, cost, make_error(status, header.exchange), {});
   } else if (header.bad_property) {
     reject_property(incoming, message);
   } else if (header.no_reply_queue) {

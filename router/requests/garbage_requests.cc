@@ -11,7 +11,7 @@ void GarbageRequests::forward_to_node(const RequestContext& context, const std::
   const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(context.vhost(), name);
   if (queue == nullptr) {
     return context.fail(
-        make_error(lookup_.catalog().not_found("no queue " + in_quotes(name)), name));
+        make_error(lookup_.catalog().not_found(no_such_object("queue", name)), name));
   }
   query.set_queue_id(queue->id());
   const std::string node = lookup_.node_id(*queue);

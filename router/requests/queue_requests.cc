@@ -9,7 +9,7 @@ const v1::QueueDefinition* QueueRequestsPath::usable(const RequestContext& conte
                                                      const std::string& name) const {
   const auto queue = lookup_.usable(context, name);
   if (queue) return queue.value();
-  context.fail(make_error(queue.status().code(), name, queue.status().message()));
+  context.fail(make_error(queue.status(), name));
   return nullptr;
 }
 
@@ -35,7 +35,7 @@ void QueueRequestsPath::status(const RequestContext& context, const v1::QueueSta
       lookup_.catalog().state().find_queue(context.vhost(), request.name());
   if (queue == nullptr) {
     return context.fail(make_error(
-        lookup_.catalog().not_found("no queue " + in_quotes(request.name())), request.name()));
+        lookup_.catalog().not_found(no_such_object("queue", request.name())), request.name()));
   }
   v1::QueueRequest query;
   query.set_queue_id(queue->id());

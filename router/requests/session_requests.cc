@@ -92,9 +92,10 @@ void SessionRequests::close(const RequestContext& context, const v1::CloseSessio
   // Reply first, because a session may close itself.
   context.done();
   session->set_interrupted();
-  session->close(Code::kConnectionForced,
-                 fmt::format("closed by an operator{}{}", request.reason().empty() ? "" : ": ",
-                             printable(request.reason())));
+  const std::string comment = printable(request.reason());
+  const Status closed(Code::kConnectionForced, fmt::format("closed by an operator{}{}",
+                                                           comment.empty() ? "" : ": ", comment));
+  session->close(with_cause(closed, Cause::CLOSED_BY_OPERATOR, {comment}));
 }
 
 void SessionRequests::list_consumers(const RequestContext& context,

@@ -57,7 +57,7 @@ void TopologyRequests::exchange_declare(const RequestContext& context,
       return context.done();
     }
     return context.fail(
-        make_error(catalog_.not_found("no exchange " + in_quotes(request.name())), request.name()));
+        make_error(catalog_.not_found(no_such_object("exchange", request.name())), request.name()));
   }
   v1::CatalogOperation operation;
   v1::ExchangeDefinition& exchange = *operation.mutable_declare_exchange()->mutable_exchange();
@@ -86,8 +86,7 @@ void TopologyRequests::queue_declare(const RequestContext& context, v1::QueueDec
   if (request.passive()) {
     const auto queue = lookup_.usable(context, request.name());
     if (!queue) {
-      return context.fail(
-          make_error(queue.status().code(), request.name(), queue.status().message()));
+      return context.fail(make_error(queue.status(), request.name()));
     }
     return reply_declared(context, *queue.value(), {}, 0, nullptr);
   }
@@ -140,25 +139,25 @@ void TopologyRequests::reply_declared(const RequestContext& context,
   NodeRequests::Options options;
   options.wait_for_node = true;
   options.idempotent = true;
-  nodes_.send(
-      queue, std::move(request), needed, options,
-      [this, context, reply, deletion = deletion_of(queue), again = std::move(declare_again)](
-          v1::QueueReply& counts, const SharedBytes&) {
-        const bool deleted = counts.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
-        if (again && deleted) return again();
-        if (again && counts.deleting()) {
-          return change(context, deletion, [again](const v1::CatalogOutcome&) { again(); });
-        }
-        if (deleted || counts.deleting()) {
-          const std::string& name = reply.queue_declare_ok().name();
-          return context.fail(make_error(Code::kNotFound, name, "no queue " + in_quotes(name)));
-        }
-        if (counts.has_error()) return context.fail(counts.error());
-        v1::Reply full = reply;
-        full.mutable_queue_declare_ok()->set_ready(counts.queue().ready());
-        full.mutable_queue_declare_ok()->set_consumers(counts.queue().consumers());
-        context.reply(std::move(full));
-      });
+  nodes_.send(queue, std::move(request), needed, options,
+              [this, context, reply, deletion = deletion_of(queue),
+               again = std::move(declare_again)](v1::QueueReply& counts, const SharedBytes&) {
+                const bool deleted =
+                    counts.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
+                if (again && deleted) return again();
+                if (again && counts.deleting()) {
+                  return change(context, deletion, [again](const v1::CatalogOutcome&) { again(); });
+                }
+                if (deleted || counts.deleting()) {
+                  const std::string& name = reply.queue_declare_ok().name();
+                  return context.fail(make_error(no_such_object("queue", name), name));
+                }
+                if (counts.has_error()) return context.fail(counts.error());
+                v1::Reply full = reply;
+                full.mutable_queue_declare_ok()->set_ready(counts.queue().ready());
+                full.mutable_queue_declare_ok()->set_consumers(counts.queue().consumers());
+                context.reply(std::move(full));
+              });
 }
 
 void TopologyRequests::queue_delete(const RequestContext& context, const v1::QueueDelete& request) {
@@ -170,8 +169,7 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
     return context.reply(std::move(reply));
   }
   if (!found) {
-    return context.fail(
-        make_error(found.status().code(), request.name(), found.status().message()));
+    return context.fail(make_error(found.status(), request.name()));
   }
   const v1::QueueDefinition& queue = *found.value();
   const bool conditional = request.if_unused() || request.if_empty();

@@ -24,10 +24,6 @@ void Session::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std
   if (!ended_) check_sent(output_->deliver(frame, bodies));
 }
 
-void Session::close(Code code, std::string text) {
-  end(Status(code, std::move(text)), true);
-}
-
 void Session::drop(Status reason) {
   end(std::move(reason), false);
 }
@@ -51,6 +47,8 @@ void Session::send_close() {
   v1::RouterFrame frame;
   frame.mutable_close()->set_code(static_cast<std::uint32_t>(end_reason_.code()));
   frame.mutable_close()->set_text(end_reason_.message());
+  if (end_reason_.cause() != nullptr)
+    *frame.mutable_close()->mutable_cause() = *end_reason_.cause();
   send_before_close(frame);
 }
 

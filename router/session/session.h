@@ -113,7 +113,8 @@ class Session {
   std::uint64_t delivered() const { return delivered_; }
 
   /// Marks the session as ended. The client will receive a Close frame.
-  void close(Code code, std::string text);
+  void close(Status reason) { end(std::move(reason), true); }
+  void close(Code code, std::string text) { close(Status(code, std::move(text))); }
   /// Marks the session as ended without notifying the client, which has disconnected or opened a
   /// new session.
   void drop(Status reason);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -9,6 +10,10 @@
 #include "segue/check.h"
 
 namespace segue {
+
+namespace v1 {
+class ErrorCause;
+}
 
 /// Error codes, as sent in `Error.code`. Values below 600 are AMQP 0-9-1 reply codes.
 enum class Code : std::uint16_t {
@@ -49,22 +54,28 @@ Code code_from_number(std::uint32_t number);
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(Code code, std::string message) : code_(code), message_(std::move(message)) {}
+  Status(Code code, std::string message);
+  Status(Code code, std::string message, std::shared_ptr<const v1::ErrorCause> cause);
 
   static Status ok() { return {}; }
 
   bool is_ok() const { return code_ == Code::kOk; }
   explicit operator bool() const { return is_ok(); }
   Code code() const { return code_; }
-  const std::string& message() const { return message_; }
+  const std::string& message() const;
+  /// Returns the machine-readable cause of a protocol error, or null if it has none.
+  const v1::ErrorCause* cause() const;
   /// Returns "OK", or the code and message, such as "NOT_FOUND: no queue 'a'".
   std::string to_string() const;
 
-  bool operator==(const Status&) const = default;
+  /// Compares the code and the message.
+  bool operator==(const Status& other) const;
 
  private:
+  struct Details;
+
   Code code_ = Code::kOk;
-  std::string message_;
+  std::shared_ptr<const Details> details_;  // null on success, which keeps success cheap
 };
 
 /// Holds either a value or an error Status. Accessing the value of an error aborts the process.

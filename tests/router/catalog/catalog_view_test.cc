@@ -199,7 +199,7 @@ TEST(IncompleteCatalogView, WakesWaitersOnTheLeadersFeedOrOnTimeout) {
     time.now += seconds(4);
     view.on_tick();
     EXPECT_EQ(called, 0);
-    EXPECT_EQ(view.not_found("nothing").code(), Code::kCatalogUnavailable);
+    EXPECT_EQ(view.not_found(no_such_object("queue", "q")).code(), Code::kCatalogUnavailable);
     if (leader_connects) {
       view.set_complete();
     } else {
@@ -210,7 +210,7 @@ TEST(IncompleteCatalogView, WakesWaitersOnTheLeadersFeedOrOnTimeout) {
     // Once the first wait for the catalog leader has ended, later callbacks run immediately.
     wait();
     EXPECT_EQ(called, 2);
-    EXPECT_EQ(view.not_found("nothing").code(),
+    EXPECT_EQ(view.not_found(no_such_object("queue", "q")).code(),
               leader_connects ? Code::kNotFound : Code::kCatalogUnavailable);
   }
 }
@@ -224,9 +224,9 @@ TEST(IncompleteCatalogView, WakesWaitersAsSoonAsTheLeaderIsFoundStale) {
   view.set_incomplete();
   EXPECT_EQ(called, 1);
   view.set_complete();
-  EXPECT_EQ(view.not_found("nothing").code(), Code::kNotFound);
+  EXPECT_EQ(view.not_found(no_such_object("queue", "q")).code(), Code::kNotFound);
   view.set_incomplete();
-  EXPECT_EQ(view.not_found("nothing").code(), Code::kCatalogUnavailable);
+  EXPECT_EQ(view.not_found(no_such_object("queue", "q")).code(), Code::kCatalogUnavailable);
 }
 
 TEST(Quoted, EscapesControlCharactersAndTruncates) {
