@@ -103,6 +103,7 @@ Status ConnectionCore::wait_until_connected() {
   Error error{ErrorCode::kDisconnected, options_.routers.front(), "cannot connect to any router"};
   for (const auto& [router, router_error] : router_errors_) {
     error.text += fmt::format("; {}: {}", router, router_error.to_string());
+    if (router_error.reason == ErrorReason::kHandshakeFailed) error.reason = router_error.reason;
   }
   // If only one router was tried and it refused, report its error code instead of DISCONNECTED.
   const bool single_cause = router_errors_.size() == 1 &&
@@ -150,7 +151,7 @@ void ConnectionCore::receive(TimePoint now) {
   WireMessage message;
   for (int i = 0; i < kMaxFramesPerIteration && !session_.failure(); ++i) {
     if (!transport_->receive(message)) {
-      if (!broken.empty()) session_.on_broken(broken);
+      if (!broken.empty()) session_.on_broken(broken, transport_->handshake_failed());
       return;
     }
     session_.on_message(message, now);

@@ -143,6 +143,11 @@ void Session::on_close(const v1::Close& close) {
              failure_->code != ErrorCode::kCatalogUnavailable;
 }
 
+void Session::on_broken(std::string_view text, bool in_handshake) {
+  fail(ErrorCode::kDisconnected, std::string(text));
+  if (in_handshake && failure_) failure_->reason = ErrorReason::kHandshakeFailed;
+}
+
 void Session::poll(TimePoint now) {
   if (phase_ == Phase::kNone || failure_) {
     parts_.consumers.poll(now, nullptr);

@@ -22,6 +22,9 @@ class RouterLink final : public RouterTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override;
   bool receive(WireMessage& message) override;
   std::string_view broken() override;
+  bool handshake_failed() override {
+    return connection_->failure() == ZmqSocket::Failure::kHandshake;
+  }
   std::uint64_t received_bytes() override { return connection_->received_bytes(); }
   void wait(Duration timeout) override;
 

@@ -25,6 +25,8 @@ class RouterTransport {
   /// Returns why the connection failed, or an empty string if it has not. Frames that arrived
   /// earlier can still be received.
   virtual std::string_view broken() = 0;
+  /// Returns true if the connection failed in the handshake that sets up encryption.
+  virtual bool handshake_failed() { return false; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes() { return 0; }
   /// Blocks until a frame arrives, the I/O thread's Wakeup is signalled, or `timeout` expires.

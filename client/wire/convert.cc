@@ -164,8 +164,10 @@ MessageHeader from_wire(const v1::MessageHeader& wire) {
 
 Error from_wire(const v1::Error& wire) {
   const bool usable = wire.code() > 0 && wire.code() <= 0xFFFF;
+  const bool missing = wire.cause().reason() == v1::ErrorCause::NO_SUCH_OBJECT;
   return Error{usable ? static_cast<ErrorCode>(wire.code()) : ErrorCode::kInternalError,
-               wire.entity(), wire.text()};
+               wire.entity(), wire.text(),
+               missing ? ErrorReason::kNoSuchObject : ErrorReason::kOther};
 }
 
 Error from_status(const segue::Status& status) {

@@ -412,9 +412,9 @@ class UpCommand final : public Command {
                                     const LocalCluster::Event& event) {
     const std::string tail = cluster.log_tail(event.id, 10);
     const std::string reason = last_problem(tail).reason;
-    // Drop the "restarting" part of the event text: a failure during startup is final.
+    // Do not announce a restart, because a failure during startup is final.
     console.note(fmt::format("segue: {}{} during startup; giving up",
-                             event.text.substr(0, event.text.find(';')),
+                             event.ending.empty() ? event.text : event.ending,
                              reason.empty() ? "" : fmt::format(" ({})", printable(reason))));
     if (!tail.empty()) console.note("last log lines:\n" + tail);
     return code_of(event);

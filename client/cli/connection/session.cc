@@ -51,12 +51,16 @@ int exit_code_of(client::ErrorCode code) {
 
 // Returns advice for `error`, or an empty string if there is none.
 std::string_view hint_of(const client::Error& error) {
-  const auto names = [&](const char* what) { return error.text.find(what) != std::string::npos; };
+  if (error.reason == client::ErrorReason::kNoSuchObject) {
+    return "check the name with `segue queue list` or `segue exchange list`";
+  }
   switch (error.code) {
     case client::ErrorCode::kTimeout:
       return "the operation may or may not have completed; check `segue status`";
     case client::ErrorCode::kDisconnected:
-      if (names("handshake")) return "check --router-key-file and --client-key-file";
+      if (error.reason == client::ErrorReason::kHandshakeFailed) {
+        return "check --router-key-file and --client-key-file";
+      }
       return "is the router up? `segue up` starts a local cluster";
     case client::ErrorCode::kShardUnavailable:
     case client::ErrorCode::kCatalogUnavailable:
@@ -64,10 +68,6 @@ std::string_view hint_of(const client::Error& error) {
     case client::ErrorCode::kShardBlocked:
       return "the node is low on memory or disk; consume messages or add capacity (see `segue "
              "status`)";
-    case client::ErrorCode::kNotFound:
-      // NOT_FOUND can also refer to a node. Give the hint only for a missing queue or exchange.
-      if (!names("queue") && !names("exchange")) return {};
-      return "check the name with `segue queue list` or `segue exchange list`";
     case client::ErrorCode::kResourceLocked:
       return "the queue is exclusive to another session";
     default:

@@ -138,7 +138,8 @@ void LocalCluster::on_death(Slot& slot, const ChildProcess::End& end, TimePoint 
   slot.process.reset();
   slot.member.pid = -1;
   const std::string kind = slot.member.is_router ? "router " : slot.node ? "node " : "";
-  std::string text = fmt::format("{}{} ended: {}", kind, slot.member.id, end.text());
+  const std::string ending = fmt::format("{}{} ended: {}", kind, slot.member.id, end.text());
+  std::string text = ending;
   slot.gave_up = !options_.restart || is_permanent_failure(end) || slot.failures >= kMaxFailures;
   if (!slot.gave_up) {
     const Duration backoff = restart_backoff(slot.failures);
@@ -149,7 +150,7 @@ void LocalCluster::on_death(Slot& slot, const ChildProcess::End& end, TimePoint 
     text += fmt::format("; giving up after {} consecutive failures", slot.failures);
   }
   events.push_back({slot.gave_up ? Event::Kind::kGaveUp : Event::Kind::kDied, slot.member.id,
-                    std::move(text), end.signal == 0 ? end.exit_code : -1});
+                    std::move(text), end.signal == 0 ? end.exit_code : -1, ending});
 }
 
 void LocalCluster::forget_removed(std::vector<Event>& events) {

@@ -36,8 +36,9 @@ class LocalCluster {
     enum class Kind { kDied, kStarted, kGaveUp, kRemoved };
     Kind kind;
     std::string id;
-    std::string text;    // a one-line description
-    int exit_code = -1;  // -1 unless the process exited normally
+    std::string text;         // a one-line description
+    int exit_code = -1;       // -1 unless the process exited normally
+    std::string ending = {};  // for a process that ended: `text` without what happens next
   };
 
   struct Member {

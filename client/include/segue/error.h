@@ -39,13 +39,21 @@ enum class ErrorCode : std::uint16_t {
 /// Returns a name such as "NOT_FOUND", or "UNKNOWN" for an unrecognized code.
 std::string_view error_code_name(ErrorCode code);
 
+/// Tells apart some errors that share a code.
+enum class ErrorReason {
+  kOther,
+  kNoSuchObject,     // kNotFound: no queue or exchange has the name
+  kHandshakeFailed,  // kDisconnected: a key is wrong, or only one side encrypts
+};
+
 /// Why an operation failed.
 struct Error {
   ErrorCode code = ErrorCode::kInternalError;
   /// The queue, exchange, endpoint or field concerned; may be empty.
   std::string entity;
-  /// A human-readable explanation. Programs should test `code` instead.
+  /// A human-readable explanation. Programs should test `code` and `reason` instead.
   std::string text;
+  ErrorReason reason = ErrorReason::kOther;
 
   std::string_view name() const { return error_code_name(code); }
   /// Formats the error for logging, for example "NOT_FOUND: no queue 'a'".
