@@ -1,9 +1,12 @@
 #include "client/wire/convert.h"
 
 #include <fmt/core.h>
+#include <google/protobuf/io/coded_stream.h>
 
 #include <charconv>
+#include <climits>
 
+#include "client/wire/header_writer.h"
 #include "common/base/utf8.h"
 #include "common/catalog/replica_summary.h"
 
@@ -13,27 +16,6 @@ namespace {
 
 // Protobuf allows 100 levels of nesting, and each nested table uses three of them.
 constexpr int kMaxDepth = 24;
-
-struct ValueWriter {
-  v1::FieldValue* wire;
-
-  void operator()(std::monostate /*nothing*/) const {}
-  void operator()(bool value) const { wire->set_bool_value(value); }
-  void operator()(std::int64_t value) const { wire->set_int_value(value); }
-  void operator()(double value) const { wire->set_double_value(value); }
-  void operator()(const std::string& value) const { wire->set_string_value(value); }
-  void operator()(const Bytes& value) const { wire->set_bytes_value(value.data); }
-  void operator()(Timestamp value) const {
-    wire->set_timestamp_ms(value.time_since_epoch().count());
-  }
-  void operator()(const Table& value) const {
-    client::to_wire(value, wire->mutable_table_value()->mutable_fields());
-  }
-  void operator()(const Array& value) const {
-    auto* array = wire->mutable_array_value();
-    for (const Value& element : value) client::to_wire(element, array->add_values());
-  }
-};
 
 Properties from_wire(const v1::Properties& wire) {
   Properties properties;
@@ -111,7 +93,15 @@ Status check_table(const Table& table, int depth) {
 }  // namespace
 
 void to_wire(const Value& value, v1::FieldValue* wire) {
-  std::visit(ValueWriter{wire}, value.variant());
+  // Parsing would reject text from a command line that is not UTF-8, which the CLI must still
+  // print.
+  if (const auto* text = value.as<std::string>()) return wire->set_string_value(*text);
+  const std::string bytes = serialize_value(value);
+  google::protobuf::io::CodedInputStream input(reinterpret_cast<const std::uint8_t*>(bytes.data()),
+                                               static_cast<int>(bytes.size()));
+  input.SetRecursionLimit(INT_MAX);  // JSON input may be nested more deeply than protobuf's default
+  const bool parsed = wire->ParseFromCodedStream(&input);
+  SEGUE_CHECK(parsed);
 }
 
 Value from_wire(const v1::FieldValue& wire) {

@@ -20,6 +20,7 @@ namespace segue::client {
 
 using FieldMap = google::protobuf::Map<std::string, v1::FieldValue>;
 
+/// Requires that the text in nested tables and arrays is valid UTF-8.
 void to_wire(const Value& value, v1::FieldValue* wire);
 Value from_wire(const v1::FieldValue& wire);
 void to_wire(const Table& table, FieldMap* fields);

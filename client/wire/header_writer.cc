@@ -36,6 +36,10 @@ class HeaderWriter {
     if (!has_properties) out_.resize(routing_bytes);
     return std::move(out_);
   }
+  std::string write(const Value& value) {
+    std::visit(*this, value.variant());
+    return std::move(out_);
+  }
   const Status& status() const { return status_; }
 
   // The visitor of Value::Variant.
@@ -150,6 +154,10 @@ Result<std::string> serialize_header(const MessageHeader& header) {
                fmt::format("the message's properties take {} bytes, at most {} are allowed; put "
                            "large values into the body",
                            bytes.size(), kMaxSerializedHeaderBytes)};
+}
+
+std::string serialize_value(const Value& value) {
+  return HeaderWriter().write(value);
 }
 
 bool to_wire(const MessageHeader& header, v1::MessageHeader* wire) {

@@ -11,6 +11,9 @@ namespace segue::client {
 /// too long, text is not UTF-8, or the properties are too large or too deeply nested.
 Result<std::string> serialize_header(const MessageHeader& header);
 
+/// Returns `value` as a serialized segue.v1.FieldValue, without validating it.
+std::string serialize_value(const Value& value);
+
 /// Converts a header that was received from the broker, without applying the limits for publishing.
 /// Returns false if it is not a valid MessageHeader.
 bool to_wire(const MessageHeader& header, v1::MessageHeader* wire);
