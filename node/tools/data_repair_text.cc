@@ -125,7 +125,6 @@ std::string data_repair_json(const DataRepairResult& result, const std::string& 
   json.begin_object().field("directory", result.directory);
   json.field("outcome", outcome(data_repair_exit_code(result)));
   json.field("dry_run", result.dry_run);
-  json.field("rehearsal", result.dry_run);  // the former name, which scripts may still read
   json.field("folder", result.totals.kept ? std::string_view(result.folder) : std::string_view());
   json.field("nodes", result.totals.nodes).field("repairs", result.totals.repairs);
   json.field("left", result.totals.unresolved);

@@ -115,9 +115,9 @@ TEST_F(DamagedData, DryRunHasTheSameOutputAndExitCodeAsRepair) {
   EXPECT_EQ(dry_run.code, 4) << dry_run.out;
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   EXPECT_NE(repaired.out.find("\"lost_messages\":1,"), std::string::npos) << repaired.out;
-  const std::string mark = R"("dry_run":true,"rehearsal":true)";
+  const std::string mark = R"("dry_run":true)";
   ASSERT_NE(dry_run.out.find(mark), std::string::npos) << dry_run.out;
-  dry_run.out.replace(dry_run.out.find(mark), mark.size(), R"("dry_run":false,"rehearsal":false)");
+  dry_run.out.replace(dry_run.out.find(mark), mark.size(), R"("dry_run":false)");
   EXPECT_EQ(dry_run.out, repaired.out);
 }
 
