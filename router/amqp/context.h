@@ -8,9 +8,9 @@
 
 #include "router/amqp/frames.h"
 #include "router/amqp/message_headers.h"
-#include "router/amqp/publish_batches.h"
-#include "router/amqp/session_link.h"
 #include "router/base/memory_shares.h"
+#include "router/core/publish_batches.h"
+#include "router/core/session_link.h"
 
 namespace segue::router::amqp {
 

@@ -9,10 +9,9 @@
 
 #include "common/base/status.h"
 #include "router/amqp/methods.h"
+#include "router/base/ids.h"
 
 namespace segue::router::amqp {
-
-using ChannelNumber = std::uint16_t;
 
 inline constexpr std::string_view kProtocolHeader{"AMQP\0\0\x09\x01", 8};
 /// The bytes of a frame besides its payload.

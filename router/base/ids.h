@@ -10,4 +10,7 @@ namespace segue::router {
 /// bits at random each time it starts.
 using SessionId = StrongId<struct SessionIdTag, std::uint64_t>;
 
+/// Identifies one of the channels that share a connection and its session.
+using ChannelNumber = std::uint16_t;
+
 }  // namespace segue::router

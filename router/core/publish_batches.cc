@@ -1,9 +1,9 @@
-#include "router/amqp/publish_batches.h"
+#include "router/core/publish_batches.h"
 
 #include <algorithm>
 #include <utility>
 
-namespace segue::router::amqp {
+namespace segue::router {
 
 namespace {
 
@@ -92,4 +92,4 @@ void PublishBatches::report(const v1::Range& seqs, const v1::Error* error,
   }
 }
 
-}  // namespace segue::router::amqp
+}  // namespace segue::router

@@ -11,7 +11,7 @@
 #include "common/base/range_set.h"
 #include "router/core/session_core.h"
 
-namespace segue::router::amqp {
+namespace segue::router {
 
 /// A connection's use of its session. The session's output is queued as events, because the session
 /// core must not be called from its own callbacks. Not thread-safe.
@@ -106,4 +106,4 @@ class SessionLink {
   std::uint64_t unwritten_bytes_ = 0;
 };
 
-}  // namespace segue::router::amqp
+}  // namespace segue::router

@@ -1,8 +1,8 @@
-#include "router/amqp/session_link.h"
+#include "router/core/session_link.h"
 
 #include <utility>
 
-namespace segue::router::amqp {
+namespace segue::router {
 
 /// Queues a session's output. The session can outlive the link, which then detaches itself.
 class SessionLink::Output final : public SessionOutput {
@@ -22,7 +22,7 @@ class SessionLink::Output final : public SessionOutput {
     Event* const event = add_event();
     if (event == nullptr) return false;
     event->frame.Swap(&frame);
-    // Only a reply to Browse has more than one part, and AMQP has no such request.
+    // Only a reply to Browse has more than one part, and no user of a link sends that request.
     if (body != nullptr && !body->empty()) event->bodies = body->front();
     return true;
   }
@@ -159,4 +159,4 @@ void SessionLink::on_written(std::uint64_t offset) {
   }
 }
 
-}  // namespace segue::router::amqp
+}  // namespace segue::router

@@ -7,10 +7,10 @@
 #include <string>
 #include <string_view>
 
-#include "router/amqp/frames.h"
-#include "router/amqp/session_link.h"
+#include "router/base/ids.h"
+#include "router/core/session_link.h"
 
-namespace segue::router::amqp {
+namespace segue::router {
 
 /// Combines the publishes of a connection's channels into batches, and sends them as the session's
 /// credit allows. Maps the session's sequence numbers back to each channel's own numbers. Not
@@ -74,4 +74,4 @@ class PublishBatches {
   std::map<std::uint64_t, Run> runs_;  // by their last sequence number
 };
 
-}  // namespace segue::router::amqp
+}  // namespace segue::router
