@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <thread>
 #include <utility>
 
@@ -223,6 +224,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   SessionCore core;
   ClientServer server;
   amqp::AmqpServer amqp;
+  const std::array<WireProtocol*, 1> protocols{&amqp};  // by WireProtocolId
 };
 
 Router::Router(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
@@ -255,14 +257,18 @@ void Router::set_limits(const ClusterConfig& config) {
   components_->requests.set_max_in_flight(config.limits.max_requests_in_flight);
   components_->core.set_options(core_options(config, components_->shares));
   components_->server.set_max_message_bytes(config.limits.max_message_bytes);
-  components_->amqp.set_limits(config.limits);
+  for (WireProtocol* protocol : components_->protocols) protocol->set_limits(config.limits);
 }
 
 std::size_t Router::share_descriptors(std::size_t descriptors) {
-  const std::size_t amqp = amqp_connection_count();
-  const std::size_t native = session_count() - std::min(session_count(), amqp);
-  components_->amqp.set_max_connections(descriptors - std::min(descriptors, native));
-  return descriptors - std::min(descriptors, amqp);
+  const std::size_t streams = stream_count();
+  // A ZeroMQ client has a session but no stream, and a stream may have no session yet.
+  const std::size_t clients = std::max(session_count(), streams);
+  for (WireProtocol* protocol : components_->protocols) {
+    const std::size_t others = clients - protocol->connection_count();
+    protocol->set_max_connections(descriptors - std::min(descriptors, others));
+  }
+  return descriptors - std::min(descriptors, streams);
 }
 
 void Router::add_node(const std::string& id, const std::string& endpoint, NodeChannel& channel) {
@@ -295,10 +301,10 @@ void Router::on_client_message(WireMessage& message) {
   components_->server.on_message(message);
 }
 
-void Router::on_amqp_event(http::StreamEvent& event) {
+void Router::on_stream_event(WireProtocolId protocol, http::StreamEvent& event) {
   update_time();
   components_->memory.on_input(event.text.size());
-  components_->amqp.on_event(event);
+  components_->protocols[static_cast<std::size_t>(protocol)]->on_event(event);
 }
 
 SessionCore& Router::session_core() {
@@ -416,7 +422,7 @@ void Router::on_tick() {
   components_->authenticator.on_tick();
   components_->core.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
-  components_->amqp.on_tick();
+  for (WireProtocol* protocol : components_->protocols) protocol->on_tick();
 }
 
 void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident_bytes) {
@@ -425,22 +431,26 @@ void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident
 }
 
 bool Router::has_pending_work() const {
-  return !components_->publish.scheduler().idle() || components_->amqp.has_pending_work();
+  return !components_->publish.scheduler().idle() ||
+         std::ranges::any_of(components_->protocols, &WireProtocol::has_pending_work);
 }
 
 void Router::end_iteration() {
   components_->publish.scheduler().run();
-  components_->amqp.begin_iteration();
+  for (WireProtocol* protocol : components_->protocols) protocol->begin_iteration();
   // A failed send marks its node as down, which can queue more output for clients and other nodes.
-  // No event would wake the loop for that output, so repeat until no further node goes down. AMQP
-  // connections likewise answer the session core's output with new calls to it.
+  // No event would wake the loop for that output, so repeat until no further node goes down. Wire
+  // protocols likewise answer the session core's output with new calls to it.
+  bool used_core = false;
   do {
     components_->node_went_down = false;
     components_->lists.end_iteration();
     components_->publish.end_iteration();
     components_->core.end_iteration();
     components_->nodes.flush(components_->catalog.state());
-  } while (components_->amqp.end_iteration() || components_->node_went_down);
+    used_core = false;
+    for (WireProtocol* protocol : components_->protocols) used_core |= protocol->end_iteration();
+  } while (used_core || components_->node_went_down);
 }
 
 void Router::begin_drain() {
@@ -476,8 +486,10 @@ std::size_t Router::session_count() const {
   return components_->sessions.size();
 }
 
-std::size_t Router::amqp_connection_count() const {
-  return components_->amqp.connection_count();
+std::size_t Router::stream_count() const {
+  std::size_t count = 0;
+  for (const WireProtocol* protocol : components_->protocols) count += protocol->connection_count();
+  return count;
 }
 
 std::size_t Router::retained_count() const {

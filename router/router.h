@@ -14,6 +14,7 @@
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
 #include "router/base/background.h"
+#include "router/core/wire_protocol.h"
 #include "router/nodes/node_channel.h"
 #include "router/zmq/client_output.h"
 #include "segue/v1/peer.pb.h"
@@ -63,7 +64,7 @@ class Router {
   // ---- events
 
   void on_client_message(WireMessage& message);
-  void on_amqp_event(http::StreamEvent& event);
+  void on_stream_event(WireProtocolId protocol, http::StreamEvent& event);
   /// Returns the entry point for the management API. Call it again for each event, because
   /// it also reads the clock.
   SessionCore& session_core();
@@ -101,7 +102,8 @@ class Router {
   // ---- for tests and logs
 
   std::size_t session_count() const;
-  std::size_t amqp_connection_count() const;
+  /// Returns the number of connections of all wire protocols.
+  std::size_t stream_count() const;
   /// Returns the number of publishes, consumers and requests held for sessions. Used to detect
   /// leaks.
   std::size_t retained_count() const;

@@ -123,7 +123,9 @@ Status RouterProcess::listen_for_amqp(const char* listener, const std::string& a
   const auto wanted = config_.amqp.require_client_certificate ? http::ClientCertificate::kRequired
                                                               : http::ClientCertificate::kOptional;
   const auto handler = [this](http::StreamEvent event) {
-    mailbox_.post([this, posted = std::move(event)]() mutable { router_.on_amqp_event(posted); });
+    mailbox_.post([this, posted = std::move(event)]() mutable {
+      router_.on_stream_event(WireProtocolId::kAmqp, posted);
+    });
   };
   SEGUE_ASSIGN_OR_RETURN(bound, http_.listen_for_streams(address, handler, transport, wanted));
   log_.info("amqp_listening", {{"listener", listener}, {"address", bound}});
@@ -209,9 +211,9 @@ void RouterProcess::shut_down(ShutdownSignals& signals) {
     if (!run_iteration() && !drained()) sleep();
   }
   router_.close_sessions();
-  // Let AMQP clients read the reason, and answer.
+  // Let the clients on streams read the reason, and answer.
   const TimePoint lingered = clock_.now() + kLinger;
-  while (router_.amqp_connection_count() > 0 && clock_.now() < lingered) {
+  while (router_.stream_count() > 0 && clock_.now() < lingered) {
     if (!run_iteration()) sleep();
   }
   nodes_.close(clock_.now());

@@ -6,38 +6,31 @@
 #include <unordered_map>
 #include <utility>
 
-#include "common/http/stream.h"
 #include "common/net/connection_guard.h"
 #include "router/amqp/context.h"
+#include "router/core/wire_protocol.h"
 
 namespace segue::router::amqp {
 
 class Connection;
 
-/// Serves AMQP 0-9-1 on streams that the caller has accepted. Translates between that protocol and
-/// the session core. Not thread-safe.
-class AmqpServer final : private ConnectionGuard::Host {
+/// Serves AMQP 0-9-1.
+class AmqpServer final : public WireProtocol, private ConnectionGuard::Host {
  public:
   /// The references must outlive this object.
   AmqpServer(Options options, SessionCore& core, const CatalogView& catalog, const LoopTime& time,
              Logger& log);
   ~AmqpServer() override;
 
-  void set_limits(const LimitsConfig& limits) { services_.options.limits = limits; }
-  /// Sets the number of file descriptors that connections may use.
-  void set_max_connections(std::size_t count) { guard_.set_max_connections(count); }
+  void set_limits(const LimitsConfig& limits) override { services_.options.limits = limits; }
+  void set_max_connections(std::size_t count) override { guard_.set_max_connections(count); }
+  std::size_t connection_count() const override { return connections_.size(); }
 
-  void on_event(http::StreamEvent& event);
-  void on_tick();
-  /// Serves the connections that have work. Returns true if it may have used the session core,
-  /// which must then finish the loop iteration again.
-  bool end_iteration();
-  /// Resets the limit on the input that one loop iteration handles.
-  void begin_iteration() { handled_bytes_ = 0; }
-  /// Returns true if that limit has postponed connections to the next loop iteration.
-  bool has_pending_work() const { return !runnable_.empty(); }
-
-  std::size_t connection_count() const { return connections_.size(); }
+  void on_event(http::StreamEvent& event) override;
+  void on_tick() override;
+  void begin_iteration() override { handled_bytes_ = 0; }
+  bool end_iteration() override;
+  bool has_pending_work() const override { return !runnable_.empty(); }
 
  private:
   using Id = ConnectionGuard::Id;

@@ -335,7 +335,11 @@ void Connection::log_in() {
   identity.vhost = client.vhost;
   identity.address = client.credentials.address;
   identity.management = only_authenticate;
-  identity.is_amqp = true;
+  identity.dialect = {.reply_queue_per_consumer = true,
+                      .repeats_headers = true,
+                      .reports_timeouts = true,
+                      .timeout_only_on_queues = true,
+                      .confirms_before_return = true};
   // A header that fills a frame can grow several times in the conversion.
   identity.max_header_bytes = std::min(8 * Tuning().frame_max, frame_bytes / 2);
   if (!only_authenticate) {

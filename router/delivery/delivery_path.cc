@@ -36,11 +36,11 @@ v1::Error invalid_tags_error(const std::string& text) {
 
 /// Copies the consumer arguments into `subscription`. Returns PRECONDITION_FAILED for an unknown
 /// argument or an invalid value.
-Status read_arguments(const v1::Consume& consume, bool is_amqp, v1::Subscribe& subscription) {
+Status read_arguments(const v1::Consume& consume, const Session::Dialect& dialect,
+                      v1::Subscribe& subscription) {
   for (const auto& [name, value] : consume.arguments()) {
     const std::int64_t number = value.int_value();
-    // RabbitMQ knows this argument only for queues.
-    if (name == "x-consumer-timeout" && !is_amqp) {
+    if (name == "x-consumer-timeout" && !dialect.timeout_only_on_queues) {
       if (number <= 0) {
         return Status(
             Code::kPreconditionFailed,
@@ -168,8 +168,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
     return callback(&error);
   }
   v1::Subscribe subscription;
-  if (const Status status = read_arguments(consume, session.identity().is_amqp, subscription);
-      !status) {
+  if (const Status status = read_arguments(consume, session.dialect(), subscription); !status) {
     const v1::Error error = make_error(status, queue.name());
     return callback(&error);
   }
@@ -194,8 +193,8 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   subscription.set_exclusive(consume.exclusive());
   subscription.set_window_bytes(next_window_bytes(session));
   subscription.set_session(session.id().value);
-  subscription.set_counts_headers(session.identity().is_amqp);
-  subscription.set_pauses_on_timeout(session.identity().is_amqp);
+  subscription.set_counts_headers(session.dialect().repeats_headers);
+  subscription.set_pauses_on_timeout(session.dialect().reports_timeouts);
   consumer->subscribe = std::move(subscription);
   consumer->on_subscribed = std::move(callback);
   consumer->deadline = time_.now + subscribe_timeout_;
@@ -394,7 +393,7 @@ void DeliveryPath::end_session(Session& session) {
   for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : state->gets.subscriptions()) {
     unsubscribe(*subscription.route, subscription.id, true, session.interrupted());
-    amqp_gets_.erase(subscription.id);
+    timed_gets_.erase(subscription.id);
   }
   sessions_consumers_.erase(session.id());
 }
@@ -540,7 +539,7 @@ void DeliveryPath::on_timed_out(ConsumerId id, const v1::TimedOut& event) {
     session = sessions_.find(consumer->session);
     notice.set_consumer(consumer->number);
     notice.set_timed_out_tag(consumer->base + event.number());
-  } else if (const auto gets = amqp_gets_.find(id); gets != amqp_gets_.end()) {
+  } else if (const auto gets = timed_gets_.find(id); gets != timed_gets_.end()) {
     const auto [session_id, queue] = gets->second;
     session = sessions_.find(session_id);
     notice.set_timed_out_tag(sessions_consumers_.at(session_id).gets.tag_of(queue, event.number()));
@@ -731,7 +730,9 @@ void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool 
   if (route.node != nullptr) {
     GetDeliveries::Subscription* subscription = gets.find(id);
     if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
-    if (session.identity().is_amqp) amqp_gets_.try_emplace(subscription->id, session.id(), id);
+    if (session.dialect().reports_timeouts) {
+      timed_gets_.try_emplace(subscription->id, session.id(), id);
+    }
     request.mutable_get()->set_consumer(subscription->id.value);
   }
   NodeRequests::Options options;

@@ -79,7 +79,8 @@ class DeliveryPath {
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
   /// detect leaks.
   std::size_t retained_count() const {
-    return consumers_.size() + sessions_consumers_.size() + amqp_gets_.size() + confirms_.pending();
+    return consumers_.size() + sessions_consumers_.size() + timed_gets_.size() +
+           confirms_.pending();
   }
 
  private:
@@ -149,8 +150,8 @@ class DeliveryPath {
   std::unordered_map<ConsumerId, std::unique_ptr<Consumer>> consumers_;
   std::unordered_map<QueueId, std::set<ConsumerId>> by_queue_;
   std::unordered_map<SessionId, SessionConsumers> sessions_consumers_;
-  /// The session and queue of each subscription that tracks the gets of an AMQP session.
-  std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> amqp_gets_;
+  /// The session and queue of each subscription that tracks gets, if the session reports timeouts.
+  std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_gets_;
   v1::RawDeliverFrame deliver_frame_;  // reused to avoid allocations
 };
 

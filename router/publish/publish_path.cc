@@ -602,8 +602,7 @@ void PublishPath::reject_reply_to(Incoming& incoming, std::uint32_t message) {
 }
 
 void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
-  // RabbitMQ confirms earlier unroutable messages before it returns this one.
-  if (incoming.session.identity().is_amqp) flush(incoming.session);
+  if (incoming.session.dialect().confirms_before_return) flush(incoming.session);
   v1::RouterFrame frame;
   v1::Return& returned = *frame.mutable_return_message();
   returned.set_seq(incoming.received.first_seq + message);

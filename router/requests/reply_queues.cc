@@ -22,7 +22,7 @@ void ReplyQueues::consume(const RequestContext& context, Session& session, v1::C
   // A second consumer on the reply queue would take some of the replies.
   request.set_exclusive(true);
   if (!queue.name.empty()) return queues_.consume(context, session, request, queue.name);
-  const bool per_consumer = session.identity().is_amqp;
+  const bool per_consumer = session.dialect().reply_queue_per_consumer;
   queue.declaring = !per_consumer;
   v1::QueueDeclare declare;
   declare.set_exclusive(true);
@@ -43,7 +43,7 @@ void ReplyQueues::on_declared(const RequestContext& context, v1::Consume& reques
   session->reply_queue().declaring = false;
   if (declared.has_error()) return context.fail(declared.error());
   const std::string& name = declared.queue_declare_ok().name();
-  if (!session->identity().is_amqp) session->reply_queue().name = name;
+  if (!session->dialect().reply_queue_per_consumer) session->reply_queue().name = name;
   queues_.consume(context, *session, request, name);
 }
 

@@ -23,6 +23,20 @@ namespace segue::router {
 /// still uses it. Not thread-safe.
 class Session {
  public:
+  /// The behaviour in which a client protocol may differ from the native one.
+  struct Dialect {
+    /// Each reply consumer has its own reply queue, instead of one for the session.
+    bool reply_queue_per_consumer = false;
+    /// Each delivery repeats its header, so headers count towards the consumer's window.
+    bool repeats_headers = false;
+    /// The protocol reports an expired consumer timeout itself, also for gets. The node pauses the
+    /// consumer meanwhile.
+    bool reports_timeouts = false;
+    /// The argument x-consumer-timeout applies only to queues, and not to consumers.
+    bool timeout_only_on_queues = false;
+    /// Earlier unroutable messages are confirmed before a mandatory one is returned.
+    bool confirms_before_return = false;
+  };
   struct Identity {
     SessionId id;
     std::string protocol;
@@ -35,9 +49,7 @@ class Session {
     /// True for the session of one management API request or password check. It starts without a
     /// virtual host, is not listed, and counts towards no limit on sessions.
     bool management = false;
-    /// An AMQP session has one reply queue per reply consumer, and repeats a header in each
-    /// delivery.
-    bool is_amqp = false;
+    Dialect dialect = {};
     /// Limits the serialized header of a published message.
     std::uint64_t max_header_bytes = 64 << 10;
   };
@@ -48,6 +60,7 @@ class Session {
           const LoopTime& time, EndedList& ended);
 
   const Identity& identity() const { return identity_; }
+  const Dialect& dialect() const { return identity_.dialect; }
   SessionId id() const { return identity_.id; }
   void set_vhost(std::string vhost) { identity_.vhost = std::move(vhost); }
   SessionOutput& output() const { return *output_; }

@@ -35,7 +35,9 @@ class CheckedStream final : public segue::http::Stream {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   segue::fuzz::FuzzedRouter fuzzed;
   const auto stream = std::make_shared<CheckedStream>();
-  const auto send = [&](StreamEvent event) { fuzzed.router.on_amqp_event(event); };
+  const auto send = [&](StreamEvent event) {
+    fuzzed.router.on_stream_event(segue::router::WireProtocolId::kAmqp, event);
+  };
   send({StreamEvent::Type::kOpened, 1, "127.0.0.1", 0, stream});
   send({StreamEvent::Type::kData, 1, std::string(amqp::kProtocolHeader)});
   for (amqp::Reader input({reinterpret_cast<const char*>(bytes), size}); !input.at_end();) {
@@ -52,6 +54,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   send({StreamEvent::Type::kClosed, 1});
   fuzzed.advance({});
   fuzzed.finish();
-  SEGUE_CHECK(fuzzed.router.amqp_connection_count() == 0);
+  SEGUE_CHECK(fuzzed.router.stream_count() == 0);
   return 0;
 }
