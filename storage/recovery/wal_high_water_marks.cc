@@ -95,18 +95,25 @@ Status WalHighWaterMarks::load() {
 
 Status WalHighWaterMarks::check(const std::vector<RecoveredShard>& checkpoints,
                                 const RecoveredWal& log) const {
+  const std::string loss = describe_loss(checkpoints, log);
+  if (loss.empty()) return {};
+  return Status(Code::kCorruption, fmt::format("{}. {} {}", loss, kLostWalHint, path_));
+}
+
+std::string WalHighWaterMarks::describe_loss(const std::vector<RecoveredShard>& checkpoints,
+                                             const RecoveredWal& log) const {
   std::string problem = lost_records(checkpoints, log.ends);
   // Check that the newest WAL file was not lost. The `log_ends` file records its number. If a later
   // WAL file contains records, that number is just out of date and the file need not exist.
   const bool present = marks_.last_file == 0 || log.last_written > marks_.last_file ||
                        std::binary_search(log.numbers.begin(), log.numbers.end(), marks_.last_file);
   if (!present) {
-    problem += fmt::format("{}/wal: WAL file {} is missing (last file with records: {}). ",
+    if (!problem.empty()) problem += ". ";
+    problem += fmt::format("{}/wal: WAL file {} is missing (last file with records: {})",
                            directory_, wal_file_name(marks_.last_file),
                            log.last_written == 0 ? "none" : wal_file_name(log.last_written));
   }
-  if (problem.empty()) return {};
-  return Status(Code::kCorruption, fmt::format("{}{} {}", problem, kLostWalHint, path_));
+  return problem;
 }
 
 std::string WalHighWaterMarks::lost_records(const std::vector<RecoveredShard>& checkpoints,
@@ -137,9 +144,8 @@ std::string WalHighWaterMarks::lost_records(const std::vector<RecoveredShard>& c
         end == log.end() ? "has no records for this shard"
                          : fmt::format("ends at {}", end->up_to.value));
   }
-  if (problem.empty()) return {};
   if (others > 0) problem += fmt::format(" ({} other shards are also affected)", others);
-  return problem + ". ";
+  return problem;
 }
 
 Status WalHighWaterMarks::check_not_old_copy(const std::map<ShardId, LogIndex>& found) const {

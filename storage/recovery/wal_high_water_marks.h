@@ -48,6 +48,9 @@ class WalHighWaterMarks {
   /// recorded WAL file is missing, or if a shard's recovered data ends before its recorded log
   /// index. Ignores the catalog's log.
   Status check(const std::vector<RecoveredShard>& checkpoints, const RecoveredWal& log) const;
+  /// Describes the loss that check() reports, without its advice. Returns "" if nothing is lost.
+  std::string describe_loss(const std::vector<RecoveredShard>& checkpoints,
+                            const RecoveredWal& log) const;
   /// Returns INVALID_CONFIG if the data directory, whose shards end at `found`, is an old copy. For
   /// positions that were recorded outside the directory. Ignores the catalog's log.
   Status check_not_old_copy(const std::map<ShardId, LogIndex>& found) const;

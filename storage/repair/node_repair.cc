@@ -45,12 +45,6 @@ constexpr const char* kCopyCatalog =
     "Fetch the catalog from another node with segue-node --recover-catalog (see "
     "docs/how-to/recover-the-catalog.md)";
 
-/// Returns the text of a startup error without its closing advice to run a repair.
-std::string without_advice(const Status& status) {
-  const std::string& text = status.message();
-  return text.substr(0, text.find(". Files were removed"));
-}
-
 }  // namespace
 
 NodeRepair::NodeRepair(RepairContext& context, const DataRepairOptions& options)
@@ -269,27 +263,26 @@ Status NodeRepair::rebuild_checkpoint(ShardId shard, const LogCoverage& coverage
 // ---- log_ends
 
 Status NodeRepair::repair_log_ends() {
-  Status reached = log_ends_.check(shards_, log_);
+  std::string lost = log_ends_.describe_loss(shards_, log_);
   const auto noted = log_ends_.noted().ends.find(kCatalogLogId);
-  if (reached.is_ok() && catalog_ && noted != log_ends_.noted().ends.end()) {
+  if (lost.empty() && catalog_ && noted != log_ends_.noted().ends.end()) {
     LogIndex end = *catalog_;
     for (const Committed& in_log : log_.ends) {
       if (in_log.shard == kCatalogLogId) end = std::max(end, in_log.up_to);
     }
     if (end < noted->second) {
-      reached = Status(Code::kCorruption,
-                       fmt::format("the catalog ends at change {}, but change {} was durable",
-                                   end.value, noted->second.value));
+      lost = fmt::format("the catalog ends at change {}, but change {} was durable", end.value,
+                         noted->second.value);
     }
   }
-  if (reached.is_ok()) return {};
+  if (lost.empty()) return {};
   RepairLoss loss;
   loss.uncounted = true;
   context_.report_step(
       context_.path_of("log_ends"),
       fmt::format("{}. The missing records are lost, except for messages already in segment files. "
                   "Moving log_ends to {} so that the node can start without them",
-                  without_advice(reached), context_.folder()),
+                  lost, context_.folder()),
       {}, loss);
   report_unknown_queues();
   return context_.move_aside(context_.path_of("log_ends"));
