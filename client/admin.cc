@@ -45,9 +45,7 @@ std::future<Result<DeclaredQueue>> Admin::declare_queue_async(const std::string&
   declare->set_auto_delete(options.auto_delete);
   declare->set_update(options.update);
   to_wire(options.arguments, declare->mutable_arguments());
-  // Only a named declare is resent after a reconnect. The broker generates a name for each unnamed
-  // declare, so resending one would create a second queue.
-  return send_request<DeclaredQueue>(core_, std::move(request), !name.empty(), declared);
+  return send_request<DeclaredQueue>(core_, std::move(request), declared);
 }
 
 Result<DeclaredQueue> Admin::declare_queue(const std::string& name, const QueueOptions& options) {
@@ -58,7 +56,7 @@ std::future<Result<DeclaredQueue>> Admin::find_queue_async(const std::string& na
   v1::Request request;
   request.mutable_queue_declare()->set_name(name);
   request.mutable_queue_declare()->set_passive(true);
-  return send_request<DeclaredQueue>(core_, std::move(request), true, declared);
+  return send_request<DeclaredQueue>(core_, std::move(request), declared);
 }
 
 Result<DeclaredQueue> Admin::find_queue(const std::string& name) {
@@ -72,7 +70,7 @@ std::future<Result<std::optional<std::uint64_t>>> Admin::delete_queue_async(
   request.mutable_queue_delete()->set_if_unused(options.if_unused);
   request.mutable_queue_delete()->set_if_empty(options.if_empty);
   return send_request<std::optional<std::uint64_t>>(
-      core_, std::move(request), false, [](const v1::Reply& reply) {
+      core_, std::move(request), [](const v1::Reply& reply) {
         const v1::QueueDeleteOk& deleted = reply.queue_delete_ok();
         return deleted.messages_unknown() ? std::nullopt : std::optional(deleted.messages());
       });
@@ -87,7 +85,7 @@ Result<std::optional<std::uint64_t>> Admin::delete_queue(const std::string& name
 std::future<Result<std::uint64_t>> Admin::purge_queue_async(const std::string& name) {
   v1::Request request;
   request.mutable_queue_purge()->set_name(name);
-  return send_request<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
+  return send_request<std::uint64_t>(core_, std::move(request), [](const v1::Reply& reply) {
     return reply.queue_purge_ok().messages();
   });
 }
@@ -99,9 +97,9 @@ Result<std::uint64_t> Admin::purge_queue(const std::string& name) {
 std::future<Result<QueueDescription>> Admin::queue_status_async(const std::string& name) {
   v1::Request request;
   request.mutable_queue_status()->set_name(name);
-  return send_request<QueueDescription>(
-      core_, std::move(request), true,
-      [](const v1::Reply& reply) { return from_wire(reply.queue_status_ok().queue()); });
+  return send_request<QueueDescription>(core_, std::move(request), [](const v1::Reply& reply) {
+    return from_wire(reply.queue_status_ok().queue());
+  });
 }
 
 Result<QueueDescription> Admin::queue_status(const std::string& name) {
@@ -144,7 +142,7 @@ std::future<Status> Admin::delete_exchange_async(const std::string& name, bool i
   v1::Request request;
   request.mutable_exchange_delete()->set_name(name);
   request.mutable_exchange_delete()->set_if_unused(if_unused);
-  return send_request<void>(core_, std::move(request), false, nullptr);
+  return send_request(core_, std::move(request));
 }
 
 Status Admin::delete_exchange(const std::string& name, bool if_unused) {
@@ -193,7 +191,7 @@ std::future<Result<Admin::QueuePage>> Admin::list_queues_async(const ListOptions
   list->set_after(options.after);
   list->set_limit(options.limit);
   list->set_names_only(options.names_only);
-  return send_request<QueuePage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<QueuePage>(core_, std::move(request), [](const v1::Reply& reply) {
     QueuePage page;
     for (const auto& queue : reply.list_queues_ok().queues()) {
       page.queues.push_back(from_wire(queue));
@@ -216,7 +214,7 @@ std::future<Result<Admin::ExchangePage>> Admin::list_exchanges_async(const ListO
   v1::Request request;
   request.mutable_list_exchanges()->set_after(options.after);
   request.mutable_list_exchanges()->set_limit(options.limit);
-  return send_request<ExchangePage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<ExchangePage>(core_, std::move(request), [](const v1::Reply& reply) {
     ExchangePage page;
     for (const auto& exchange : reply.list_exchanges_ok().exchanges()) {
       page.exchanges.push_back(from_wire(exchange));
@@ -243,7 +241,7 @@ std::future<Result<Admin::BindingPage>> Admin::list_bindings_async(
   list->set_to_exchange(options.to_exchange);
   list->set_after_number(options.after_number);
   list->set_limit(options.limit);
-  return send_request<BindingPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<BindingPage>(core_, std::move(request), [](const v1::Reply& reply) {
     BindingPage page;
     for (const auto& binding : reply.list_bindings_ok().bindings()) {
       page.bindings.push_back(from_wire(binding));
@@ -282,7 +280,7 @@ std::future<Result<Admin::SegmentPage>> Admin::list_segments_async(
   list->set_after(options.after);
   list->set_priority(options.priority);
   list->set_limit(options.limit);
-  return send_request<SegmentPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<SegmentPage>(core_, std::move(request), [](const v1::Reply& reply) {
     return SegmentPage{from_wire(reply.list_segments_ok()), reply.list_segments_ok().more()};
   });
 }
@@ -315,7 +313,7 @@ std::future<Result<std::vector<GarbageDescription>>> Admin::collect_garbage_asyn
   collect->set_action(to_wire(action));
   collect->set_queue(queue);
   return send_request<std::vector<GarbageDescription>>(
-      core_, std::move(request), true, [](const v1::Reply& reply) {
+      core_, std::move(request), [](const v1::Reply& reply) {
         std::vector<GarbageDescription> nodes;
         for (const auto& node : reply.collect_garbage_ok().nodes()) {
           nodes.push_back(from_wire(node));
@@ -333,9 +331,9 @@ Result<std::vector<GarbageDescription>> Admin::collect_garbage(GarbageAction act
 std::future<Result<ClusterDescription>> Admin::cluster_status_async() {
   v1::Request request;
   request.mutable_cluster_status();
-  return send_request<ClusterDescription>(
-      core_, std::move(request), true,
-      [](const v1::Reply& reply) { return from_wire(reply.cluster_status_ok()); });
+  return send_request<ClusterDescription>(core_, std::move(request), [](const v1::Reply& reply) {
+    return from_wire(reply.cluster_status_ok());
+  });
 }
 
 Result<ClusterDescription> Admin::cluster_status() {
@@ -345,9 +343,9 @@ Result<ClusterDescription> Admin::cluster_status() {
 std::future<Result<ClusterDescription>> Admin::shard_status_async() {
   v1::Request request;
   request.mutable_shard_status();
-  return send_request<ClusterDescription>(
-      core_, std::move(request), true,
-      [](const v1::Reply& reply) { return from_wire(reply.cluster_status_ok()); });
+  return send_request<ClusterDescription>(core_, std::move(request), [](const v1::Reply& reply) {
+    return from_wire(reply.cluster_status_ok());
+  });
 }
 
 Result<ClusterDescription> Admin::shard_status() {
@@ -359,7 +357,7 @@ std::future<Result<std::vector<PlannedMove>>> Admin::change_cluster_async(
   v1::Request request;
   *request.mutable_change_cluster() = to_wire(change);
   return send_request<std::vector<PlannedMove>>(
-      core_, std::move(request), true,
+      core_, std::move(request),
       [](const v1::Reply& reply) { return from_wire(reply.change_cluster_ok()); });
 }
 
@@ -371,8 +369,7 @@ Status Admin::force_leader(std::uint32_t shard, const std::string& node) {
   v1::Request request;
   request.mutable_override_placement()->set_node(printable(node));
   request.mutable_override_placement()->set_force_leader(shard);
-  return wait<void>(core_,
-                    [&] { return send_request<void>(core_, std::move(request), false, nullptr); });
+  return wait<void>(core_, [&] { return send_request(core_, std::move(request)); });
 }
 
 Status Admin::restore_placement(const std::string& node, const std::vector<std::string>& records) {
@@ -452,11 +449,9 @@ std::future<Result<BackupDescription>> Admin::node_backup_async(BackupAction act
   request.mutable_node_backup()->set_action(to_wire(action));
   request.mutable_node_backup()->set_node(node);
   request.mutable_node_backup()->set_target(target);
-  // kStart is not resent after a reconnect: if the first request had started the backup, the node
-  // would refuse the second because a backup is already running.
-  return send_request<BackupDescription>(
-      core_, std::move(request), action != BackupAction::kStart,
-      [](const v1::Reply& reply) { return from_wire(reply.node_backup_ok()); });
+  return send_request<BackupDescription>(core_, std::move(request), [](const v1::Reply& reply) {
+    return from_wire(reply.node_backup_ok());
+  });
 }
 
 Result<BackupDescription> Admin::node_backup(BackupAction action, const std::string& node,
@@ -490,7 +485,7 @@ std::future<Result<std::uint64_t>> Admin::cancel_delayed_async(
     to.set_first(range.first);
     to.set_last(range.last);
   }
-  return send_request<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
+  return send_request<std::uint64_t>(core_, std::move(request), [](const v1::Reply& reply) {
     return reply.cancel_delayed_ok().cancelled();
   });
 }
@@ -542,19 +537,17 @@ std::future<Result<Admin::PolicyPage>> Admin::list_policies_async(const ListOpti
   request.mutable_list_policies()->set_after(options.after);
   request.mutable_list_policies()->set_limit(options.limit);
   request.mutable_list_policies()->set_is_operator(options.operator_policies);
-  return send_request<PolicyPage>(core_, std::move(request), true,
-                                  [options](const v1::Reply& reply) {
-                                    PolicyPage page;
-                                    for (const auto& policy : reply.list_policies_ok().policies()) {
-                                      // An older router answers a request for operator policies
-                                      // with the ordinary ones.
-                                      if (policy.is_operator() != options.operator_policies)
-                                        continue;
-                                      page.policies.push_back(from_wire(policy));
-                                    }
-                                    page.more = reply.list_policies_ok().more();
-                                    return page;
-                                  });
+  return send_request<PolicyPage>(core_, std::move(request), [options](const v1::Reply& reply) {
+    PolicyPage page;
+    for (const auto& policy : reply.list_policies_ok().policies()) {
+      // An older router answers a request for operator policies
+      // with the ordinary ones.
+      if (policy.is_operator() != options.operator_policies) continue;
+      page.policies.push_back(from_wire(policy));
+    }
+    page.more = reply.list_policies_ok().more();
+    return page;
+  });
 }
 
 Result<Admin::PolicyPage> Admin::list_policies(const ListOptions& options) {
@@ -661,7 +654,7 @@ std::future<Result<Admin::UserPage>> Admin::list_users_async(const ListOptions& 
   v1::Request request;
   request.mutable_list_users()->set_after(options.after);
   request.mutable_list_users()->set_limit(options.limit);
-  return send_request<UserPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<UserPage>(core_, std::move(request), [](const v1::Reply& reply) {
     UserPage page;
     for (const auto& user : reply.list_users_ok().users()) page.users.push_back(describe(user));
     page.more = reply.list_users_ok().more();
@@ -723,7 +716,7 @@ std::future<Result<Admin::SessionPage>> Admin::list_sessions_async(std::uint64_t
   v1::Request request;
   request.mutable_list_sessions()->set_after(after);
   request.mutable_list_sessions()->set_limit(limit);
-  return send_request<SessionPage>(core_, std::move(request), false, [](const v1::Reply& reply) {
+  return send_request<SessionPage>(core_, std::move(request), [](const v1::Reply& reply) {
     SessionPage page;
     for (const auto& session : reply.list_sessions_ok().sessions()) {
       page.sessions.push_back(describe(session));
@@ -746,7 +739,7 @@ std::future<Status> Admin::close_session_async(std::uint64_t id, const std::stri
   v1::Request request;
   request.mutable_close_session()->set_session(id);
   request.mutable_close_session()->set_reason(reason);
-  return send_request<void>(core_, std::move(request), false, nullptr);
+  return send_request(core_, std::move(request));
 }
 
 Status Admin::close_session(std::uint64_t id, const std::string& reason) {
@@ -761,7 +754,7 @@ std::future<Result<Admin::ConsumerPage>> Admin::list_consumers_async(const std::
   list->set_queue(queue);
   list->set_after(after);
   list->set_limit(limit);
-  return send_request<ConsumerPage>(core_, std::move(request), false, [](const v1::Reply& reply) {
+  return send_request<ConsumerPage>(core_, std::move(request), [](const v1::Reply& reply) {
     ConsumerPage page;
     for (const auto& consumer : reply.list_consumers_ok().consumers()) {
       page.consumers.push_back(describe(consumer));
@@ -842,7 +835,7 @@ std::future<Result<Admin::VhostPage>> Admin::list_vhosts_async(const ListOptions
   v1::Request request;
   request.mutable_list_vhosts()->set_after(options.after);
   request.mutable_list_vhosts()->set_limit(options.limit);
-  return send_request<VhostPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<VhostPage>(core_, std::move(request), [](const v1::Reply& reply) {
     VhostPage page;
     for (const auto& vhost : reply.list_vhosts_ok().vhosts()) {
       page.vhosts.push_back(describe(vhost));

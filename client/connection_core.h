@@ -41,6 +41,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   PublishWindow& window() { return window_; }
   Publisher& publisher() { return publisher_; }
   Admin& admin() { return admin_; }
+  static ConnectionCore& of(Admin& admin) { return admin.core_; }
   bool on_io_thread() const { return mailbox_->on_io_thread(); }
 
   /// Sends `request`. `done` runs on the I/O thread, or inline if the request is invalid or the
