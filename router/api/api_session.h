@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/protocol/listing.h"
 #include "router/base/errors.h"
 #include "router/base/ids.h"
 #include "router/login/credentials.h"
@@ -33,7 +34,7 @@ struct Message {
 /// The management session of one HTTP request, as seen from a worker thread. Each function passes
 /// its work to the session core and blocks until the result arrives, so the API can do only what a
 /// client could. The destructor closes the session, which requeues unsettled messages.
-class ApiSession {
+class ApiSession final : public RequestSender {
  public:
   using Opened = std::function<void(Result<std::shared_ptr<ApiSession>>)>;
   /// A message returned by get().
@@ -48,7 +49,7 @@ class ApiSession {
   /// early if `abandoned` is signalled.
   static void open(SessionCore& core, PostToRouter post, Credentials credentials,
                    const std::stop_token& abandoned, Opened opened);
-  ~ApiSession();
+  ~ApiSession() override;
 
   /// Returns the user's name, or "" if the cluster has no users.
   const std::string& user() const { return user_; }
@@ -61,8 +62,9 @@ class ApiSession {
   /// Writes a read to the audit log. `action` must be a constant.
   void audit_read(std::string_view action);
 
-  /// Returns the reply, or its error. Stores the reply's message bodies in `bodies`, if given.
-  Result<v1::Reply> request(const v1::Request& request, std::string* bodies = nullptr);
+  Result<v1::Reply> request(const v1::Request& sent) override { return request(sent, nullptr); }
+  /// Also stores the reply's message bodies in `bodies`, unless it is null.
+  Result<v1::Reply> request(const v1::Request& request, std::string* bodies);
   /// Sends the requests together, and returns their replies in the same order, including failures.
   Result<std::vector<v1::Reply>> request_all(std::vector<v1::Request> requests);
   /// Publishes one batch. Returns each message's outcome: OK once it is confirmed, NO_ROUTE if it

@@ -1,29 +1,6 @@
 #include "router/api/scan.h"
 
-#include <vector>
-
 namespace segue::router::api {
-
-namespace {
-
-/// Repeats `request` until its list ends. `page_of` extracts the page from a reply, `items_of` the
-/// objects from a page, and `advance` moves the request's cursor past an object.
-template <typename Object, typename Page, typename Advance>
-Status scan(ApiSession& session, const v1::Request& request,
-            const Page& (v1::Reply::*page_of)() const,
-            const google::protobuf::RepeatedPtrField<Object>& (Page::*items_of)() const,
-            const Visit<Object>& visit, Advance advance) {
-  while (true) {
-    SEGUE_ASSIGN_OR_RETURN(reply, session.request(request));
-    const Page& page = (reply.*page_of)();
-    const auto& items = (page.*items_of)();
-    for (const Object& item : items) SEGUE_RETURN_IF_ERROR(visit(item));
-    if (!page.more() || items.empty()) return {};
-    advance(*items.rbegin());
-  }
-}
-
-}  // namespace
 
 Status in_each_vhost(Call& call, const std::function<Status()>& visit) {
   if (call.has("vhost")) return visit();
@@ -34,92 +11,6 @@ Status in_each_vhost(Call& call, const std::function<Status()>& visit) {
     SEGUE_RETURN_IF_ERROR(visit());
     return call.session.enter("");
   });
-}
-
-Status each_vhost(ApiSession& session, const OnlyName& name,
-                  const Visit<v1::VhostDescription>& visit) {
-  v1::Request request;
-  v1::ListVhosts& next = *request.mutable_list_vhosts();
-  next.set_names_only(true);
-  if (name) next.set_name(*name);
-  const Visit<v1::VhostDescription> unless_closing = [&](const v1::VhostDescription& vhost) {
-    return vhost.definition().closing() ? Status() : visit(vhost);
-  };
-  return scan(session, request, &v1::Reply::list_vhosts_ok, &v1::ListVhostsOk::vhosts,
-              unless_closing, [&](const auto& last) { next.set_after(last.definition().name()); });
-}
-
-Status each_user(ApiSession& session, const OnlyName& name,
-                 const Visit<v1::UserDescription>& visit) {
-  v1::Request request;
-  v1::ListUsers& next = *request.mutable_list_users();
-  if (name) next.set_name(*name);
-  return scan(session, request, &v1::Reply::list_users_ok, &v1::ListUsersOk::users, visit,
-              [&](const auto& last) { next.set_after(last.definition().name()); });
-}
-
-Status each_session(ApiSession& session, v1::ListSessions filter,
-                    const Visit<v1::SessionDescription>& visit) {
-  v1::Request request;
-  v1::ListSessions& next = *request.mutable_list_sessions() = std::move(filter);
-  return scan(session, request, &v1::Reply::list_sessions_ok, &v1::ListSessionsOk::sessions, visit,
-              [&](const auto& last) { next.set_after(last.id()); });
-}
-
-Status each_consumer(ApiSession& session, const std::string& queue,
-                     const Visit<v1::ConsumerDescription>& visit) {
-  v1::Request request;
-  v1::ListConsumers& next = *request.mutable_list_consumers();
-  next.set_queue(queue);
-  return scan(session, request, &v1::Reply::list_consumers_ok, &v1::ListConsumersOk::consumers,
-              visit, [&](const auto& last) { next.set_after(last.id()); });
-}
-
-Status each_queue(ApiSession& session, v1::ListQueues filter,
-                  const Visit<v1::QueueDescription>& visit) {
-  v1::Request request;
-  v1::ListQueues& next = *request.mutable_list_queues() = std::move(filter);
-  return scan(session, request, &v1::Reply::list_queues_ok, &v1::ListQueuesOk::queues, visit,
-              [&](const auto& last) {
-                next.set_after(last.name());
-                auto& names = *next.mutable_names();
-                const auto listed = std::find(names.begin(), names.end(), last.name());
-                if (listed != names.end()) names.erase(names.begin(), listed + 1);
-              });
-}
-
-Status each_exchange(ApiSession& session, const OnlyName& name,
-                     const Visit<v1::ExchangeDescription>& visit) {
-  v1::Request request;
-  v1::ListExchanges& next = *request.mutable_list_exchanges();
-  if (name) next.set_name(*name);
-  return scan(session, request, &v1::Reply::list_exchanges_ok, &v1::ListExchangesOk::exchanges,
-              visit, [&](const auto& last) { next.set_after(last.name()); });
-}
-
-Status each_binding(ApiSession& session, v1::ListBindings filter,
-                    const Visit<v1::BindingDescription>& visit) {
-  v1::Request request;
-  v1::ListBindings& next = *request.mutable_list_bindings() = std::move(filter);
-  return scan(session, request, &v1::Reply::list_bindings_ok, &v1::ListBindingsOk::bindings, visit,
-              [&](const auto& last) { next.set_after_number(last.number()); });
-}
-
-Status each_policy(ApiSession& session, bool is_operator, const OnlyName& name,
-                   const Visit<v1::PolicyDefinition>& visit) {
-  v1::Request request;
-  v1::ListPolicies& next = *request.mutable_list_policies();
-  next.set_is_operator(is_operator);
-  if (name) next.set_name(*name);
-  return scan(session, request, &v1::Reply::list_policies_ok, &v1::ListPoliciesOk::policies, visit,
-              [&](const auto& last) { next.set_after(last.name()); });
-}
-
-v1::ListQueues queue_definitions(const OnlyName& name) {
-  v1::ListQueues filter;
-  filter.set_names_only(true);
-  if (name) filter.add_names(*name);
-  return filter;
 }
 
 Status require_queue(ApiSession& session, const std::string& name) {
