@@ -81,6 +81,10 @@ struct DefinedObject {
   /// The operation that creates the object.
   v1::CatalogOperation operation;
   std::string password{};  // a user's password, if the document gives it in plain text
+  /// Set by plan_import() if the cluster has the object with other settings. See Compared.
+  std::string difference{};
+
+  bool exists() const { return !difference.empty(); }
 };
 
 /// Returns all objects in an order in which they can be created, e.g. queues before their bindings.

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/random.h"
+#include "common/definitions/import_plan.h"
 #include "common/rules/catalog_checks.h"
 
 namespace segue::node {
@@ -14,38 +14,6 @@ constexpr std::size_t kDefinitionsPerIteration = 500;
 constexpr std::size_t kMaxDefinitionsInFlight = 5000;
 constexpr Duration kMinDefinitionsBackoff = std::chrono::seconds(1);
 constexpr Duration kMaxDefinitionsBackoff = std::chrono::seconds(30);
-// Disables the limit on the number of queues while validating definitions files. The catalog leader
-// enforces the real limit when it creates each queue.
-constexpr std::uint32_t kAnyNumberOfQueues = UINT32_MAX;
-
-/// Validates definitions by applying them to a scratch catalog. Ignores "not found" and resource
-/// limit errors, because those depend on the state of the real cluster.
-class DefinitionsValidator {
- public:
-  DefinitionsValidator() : rules_(kAnyNumberOfQueues, random_) {
-    v1::CatalogEntry entry;
-    entry.set_index(1);
-    entry.add_changes()->mutable_cluster_created()->set_shard_count(1);
-    state_.apply(entry);
-  }
-
-  Status validate(const v1::CatalogOperation& operation) {
-    CatalogDecision decision = rules_.decide(state_, operation);
-    const bool depends_on_cluster =
-        decision.status.code() == Code::kNotFound || decision.status.code() == Code::kResourceError;
-    if (!decision.status.is_ok()) return depends_on_cluster ? Status() : decision.status;
-    v1::CatalogEntry entry;
-    entry.set_index(state_.index().value + 1);
-    for (v1::CatalogChange& change : decision.changes) *entry.add_changes() = std::move(change);
-    state_.apply(entry);
-    return {};
-  }
-
- private:
-  SystemRandom random_;
-  CatalogState state_;
-  CatalogRules rules_;
-};
 
 }  // namespace
 
@@ -56,12 +24,14 @@ Result<std::vector<DefinitionsDocument>> load_definitions_documents(
     if (!read) return read.status();
     documents.push_back({path, std::move(*read)});
   }
-  DefinitionsValidator validator;
+  TrialCatalog trial;
   for (const DefinitionsDocument& document : documents) {
     for (const DefinedObject& object :
          objects_of(document.read.definitions, std::string(kDefaultVhost))) {
-      const Status valid = validator.validate(object.operation);
-      if (valid) continue;
+      const Status valid = trial.apply(object.operation);
+      // These two errors depend on the state of the real cluster, which may accept the object.
+      if (valid || valid.code() == Code::kNotFound || valid.code() == Code::kResourceError)
+        continue;
       const bool default_vhost = object.vhost.empty() || object.vhost == kDefaultVhost;
       return Status(
           Code::kInvalidConfig,

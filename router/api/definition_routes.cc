@@ -1,12 +1,12 @@
 #include <fmt/core.h>
 
 #include <nlohmann/json.hpp>
-#include <set>
 #include <span>
 #include <utility>
 
 #include "common/catalog/limits.h"
-#include "common/definitions/definitions.h"
+#include "common/definitions/definitions_export.h"
+#include "common/definitions/import_plan.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
 #include "router/api/scan.h"
@@ -20,141 +20,67 @@ constexpr std::size_t kImportWindow = 128;
 
 // ---- export
 
-/// Writes the sections of a definitions document.
-class DefinitionsExport {
- public:
-  explicit DefinitionsExport(Call& call) : call_(call), session_(call.session) {}
-
-  Reply run() {
-    json_.begin_object().field("rabbit_version", kRabbitMqVersion);
-    json_.field("rabbitmq_version", kRabbitMqVersion).field("product_name", "Segue");
-    json_.field("product_version", SEGUE_VERSION);
-    if (!call_.has("vhost")) {
-      SEGUE_RETURN_IF_ERROR(section("users", &DefinitionsExport::users, false));
-      SEGUE_RETURN_IF_ERROR(section("vhosts", &DefinitionsExport::vhosts, false));
-      SEGUE_RETURN_IF_ERROR(section("permissions", &DefinitionsExport::permissions, false));
-    }
-    SEGUE_RETURN_IF_ERROR(section("parameters", &DefinitionsExport::operator_policies, true));
-    SEGUE_RETURN_IF_ERROR(section("policies", &DefinitionsExport::policies, true));
-    SEGUE_RETURN_IF_ERROR(section("queues", &DefinitionsExport::queues, true));
-    SEGUE_RETURN_IF_ERROR(section("exchanges", &DefinitionsExport::exchanges, true));
-    SEGUE_RETURN_IF_ERROR(section("bindings", &DefinitionsExport::bindings, true));
-    session_.audit_read("export_definitions");
-    return ok(json_.end_object());
-  }
-
- private:
-  Status section(const char* name, Status (DefinitionsExport::*write)(), bool per_vhost) {
-    json_.key(name).begin_array();
-    const auto write_all = [&] { return (this->*write)(); };
-    SEGUE_RETURN_IF_ERROR(per_vhost ? in_each_vhost(call_, write_all) : write_all());
-    json_.end_array();
-    return {};
-  }
-  Status add(const std::string& row) {
-    json_.raw(row);
-    return call_.memory.add(3 * row.size(), "use `segue definitions export`");
-  }
-
-  Status users() {
-    return each_user(session_, {},
-                     [&](const auto& user) { return add(user_json(user.definition())); });
-  }
-  Status vhosts() {
-    return each_vhost(session_, {}, [&](const auto& vhost) { return add(vhost_json(vhost)); });
-  }
-  Status permissions() {
-    return each_user(session_, {}, [&](const v1::UserDescription& user) {
-      for (const auto& granted : user.permissions())
-        SEGUE_RETURN_IF_ERROR(add(permission_json(granted)));
-      return Status();
-    });
-  }
-  Status policies() {
-    return each_policy(session_, false, {},
-                       [&](const auto& policy) { return add(policy_json(policy)); });
-  }
-  Status operator_policies() {
-    return each_policy(session_, true, {}, [&](const auto& policy) {
-      return add(operator_policy_parameter_json(policy));
-    });
-  }
-  Status queues() {
-    return each_queue(session_, queue_definitions(), [&](const v1::QueueDescription& queue) {
-      // These queues belong to a connection, and an import could not create them.
-      if (queue.exclusive() || queue.name().starts_with("amq.")) return Status();
-      exported_.emplace(queue.vhost(), queue.name());
-      return add(queue_definition_json(queue));
-    });
-  }
-  Status exchanges() {
-    return each_exchange(session_, {}, [&](const v1::ExchangeDescription& exchange) {
-      if (exchange.name().starts_with("amq.")) return Status();
-      return add(exchange_json(session_.vhost(), exchange));
-    });
-  }
-  Status bindings() {
-    return each_binding(session_, {}, [&](const v1::BindingDescription& binding) {
-      const bool kept =
-          binding.queue().empty() || exported_.contains({session_.vhost(), binding.queue()});
-      return kept ? add(binding_json(session_.vhost(), binding)) : Status();
-    });
-  }
-
-  Call& call_;
-  ApiSession& session_;
-  JsonWriter json_;
-  std::set<Definitions::Key> exported_;  // queues
-};
-
 Reply export_definitions(Call& call) {
-  return DefinitionsExport(call).run();
+  ApiSession& session = call.session;
+  const auto add = [&](JsonWriter& to, const std::string& row) {
+    to.raw(row);
+    return call.memory.add(3 * row.size(), "use `segue definitions export`");
+  };
+  JsonWriter json;
+  const auto section = [&](const char* name, JsonWriter& rows) {
+    json.key(name).begin_array().raw(rows.take()).end_array();
+  };
+  json.begin_object().field("rabbit_version", kRabbitMqVersion);
+  json.field("rabbitmq_version", kRabbitMqVersion).field("product_name", "Segue");
+  json.field("product_version", SEGUE_VERSION);
+  if (!call.has("vhost")) {
+    JsonWriter users, vhosts, permissions;
+    SEGUE_RETURN_IF_ERROR(each_user(session, {}, [&](const v1::UserDescription& user) {
+      for (const auto& granted : user.permissions())
+        SEGUE_RETURN_IF_ERROR(add(permissions, permission_json(granted)));
+      return add(users, user_json(user.definition()));
+    }));
+    SEGUE_RETURN_IF_ERROR(
+        each_vhost(session, {}, [&](const auto& vhost) { return add(vhosts, vhost_json(vhost)); }));
+    section("users", users);
+    section("vhosts", vhosts);
+    section("permissions", permissions);
+  }
+  JsonWriter parameters, policies, queues, exchanges, bindings;
+  const ExportVisitor visitor{
+      [&](const auto& one) { return add(exchanges, exchange_json(session.vhost(), one)); },
+      [&](const auto& one) { return add(queues, queue_definition_json(one)); },
+      [&](const auto& one) { return add(bindings, binding_json(session.vhost(), one)); },
+      [&](const auto& one) {
+        return one.is_operator() ? add(parameters, operator_policy_parameter_json(one))
+                                 : add(policies, policy_json(one));
+      }};
+  SEGUE_RETURN_IF_ERROR(in_each_vhost(call, [&] { return export_vhost(session, visitor); }));
+  section("parameters", parameters);
+  section("policies", policies);
+  section("queues", queues);
+  section("exchanges", exchanges);
+  section("bindings", bindings);
+  session.audit_read("export_definitions");
+  return ok(json.end_object());
 }
 
 // ---- import
 
-/// Returns the client request that performs an operation of a definitions document.
-v1::Request request_for(const v1::CatalogOperation& operation) {
-  v1::Request request;
-  if (operation.has_declare_vhost()) {
-    const v1::VhostDefinition& vhost = operation.declare_vhost().vhost();
-    *request.mutable_vhost_declare()->mutable_vhost() = vhost;
-    request.mutable_vhost_declare()->set_update(true);
-  } else if (operation.has_declare_exchange()) {
-    const v1::ExchangeDefinition& exchange = operation.declare_exchange().exchange();
-    v1::ExchangeDeclare& declare = *request.mutable_exchange_declare();
-    declare.set_name(exchange.name());
-    declare.set_type(exchange.type());
-    declare.set_durable(exchange.durable());
-    declare.set_auto_delete(exchange.auto_delete());
-    declare.set_internal(exchange.internal());
-    *declare.mutable_arguments() = exchange.arguments();
-  } else if (operation.has_declare_queue()) {
-    const v1::QueueDefinition& queue = operation.declare_queue().queue();
-    v1::QueueDeclare& declare = *request.mutable_queue_declare();
-    declare.set_name(queue.name());
-    declare.set_durable(queue.durable());
-    declare.set_auto_delete(queue.auto_delete());
-    *declare.mutable_arguments() = queue.arguments();
-  } else if (operation.has_bind()) {
-    v1::Bind& bind = *request.mutable_bind();
-    bind.set_exchange(operation.bind().exchange());
-    bind.set_queue(operation.bind().queue());
-    bind.set_to_exchange(operation.bind().to_exchange());
-    bind.set_routing_key(operation.bind().routing_key());
-    *bind.mutable_arguments() = operation.bind().arguments();
-  } else if (operation.has_set_policy()) {
-    *request.mutable_set_policy() = operation.set_policy();
-  } else if (operation.has_set_user()) {
-    v1::UserChange& user = *request.mutable_set_user() = operation.set_user();
-    // An import adds and replaces limits, but removes none.
-    for (const auto& limit : kUserLimitChanges) {
-      if (limit.of(user) == kRemoveLimit) limit.set(user, std::nullopt);
-    }
-  } else {
-    *request.mutable_set_permission() = operation.set_permission();
+/// Makes the operation of a user or virtual host keep the settings that the document omits. An
+/// import through the API adds and replaces settings, but removes none.
+Status keep_settings(ApiSession& session, DefinedObject& object) {
+  for (const auto& limit : kUserLimitChanges) {
+    if (limit.of(object.operation.set_user()) != kRemoveLimit) continue;
+    limit.set(*object.operation.mutable_set_user(), std::nullopt);
   }
-  return request;
+  if (!object.operation.has_declare_vhost()) return {};
+  object.operation.mutable_declare_vhost()->set_update(true);
+  v1::VhostDefinition& wanted = *object.operation.mutable_declare_vhost()->mutable_vhost();
+  return each_vhost(session, object.vhost, [&](const v1::VhostDescription& current) {
+    wanted.MergeFrom(std::exchange(wanted, current.definition()));
+    return Status();
+  });
 }
 
 /// Creates `objects`, which have the same kind and virtual host. Returns the first refusal.
@@ -205,24 +131,9 @@ Reply import_definitions(Call& call) {
     });
     for (DefinedObject& object : objects) object.vhost = options.vhost;
   }
-  for (DefinedObject& object : objects) {
-    if (!object.operation.has_declare_vhost()) continue;
-    // An import adds and replaces settings, but removes none.
-    v1::VhostDefinition& wanted = *object.operation.mutable_declare_vhost()->mutable_vhost();
-    const auto keep_settings = [&](const v1::VhostDescription& current) {
-      wanted.MergeFrom(std::exchange(wanted, current.definition()));
-      return Status();
-    };
-    SEGUE_RETURN_IF_ERROR(each_vhost(call.session, object.vhost, keep_settings));
-  }
-  for (std::span<const DefinedObject> rest = objects; !rest.empty();) {
-    std::size_t count = 1;
-    while (count < std::min(rest.size(), kImportWindow) && rest[count].vhost == rest[0].vhost &&
-           rest[count].operation.kind_case() == rest[0].operation.kind_case()) {
-      ++count;
-    }
-    SEGUE_RETURN_IF_ERROR(create_objects(call.session, rest.first(count)));
-    rest = rest.subspan(count);
+  for (DefinedObject& object : objects) SEGUE_RETURN_IF_ERROR(keep_settings(call.session, object));
+  for (const auto batch : batches_of(objects, kImportWindow)) {
+    SEGUE_RETURN_IF_ERROR(create_objects(call.session, batch));
   }
   return no_content();
 }

@@ -77,10 +77,7 @@ void write_message_counts(JsonWriter& json, std::uint64_t ready, std::uint64_t u
 }
 
 std::string queue_definition_json(const v1::QueueDescription& queue) {
-  v1::QueueDescription exported = queue;
-  exported.mutable_arguments()->insert(queue.implied_arguments().begin(),
-                                       queue.implied_arguments().end());
-  return begin_queue(exported).end_object().take();
+  return begin_queue(queue).end_object().take();
 }
 
 std::string queue_json(const v1::QueueDescription& queue, bool queried) {

@@ -1,12 +1,13 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "client/cli/connection/session.h"
 #include "common/definitions/definitions.h"
+#include "common/protocol/listing.h"
 
 namespace segue::cli {
 
@@ -33,12 +34,15 @@ class VhostSessions {
   std::map<std::string, client::Connection> others_;
 };
 
-/// Adds the exchanges, queues, bindings and policies of the connection's virtual host to `to`.
-/// Skips exclusive and server-named queues, and appends the names of the latter to `server_named`.
+/// Runs `list`, which uses the functions of common/protocol/listing.h, on `connection`. Returns the
+/// error of the request that failed, if any.
+client::Status run_listing(client::Connection& connection,
+                           const std::function<Status(RequestSender&)>& list);
+
+/// Adds the objects of the connection's virtual host to `to`. See export_vhost().
 client::Status add_definitions(client::Connection& connection, const std::string& vhost,
-                               Definitions& to, std::vector<std::string>* server_named = nullptr);
-v1::PolicyDefinition policy_definition(const client::PolicyDescription& policy,
-                                       const std::string& vhost);
+                               Definitions& to,
+                               const std::function<void(const std::string&)>& skipped_queue = {});
 /// Adds the cluster's virtual hosts and their limits to `to`, but not the objects inside them.
 client::Status add_vhosts(client::Connection& connection, Definitions& to);
 

@@ -59,14 +59,12 @@ class DefinitionsExport final : public SessionCommand {
       int exit_code = kExitOk;
       client::Connection* const in = sessions.in(vhost, exit_code);
       if (in == nullptr) return exit_code;
-      std::vector<std::string> unnamed;
-      const auto added = add_definitions(*in, vhost, definitions, &unnamed);
-      if (!added) return report(console, "export the definitions", added.error());
-      for (const std::string& name : unnamed) {
+      const auto added = add_definitions(*in, vhost, definitions, [&](const std::string& name) {
         console.note(fmt::format(
             "segue: skipped queue '{}' and its bindings: server-named queues cannot be imported",
             printable(name)));
-      }
+      });
+      if (!added) return report(console, "export the definitions", added.error());
     }
     console.write(format_ == "yaml" ? definitions_yaml(definitions)
                                     : definitions_json(definitions));
@@ -153,6 +151,9 @@ class DefinitionsFileCommand : public SessionCommand {
     for (const std::string& line : lines) json.value(line);
     json.end_array();
   }
+  static void print_lines(Console& console, char mark, const std::vector<std::string>& lines) {
+    for (const std::string& line : lines) console.write(fmt::format("{} {}\n", mark, line));
+  }
 
  private:
   std::string path_;
@@ -189,16 +190,16 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     const Definitions& wanted = document->definitions;
     const auto before = current_definitions(console, sessions, wanted, exit_code);
     if (!before) return exit_code;
-    DefinitionsImport importing(console, sessions, {update_, dry_run_});
-    importing.plan(wanted, *before);
-    importing.run([&](const std::string& object, const std::string& why) {
+    const auto print_refusal = [&](const std::string& object, const std::string& why) {
       if (!json()) console.write(fmt::format("refused   {}: {}\n", object, printable(why)));
-    });
+    };
+    const ImportOutcome outcome =
+        import_definitions(console, sessions, wanted, *before, {update_, dry_run_, print_refusal});
     if (dry_run_) {
       print_differences(console, *document, compare_definitions(wanted, *before, sessions.home()),
-                        importing, left_out);
+                        outcome, left_out);
     } else {
-      write_report(console, *document, importing, left_out);
+      write_report(console, *document, outcome, left_out);
     }
     if (!dry_run_ && !wanted.users.empty() && before->users.empty()) {
       const auto users = connection.admin().list_users({.after = {}, .limit = 1});
@@ -206,10 +207,10 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
         console.note("segue: the cluster now has users, so all clients must log in");
       }
     }
-    if (importing.exit_code()) return *importing.exit_code();
-    if (importing.failure()) return report(console, "import the definitions", *importing.failure());
+    if (outcome.exit_code) return *outcome.exit_code;
+    if (outcome.failure) return report(console, "import the definitions", *outcome.failure);
     if (console.stop_requested()) return kExitInterrupted;
-    return importing.refusals().empty() && left_out == 0 ? kExitOk : kExitRefused;
+    return outcome.refusals.empty() && left_out == 0 ? kExitOk : kExitRefused;
   }
 
  private:
@@ -225,10 +226,10 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     return true;
   }
   void print_differences(Console& console, const ReadDefinitions& document,
-                         DefinitionDifferences differences, const DefinitionsImport& importing,
+                         DefinitionDifferences differences, const ImportOutcome& outcome,
                          std::size_t left_out) const {
     // Refused objects are reported separately, so omit them from the missing and different lists.
-    for (const auto& [object, why] : importing.refusals()) {
+    for (const auto& [object, why] : outcome.refusals) {
       std::erase(differences.missing, object);
       std::erase(differences.different, object);
     }
@@ -237,49 +238,47 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
       json.begin_object().field("dry_run", true);
       write_lines(json, "missing", differences.missing);
       write_lines(json, "different", differences.different);
-      json.field("equal", std::uint64_t{importing.equal()});
+      json.field("equal", std::uint64_t{outcome.equal});
       json.field("left_out", std::uint64_t{left_out});
-      write_refusals(json, importing);
+      write_refusals(json, outcome);
       write_notes(json, document);
       console.write(json.end_object().take() + "\n");
       return;
     }
-    for (const std::string& line : differences.missing) console.write(fmt::format("+ {}\n", line));
-    for (const std::string& line : differences.different)
-      console.write(fmt::format("~ {}\n", line));
+    print_lines(console, '+', differences.missing);
+    print_lines(console, '~', differences.different);
     console.write(fmt::format(
         "{} missing, {} different, {} equal, {} would be refused, {} left out; nothing was "
         "changed\n",
         grouped(differences.missing.size()), grouped(differences.different.size()),
-        grouped(importing.equal()), grouped(importing.refusals().size()), grouped(left_out)));
+        grouped(outcome.equal), grouped(outcome.refusals.size()), grouped(left_out)));
   }
-  static void write_refusals(JsonWriter& json, const DefinitionsImport& importing) {
+  static void write_refusals(JsonWriter& json, const ImportOutcome& outcome) {
     json.key("refusals").begin_array();
-    for (const auto& [object, text] : importing.refusals()) {
+    for (const auto& [object, text] : outcome.refusals) {
       json.begin_object().field("object", object).field("text", text).end_object();
     }
     json.end_array();
   }
-  void write_report(Console& console, const ReadDefinitions& document,
-                    const DefinitionsImport& importing, std::size_t left_out) const {
+  void write_report(Console& console, const ReadDefinitions& document, const ImportOutcome& outcome,
+                    std::size_t left_out) const {
     if (!json()) {
       console.write(fmt::format(
-          "{} created, {} changed, {} equal, {} refused, {} left out{}\n",
-          grouped(importing.created()), grouped(importing.changed()), grouped(importing.equal()),
-          grouped(importing.refusals().size()), grouped(left_out),
-          importing.not_done() > 0 ? fmt::format(", {} not done", grouped(importing.not_done()))
-                                   : ""));
+          "{} created, {} changed, {} equal, {} refused, {} left out{}\n", grouped(outcome.created),
+          grouped(outcome.changed), grouped(outcome.equal), grouped(outcome.refusals.size()),
+          grouped(left_out),
+          outcome.not_done > 0 ? fmt::format(", {} not done", grouped(outcome.not_done)) : ""));
       return;
     }
     JsonWriter json;
     json.begin_object().field("dry_run", false);
-    json.field("made", std::uint64_t{importing.created()});
-    json.field("changed", std::uint64_t{importing.changed()});
-    json.field("equal", std::uint64_t{importing.equal()});
-    json.field("refused", std::uint64_t{importing.refusals().size()});
+    json.field("made", std::uint64_t{outcome.created});
+    json.field("changed", std::uint64_t{outcome.changed});
+    json.field("equal", std::uint64_t{outcome.equal});
+    json.field("refused", std::uint64_t{outcome.refusals.size()});
     json.field("left_out", std::uint64_t{left_out});
-    json.field("not_done", std::uint64_t{importing.not_done()});
-    write_refusals(json, importing);
+    json.field("not_done", std::uint64_t{outcome.not_done});
+    write_refusals(json, outcome);
     write_notes(json, document);
     console.write(json.end_object().take() + "\n");
   }
@@ -316,10 +315,9 @@ class DefinitionsDiff final : public DefinitionsFileCommand {
       return differences.none() ? kExitOk : kExitRefused;
     }
     if (differences.none()) console.write("no difference\n");
-    for (const std::string& line : differences.missing) console.write(fmt::format("+ {}\n", line));
-    for (const std::string& line : differences.surplus) console.write(fmt::format("- {}\n", line));
-    for (const std::string& line : differences.different)
-      console.write(fmt::format("~ {}\n", line));
+    print_lines(console, '+', differences.missing);
+    print_lines(console, '-', differences.surplus);
+    print_lines(console, '~', differences.different);
     return differences.none() ? kExitOk : kExitRefused;
   }
 };

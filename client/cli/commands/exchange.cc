@@ -108,14 +108,17 @@ class ExchangeList final : public SessionCommand {
       }
       return kExitOk;
     }
-    const auto listed = connection.admin().list_all_policies();
-    if (!listed) return report(console, "list the policies", listed.error());
-    // `Policies` is keyed by virtual host. All listed policies belong to the same one, so
-    // kDefaultVhost serves as a placeholder key, here and in alternate_of().
     Policies policies;
-    for (const client::PolicyDescription& policy : *listed) {
-      policies.set(policy_definition(policy, std::string(kDefaultVhost)));
-    }
+    const auto listed = run_listing(connection, [&](RequestSender& session) {
+      return each_policy(session, false, {}, [&](v1::PolicyDefinition policy) {
+        // `Policies` is keyed by virtual host. All listed policies belong to the same one, so
+        // kDefaultVhost serves as a placeholder key, here and in alternate_of().
+        policy.set_vhost(std::string(kDefaultVhost));
+        policies.set(policy);
+        return Status();
+      });
+    });
+    if (!listed) return report(console, "list the policies", listed.error());
     if (json_) {
       JsonWriter json;
       json.begin_array();

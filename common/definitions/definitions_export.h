@@ -1,0 +1,24 @@
+#pragma once
+
+#include <string>
+
+#include "common/protocol/listing.h"
+
+namespace segue {
+
+/// Receives the objects of one virtual host that belong in a definitions document.
+struct ExportVisitor {
+  Visit<v1::ExchangeDescription> exchange;
+  /// The queue's arguments include the implied ones, so that an import creates an equal queue.
+  Visit<v1::QueueDescription> queue;
+  Visit<v1::BindingDescription> binding;
+  Visit<v1::PolicyDefinition> policy;  // also receives the operator policies
+  /// Optional. Receives the name of each server-named queue that is skipped.
+  std::function<void(const std::string&)> skipped_queue{};
+};
+
+/// Visits the objects of the session's virtual host. Skips those that an import could not create:
+/// built-in exchanges, and exclusive and server-named queues with their bindings.
+Status export_vhost(RequestSender& session, const ExportVisitor& visit);
+
+}  // namespace segue
