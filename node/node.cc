@@ -11,6 +11,7 @@
 
 #include "common/net/cluster_protocol.h"
 #include "common/process/machine.h"
+#include "node/base/memory_shares.h"
 #include "node/catalog/catalog_recovery.h"
 #include "storage/directory/damaged_directory.h"
 #include "storage/directory/data_directory.h"
@@ -134,7 +135,8 @@ Status Node::open_disk() {
   options.wal_file_bytes = config.storage.wal_file_bytes;
   options.segment_bytes = config.storage.segment_bytes;
   options.wal_reserve_bytes = config.storage.wal_reserve_bytes;
-  options.kept_read_bytes = std::min<std::size_t>(options.kept_read_bytes, self_.memory_limit / 32);
+  options.kept_read_bytes = std::min<std::size_t>(
+      options.kept_read_bytes, MemoryShares{self_.memory_limit}.kept_read_bytes());
   options.wal_spare_bytes =
       kSpareCheckpoints *
       memory_options(config, self_, incarnation_, environment_.clock).checkpoint_after_bytes();
@@ -282,7 +284,8 @@ void Node::create_placement() {
   TransferOptions options;
   options.node_id = self_.id;
   options.link = outgoing_link();
-  options.window_bytes = std::min(options.window_bytes, self_.memory_limit / 64);
+  options.window_bytes =
+      std::min(options.window_bytes, MemoryShares{self_.memory_limit}.transfer_window_bytes());
   options.held_wal_bytes =
       kHeldCheckpoints * (config.storage.checkpoint_wal_bytes + config.storage.wal_file_bytes);
   options.free_disk_limit = config.storage.free_disk_limit;
@@ -326,7 +329,7 @@ void Node::connect_dead_letters() {
   options.nodes = configured_nodes(environment_.config);
   options.link = outgoing_link();
   options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);
-  options.hash_ring_bytes = self_.memory_limit / 16;
+  options.hash_ring_bytes = MemoryShares{self_.memory_limit}.hash_ring_bytes();
   options.catalog_is_current = [this] { return catalog_->is_current(); };
   dead_letters_ = std::make_unique<DeadLetterLinks>(std::move(options), catalog_->state(),
                                                     memory_.dead_letter_listener(), connect_,
@@ -389,10 +392,12 @@ LinkServer::Options Node::link_options() const {
   options.node_id = self_.id;
   options.incarnation = incarnation_;
   options.heartbeat = config.timeouts.link_heartbeat;
-  // Limit one router's unconfirmed publishes to an eighth of memory, but always allow one message.
+  // Limit one router's unconfirmed publishes to their share of memory, but always allow one
+  // message.
   options.publish_window_bytes =
       std::min(config.limits.node_publish_window_bytes,
-               std::max(self_.memory_limit / 8, config.limits.max_message_bytes));
+               std::max(MemoryShares{self_.memory_limit}.publish_window_bytes(),
+                        config.limits.max_message_bytes));
   options.held_bytes = 2 * options.publish_window_bytes;
   options.pid = static_cast<std::uint32_t>(::getpid());
   options.machine = machine_name();

@@ -46,7 +46,7 @@ MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch, std::size_t bytes) {
 }
 
 void MemoryBudget::set_process_bytes(std::uint64_t bytes) {
-  metadata_ = bytes - std::min(bytes, kFixedBytes + used());
+  shares_.metadata = bytes - std::min(bytes, MemoryShares::kFixedBytes + used());
 }
 
 storage::LoadedMessages MemoryBudget::tracked(const storage::LoadedMessages& loaded) {

@@ -7,6 +7,7 @@
 
 #include "common/base/bytes.h"
 #include "common/protocol/message_batch.h"
+#include "node/base/memory_shares.h"
 #include "storage/api/message_store.h"
 
 namespace segue::node {
@@ -14,8 +15,7 @@ namespace segue::node {
 /// Tracks the memory used by messages. Decides when to spill them to disk and when to block
 /// publishers. A shared buffer is counted once, until the last reference to it is released.
 ///
-/// All other memory that clients can grow is called metadata: the catalog, queues, consumers,
-/// producers and indexes. Metadata is measured, and reduces the memory available for messages.
+/// Metadata is measured, and reduces the memory available for messages. See MemoryShares.
 ///
 /// Reactor thread only, but buffers may be released on any thread.
 class MemoryBudget {
@@ -24,7 +24,7 @@ class MemoryBudget {
   static constexpr std::size_t kBytesPerRun = 72;
 
   explicit MemoryBudget(std::uint64_t limit)
-      : limit_(limit), used_(std::make_shared<std::atomic<std::uint64_t>>(0)) {}
+      : shares_{limit}, used_(std::make_shared<std::atomic<std::uint64_t>>(0)) {}
 
   /// Returns a buffer with the contents of `bytes` that counts against the budget until it is
   /// released. `extra` is overhead to count on top of its size. A small buffer is copied, so that
@@ -43,48 +43,29 @@ class MemoryBudget {
   /// Derives the size of the metadata from the memory in use by the whole process.
   void set_process_bytes(std::uint64_t bytes);
   /// Returns true if clients must not create more queues, exchanges, bindings or consumers.
-  bool metadata_high() const { return metadata_ > capacity() / 8 * 5; }
+  bool metadata_high() const { return shares_.metadata > shares_.high_metadata_bytes(); }
   /// Returns true if clients must not publish either, because stored messages need metadata too.
-  bool metadata_full() const { return metadata_ > max_metadata(); }
+  bool metadata_full() const { return shares_.metadata > shares_.max_metadata_bytes(); }
 
   /// Returns the memory limit of the process, in bytes.
-  std::uint64_t limit() const { return limit_; }
-  /// Returns the part of the limit that metadata leaves. Buffers for messages are sized from it.
-  std::uint64_t available() const { return limit_ - std::min(metadata_, max_metadata()); }
+  std::uint64_t limit() const { return shares_.limit; }
+  const MemoryShares& shares() const { return shares_; }
   std::uint64_t used() const { return used_->load(std::memory_order_relaxed); }
-  bool should_spill() const { return used() > for_messages() / 100 * 40; }
+  bool should_spill() const { return used() > shares_.spill_mark(); }
   /// Returns the number of bytes to free to get comfortably below the spill threshold.
   std::uint64_t surplus() const {
-    const std::uint64_t target = for_messages() / 100 * 35;
-    return used() > target ? used() - target : 0;
+    return std::max(used(), shares_.spill_target()) - shares_.spill_target();
   }
-  bool above_block_mark() const { return used() > for_messages() / 100 * 70; }
-  /// Returns the max bytes for all deduplication windows on the node. Producer state has a separate
-  /// allowance of the same size.
-  std::uint64_t ids_limit() const { return for_messages() / 4; }
-  /// Returns the max bytes of committed log entries that the node keeps for lagging replicas.
-  std::uint64_t retained_log_limit() const { return for_messages() / 8; }
-  bool below_unblock_mark() const { return used() < for_messages() / 100 * 66; }
+  bool above_block_mark() const { return used() > shares_.block_mark(); }
+  bool below_unblock_mark() const { return used() < shares_.unblock_mark(); }
 
  private:
   using Counter = std::shared_ptr<std::atomic<std::uint64_t>>;
   template <typename Held>
   struct Holder;
 
-  /// Memory set aside for the program itself and for its WAL, segment and socket buffers.
-  static constexpr std::uint64_t kFixedBytes = 40 << 20;
-  /// Messages always keep a share, so that queues can be drained.
-  std::uint64_t for_messages() const { return capacity() - std::min(metadata_, max_metadata()); }
-  std::uint64_t max_metadata() const { return capacity() / 4 * 3; }
-  std::uint64_t capacity() const {
-    // Even under a very small limit, messages get 24 MiB or half the limit, whichever is less.
-    const std::uint64_t minimum = std::min<std::uint64_t>(limit_ / 2, 24 << 20);
-    return std::max(minimum, limit_ - std::min(limit_, kFixedBytes));
-  }
-
-  const std::uint64_t limit_;
+  MemoryShares shares_;
   Counter used_;
-  std::uint64_t metadata_ = 0;
 };
 
 }  // namespace segue::node

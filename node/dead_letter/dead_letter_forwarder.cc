@@ -434,7 +434,7 @@ void DeadLetterForwarder::load(const Turn& turn, const DeadLetters::Range& range
   DeadLetterTenant& tenant = *turn.stream->tenant;
   ++tenant.reads;
   const bool small_read = turn.scan.window < kLoadBytes || tenant.streams > kMaxCachingStreams ||
-                          memory_.used() > memory_.available() / 8;
+                          memory_.used() > memory_.shares().dead_letter_read_mark();
   // `reader` is part of `stream`.
   auto loaded = [this, &reader, stream = turn.stream](const Result<storage::LoadedMessages>& read) {
     --stream->tenant->reads;

@@ -55,7 +55,7 @@ bool DeadLetterSender::available(ShardId shard) {
 
 bool DeadLetterSender::has_room(const DeadLetterTenant& tenant) const {
   const std::uint64_t limit =
-      std::clamp(memory_.available() / 16, kMinDeadLetterBytes, kMaxDeadLetterBytes);
+      std::clamp(memory_.shares().dead_letter_bytes(), kMinDeadLetterBytes, kMaxDeadLetterBytes);
   const std::uint64_t bytes = tenant.bytes - std::min(tenant.overdue_bytes, limit / 2);
   return bytes < kReservedTenantBytes || (bytes < limit / 2 && bytes_ < limit);
 }

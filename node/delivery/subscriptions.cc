@@ -100,16 +100,15 @@ void Subscriptions::refuse(PeerId peer, std::uint64_t number, std::string entity
   output_.consumer_event(peer, std::move(event));
 }
 
-// Consumers free memory, so a shortage must not exclude them all. A number of consumers that fits
-// in about 3 % of the limit is always allowed, and a queue's first consumer is the last to be
-// refused.
+// Consumers free memory, so a shortage must not exclude them all. Some are always allowed, and a
+// queue's first consumer is the last to be refused.
 bool Subscriptions::has_memory_for_consumer(const Queue& queue) const {
   if (!(queue.has_consumers() ? memory_.metadata_high() : memory_.metadata_full())) return true;
   std::uint64_t consumers = 0;
   for (const auto& [id, peer] : peers_) {
     consumers += peer.consumers.size() - std::min(peer.consumers.size(), peer.gone.size());
   }
-  return consumers < memory_.limit() / (64 << 10);
+  return consumers < memory_.shares().guaranteed_consumers();
 }
 
 void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms) {
@@ -411,7 +410,7 @@ void Subscriptions::end_consumers_of(Queue& queue) {
            Status(Code::kNotFound, "queue " + queue.display_name() + " was deleted"));
     peer.gone.push_back(key.second);
     // Under a small memory limit, these leftovers must not cause a shortage of their own.
-    if (peer.gone.size() > std::min(kMaxOrphanedConsumers, memory_.limit() / (32 << 10))) {
+    if (peer.gone.size() > std::min(kMaxOrphanedConsumers, memory_.shares().orphaned_consumers())) {
       const auto oldest = peer.consumers.find(peer.gone.front());
       if (oldest != peer.consumers.end() && oldest->second->queue_gone()) {
         peer.consumers.erase(oldest);

@@ -11,6 +11,7 @@
 #include "common/base/ids.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
+#include "node/base/memory_shares.h"
 #include "node/dead_letter/dead_letter_transport.h"
 #include "node/peer/peer_handler.h"
 #include "node/peer/peer_output.h"
@@ -65,10 +66,9 @@ class MemoryDataCenter {
     std::uint64_t first_dead_number = 1;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
-    /// Returns how many bytes the WAL may grow before a checkpoint starts. Recovery replays those
-    /// bytes into memory, so they are capped at a quarter of the memory limit.
+    /// Returns how many bytes the WAL may grow before a checkpoint starts.
     std::uint64_t checkpoint_after_bytes() const {
-      return std::min(checkpoint_wal_bytes, memory_limit / 4);
+      return std::min(checkpoint_wal_bytes, MemoryShares{memory_limit}.replayed_wal_bytes());
     }
   };
   /// Asks the catalog to delete an auto-delete or expired queue. Called repeatedly until the queue

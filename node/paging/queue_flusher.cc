@@ -24,7 +24,7 @@ void QueueFlusher::request_flush(Lane& lane, Sequence through) {
 
 void QueueFlusher::step() {
   if (paused()) return;
-  const std::uint64_t limit = std::min(kMaxFlushBytesInFlight, memory_.available() / 8);
+  const std::uint64_t limit = std::min(kMaxFlushBytesInFlight, memory_.shares().flush_bytes());
   while (!waiting_.empty() && bytes_in_flight_ < limit) {
     const QueueId id = waiting_.front();
     waiting_.pop_front();

@@ -35,7 +35,7 @@ class QueueFlusher {
   /// memory. After a crash, replay loads every run that no checkpoint covers. With a wide fan-out,
   /// these runs are many times as large as their WAL records.
   bool needs_checkpoint() const {
-    return written_runs_ * sizeof(MessageRun) > memory_.available() / 16;
+    return written_runs_ * sizeof(MessageRun) > memory_.shares().written_run_bytes();
   }
   void reset_written_runs() { written_runs_ = 0; }
 

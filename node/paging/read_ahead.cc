@@ -20,9 +20,9 @@ constexpr std::uint32_t kMaxBackoffTicks = 64;
 }  // namespace
 
 std::uint64_t ReadAhead::window() const {
-  // Divide a tenth of the available memory among the queues that have messages in memory.
+  // Divide the share among the queues that have messages in memory.
   const std::uint64_t queues = std::max<std::uint64_t>(1, queues_.in_memory().size());
-  return std::clamp(memory_.available() / 10 / queues, kMinWindow, kMaxWindow);
+  return std::clamp(memory_.shares().read_ahead_bytes() / queues, kMinWindow, kMaxWindow);
 }
 
 void ReadAhead::consider(Lane& lane) {

@@ -25,9 +25,7 @@ void Spiller::end_iteration() {
 
 bool Spiller::spill_replayed() {
   if (!spills_replayed_) {
-    // The rest of the limit is left to the catalog, which is loaded after the replay.
-    const std::uint64_t limit = memory_.limit();
-    if (memory_.used() <= std::max(limit / 3, unspillable_ + limit / 16)) return false;
+    if (memory_.used() <= memory_.shares().replay_spill_mark(unspillable_)) return false;
     for (Lane* lane : queues_.in_memory()) {
       const MessageWindow& window = lane->messages.window();
       if (window.has_unstored()) flusher_.request_flush(*lane, window.applied_through());

@@ -25,7 +25,7 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
     if (!queues_.dedupes()[i].hidden) window.forget_old(wall_ms, kMaxExpiredIdsPerTick);
     total += window.bytes();
   }
-  if (total > memory_.ids_limit()) shrink(now, total);
+  if (total > memory_.shares().id_bytes()) shrink(now, total);
 }
 
 // Evicts deduplication ids because all queues together exceed the memory limit for ids. First
@@ -38,7 +38,7 @@ void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   }
   std::sort(largest.begin(), largest.end(),
             [](const Queue* a, const Queue* b) { return a->dedupe->bytes() > b->dedupe->bytes(); });
-  std::uint64_t excess = total - memory_.ids_limit();
+  std::uint64_t excess = total - memory_.shares().id_bytes();
   std::uint64_t level = 0;
   std::size_t count = 0;
   while (count < largest.size()) {
@@ -64,7 +64,7 @@ void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   next_warning_ = now + kBetweenWarnings;
   log_.warn("deduplication_windows_full",
             {{"bytes", total},
-             {"limit", memory_.ids_limit()},
+             {"limit", memory_.shares().id_bytes()},
              {"largest", largest.front()->display_name()},
              {"advice",
               "the oldest ids are being evicted early; raise the node's memory_limit or lower "

@@ -26,7 +26,7 @@ void ProducerMemory::on_tick(std::int64_t wall_ms) {
   for (const auto& [id, shard] : shards_.all()) {
     if (shard->state.serving()) bytes += shard->state.producers().bytes(ProducerKind::kDeadLetters);
   }
-  dead_letters_fit_ = bytes <= memory_.ids_limit();
+  dead_letters_fit_ = bytes <= memory_.shares().id_bytes();
   if (dead_letters_fit_) excess_.clear();
 }
 
@@ -71,7 +71,7 @@ void ProducerMemory::forget(ProducerKind kind, std::int64_t now_ms) {
         producers.forget_idle(kind, time_ms, idle_ms, budget);
       bytes += producers.bytes(kind);
     }
-    return bytes <= memory_.ids_limit();
+    return bytes <= memory_.shares().id_bytes();
   };
   const bool clients = kind == ProducerKind::kClient;
   std::int64_t window_ms = clients ? window_ms_ : kDeadLetterWindowMs;

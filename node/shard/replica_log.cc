@@ -253,7 +253,7 @@ void ReplicaLog::apply(Slot& next) {
 }
 
 void ReplicaLog::trim(std::uint64_t index, bool urgent) {
-  const std::uint64_t limit = context_.memory.retained_log_limit() / (urgent ? 1 : 2);
+  const std::uint64_t limit = context_.memory.shares().retained_log_bytes() / (urgent ? 1 : 2);
   while (base_.index < applied_ && (base_.index < index || shared_.retained_bytes > limit)) {
     shared_.retained_bytes -= slots_.front().end_offset - base_offset_;
     base_offset_ = slots_.front().end_offset;

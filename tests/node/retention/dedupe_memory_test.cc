@@ -25,7 +25,7 @@ class DedupeMemoryTest : public ::testing::Test {
   void tick(std::int64_t wall_ms) { all.on_tick(TimePoint{} + std::chrono::seconds(1), wall_ms); }
 
   MemoryBudget memory{2 << 20};
-  const int fits = static_cast<int>(memory.ids_limit() / DedupeWindow::kEntryBytes);
+  const int fits = static_cast<int>(memory.shares().id_bytes() / DedupeWindow::kEntryBytes);
   QueueTable queues;
   CaptureLogger log;
   DedupeMemory all{queues, memory, log.logger()};
@@ -45,8 +45,8 @@ TEST_F(DedupeMemoryTest, EvictsOldestIdsOfLargestWindows) {
   DedupeWindow& larger = window(3, fits + fits / 2);
   tick(fits);
   EXPECT_EQ(small.entries(), static_cast<std::size_t>(fits / 10));
-  EXPECT_LE(small.bytes() + large.bytes() + larger.bytes(), memory.ids_limit());
-  EXPECT_GT(small.bytes() + large.bytes() + larger.bytes(), memory.ids_limit() * 9 / 10);
+  EXPECT_LE(small.bytes() + large.bytes() + larger.bytes(), memory.shares().id_bytes());
+  EXPECT_GT(small.bytes() + large.bytes() + larger.bytes(), memory.shares().id_bytes() * 9 / 10);
   EXPECT_NEAR(static_cast<double>(large.entries()), static_cast<double>(larger.entries()), 2);
   EXPECT_FALSE(large.contains(id(0), fits));
   EXPECT_TRUE(large.contains(id(fits - 1), fits));

@@ -150,7 +150,7 @@ TEST_F(ReplicaLogTest, KeepsAppliedEntriesOnlyWithinTheLimit) {
   }
   EXPECT_GT(log().base().index, 0u);
   EXPECT_GT(logs_.retained_bytes, 0u);
-  EXPECT_LE(logs_.retained_bytes, memory_.retained_log_limit());
+  EXPECT_LE(logs_.retained_bytes, memory_.shares().retained_log_bytes());
   shard_.reset();
   EXPECT_EQ(logs_.retained_bytes, 0u);
 }
