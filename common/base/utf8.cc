@@ -73,4 +73,19 @@ std::string printable(std::string_view text) {
   return out;
 }
 
+std::string in_quotes(std::string_view text, std::size_t max_bytes) {
+  std::string out = "'";
+  for (std::size_t shown = 0; !text.empty() && shown < max_bytes;) {
+    const Utf8Character character = next_utf8(text);
+    const bool plain = character.valid && is_printable(character.code_point);
+    for (const char byte : text.substr(0, character.size)) {
+      out +=
+          plain ? std::string(1, byte) : fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
+    }
+    text.remove_prefix(character.size);
+    shown += character.size;
+  }
+  return out + (text.empty() ? "'" : "...'");
+}
+
 }  // namespace segue

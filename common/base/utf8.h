@@ -28,4 +28,8 @@ bool is_printable(std::uint32_t code_point);
 /// Returns `text` with unprintable characters and invalid UTF-8 escaped as \xNN or \u{N}.
 std::string printable(std::string_view text);
 
+/// Quotes untrusted text for an error message. Escapes unprintable characters as \xNN, and
+/// truncates the text after the character that reaches `max_bytes`.
+std::string in_quotes(std::string_view text, std::size_t max_bytes = 80);
+
 }  // namespace segue

@@ -6,8 +6,6 @@
 #include <tuple>
 #include <utility>
 
-#include "common/base/utf8.h"
-
 namespace segue {
 
 void ConfigProblems::add(ConfigPosition position, std::string text) {
@@ -42,28 +40,6 @@ Status ConfigProblems::to_status() const {
   const std::size_t more = sorted.size() - shown + left_out_;
   if (more > 0) message += fmt::format("\nand {} more problems", more);
   return {Code::kInvalidConfig, std::move(message)};
-}
-
-std::string in_quotes(std::string_view text) {
-  constexpr std::size_t kMaxShownBytes = 80;
-  std::string out = "'";
-  while (!text.empty()) {
-    const Utf8Character character = next_utf8(text);
-    const std::string_view bytes = text.substr(0, character.size);
-    if (out.size() + bytes.size() > kMaxShownBytes) {
-      out += "...";
-      break;
-    }
-    if (character.valid && is_printable(character.code_point)) {
-      out += bytes;
-    } else {
-      for (const char raw : bytes) {
-        out += fmt::format("\\x{:02x}", static_cast<unsigned char>(raw));
-      }
-    }
-    text.remove_prefix(character.size);
-  }
-  return out + "'";
 }
 
 }  // namespace segue

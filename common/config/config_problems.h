@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/base/utf8.h"
 
 namespace segue {
 
@@ -43,8 +44,5 @@ class ConfigProblems {
   std::vector<Problem> problems_;
   std::size_t left_out_ = 0;
 };
-
-/// Quotes, escapes and truncates `text` for use in an error message.
-std::string in_quotes(std::string_view text);
 
 }  // namespace segue

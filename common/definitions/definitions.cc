@@ -16,7 +16,8 @@ namespace segue {
 
 namespace {
 
-std::string in_quotes(const std::string& name) {
+/// Quotes `name` without truncating it, because a label must identify its object.
+std::string full_name(const std::string& name) {
   return fmt::format("'{}'", printable(name));
 }
 
@@ -95,7 +96,7 @@ std::string difference(const v1::QueueDefinition& wanted, const v1::QueueDefinit
 
 std::string difference(const v1::PolicyDefinition& wanted, const v1::PolicyDefinition& current) {
   Differences differences;
-  differences.add("pattern", in_quotes(wanted.pattern()), in_quotes(current.pattern()));
+  differences.add("pattern", full_name(wanted.pattern()), full_name(current.pattern()));
   differences.add("apply_to", wanted.apply_to(), current.apply_to());
   differences.add("priority", std::to_string(wanted.priority()),
                   std::to_string(current.priority()));
@@ -107,7 +108,7 @@ std::string difference(const v1::PolicyDefinition& wanted, const v1::PolicyDefin
 std::string tags_text(const v1::UserDefinition& user) {
   std::string text;
   for (const std::string& tag : user_tags(user))
-    text += (text.empty() ? "" : ", ") + in_quotes(tag);
+    text += (text.empty() ? "" : ", ") + full_name(tag);
   return "[" + text + "]";
 }
 
@@ -130,9 +131,9 @@ std::string difference(const v1::UserDefinition& wanted, const v1::UserDefinitio
 std::string difference(const v1::PermissionDefinition& wanted,
                        const v1::PermissionDefinition& current) {
   Differences differences;
-  differences.add("configure", in_quotes(wanted.configure()), in_quotes(current.configure()));
-  differences.add("write", in_quotes(wanted.write()), in_quotes(current.write()));
-  differences.add("read", in_quotes(wanted.read()), in_quotes(current.read()));
+  differences.add("configure", full_name(wanted.configure()), full_name(current.configure()));
+  differences.add("write", full_name(wanted.write()), full_name(current.write()));
+  differences.add("read", full_name(wanted.read()), full_name(current.read()));
   return differences.take();
 }
 
@@ -177,10 +178,10 @@ Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& c
 
 std::string binding_text(const v1::BindingDefinition& binding) {
   std::string text =
-      fmt::format("binding of exchange {} to {} with key {}", in_quotes(binding.exchange()),
-                  binding.to_exchange().empty() ? "queue " + in_quotes(binding.queue())
-                                                : "exchange " + in_quotes(binding.to_exchange()),
-                  in_quotes(binding.routing_key()));
+      fmt::format("binding of exchange {} to {} with key {}", full_name(binding.exchange()),
+                  binding.to_exchange().empty() ? "queue " + full_name(binding.queue())
+                                                : "exchange " + full_name(binding.to_exchange()),
+                  full_name(binding.routing_key()));
   if (!binding.arguments().empty()) text += " and arguments " + json_of(binding.arguments());
   return text;
 }
@@ -188,24 +189,24 @@ std::string binding_text(const v1::BindingDefinition& binding) {
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home) {
   std::vector<DefinedObject> objects;
   const auto add = [&](const std::string& vhost, std::string text) -> v1::CatalogOperation& {
-    if (vhost != home) text += " of virtual host " + in_quotes(vhost);
+    if (vhost != home) text += " of virtual host " + full_name(vhost);
     return objects.emplace_back(DefinedObject{vhost, std::move(text), {}}).operation;
   };
   for (const auto& [name, vhost] : definitions.vhosts) {
     const bool limits = name == kDefaultVhost;
     DefinedObject& object = objects.emplace_back();
     object.vhost = name;
-    object.text = (limits ? "limits of virtual host " : "virtual host ") + in_quotes(name);
+    object.text = (limits ? "limits of virtual host " : "virtual host ") + full_name(name);
     *object.operation.mutable_declare_vhost()->mutable_vhost() = vhost;
     object.operation.mutable_declare_vhost()->set_update(limits);
   }
   for (const auto& [key, exchange] : definitions.exchanges) {
-    *add(key.first, "exchange " + in_quotes(key.second))
+    *add(key.first, "exchange " + full_name(key.second))
          .mutable_declare_exchange()
          ->mutable_exchange() = exchange;
   }
   for (const auto& [key, queue] : definitions.queues) {
-    *add(key.first, "queue " + in_quotes(key.second)).mutable_declare_queue()->mutable_queue() =
+    *add(key.first, "queue " + full_name(key.second)).mutable_declare_queue()->mutable_queue() =
         queue;
   }
   // Create the highest policies first, so that a lower one never applies to an exempted queue. An
@@ -218,7 +219,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     });
     for (const v1::PolicyDefinition* policy : order) {
       *add(policy->vhost(),
-           fmt::format("{} {}", policy_kind(policy->is_operator()), in_quotes(policy->name())))
+           fmt::format("{} {}", policy_kind(policy->is_operator()), full_name(policy->name())))
            .mutable_set_policy() = *policy;
     }
   }
@@ -233,7 +234,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     for (const auto& [name, user] : definitions.users) {
       if (user.administrator() != administrators) continue;
       DefinedObject& object = objects.emplace_back();
-      object.text = "user " + in_quotes(name);
+      object.text = "user " + full_name(name);
       if (definitions.passwords.contains(name)) object.password = definitions.passwords.at(name);
       v1::UserChange& set = *object.operation.mutable_set_user();
       set.set_name(name);
@@ -247,7 +248,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     }
   }
   for (const auto& [key, permission] : definitions.permissions) {
-    *add(key.first, "permission of user " + in_quotes(key.second)).mutable_set_permission() =
+    *add(key.first, "permission of user " + full_name(key.second)).mutable_set_permission() =
         permission;
   }
   return objects;

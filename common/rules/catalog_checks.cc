@@ -159,21 +159,7 @@ const QueueArgument* missing_prerequisite(const v1::QueueDefinition& queue,
 
 std::string quoted_name(std::string_view name) {
   constexpr std::size_t kMaxShown = 300;
-  std::string text = "'";
-  std::string_view rest = name.substr(0, kMaxShown);
-  while (!rest.empty()) {
-    const Utf8Character character = next_utf8(rest);
-    if (character.valid && is_printable(character.code_point)) {
-      text += rest.substr(0, character.size);
-    } else {
-      for (std::size_t i = 0; i < character.size; ++i) {
-        text += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest[i]));
-      }
-    }
-    rest.remove_prefix(character.size);
-  }
-  if (name.size() > kMaxShown) text += "...";
-  return text + "'";
+  return in_quotes(name, kMaxShown);
 }
 
 std::string describe(const v1::FieldValue& value) {

@@ -3,6 +3,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/utf8.h"
 #include "common/protocol/error_cause.h"
 
 namespace segue::router {
@@ -14,9 +15,5 @@ v1::Error make_error(const Status& status, std::string_view entity);
 
 /// Returns NOT_FOUND for a "queue" or an "exchange".
 Status no_such_object(const char* kind, std::string_view name);
-
-/// Quotes an untrusted name for an error message. Truncates it after 80 bytes and escapes control
-/// characters.
-std::string in_quotes(std::string_view name);
 
 }  // namespace segue::router
