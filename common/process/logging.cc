@@ -1,10 +1,5 @@
 #include "common/process/logging.h"
 
-#include <spdlog/details/log_msg.h>
-#include <spdlog/details/null_mutex.h>
-#include <spdlog/pattern_formatter.h>
-#include <spdlog/sinks/base_sink.h>
-#include <spdlog/sinks/basic_file_sink.h>
 #include <unistd.h>
 
 #include <fmt/core.h>
@@ -29,46 +24,26 @@ std::string format_log_line(const LogEvent& event, LogFormat format) {
   return format == LogFormat::kJson ? format_json(event) : format_text(event);
 }
 
-/// Replaces spdlog's own sink for standard error, which blocks while a pipe is full.
-class StandardErrorSink final : public spdlog::sinks::base_sink<spdlog::details::null_mutex> {
+class StandardErrorSink final : public LogSink {
  public:
   explicit StandardErrorSink(LogFormat format)
-      : output_(STDERR_FILENO, [format](std::uint64_t count) {
+      : format_(format), output_(STDERR_FILENO, [format](std::uint64_t count) {
           const std::array<LogField, 1> fields = {LogField{"lines", count}};
           const LogEvent loss{LogLevel::kWarn, SystemClock().wall_ms(), "log_lines_lost", fields};
           return format_log_line(loss, format) + '\n';
         }) {}
 
- private:
-  void sink_it_(const spdlog::details::log_msg& message) override {
-    output_.write(std::string(message.payload.data(), message.payload.size()) + '\n');
-  }
-  void flush_() override {}
-
-  LogOutput output_;
-};
-
-/// Adapts a single-threaded spdlog sink. The Logger's mutex protects it.
-class SpdlogSink final : public LogSink {
- public:
-  SpdlogSink(std::unique_ptr<spdlog::sinks::sink> sink, LogFormat format)
-      : sink_(std::move(sink)), format_(format) {
-    sink_->set_formatter(std::make_unique<spdlog::pattern_formatter>("%v"));
-  }
-
   void write(const LogEvent& event) override {
-    const std::string line = format_log_line(event, format_);
     try {
-      sink_->log(spdlog::details::log_msg({}, spdlog::level::info, line));
-      sink_->flush();
+      output_.write(format_log_line(event, format_) + '\n');
     } catch (const std::exception&) {
-      // A line that cannot be written (full disk, closed pipe) must not stop the process.
+      // A line that cannot be written, for example for lack of a thread, must not stop the process.
     }
   }
 
  private:
-  std::unique_ptr<spdlog::sinks::sink> sink_;
   LogFormat format_;
+  LogOutput output_;
 };
 
 }  // namespace
@@ -184,17 +159,7 @@ std::unique_ptr<LogSink> null_log_sink() {
 }
 
 std::unique_ptr<LogSink> stderr_log_sink(LogFormat format) {
-  return std::make_unique<SpdlogSink>(std::make_unique<StandardErrorSink>(format), format);
-}
-
-Result<std::unique_ptr<LogSink>> file_log_sink(const std::string& path, LogFormat format) {
-  try {
-    return std::unique_ptr<LogSink>(std::make_unique<SpdlogSink>(
-        std::make_unique<spdlog::sinks::basic_file_sink_st>(path), format));
-  } catch (const std::exception& error) {
-    return Status(Code::kIoError,
-                  fmt::format("cannot open the log file '{}': {}", path, error.what()));
-  }
+  return std::make_unique<StandardErrorSink>(format);
 }
 
 }  // namespace segue

@@ -147,8 +147,6 @@ class Logger {
 std::unique_ptr<LogSink> null_log_sink();
 /// Returns a sink that writes to standard error without waiting for its reader. See LogOutput.
 std::unique_ptr<LogSink> stderr_log_sink(LogFormat format);
-/// Returns a sink that appends to `path`, or IO_ERROR if the file cannot be opened.
-Result<std::unique_ptr<LogSink>> file_log_sink(const std::string& path, LogFormat format);
 
 /// Formats `event` as `<time> LEVEL event=name key=value ...`, without a newline. Quotes and
 /// escapes values so that they cannot forge fields or lines.

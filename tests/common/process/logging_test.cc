@@ -1,10 +1,7 @@
 #include "common/process/logging.h"
 
 #include <gtest/gtest.h>
-#include <unistd.h>
 
-#include <filesystem>
-#include <fstream>
 #include <thread>
 
 #include "tests/fakes/capture_logger.h"
@@ -157,37 +154,18 @@ TEST(Logging, LevelNamesRoundTrip) {
 }
 
 TEST(Logging, ConcurrentLinesDoNotInterleave) {
-  const std::filesystem::path path =
-      std::filesystem::path(testing::TempDir()) / ("segue_log_" + std::to_string(getpid()));
-  const SystemClock clock;
-  {
-    auto sink = file_log_sink(path.string(), LogFormat::kText);
-    ASSERT_TRUE(sink.is_ok()) << sink.status().to_string();
-    Logger logger(std::move(*sink), clock, {LogLevel::kInfo, 0});
-    std::vector<std::thread> threads;
-    for (int t = 0; t < 4; ++t) {
-      threads.emplace_back([&logger, t] {
-        for (int i = 0; i < 100; ++i) logger.info("tick", {{"t", t}, {"i", i}});
-      });
-    }
-    for (std::thread& thread : threads) thread.join();
+  CaptureLogger log;
+  std::vector<std::thread> threads;
+  for (int t = 0; t < 4; ++t) {
+    threads.emplace_back([&log, t] {
+      for (int i = 0; i < 100; ++i) log.logger().info("tick", {{"t", t}, {"i", i}});
+    });
   }
-  std::ifstream file(path);
-  std::string line;
-  int lines = 0;
-  while (std::getline(file, line)) {
-    ++lines;
+  for (std::thread& thread : threads) thread.join();
+  EXPECT_EQ(log.lines().size(), 400u);
+  for (const std::string& line : log.lines()) {
     EXPECT_NE(line.find("Z INFO event=tick t="), std::string::npos) << line;
   }
-  EXPECT_EQ(lines, 400);
-  std::filesystem::remove(path);
-}
-
-TEST(Logging, AFileThatCannotBeOpenedIsAnError) {
-  const auto sink = file_log_sink("/dev/null/no/such.log", LogFormat::kText);
-  ASSERT_FALSE(sink.is_ok());
-  EXPECT_EQ(sink.status().code(), Code::kIoError);
-  EXPECT_NE(sink.status().message().find("/dev/null/no/such.log"), std::string::npos);
 }
 
 }  // namespace
