@@ -27,10 +27,6 @@ std::optional<std::int64_t> parse_expiration(std::string_view text) {
   return value;
 }
 
-std::int64_t find_expiration(std::string_view header) {
-  return find_times(header).expiration;
-}
-
 MessageTimes find_times(std::string_view header) {
   // If a field is encoded more than once, use the last value, as a protobuf parser would.
   std::string_view expiration;

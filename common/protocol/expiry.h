@@ -20,10 +20,6 @@ inline constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
 /// Parses Properties.expiration. Returns nullopt unless it is a decimal from 0 to kMaxExpirationMs.
 std::optional<std::int64_t> parse_expiration(std::string_view text);
 
-/// Extracts the TTL from a serialized MessageHeader. Returns kNoExpiration if it is absent or
-/// invalid.
-std::int64_t find_expiration(std::string_view header);
-
 /// The latest delivery time that a delayed message may request: the end of the year 9999.
 inline constexpr std::int64_t kLatestDeliverAtMs = 253'402'300'799'999;
 

@@ -45,7 +45,6 @@ void LatencyHistogram::record(std::uint64_t value, std::uint64_t times) {
   count_ += times;
   min_ = std::min(min_, value);
   max_ = std::max(max_, value);
-  sum_ += static_cast<double>(value) * static_cast<double>(times);
 }
 
 void LatencyHistogram::merge(const LatencyHistogram& other) {
@@ -53,15 +52,6 @@ void LatencyHistogram::merge(const LatencyHistogram& other) {
   count_ += other.count_;
   min_ = std::min(min_, other.min_);
   max_ = std::max(max_, other.max_);
-  sum_ += other.sum_;
-}
-
-void LatencyHistogram::clear() {
-  *this = LatencyHistogram();
-}
-
-double LatencyHistogram::mean() const {
-  return count_ == 0 ? 0 : sum_ / static_cast<double>(count_);
 }
 
 std::uint64_t LatencyHistogram::quantile(double quantile) const {

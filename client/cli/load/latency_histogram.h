@@ -14,13 +14,11 @@ class LatencyHistogram {
 
   void record(std::uint64_t value, std::uint64_t times = 1);
   void merge(const LatencyHistogram& other);
-  void clear();
 
   std::uint64_t count() const { return count_; }
   /// Return the exact minimum and maximum, or 0 if the histogram is empty.
   std::uint64_t min() const { return count_ == 0 ? 0 : min_; }
   std::uint64_t max() const { return max_; }
-  double mean() const;
   /// Returns the upper bound of the bucket that contains `quantile` (0 to 1), capped at max().
   /// Returns 0 if the histogram is empty.
   std::uint64_t quantile(double quantile) const;
@@ -35,7 +33,6 @@ class LatencyHistogram {
   std::uint64_t count_ = 0;
   std::uint64_t min_ = UINT64_MAX;
   std::uint64_t max_ = 0;
-  double sum_ = 0;
 };
 
 }  // namespace segue::cli

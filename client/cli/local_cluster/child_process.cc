@@ -117,11 +117,6 @@ std::optional<ChildProcess::End> ChildProcess::wait(int timeout_ms) {
   return poll();
 }
 
-double ChildProcess::cpu_seconds() const {
-  if (!running()) return 0;
-  return process_cpu_seconds(pid_).value_or(0);
-}
-
 std::optional<double> process_cpu_seconds(pid_t pid) {
   const std::string path = fmt::format("/proc/{}/stat", pid);
   const std::unique_ptr<FILE, int (*)(FILE*)> file(std::fopen(path.c_str(), "re"), &std::fclose);

@@ -44,8 +44,6 @@ class ChildProcess {
   std::optional<End> poll();
   /// Like poll(), but waits up to `timeout_ms` for the process to exit.
   std::optional<End> wait(int timeout_ms);
-  /// Returns the CPU time used so far, or 0 once the process has been reaped.
-  double cpu_seconds() const;
 
  private:
   explicit ChildProcess(pid_t pid) : pid_(pid) {}

@@ -43,12 +43,6 @@ void write_table(JsonWriter& json, const client::Table& table) {
   write_fields(json, fields);
 }
 
-Result<client::Value> value_of(const JsonValue& json) {
-  const Result<v1::FieldValue> field = field_of(json);
-  if (!field) return field.status();
-  return client::from_wire(*field);
-}
-
 Result<client::Table> table_of(const JsonValue& json) {
   const Result<FieldMap> fields = fields_of(json);
   if (!fields) return fields.status();

@@ -15,8 +15,7 @@ namespace segue::cli {
 void write_value(JsonWriter& json, const client::Value& value);
 void write_table(JsonWriter& json, const client::Table& table);
 
-/// Convert JSON to header and argument values. An error names the invalid member.
-Result<client::Value> value_of(const JsonValue& json);
+/// Converts JSON to header and argument values. An error names the invalid member.
 Result<client::Table> table_of(const JsonValue& json);
 
 /// Parses `name=value` and adds it to `table`. Integers, true and false keep their type. Any other

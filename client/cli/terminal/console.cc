@@ -110,12 +110,6 @@ void Console::wipe_progress() {
   progress_shown_ = false;
 }
 
-std::size_t Console::columns() const {
-  winsize size{};
-  if (!output_is_terminal_ || ::ioctl(streams_.out, TIOCGWINSZ, &size) != 0) return 0;
-  return size.ws_col;
-}
-
 std::size_t Console::rows() const {
   winsize size{};
   if (!output_is_terminal_ || ::ioctl(streams_.out, TIOCGWINSZ, &size) != 0) return 0;

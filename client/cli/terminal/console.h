@@ -47,8 +47,6 @@ class Console {
   void end_progress();
   bool output_is_terminal() const { return output_is_terminal_; }
   bool error_is_terminal() const { return error_is_terminal_; }
-  /// Returns the terminal's width, or 0 if the output is not a terminal.
-  std::size_t columns() const;
   /// Returns the terminal's height, or 0 if the output is not a terminal.
   std::size_t rows() const;
 

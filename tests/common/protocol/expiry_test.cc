@@ -10,6 +10,10 @@
 namespace segue {
 namespace {
 
+std::int64_t find_expiration(std::string_view header) {
+  return find_times(header).expiration;
+}
+
 TEST(Expiration, AcceptsIntegerMillisecondsUpToTenYears) {
   EXPECT_EQ(parse_expiration("0"), 0);
   EXPECT_EQ(parse_expiration("60000"), 60'000);

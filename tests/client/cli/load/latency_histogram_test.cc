@@ -15,7 +15,6 @@ TEST(LatencyHistogram, IsEmptyAtFirst) {
   EXPECT_EQ(histogram.quantile(0.99), 0u);
   EXPECT_EQ(histogram.min(), 0u);
   EXPECT_EQ(histogram.max(), 0u);
-  EXPECT_EQ(histogram.mean(), 0);
 }
 
 TEST(LatencyHistogram, IsExactForSmallValues) {
@@ -25,7 +24,6 @@ TEST(LatencyHistogram, IsExactForSmallValues) {
   EXPECT_EQ(histogram.quantile(0.99), 99u);
   EXPECT_EQ(histogram.quantile(1), 100u);
   EXPECT_EQ(histogram.quantile(0), 1u);
-  EXPECT_DOUBLE_EQ(histogram.mean(), 50.5);
 }
 
 TEST(LatencyHistogram, CoversEveryValueOfSixtyFourBits) {
