@@ -127,26 +127,18 @@ Status Admin::declare_exchange(const std::string& name, const ExchangeOptions& o
   return wait<void>(core_, [&] { return declare_exchange_async(name, options); });
 }
 
-std::future<Status> Admin::find_exchange_async(const std::string& name) {
+Status Admin::find_exchange(const std::string& name) {
   v1::Request request;
   request.mutable_exchange_declare()->set_name(name);
   request.mutable_exchange_declare()->set_passive(true);
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::find_exchange(const std::string& name) {
-  return wait<void>(core_, [&] { return find_exchange_async(name); });
-}
-
-std::future<Status> Admin::delete_exchange_async(const std::string& name, bool if_unused) {
-  v1::Request request;
-  request.mutable_exchange_delete()->set_name(name);
-  request.mutable_exchange_delete()->set_if_unused(if_unused);
-  return send_request(core_, std::move(request));
+  return fetch(*this, std::move(request));
 }
 
 Status Admin::delete_exchange(const std::string& name, bool if_unused) {
-  return wait<void>(core_, [&] { return delete_exchange_async(name, if_unused); });
+  v1::Request request;
+  request.mutable_exchange_delete()->set_name(name);
+  request.mutable_exchange_delete()->set_if_unused(if_unused);
+  return fetch(*this, std::move(request));
 }
 
 std::future<Status> Admin::bind_async(const Binding& binding) {
@@ -166,9 +158,8 @@ Status Admin::bind(const Binding& binding) {
   return wait<void>(core_, [&] { return bind_async(binding); });
 }
 
-std::future<Status> Admin::unbind_async(const Binding& binding) {
-  if (Status valid = check_table(binding.arguments); !valid)
-    return failed_future<void>(valid.error());
+Status Admin::unbind(const Binding& binding) {
+  if (Status valid = check_table(binding.arguments); !valid) return valid.error();
   v1::Request request;
   v1::Unbind* unbind = request.mutable_unbind();
   unbind->set_exchange(binding.exchange);
@@ -176,22 +167,18 @@ std::future<Status> Admin::unbind_async(const Binding& binding) {
   unbind->set_to_exchange(binding.to_exchange);
   unbind->set_routing_key(binding.routing_key);
   to_wire(binding.arguments, unbind->mutable_arguments());
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::unbind(const Binding& binding) {
-  return wait<void>(core_, [&] { return unbind_async(binding); });
+  return fetch(*this, std::move(request));
 }
 
 // ---- lists
 
-std::future<Result<Admin::QueuePage>> Admin::list_queues_async(const ListOptions& options) {
+Result<Admin::QueuePage> Admin::list_queues(const ListOptions& options) {
   v1::Request request;
   v1::ListQueues* list = request.mutable_list_queues();
   list->set_after(options.after);
   list->set_limit(options.limit);
   list->set_names_only(options.names_only);
-  return send_request<QueuePage>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<QueuePage>(*this, std::move(request), [](const v1::Reply& reply) {
     QueuePage page;
     for (const auto& queue : reply.list_queues_ok().queues()) {
       page.queues.push_back(from_wire(queue));
@@ -201,20 +188,16 @@ std::future<Result<Admin::QueuePage>> Admin::list_queues_async(const ListOptions
   });
 }
 
-Result<Admin::QueuePage> Admin::list_queues(const ListOptions& options) {
-  return wait<QueuePage>(core_, [&] { return list_queues_async(options); });
-}
-
 Result<std::vector<QueueDescription>> Admin::list_all_queues(bool names_only) {
   return all_pages(*this, &Admin::list_queues, &QueuePage::queues,
                    {.after = {}, .limit = 0, .names_only = names_only});
 }
 
-std::future<Result<Admin::ExchangePage>> Admin::list_exchanges_async(const ListOptions& options) {
+Result<Admin::ExchangePage> Admin::list_exchanges(const ListOptions& options) {
   v1::Request request;
   request.mutable_list_exchanges()->set_after(options.after);
   request.mutable_list_exchanges()->set_limit(options.limit);
-  return send_request<ExchangePage>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<ExchangePage>(*this, std::move(request), [](const v1::Reply& reply) {
     ExchangePage page;
     for (const auto& exchange : reply.list_exchanges_ok().exchanges()) {
       page.exchanges.push_back(from_wire(exchange));
@@ -224,16 +207,11 @@ std::future<Result<Admin::ExchangePage>> Admin::list_exchanges_async(const ListO
   });
 }
 
-Result<Admin::ExchangePage> Admin::list_exchanges(const ListOptions& options) {
-  return wait<ExchangePage>(core_, [&] { return list_exchanges_async(options); });
-}
-
 Result<std::vector<ExchangeDescription>> Admin::list_all_exchanges() {
   return all_pages(*this, &Admin::list_exchanges, &ExchangePage::exchanges);
 }
 
-std::future<Result<Admin::BindingPage>> Admin::list_bindings_async(
-    const ListBindingsOptions& options) {
+Result<Admin::BindingPage> Admin::list_bindings(const ListBindingsOptions& options) {
   v1::Request request;
   v1::ListBindings* list = request.mutable_list_bindings();
   list->set_exchange(options.exchange);
@@ -241,7 +219,7 @@ std::future<Result<Admin::BindingPage>> Admin::list_bindings_async(
   list->set_to_exchange(options.to_exchange);
   list->set_after_number(options.after_number);
   list->set_limit(options.limit);
-  return send_request<BindingPage>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<BindingPage>(*this, std::move(request), [](const v1::Reply& reply) {
     BindingPage page;
     for (const auto& binding : reply.list_bindings_ok().bindings()) {
       page.bindings.push_back(from_wire(binding));
@@ -249,10 +227,6 @@ std::future<Result<Admin::BindingPage>> Admin::list_bindings_async(
     page.more = reply.list_bindings_ok().more();
     return page;
   });
-}
-
-Result<Admin::BindingPage> Admin::list_bindings(const ListBindingsOptions& options) {
-  return wait<BindingPage>(core_, [&] { return list_bindings_async(options); });
 }
 
 Result<std::vector<BindingDescription>> Admin::list_all_bindings(const std::string& exchange,
@@ -270,117 +244,7 @@ Result<std::vector<BindingDescription>> Admin::list_all_bindings(const std::stri
   }
 }
 
-// ---- segments and garbage collection
-
-std::future<Result<Admin::SegmentPage>> Admin::list_segments_async(
-    const ListSegmentsOptions& options) {
-  v1::Request request;
-  v1::ListSegments* list = request.mutable_list_segments();
-  list->set_queue(options.queue);
-  list->set_after(options.after);
-  list->set_priority(options.priority);
-  list->set_limit(options.limit);
-  return send_request<SegmentPage>(core_, std::move(request), [](const v1::Reply& reply) {
-    return SegmentPage{from_wire(reply.list_segments_ok()), reply.list_segments_ok().more()};
-  });
-}
-
-Result<Admin::SegmentPage> Admin::list_segments(const ListSegmentsOptions& options) {
-  return wait<SegmentPage>(core_, [&] { return list_segments_async(options); });
-}
-
-Result<QueueSegments> Admin::list_all_segments(const std::string& queue) {
-  QueueSegments all;
-  ListSegmentsOptions options;
-  options.queue = queue;
-  while (true) {
-    Result<SegmentPage> page = list_segments(options);
-    if (!page) return page.error();
-    std::vector<SegmentDescription> before = std::move(all.segments);
-    all = std::move(page->files);
-    all.segments.insert(all.segments.begin(), std::make_move_iterator(before.begin()),
-                        std::make_move_iterator(before.end()));
-    if (!page->more || all.segments.empty()) return all;
-    options.after = all.segments.back().first;
-    options.priority = all.segments.back().priority;
-  }
-}
-
-std::future<Result<std::vector<GarbageDescription>>> Admin::collect_garbage_async(
-    GarbageAction action, const std::string& queue) {
-  v1::Request request;
-  v1::CollectGarbage* collect = request.mutable_collect_garbage();
-  collect->set_action(to_wire(action));
-  collect->set_queue(queue);
-  return send_request<std::vector<GarbageDescription>>(
-      core_, std::move(request), [](const v1::Reply& reply) {
-        std::vector<GarbageDescription> nodes;
-        for (const auto& node : reply.collect_garbage_ok().nodes()) {
-          nodes.push_back(from_wire(node));
-        }
-        return nodes;
-      });
-}
-
-Result<std::vector<GarbageDescription>> Admin::collect_garbage(GarbageAction action,
-                                                               const std::string& queue) {
-  return wait<std::vector<GarbageDescription>>(
-      core_, [&] { return collect_garbage_async(action, queue); });
-}
-
-std::future<Result<ClusterDescription>> Admin::cluster_status_async() {
-  v1::Request request;
-  request.mutable_cluster_status();
-  return send_request<ClusterDescription>(core_, std::move(request), [](const v1::Reply& reply) {
-    return from_wire(reply.cluster_status_ok());
-  });
-}
-
-Result<ClusterDescription> Admin::cluster_status() {
-  return wait<ClusterDescription>(core_, [&] { return cluster_status_async(); });
-}
-
-std::future<Result<ClusterDescription>> Admin::shard_status_async() {
-  v1::Request request;
-  request.mutable_shard_status();
-  return send_request<ClusterDescription>(core_, std::move(request), [](const v1::Reply& reply) {
-    return from_wire(reply.cluster_status_ok());
-  });
-}
-
-Result<ClusterDescription> Admin::shard_status() {
-  return wait<ClusterDescription>(core_, [&] { return shard_status_async(); });
-}
-
-std::future<Result<std::vector<PlannedMove>>> Admin::change_cluster_async(
-    const ClusterChange& change) {
-  v1::Request request;
-  *request.mutable_change_cluster() = to_wire(change);
-  return send_request<std::vector<PlannedMove>>(
-      core_, std::move(request),
-      [](const v1::Reply& reply) { return from_wire(reply.change_cluster_ok()); });
-}
-
-Result<std::vector<PlannedMove>> Admin::change_cluster(const ClusterChange& change) {
-  return wait<std::vector<PlannedMove>>(core_, [&] { return change_cluster_async(change); });
-}
-
-Status Admin::force_leader(std::uint32_t shard, const std::string& node) {
-  v1::Request request;
-  request.mutable_override_placement()->set_node(printable(node));
-  request.mutable_override_placement()->set_force_leader(shard);
-  return wait<void>(core_, [&] { return send_request(core_, std::move(request)); });
-}
-
-Status Admin::restore_placement(const std::string& node, const std::vector<std::string>& records) {
-  v1::Request request;
-  request.mutable_override_placement()->set_node(printable(node));
-  for (const std::string& record : records) {
-    if (request.mutable_override_placement()->add_restore()->ParseFromString(record)) continue;
-    return Error{ErrorCode::kPreconditionFailed, {}, "a record was not returned by shard_status()"};
-  }
-  return wait<void>(core_, [&] { return send_request(core_, std::move(request)); });
-}
+// ---- browsing
 
 namespace {
 
@@ -428,56 +292,32 @@ v1::Request browse_request(const std::string& queue, std::uint64_t after, std::u
   return request;
 }
 
-std::future<Result<Admin::BrowsePage>> browse_page(ConnectionCore& core, v1::Request request) {
-  auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
-  core.request(std::move(request), true, core.admin_timeout(),
-               [promise](const Result<v1::Reply>& reply, const SharedBytes& bodies) {
-                 promise->set_value(reply ? page_of(reply->browse_ok(), bodies)
-                                          : Result<Admin::BrowsePage>(reply.error()));
-               });
-  return promise->get_future();
+Result<Admin::BrowsePage> browse_page(ConnectionCore& core, v1::Request request) {
+  return wait<Admin::BrowsePage>(core, [&] {
+    auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
+    core.request(std::move(request), true, core.admin_timeout(),
+                 [promise](const Result<v1::Reply>& reply, const SharedBytes& bodies) {
+                   promise->set_value(reply ? page_of(reply->browse_ok(), bodies)
+                                            : Result<Admin::BrowsePage>(reply.error()));
+                 });
+    return promise->get_future();
+  });
 }
 
 }  // namespace
 
-// ---- backups and browsing
-
-std::future<Result<BackupDescription>> Admin::node_backup_async(BackupAction action,
-                                                                const std::string& node,
-                                                                const std::string& target) {
-  v1::Request request;
-  request.mutable_node_backup()->set_action(to_wire(action));
-  request.mutable_node_backup()->set_node(node);
-  request.mutable_node_backup()->set_target(target);
-  return send_request<BackupDescription>(core_, std::move(request), [](const v1::Reply& reply) {
-    return from_wire(reply.node_backup_ok());
-  });
-}
-
-Result<BackupDescription> Admin::node_backup(BackupAction action, const std::string& node,
-                                             const std::string& target) {
-  return wait<BackupDescription>(core_, [&] { return node_backup_async(action, node, target); });
-}
-
-std::future<Result<Admin::BrowsePage>> Admin::browse_async(const std::string& queue,
-                                                           std::uint64_t after,
-                                                           std::uint64_t max_bytes) {
+Result<Admin::BrowsePage> Admin::browse(const std::string& queue, std::uint64_t after,
+                                        std::uint64_t max_bytes) {
   return browse_page(core_, browse_request(queue, after, max_bytes, false));
-}
-
-std::future<Result<Admin::BrowsePage>> Admin::browse_delayed_async(const std::string& queue,
-                                                                   std::uint64_t after,
-                                                                   std::uint64_t max_bytes) {
-  return browse_page(core_, browse_request(queue, after, max_bytes, true));
 }
 
 Result<Admin::BrowsePage> Admin::browse_delayed(const std::string& queue, std::uint64_t after,
                                                 std::uint64_t max_bytes) {
-  return wait<BrowsePage>(core_, [&] { return browse_delayed_async(queue, after, max_bytes); });
+  return browse_page(core_, browse_request(queue, after, max_bytes, true));
 }
 
-std::future<Result<std::uint64_t>> Admin::cancel_delayed_async(
-    const std::string& queue, const std::vector<PositionRange>& positions) {
+Result<std::uint64_t> Admin::cancel_delayed(const std::string& queue,
+                                            const std::vector<PositionRange>& positions) {
   v1::Request request;
   request.mutable_cancel_delayed()->set_queue(queue);
   for (const PositionRange& range : positions) {
@@ -485,26 +325,15 @@ std::future<Result<std::uint64_t>> Admin::cancel_delayed_async(
     to.set_first(range.first);
     to.set_last(range.last);
   }
-  return send_request<std::uint64_t>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<std::uint64_t>(*this, std::move(request), [](const v1::Reply& reply) {
     return reply.cancel_delayed_ok().cancelled();
   });
 }
 
-Result<std::uint64_t> Admin::cancel_delayed(const std::string& queue,
-                                            const std::vector<PositionRange>& positions) {
-  return wait<std::uint64_t>(core_, [&] { return cancel_delayed_async(queue, positions); });
-}
-
-Result<Admin::BrowsePage> Admin::browse(const std::string& queue, std::uint64_t after,
-                                        std::uint64_t max_bytes) {
-  return wait<BrowsePage>(core_, [&] { return browse_async(queue, after, max_bytes); });
-}
-
 // ---- policies
 
-std::future<Status> Admin::set_policy_async(const PolicyDescription& policy) {
-  if (Status valid = check_table(policy.definition); !valid)
-    return failed_future<void>(valid.error());
+Status Admin::set_policy(const PolicyDescription& policy) {
+  if (Status valid = check_table(policy.definition); !valid) return valid.error();
   v1::Request request;
   v1::PolicyDefinition* wire = request.mutable_set_policy();
   wire->set_name(policy.name);
@@ -514,30 +343,22 @@ std::future<Status> Admin::set_policy_async(const PolicyDescription& policy) {
   wire->set_no_inherit(!policy.inherit);
   wire->set_is_operator(policy.is_operator);
   to_wire(policy.definition, wire->mutable_definition());
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::set_policy(const PolicyDescription& policy) {
-  return wait<void>(core_, [&] { return set_policy_async(policy); });
-}
-
-std::future<Status> Admin::delete_policy_async(const std::string& name, bool is_operator) {
-  v1::Request request;
-  request.mutable_delete_policy()->set_name(name);
-  request.mutable_delete_policy()->set_is_operator(is_operator);
-  return send_request(core_, std::move(request));
+  return fetch(*this, std::move(request));
 }
 
 Status Admin::delete_policy(const std::string& name, bool is_operator) {
-  return wait<void>(core_, [&] { return delete_policy_async(name, is_operator); });
+  v1::Request request;
+  request.mutable_delete_policy()->set_name(name);
+  request.mutable_delete_policy()->set_is_operator(is_operator);
+  return fetch(*this, std::move(request));
 }
 
-std::future<Result<Admin::PolicyPage>> Admin::list_policies_async(const ListOptions& options) {
+Result<Admin::PolicyPage> Admin::list_policies(const ListOptions& options) {
   v1::Request request;
   request.mutable_list_policies()->set_after(options.after);
   request.mutable_list_policies()->set_limit(options.limit);
   request.mutable_list_policies()->set_is_operator(options.operator_policies);
-  return send_request<PolicyPage>(core_, std::move(request), [options](const v1::Reply& reply) {
+  return fetch<PolicyPage>(*this, std::move(request), [options](const v1::Reply& reply) {
     PolicyPage page;
     for (const auto& policy : reply.list_policies_ok().policies()) {
       // An older router answers a request for operator policies
@@ -548,10 +369,6 @@ std::future<Result<Admin::PolicyPage>> Admin::list_policies_async(const ListOpti
     page.more = reply.list_policies_ok().more();
     return page;
   });
-}
-
-Result<Admin::PolicyPage> Admin::list_policies(const ListOptions& options) {
-  return wait<PolicyPage>(core_, [&] { return list_policies_async(options); });
 }
 
 Result<std::vector<PolicyDescription>> Admin::list_all_policies(bool is_operator) {
@@ -581,11 +398,10 @@ UserDescription describe(const v1::UserDescription& wire) {
 
 }  // namespace
 
-std::future<Status> Admin::set_user_async(const std::string& name, const UserOptions& options) {
+Status Admin::set_user(const std::string& name, const UserOptions& options) {
   if (!options.password.empty()) {
     if (const segue::Status valid = check_password(options.password); !valid) {
-      return failed_future<void>(
-          Error{ErrorCode::kInvalidArgument, "password", "the password " + valid.message()});
+      return Error{ErrorCode::kInvalidArgument, "password", "the password " + valid.message()};
     }
   }
   v1::Request request;
@@ -598,31 +414,21 @@ std::future<Status> Admin::set_user_async(const std::string& name, const UserOpt
   if (options.max_channels) user->set_max_channels(*options.max_channels);
   if (options.tags) {
     if (!std::ranges::all_of(*options.tags, [](const std::string& tag) { return is_utf8(tag); })) {
-      return failed_future<void>(
-          Error{ErrorCode::kInvalidArgument, "tags", "a tag is not valid UTF-8"});
+      return Error{ErrorCode::kInvalidArgument, "tags", "a tag is not valid UTF-8"};
     }
     user->mutable_tags()->mutable_tags()->Assign(options.tags->begin(), options.tags->end());
   }
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::set_user(const std::string& name, const UserOptions& options) {
-  return wait<void>(core_, [&] { return set_user_async(name, options); });
-}
-
-std::future<Status> Admin::delete_user_async(const std::string& name) {
-  v1::Request request;
-  request.mutable_delete_user()->set_name(name);
-  return send_request(core_, std::move(request));
+  return fetch(*this, std::move(request));
 }
 
 Status Admin::delete_user(const std::string& name) {
-  return wait<void>(core_, [&] { return delete_user_async(name); });
+  v1::Request request;
+  request.mutable_delete_user()->set_name(name);
+  return fetch(*this, std::move(request));
 }
 
-std::future<Status> Admin::set_permission_async(const std::string& user,
-                                                const Permission& permission,
-                                                const std::string& vhost) {
+Status Admin::set_permission(const std::string& user, const Permission& permission,
+                             const std::string& vhost) {
   v1::Request request;
   v1::PermissionDefinition* wire = request.mutable_set_permission();
   wire->set_vhost(vhost);
@@ -630,31 +436,21 @@ std::future<Status> Admin::set_permission_async(const std::string& user,
   wire->set_configure(permission.configure);
   wire->set_write(permission.write);
   wire->set_read(permission.read);
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::set_permission(const std::string& user, const Permission& permission,
-                             const std::string& vhost) {
-  return wait<void>(core_, [&] { return set_permission_async(user, permission, vhost); });
-}
-
-std::future<Status> Admin::delete_permission_async(const std::string& user,
-                                                   const std::string& vhost) {
-  v1::Request request;
-  request.mutable_delete_permission()->set_vhost(vhost);
-  request.mutable_delete_permission()->set_user(user);
-  return send_request(core_, std::move(request));
+  return fetch(*this, std::move(request));
 }
 
 Status Admin::delete_permission(const std::string& user, const std::string& vhost) {
-  return wait<void>(core_, [&] { return delete_permission_async(user, vhost); });
+  v1::Request request;
+  request.mutable_delete_permission()->set_vhost(vhost);
+  request.mutable_delete_permission()->set_user(user);
+  return fetch(*this, std::move(request));
 }
 
-std::future<Result<Admin::UserPage>> Admin::list_users_async(const ListOptions& options) {
+Result<Admin::UserPage> Admin::list_users(const ListOptions& options) {
   v1::Request request;
   request.mutable_list_users()->set_after(options.after);
   request.mutable_list_users()->set_limit(options.limit);
-  return send_request<UserPage>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<UserPage>(*this, std::move(request), [](const v1::Reply& reply) {
     UserPage page;
     for (const auto& user : reply.list_users_ok().users()) page.users.push_back(describe(user));
     page.more = reply.list_users_ok().more();
@@ -662,116 +458,8 @@ std::future<Result<Admin::UserPage>> Admin::list_users_async(const ListOptions& 
   });
 }
 
-Result<Admin::UserPage> Admin::list_users(const ListOptions& options) {
-  return wait<UserPage>(core_, [&] { return list_users_async(options); });
-}
-
 Result<std::vector<UserDescription>> Admin::list_all_users() {
   return all_pages(*this, &Admin::list_users, &UserPage::users);
-}
-
-// ---- sessions and consumers
-
-namespace {
-
-SessionDescription describe(const v1::SessionDescription& wire) {
-  return {wire.id(),
-          wire.client_name(),
-          wire.user(),
-          wire.vhost(),
-          wire.address(),
-          wire.protocol(),
-          Timestamp(std::chrono::milliseconds(wire.opened_ms())),
-          wire.consumers(),
-          wire.unconfirmed(),
-          wire.published(),
-          wire.delivered()};
-}
-
-ConsumerDescription describe(const v1::ConsumerDescription& wire) {
-  return {wire.id(),        describe(wire.session()),
-          wire.queue(),     wire.prefetch_count(),
-          wire.no_ack(),    wire.exclusive(),
-          wire.priority(),  wire.active(),
-          wire.delivered(), wire.unacked()};
-}
-
-/// Fetches every page of a list that is paged by id, and concatenates the pages' `items`.
-template <typename Page, typename Item, typename List>
-Result<std::vector<Item>> all_pages_by_id(std::vector<Item> Page::*items, List list) {
-  std::vector<Item> all;
-  while (true) {
-    Result<Page> page = list(all.empty() ? 0 : all.back().id);
-    if (!page) return page.error();
-    std::vector<Item>& found = (*page).*items;
-    std::move(found.begin(), found.end(), std::back_inserter(all));
-    if (!page->more || found.empty()) return all;
-  }
-}
-
-}  // namespace
-
-std::future<Result<Admin::SessionPage>> Admin::list_sessions_async(std::uint64_t after,
-                                                                   std::uint32_t limit) {
-  v1::Request request;
-  request.mutable_list_sessions()->set_after(after);
-  request.mutable_list_sessions()->set_limit(limit);
-  return send_request<SessionPage>(core_, std::move(request), [](const v1::Reply& reply) {
-    SessionPage page;
-    for (const auto& session : reply.list_sessions_ok().sessions()) {
-      page.sessions.push_back(describe(session));
-    }
-    page.more = reply.list_sessions_ok().more();
-    return page;
-  });
-}
-
-Result<Admin::SessionPage> Admin::list_sessions(std::uint64_t after, std::uint32_t limit) {
-  return wait<SessionPage>(core_, [&] { return list_sessions_async(after, limit); });
-}
-
-Result<std::vector<SessionDescription>> Admin::list_all_sessions() {
-  return all_pages_by_id(&SessionPage::sessions,
-                         [&](std::uint64_t after) { return list_sessions(after); });
-}
-
-std::future<Status> Admin::close_session_async(std::uint64_t id, const std::string& reason) {
-  v1::Request request;
-  request.mutable_close_session()->set_session(id);
-  request.mutable_close_session()->set_reason(reason);
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::close_session(std::uint64_t id, const std::string& reason) {
-  return wait<void>(core_, [&] { return close_session_async(id, reason); });
-}
-
-std::future<Result<Admin::ConsumerPage>> Admin::list_consumers_async(const std::string& queue,
-                                                                     std::uint64_t after,
-                                                                     std::uint32_t limit) {
-  v1::Request request;
-  v1::ListConsumers* list = request.mutable_list_consumers();
-  list->set_queue(queue);
-  list->set_after(after);
-  list->set_limit(limit);
-  return send_request<ConsumerPage>(core_, std::move(request), [](const v1::Reply& reply) {
-    ConsumerPage page;
-    for (const auto& consumer : reply.list_consumers_ok().consumers()) {
-      page.consumers.push_back(describe(consumer));
-    }
-    page.more = reply.list_consumers_ok().more();
-    return page;
-  });
-}
-
-Result<Admin::ConsumerPage> Admin::list_consumers(const std::string& queue, std::uint64_t after,
-                                                  std::uint32_t limit) {
-  return wait<ConsumerPage>(core_, [&] { return list_consumers_async(queue, after, limit); });
-}
-
-Result<std::vector<ConsumerDescription>> Admin::list_all_consumers(const std::string& queue) {
-  return all_pages_by_id(&ConsumerPage::consumers,
-                         [&](std::uint64_t after) { return list_consumers(queue, after); });
 }
 
 // ---- virtual hosts
@@ -800,8 +488,7 @@ VhostDescription describe(const v1::VhostDescription& wire) {
 
 }  // namespace
 
-std::future<Status> Admin::declare_vhost_async(const std::string& name,
-                                               const VhostOptions& options) {
+Status Admin::declare_vhost(const std::string& name, const VhostOptions& options) {
   v1::Request request;
   v1::VhostDeclare* declare = request.mutable_vhost_declare();
   declare->set_update(options.update);
@@ -814,28 +501,20 @@ std::future<Status> Admin::declare_vhost_async(const std::string& name,
     set_default_queue_type(*vhost, options.default_queue_type);
   if (options.max_exchanges) vhost->set_max_exchanges(*options.max_exchanges);
   if (options.max_bindings) vhost->set_max_bindings(*options.max_bindings);
-  return send_request(core_, std::move(request));
-}
-
-Status Admin::declare_vhost(const std::string& name, const VhostOptions& options) {
-  return wait<void>(core_, [&] { return declare_vhost_async(name, options); });
-}
-
-std::future<Status> Admin::delete_vhost_async(const std::string& name) {
-  v1::Request request;
-  request.mutable_vhost_delete()->set_name(name);
-  return send_request(core_, std::move(request));
+  return fetch(*this, std::move(request));
 }
 
 Status Admin::delete_vhost(const std::string& name) {
-  return wait<void>(core_, [&] { return delete_vhost_async(name); });
+  v1::Request request;
+  request.mutable_vhost_delete()->set_name(name);
+  return fetch(*this, std::move(request));
 }
 
-std::future<Result<Admin::VhostPage>> Admin::list_vhosts_async(const ListOptions& options) {
+Result<Admin::VhostPage> Admin::list_vhosts(const ListOptions& options) {
   v1::Request request;
   request.mutable_list_vhosts()->set_after(options.after);
   request.mutable_list_vhosts()->set_limit(options.limit);
-  return send_request<VhostPage>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<VhostPage>(*this, std::move(request), [](const v1::Reply& reply) {
     VhostPage page;
     for (const auto& vhost : reply.list_vhosts_ok().vhosts()) {
       page.vhosts.push_back(describe(vhost));
@@ -843,10 +522,6 @@ std::future<Result<Admin::VhostPage>> Admin::list_vhosts_async(const ListOptions
     page.more = reply.list_vhosts_ok().more();
     return page;
   });
-}
-
-Result<Admin::VhostPage> Admin::list_vhosts(const ListOptions& options) {
-  return wait<VhostPage>(core_, [&] { return list_vhosts_async(options); });
 }
 
 Result<std::vector<VhostDescription>> Admin::list_all_vhosts() {

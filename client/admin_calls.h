@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <future>
 #include <iterator>
 #include <memory>
@@ -57,7 +58,7 @@ std::future<Result<T>> send_request(ConnectionCore& core, v1::Request request, C
                    (void)convert;  // the reply has no payload
                    promise->set_value({});
                  } else {
-                   promise->set_value(convert(*reply));
+                   promise->set_value(std::invoke(convert, *reply));
                  }
                });
   return future;
@@ -75,16 +76,24 @@ inline std::future<Status> send_request(ConnectionCore& core, v1::Request reques
   return send_request<void>(core, std::move(request), nullptr);
 }
 
-/// Runs `call`, which wraps one of Admin's `_async` functions, and waits for its result. Fails on
+/// Runs `call`, which returns a future, and waits for its result. Fails on
 /// the I/O thread, which would deadlock waiting for a reply that only that thread can read.
 template <typename T, typename Call>
 Result<T> wait(ConnectionCore& core, Call call) {
   if (core.on_io_thread()) {
-    return Error{ErrorCode::kNotAllowed,
-                 {},
-                 "cannot block on the I/O thread; use the _async form of this call"};
+    return Error{
+        ErrorCode::kNotAllowed,
+        {},
+        "cannot block on the I/O thread; use the _async form of this call, or another thread"};
   }
   return call().get();
+}
+
+/// Sends `request`, waits for the reply and converts it to a T.
+template <typename T = void, typename Convert = std::nullptr_t>
+Result<T> fetch(Admin& admin, v1::Request request, Convert convert = nullptr) {
+  ConnectionCore& core = ConnectionCore::of(admin);
+  return wait<T>(core, [&] { return send_request<T>(core, std::move(request), convert); });
 }
 
 /// Fetches every page of a list that is paged by name, and concatenates the pages' `items`.

@@ -2,14 +2,10 @@
 
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "common/base/status.h"
-#include "segue/backup.h"
 #include "segue/cluster.h"
-#include "segue/garbage.h"
 #include "segue/message.h"
-#include "segue/placement.h"
 #include "segue/publisher.h"
 #include "segue/result.h"
 #include "segue/v1/client.pb.h"
@@ -36,16 +32,6 @@ QueueDescription from_wire(const v1::QueueDescription& wire);
 ExchangeDescription from_wire(const v1::ExchangeDescription& wire);
 BindingDescription from_wire(const v1::BindingDescription& wire);
 PolicyDescription from_wire(const v1::PolicyDefinition& wire);
-ShardDescription from_wire(const v1::ShardDescription& wire);
-ClusterDescription from_wire(const v1::ClusterStatusOk& wire);
-v1::ClusterChange to_wire(const ClusterChange& change);
-std::vector<PlannedMove> from_wire(const v1::ClusterChangeOk& wire);
-/// Converts a single page of the segment list.
-QueueSegments from_wire(const v1::ListSegmentsOk& wire);
-GarbageDescription from_wire(const v1::GarbageDescription& wire);
-v1::CollectGarbage::Action to_wire(GarbageAction action);
-BackupDescription from_wire(const v1::NodeBackupOk& wire);
-v1::NodeBackup::Action to_wire(BackupAction action);
 
 /// Returns INVALID_ARGUMENT if a string field is not UTF-8, which the router could not parse.
 /// Checks nested messages but skips repeated fields. Use check_table() for tables.

@@ -544,6 +544,7 @@ v1::NodeState MemoryDataCenter::state() const {
   const storage::DiskStats disk = parts.with_disk->disk.stats();
   v1::NodeState state;
   state.set_blocked_reason(parts.gate.reason());
+  state.set_blocked_by(parts.gate.alarm());
   state.set_refuses_publishes(parts.refuses_publishes());
   state.set_memory_bytes(parts.memory.used());
   state.set_memory_shortage(memory_shortage());

@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "node/base/memory_budget.h"
+#include "segue/v1/shared.pb.h"
 #include "storage/api/disk_maintenance.h"
 
 namespace segue::node {
@@ -23,6 +24,11 @@ class AdmissionControl {
   const std::string& reason() const {
     if (!memory_reason_.empty()) return memory_reason_;
     return disk_reason_.empty() ? metadata_reason_ : disk_reason_;
+  }
+  /// Returns the resource that reason() is about.
+  v1::AlarmKind alarm() const {
+    if (!closed()) return v1::ALARM_NONE;
+    return memory_reason_.empty() && closed_for_disk() ? v1::ALARM_DISK : v1::ALARM_MEMORY;
   }
   bool closed() const { return !reason().empty(); }
   bool closed_for_memory() const { return !memory_reason_.empty() || !metadata_reason_.empty(); }

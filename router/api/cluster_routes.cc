@@ -1,9 +1,7 @@
-#include <fmt/core.h>
-
 #include <algorithm>
 
-#include "common/catalog/replica_summary.h"
-#include "common/text/number_format.h"
+#include "common/catalog/cluster_health.h"
+#include "common/text/enum_text.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
@@ -12,86 +10,11 @@ namespace segue::router::api {
 
 namespace {
 
-struct Alarm {
-  std::string node;
-  std::string resource;
-  std::string reason;
-  bool affects_service;  // true if some publishes or declares fail or wait
-};
-
-bool has_alarm(const v1::NodeDescription& node, std::string_view resource) {
-  return node.blocked_reason().starts_with(resource);
-}
-
-std::uint64_t count_under_replicated(const v1::ClusterStatusOk& status) {
-  return static_cast<std::uint64_t>(std::ranges::count_if(status.shards(), is_under_replicated));
-}
-
-void add_replication_alarms(const v1::ClusterStatusOk& status, std::vector<Alarm>& alarms) {
-  const auto& shards = status.shards();
-  const auto is_stopped = [](const auto& shard) { return !shard.problem().empty(); };
-  if (const auto first = std::ranges::find_if(shards, is_stopped); first != shards.end()) {
-    const auto count = static_cast<std::uint64_t>(std::ranges::count_if(shards, is_stopped));
-    // This alarm goes first, because the console shows only a few.
-    alarms.insert(alarms.begin(),
-                  {"", "shard_unavailable",
-                   fmt::format("{} cannot be served; shard {}: {}", counted(count, "shard"),
-                               first->shard(), first->problem()),
-                   true});
-  }
-  if (const std::uint64_t count = count_under_replicated(status); count > 0) {
-    alarms.push_back({"", "under_replicated",
-                      "a replica is missing or out of sync in " + counted(count, "shard"), false});
-  }
-  for (const v1::NodeDescription& node : status.nodes()) {
-    if (!node.etcd_problem().empty()) {
-      alarms.push_back({node.id(), "etcd", node.etcd_problem(), false});
-    }
-  }
-}
-
-std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& status) {
-  std::vector<Alarm> alarms;
-  if (!status.catalog_available()) {
-    alarms.push_back({status.catalog_leader(), "catalog",
-                      "the catalog leader is unavailable, so declares fail", true});
-  }
-  for (const v1::NodeDescription& node : status.nodes()) {
-    if (!node.connected()) {
-      alarms.push_back(
-          {node.id(), "node_down",
-           fmt::format("it is unreachable and holds {}", counted(node.shards(), "shard")),
-           node.shards() > 0});
-    }
-    if (!node.blocked_reason().empty()) {
-      alarms.push_back(
-          {node.id(), has_alarm(node, "memory") ? "memory" : "disk", node.blocked_reason(), true});
-    }
-    if (node.quarantined() > 0) {
-      alarms.push_back(
-          {node.id(), "quarantine",
-           "the node has quarantined " + counted(node.quarantined(), "corrupt message"), false});
-    }
-    if (node.clock_skew_ms() != 0) {
-      alarms.push_back(
-          {node.id(), "clock_skew",
-           fmt::format("its clock differs from the router's by {} ms", node.clock_skew_ms()),
-           false});
-    }
-  }
-  for (const v1::RouterDescription& router : status.routers()) {
-    if (router.down()) {
-      alarms.push_back({router.id(), "router_down", "the router is connected to no node", false});
-    }
-  }
-  add_replication_alarms(status, alarms);
-  return alarms;
-}
-
 void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms) {
   json.key("alarms").begin_array();
   for (const Alarm& alarm : alarms) {
-    json.begin_object().field("node", alarm.node).field("resource", alarm.resource);
+    json.begin_object().field("node", alarm.member);
+    json.field("resource", enum_text(v1::AlarmKind_Name(alarm.kind)));
     json.field("reason", alarm.reason).end_object();
   }
   json.end_array();
@@ -129,7 +52,7 @@ Reply get_overview(Call& call) {
   json.field("exchanges", status.exchanges()).field("consumers", totals.consumers());
   json.field("connections", connections).field("channels", connections).end_object();
   write_message_stats(json, totals.traffic());
-  json.field("under_replicated_shards", count_under_replicated(status));
+  json.field("under_replicated_shards", under_replicated_shards(status).size());
   write_alarms(json, alarms_of(status));
   return single(call, {}, [&](const AddRow& add) { return add("", json.end_object().take()); });
 }
@@ -147,7 +70,7 @@ Reply check_alarms(Call& call) {
   JsonWriter json;
   json.begin_object().field("status", "failed").field("error", "service_unavailable");
   const Alarm& first = alarms[0];
-  json.field("reason", first.node.empty() ? first.reason : first.node + ": " + first.reason);
+  json.field("reason", first.member.empty() ? first.reason : first.member + ": " + first.reason);
   write_alarms(json, alarms);
   return http::Response{503, json.end_object().take()};
 }
@@ -161,8 +84,10 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   if (!node.connected()) return json.end_object().take();
   json.field("uptime", node.uptime_ms()).field("queues", node.queues());
   json.field("mem_used", node.memory_bytes()).field("mem_limit", node.memory_limit());
-  json.field("mem_alarm", has_alarm(node, "memory")).field("disk_free", node.disk_free_bytes());
-  json.field("disk_free_alarm", has_alarm(node, "disk")).field("wal_bytes", node.wal_bytes());
+  json.field("mem_alarm", node.blocked_by() == v1::ALARM_MEMORY);
+  json.field("disk_free", node.disk_free_bytes());
+  json.field("disk_free_alarm", node.blocked_by() == v1::ALARM_DISK);
+  json.field("wal_bytes", node.wal_bytes());
   json.field("blocked_reason", node.blocked_reason()).field("quarantined", node.quarantined());
   json.field("etcd_problem", node.etcd_problem());
   json.key("partitions").raw("[]");

@@ -1479,7 +1479,7 @@ components:
         exchanges: {type: array, items: {$ref: "#/components/schemas/Exchange"}}
         bindings: {type: array, items: {$ref: "#/components/schemas/Binding"}}
     MoveProgress:
-      description: Only administrators get the progress. For other users the phase is always queued.
+      description: Only administrators get the progress. Sealed means that the target has all data and takes over.
       type: object
       properties:
         target: {type: string}

@@ -1,18 +1,14 @@
 #include <map>
 
-#include "common/catalog/replica_summary.h"
+#include "common/catalog/cluster_health.h"
 #include "common/definitions/definitions_members.h"
+#include "common/text/enum_text.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 
 namespace segue::router::api {
 
 namespace {
-
-/// Converts the name of an enum value, such as PHASE_CATCHING_UP, to "catching_up".
-std::string enum_text(const std::string& name) {
-  return lower_case(name.substr(name.find('_') + 1));
-}
 
 // ---- shards and moves
 
@@ -36,12 +32,11 @@ void write_replicas(JsonWriter& json, const v1::ShardDescription& shard) {
   json.end_array();
 }
 
-v1::ShardReport::Phase move_phase_of(const v1::ShardDescription& shard) {
-  const std::string& target = shard.placement().move().target();
-  const v1::ReplicaSet::Replica* replica = find_replica(newest_replica_set(shard), target);
-  if (replica == nullptr) return std::max(shard.report().phase(), v1::ShardReport::PHASE_QUEUED);
-  return follower_report(shard, target).rebuilding() ? v1::ShardReport::PHASE_COPYING
-                                                     : v1::ShardReport::PHASE_CATCHING_UP;
+/// Returns the API's name for the phase of a move that is queued or running.
+const char* api_phase(MovePhase phase) {
+  if (phase >= MovePhase::kSwitching) return "sealed";
+  if (phase == MovePhase::kCatchingUp) return "catching_up";
+  return phase == MovePhase::kCopying ? "copying" : "queued";
 }
 
 std::string shard_json(const v1::ShardDescription& shard) {
@@ -52,11 +47,11 @@ std::string shard_json(const v1::ShardDescription& shard) {
   json.field("blocked_reason", shard.blocked_reason());
   json.field("move_failure", shard.placement().move_failure());
   json.field("epoch", shard.placement().epoch());
-  if (shard.placement().mode() != v1::ShardPlacement::MODE_SINGLE) write_replicas(json, shard);
+  if (has_replicas(shard)) write_replicas(json, shard);
   if (shard.has_report()) json.field("bytes", report.bytes());
   if (!shard.placement().has_move()) return json.key("move").null().end_object().take();
   json.key("move").begin_object().field("target", shard.placement().move().target());
-  json.field("phase", enum_text(v1::ShardReport::Phase_Name(move_phase_of(shard))));
+  json.field("phase", api_phase(move_phase(shard)));
   json.field("copied_bytes", report.copied_bytes()).field("total_bytes", report.total_bytes());
   json.field("elapsed_ms", report.elapsed_ms()).field("problem", report.problem());
   return json.end_object().end_object().take();

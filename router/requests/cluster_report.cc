@@ -105,6 +105,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_disk_free_bytes(state.disk_free_bytes());
     description.set_wal_bytes(state.wal_bytes());
     description.set_blocked_reason(state.blocked_reason());
+    description.set_blocked_by(state.blocked_by());
     description.set_uptime_ms(state.uptime_ms());
     description.set_ready(state.ready());
     description.set_unacked(state.unacked());

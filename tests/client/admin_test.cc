@@ -1,5 +1,6 @@
 #include "segue/admin.h"
 
+#include "client/operator_calls.h"
 #include "tests/client/client_fixture.h"
 
 namespace segue::client {
@@ -80,7 +81,7 @@ TEST_F(Administering, SendsEveryOperation) {
   EXPECT_TRUE(admin.list_queues({}));
   EXPECT_TRUE(admin.list_exchanges({}));
   EXPECT_TRUE(admin.list_bindings({}));
-  EXPECT_TRUE(admin.cluster_status());
+  EXPECT_TRUE(cluster_status(admin));
   const auto requests = one_.requests();
   ASSERT_EQ(requests.size(), 13u);
   EXPECT_TRUE(requests[0].queue_declare().passive());

@@ -234,13 +234,18 @@ TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
   ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
   ASSERT_TRUE(cluster.add_node("n2"));
   const std::uint32_t shard = connection.admin().declare_queue("q1").value().shard;
-  ASSERT_TRUE(connection.admin().change_cluster({.move = {{shard, "n2"}}, .bytes_per_second = 1}));
+  v1::ClusterChange change;
+  client::add_move(change, shard, "n2");
+  change.set_bytes_per_second(1);
+  ASSERT_TRUE(change_cluster(connection.admin(), change));
   const std::string target = cluster.directory() + "/backup";
   Process backup("segue", {"backup", "--online", target, "-r", cluster.endpoint("r1")});
   ASSERT_TRUE(backup.wait_for_stderr("waiting for shard moves")) << backup.stderr_text();
   EXPECT_FALSE(fs::exists(target));
 
-  ASSERT_TRUE(connection.admin().change_cluster({.cancel_move = {shard}}));
+  change.Clear();
+  change.add_cancel_move(shard);
+  ASSERT_TRUE(change_cluster(connection.admin(), change));
   ASSERT_TRUE(backup.wait_for_stdout("backup of node n2")) << backup.stderr_text();
   ASSERT_TRUE(cluster.move_shard(shard, "n2"));
   EXPECT_EQ(backup.wait(kLong), 1);

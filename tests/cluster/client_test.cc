@@ -118,9 +118,9 @@ TEST_F(ClientAndCluster, ReportsTheOutcomeOfEachPublish) {
   EXPECT_FALSE(*connection.get("q"));
   EXPECT_EQ(admin.find_queue("none").error().code, ErrorCode::kNotFound);
   EXPECT_EQ(connection.subscribe("none").error().code, ErrorCode::kNotFound);
-  const auto cluster = admin.cluster_status();
+  const auto cluster = cluster_status(admin);
   ASSERT_TRUE(cluster);
-  EXPECT_EQ(cluster->shards.size(), 4u);
+  EXPECT_EQ(cluster->shards().size(), 4);
 }
 
 TEST_F(ClientAndCluster, ConfirmsManyConcurrentAcks) {

@@ -35,7 +35,7 @@ TEST_F(DamagedData, CorruptMessageIsQuarantinedAndTheRestAreDelivered) {
   // The cluster status lags until the node's next report.
   std::uint64_t quarantined = 0;
   ASSERT_TRUE(eventually([&] {
-    quarantined = connection_->admin().cluster_status().value().nodes.at(0).quarantined;
+    quarantined = cluster_status(connection_->admin()).value().nodes().at(0).quarantined();
     return quarantined > 0;
   }));
   EXPECT_EQ(quarantined, 1u);
@@ -49,8 +49,8 @@ TEST_F(DamagedData, ScrubberFindsCorruptionBeforeAConsumerDoes) {
   start_node();
   std::uint64_t found = 0;
   ASSERT_TRUE(eventually([&] {
-    const auto nodes = connection_->admin().collect_garbage(GarbageAction::kStatus, "");
-    found = nodes.value().at(0).scrub_found;
+    const auto nodes = collect_garbage(connection_->admin(), v1::CollectGarbage::ACTION_STATUS, "");
+    found = nodes.value().at(0).scrub_found();
     return found > 0;
   }));
   EXPECT_EQ(found, 1u);

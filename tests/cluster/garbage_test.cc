@@ -247,9 +247,9 @@ TEST_F(Garbage, CanBeInspectedAndCollectedFromTheCli) {
   // Wait until the messages are in segment files. A message acked before it is flushed to a segment
   // leaves no garbage.
   ASSERT_TRUE(eventually([&] {
-    const auto listed = connection.admin().list_all_segments("q");
+    const auto listed = list_all_segments(connection.admin(), "q");
     std::uint64_t stored = 0;
-    for (const auto& segment : listed.value().segments) stored += segment.messages;
+    for (const auto& segment : listed.value().segments()) stored += segment.messages();
     return stored >= kFilled / 2;
   }));
   // Ack a third of the messages, which leaves too little garbage to trigger automatic collection.

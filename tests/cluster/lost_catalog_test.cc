@@ -145,9 +145,9 @@ TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
       connection.publisher().publish_confirmed(Message::to_queue(on_n2, "kept")).get();
   ASSERT_TRUE(published) << published.error().to_string();
   EXPECT_FALSE(published->unroutable);
-  const auto status = connection.admin().cluster_status();
+  const auto status = cluster_status(connection.admin());
   ASSERT_TRUE(status);
-  EXPECT_FALSE(status->catalog_available);
+  EXPECT_FALSE(status->catalog_available());
   const auto declared = connection.admin().declare_queue("other");
   ASSERT_FALSE(declared);
   EXPECT_EQ(declared.error().code, ErrorCode::kCatalogUnavailable);
@@ -202,7 +202,7 @@ TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
   ASSERT_FALSE(via_exchange) << cluster.logs();
   EXPECT_EQ(via_exchange.error().code, ErrorCode::kCatalogUnavailable)
       << via_exchange.error().to_string();
-  EXPECT_FALSE(connection.admin().cluster_status()->catalog_available);
+  EXPECT_FALSE(cluster_status(connection.admin())->catalog_available());
 }
 
 // The leader loses its data and builds a new catalog from a different definitions file. Either file
@@ -249,7 +249,7 @@ TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
       ASSERT_TRUE(found->has_value()) << name;
       EXPECT_EQ(std::string((*found)->body()), "for " + name);
     }
-    EXPECT_FALSE(connection.admin().cluster_status()->catalog_available);
+    EXPECT_FALSE(cluster_status(connection.admin())->catalog_available());
     EXPECT_FALSE(connection.admin().declare_queue("other"));
   }
 }

@@ -203,8 +203,8 @@ class DivergedCatalogs : public LostDirectory {
     cluster_.start("n2");
     EXPECT_TRUE(cluster_.process("n2").wait_for_stderr(reason)) << cluster_.logs();
     Connection connection = cluster_.connect();
-    EXPECT_TRUE(
-        eventually([&] { return !connection.admin().cluster_status().value().catalog_available; }));
+    EXPECT_TRUE(eventually(
+        [&] { return !cluster_status(connection.admin()).value().catalog_available(); }));
   }
 
   std::string common_on_n1_, common_on_n2_, original_, forked_on_n1_, forked_on_n2_;

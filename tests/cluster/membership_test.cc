@@ -32,7 +32,7 @@ class Membership : public testing::Test {
     if (HasFailure()) fmt::print("{}", cluster_->logs());
   }
 
-  client::ClusterDescription status() { return connection_->admin().cluster_status().value(); }
+  v1::ClusterStatusOk status() { return cluster_status(connection_->admin()).value(); }
   bool logs(const std::string& id, const std::string& text) {
     return cluster_->process(id).wait_for_stderr(text);
   }
@@ -53,11 +53,11 @@ class Membership : public testing::Test {
   }
   void expect_refused(const std::string& id, const std::string& endpoint,
                       const std::string& reason) {
-    const std::uint64_t index = status().catalog_index;
+    const std::uint64_t index = status().catalog_index();
     const CommandResult result = cluster_->run({"node", "add", id, endpoint, "--wait"});
     EXPECT_NE(result.code, 0);
     EXPECT_THAT(result.err, testing::HasSubstr(reason));
-    EXPECT_EQ(status().catalog_index, index);
+    EXPECT_EQ(status().catalog_index(), index);
     expect_follows("n1");
   }
   void replace_in_config(const std::string& from, const std::string& to) {
@@ -76,7 +76,7 @@ TEST_F(Membership, NodeStartsBeforeOrAfterItIsAdded) {
   cluster_->configure("n2");
   cluster_->start("n2");
   ASSERT_TRUE(logs("n2", "waiting_to_be_added"));
-  EXPECT_EQ(status().nodes.size(), 1u);
+  EXPECT_EQ(status().nodes().size(), 1);
   ASSERT_TRUE(cluster_->succeeds({"node", "add", "n2", cluster_->endpoint("n2"), "--wait"}));
 
   cluster_->configure("n3");
@@ -127,13 +127,13 @@ TEST_F(Membership, RoutersJoinAndLeave) {
   cluster_->configure("r2");
   cluster_->unconfigure("n1");  // any node is enough to find the others
   cluster_->start("r2");
-  ASSERT_TRUE(eventually([&] { return status().routers.size() == 2; }));
+  ASSERT_TRUE(eventually([&] { return status().routers().size() == 2; }));
   client::ConnectionOptions options = cluster_->connection_options();
   options.routers = {cluster_->endpoint("r2")};
   connection_.emplace(client::Connection::open(options).value());
   stop("r1");
   expect_follows("n1");
-  EXPECT_TRUE(eventually([&] { return status().routers.size() == 1; }));
+  EXPECT_TRUE(eventually([&] { return status().routers().size() == 1; }));
 }
 
 TEST_F(Membership, DeclaresContinueWhileTheLeadershipLeavesAndReturns) {
@@ -147,19 +147,19 @@ TEST_F(Membership, DeclaresContinueWhileTheLeadershipLeavesAndReturns) {
     }
   });
   ASSERT_TRUE(cluster_->succeeds({"node", "drain", "n1", "--wait"}));
-  EXPECT_EQ(status().catalog_leader, "n2");
+  EXPECT_EQ(status().catalog_leader(), "n2");
   ASSERT_TRUE(cluster_->succeeds({"node", "drain", "n1", "--cancel"}));
   ASSERT_TRUE(cluster_->succeeds({"node", "drain", "n2", "--wait"}));
   declares.request_stop();
   declares.join();
-  const std::uint64_t index = status().catalog_index;
+  const std::uint64_t index = status().catalog_index();
 
   cluster_->kill("n1");
   cluster_->start("n1");
   ASSERT_TRUE(cluster_->wait_ready());
   expect_follows("n1");
-  EXPECT_GT(status().catalog_index, index);
-  EXPECT_EQ(status().catalog_leader, "n1");
+  EXPECT_GT(status().catalog_index(), index);
+  EXPECT_EQ(status().catalog_leader(), "n1");
   EXPECT_TRUE(connection_->admin().queue_status("own"));
 }
 
@@ -168,7 +168,7 @@ TEST_F(Membership, RemovedLeaderExitsAndCanJoinAgainEmpty) {
   ASSERT_TRUE(cluster_->remove_node("n1"));
   EXPECT_TRUE(logs("n1", "event=node_removed"));
   EXPECT_TRUE(std::filesystem::exists(cluster_->data_dir("n1") + ".removed"));
-  EXPECT_EQ(status().nodes.size(), 1u);
+  EXPECT_EQ(status().nodes().size(), 1);
 
   // The file names n1 as the leader again, which must not create a second cluster.
   cluster_->unconfigure("n2");
@@ -179,7 +179,7 @@ TEST_F(Membership, RemovedLeaderExitsAndCanJoinAgainEmpty) {
   ASSERT_TRUE(cluster_->succeeds({"node", "add", "n1", cluster_->endpoint("n1"), "--wait"}));
   ASSERT_TRUE(cluster_->move_shard(0, "n1"));
   expect_follows("n1");
-  EXPECT_EQ(status().catalog_leader, "n2");
+  EXPECT_EQ(status().catalog_leader(), "n2");
 }
 
 TEST_F(Membership, RemovedNodesDoNotCreateANewClusterFromTheOldFile) {

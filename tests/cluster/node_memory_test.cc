@@ -37,7 +37,7 @@ TEST(NodeMemory, SmallestNodeLimitsTheCatalogUntilObjectsAreDeleted) {
   EXPECT_TRUE(admin.declare_queue("work")) << "an existing queue can be redeclared";
   EXPECT_TRUE(connection.publisher().publish_confirmed(Message::to_queue("work", "m")).get());
   EXPECT_TRUE(connection.subscribe("work", {}).value().next(kLong));
-  EXPECT_GT(admin.cluster_status()->nodes.at(1).memory_bytes, 48u << 20);
+  EXPECT_GT(cluster_status(admin)->nodes().at(1).memory_bytes(), 48u << 20);
   ASSERT_TRUE(admin.delete_queue("bound"));
   EXPECT_TRUE(eventually([&] { return static_cast<bool>(admin.declare_queue("new")); }));
   EXPECT_LE(ProcessUsage::of(cluster.process("n2").pid()).peak_kib, 96u << 10);
@@ -50,7 +50,7 @@ TEST(NodeMemory, AutomaticLimitAndProducerWindowReachTheNode) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = cluster.connect();
   const auto cgroup = cgroup_memory_limit();
-  EXPECT_EQ(connection.admin().cluster_status()->nodes.at(0).memory_limit,
+  EXPECT_EQ(cluster_status(connection.admin())->nodes().at(0).memory_limit(),
             cgroup ? *cgroup / 5 * 4 : 512u << 20);
   ASSERT_TRUE(connection.admin().declare_queue("sales"));
   ConnectionOptions options = cluster.connection_options();

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "common/catalog/cluster_health.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/filled_queue.h"
 #include "tests/fakes/test_cluster.h"
@@ -40,13 +41,13 @@ class PlacementCommands : public testing::Test {
     })) << tool->stderr_text();
     return tool;
   }
-  ClusterDescription status() { return cluster_.connect().admin().shard_status().value(); }
+  v1::ClusterStatusOk status() { return shard_status(cluster_.connect().admin()).value(); }
   /// Returns the shard count of each node, such as "n1:3 n2:3 ".
   std::string counts() {
-    const ClusterDescription now = status();
+    const v1::ClusterStatusOk now = status();
     std::string text;
-    for (const NodeDescription& node : now.nodes)
-      text += fmt::format("{}:{} ", node.id, node.shards);
+    for (const v1::NodeDescription& node : now.nodes())
+      text += fmt::format("{}:{} ", node.id(), node.shards());
     return text;
   }
   /// Fills a queue, so that its shard takes minutes to move at 1 KiB per second.
@@ -114,7 +115,7 @@ TEST_F(PlacementCommands, CancellingFailsTheWaitingCommand) {
   expect({"node", "drain", queue.node, "--rate", "1KiB"}, 0, "background");
   expect({"rebalance", "--cancel"}, 0, "Nothing to do");
   expect({"cluster", "apply", cluster_.config(), "--cancel"}, 0, "stop draining");
-  EXPECT_FALSE(status().shards[queue.shard].moving());
+  EXPECT_FALSE(is_moving(status().shards()[queue.shard]));
 }
 
 TEST_F(PlacementCommands, StatusShowsAShardThatItsRunningNodeLacks) {
@@ -142,7 +143,7 @@ TEST_F(PlacementCommands, ADrainOutlastsTheCommandAndAllProcesses) {
   cluster_.start_all();
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   expect({"node", "list"}, 0, "draining");
-  EXPECT_EQ(status().shards[queue.shard].move_bytes_per_second, 1024u);
+  EXPECT_EQ(status().shards()[queue.shard].placement().move().bytes_per_second(), 1024u);
   expect({"node", "drain", queue.node, "--rate", "0"}, 0, "background");
   ASSERT_EQ(waiting->wait(kLong), 0) << waiting->stderr_text() << cluster_.logs();
   expect({"node", "list"}, 0, "drained");

@@ -25,7 +25,7 @@ class SmallRouter : public testing::Test {
   }
   void TearDown() override {
     EXPECT_LE(ProcessUsage::of(cluster_.process("r1").pid()).peak_kib, 96u << 10);
-    EXPECT_TRUE(cluster_.connect().admin().cluster_status());
+    EXPECT_TRUE(cluster_status(cluster_.connect().admin()));
   }
   bool has_shed() {
     return cluster_.process("r1").stderr_text().find("session_shed") != std::string::npos;

@@ -13,6 +13,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/catalog/cluster_health.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process_usage.h"
 #include "tests/fakes/steady_traffic.h"
@@ -71,13 +72,14 @@ class ShardMoveProcesses : public testing::Test {
 
   /// Requests a move, retrying while a restarted node reconnects.
   bool start_move(const std::string& target) {
-    const ClusterChange change{.move = {{shard_, target}}};
-    return eventually([&] { return static_cast<bool>(admin().change_cluster(change)); });
+    v1::ClusterChange change;
+    client::add_move(change, shard_, target);
+    return eventually([&] { return static_cast<bool>(change_cluster(admin(), change)); });
   }
   bool arrives_at(const std::string& node) {
     return eventually([&] {
-      const ShardDescription shard = admin().cluster_status().value().shards.at(shard_);
-      return shard.node == node && shard.available && !shard.moving();
+      const v1::ShardDescription shard = cluster_status(admin()).value().shards().at(shard_);
+      return shard.node() == node && shard.available() && !is_moving(shard);
     });
   }
   bool loses_its_copy(const std::string& node) {
@@ -236,14 +238,15 @@ TEST_F(ShardMoveProcesses, ARestoredSourceDoesNotServeItsOldCopy) {
   // Without the catalog leader, n2 cannot know which of its two shards it still owns.
   cluster_.kill("n1");
   ASSERT_NO_FATAL_FAILURE(restore("n2"));
-  std::optional<ShardReport> report;
+  std::optional<v1::ShardReport> report;
   ASSERT_TRUE(eventually([&] {
-    const auto status = admin().shard_status();
-    if (status) report = status->shards.at(staying).report;
+    const auto status = shard_status(admin());
+    if (status && status->shards().at(staying).has_report())
+      report = status->shards(staying).report();
     return report.has_value();
   }));
-  EXPECT_FALSE(report->serving);
-  EXPECT_NE(report->problem.find("restored"), std::string::npos) << report->problem;
+  EXPECT_FALSE(report->serving());
+  EXPECT_NE(report->problem().find("restored"), std::string::npos) << report->problem();
   ASSERT_NO_FATAL_FAILURE(publish(10));
 
   cluster_.start("n1");
@@ -260,9 +263,9 @@ TEST_F(ShardMoveProcesses, ARestoredTargetDoesNotServeTheShardAsEmpty) {
   ASSERT_NO_FATAL_FAILURE(restore("n3"));
   EXPECT_TRUE(cluster_.process("n3").wait_for_stderr("shard_not_served"));
   EXPECT_TRUE(eventually([&] {
-    const ClusterDescription status = admin().shard_status().value();
-    return !status.shards.at(shard_).available &&
-           std::ranges::count_if(status.shards, &ShardDescription::available) == 2;
+    const v1::ClusterStatusOk status = shard_status(admin()).value();
+    return !status.shards().at(shard_).available() &&
+           std::ranges::count_if(status.shards(), &v1::ShardDescription::available) == 2;
   }));
 
   cluster_.kill("n3");

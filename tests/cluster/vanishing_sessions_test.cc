@@ -62,7 +62,7 @@ class VanishingSessions : public testing::Test {
   void wait_until_gone() {
     std::uint32_t sessions = 0;
     EXPECT_TRUE(eventually([&] {
-      sessions = watcher_->admin().cluster_status().value().routers.at(0).sessions;
+      sessions = cluster_status(watcher_->admin()).value().routers().at(0).sessions();
       return sessions <= 2;
     }));
     EXPECT_EQ(sessions, 2u) << "only the watcher and the background traffic should remain";
@@ -116,7 +116,7 @@ TEST_F(VanishingSessions, RouterReleasesMemoryAfterAConnectionSpike) {
     for (ZmtpClient& client : present) client.send(close);
   }
   EXPECT_TRUE(eventually([&] {
-    EXPECT_TRUE(watcher_->admin().cluster_status());  // the router stays responsive
+    EXPECT_TRUE(cluster_status(watcher_->admin()));  // the router stays responsive
     return usage().resident_kib <= before.resident_kib + kSlackKib;
   })) << usage().resident_kib
       << " KiB resident, initially " << before.resident_kib;

@@ -10,6 +10,7 @@
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
+#include "client/protocol_call.h"
 
 namespace segue {
 namespace {
@@ -60,7 +61,9 @@ class VhostDeletion : public testing::Test {
   /// which would otherwise retry. Returns false if the deletion finished first.
   bool kill_during_deletion(client::Connection& admin) {
     client::Connection requester = cluster_.connect("asker");
-    auto deletion = requester.admin().delete_vhost_async("shop");
+    v1::Request request;
+    request.mutable_vhost_delete()->set_name("shop");
+    auto deletion = call_async(requester.admin(), request);
     std::optional<client::VhostDescription> shop;
     const auto deletion_started = [&] {
       bool answered = false;

@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "client/operator_calls.h"
 #include "segue/client.h"
 #include "tests/fakes/environment.h"
 #include "tests/fakes/eventually.h"
@@ -197,18 +198,18 @@ class TestCluster {
         if (opened) probe.emplace(*std::move(opened));
       }
       if (probe) {
-        const auto status = probe->admin().cluster_status();
+        const auto status = cluster_status(probe->admin());
         if (status) {
           int available = 0;
-          for (const auto& shard : status->shards) available += shard.available ? 1 : 0;
+          for (const auto& shard : status->shards()) available += shard.available() ? 1 : 0;
           // A node without shards can still be starting when all shards are available.
           bool starting = false;
-          for (const auto& node : status->nodes) {
-            const auto started = processes_.find(node.id);
+          for (const auto& node : status->nodes()) {
+            const auto started = processes_.find(node.id());
             starting |=
-                !node.connected && started != processes_.end() && started->second->running();
+                !node.connected() && started != processes_.end() && started->second->running();
           }
-          if (status->catalog_available && available == options_.shards && !starting) return true;
+          if (status->catalog_available() && available == options_.shards && !starting) return true;
         } else {
           probe.reset();
         }
@@ -268,7 +269,7 @@ class TestCluster {
   }
   /// Returns the node that leads `shard`, according to a router.
   std::string node_of(std::uint32_t shard) const {
-    return connect("probe").admin().cluster_status().value().shards.at(shard).node;
+    return cluster_status(connect("probe").admin()).value().shards().at(shard).node();
   }
 
  private:

@@ -77,6 +77,8 @@ def test_free_disk_limit(make_cluster):
         cluster.config["storage"]["free_disk_limit"] = limit
         reload(cluster, "n1")
         eventually(lambda: blocked == ("free_disk_limit" in cluster.segue("status", "--json")))
+        assert [alarm["resource"] for alarm in cluster.get("overview")["alarms"]] == ["disk"] * blocked
+        assert cluster.get("nodes/n1")["disk_free_alarm"] == blocked
 
 
 def test_other_keys_are_named_and_not_applied(cluster, tmp_path):

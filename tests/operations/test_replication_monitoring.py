@@ -54,6 +54,16 @@ def test_a_failover_is_visible(replicated):
     cluster.api("GET", "health/checks/alarms", status=503)
 
 
+def test_the_cli_and_the_api_agree_on_the_phase_of_a_move(replicated):
+    cluster = replicated
+    leader = cluster.wait_until_in_sync()[1]["node"]
+    cluster.etcd.pause()  # the handover needs etcd, so the move stops just before it
+    cluster.segue("shard", "move", "1", next(node for node in NODES if node != leader))
+    eventually(lambda: cluster.shards()[1]["move_phase"] == "switching")
+    assert [shard["move"]["phase"] for shard in cluster.get("moves")] == ["sealed"]
+    cluster.etcd.resume()
+
+
 def test_a_node_is_ready_only_while_it_is_in_sync(replicated):
     cluster = replicated
     for node in NODES:

@@ -129,9 +129,9 @@ TEST_F(Permissions, Line05DeletingAUserOrPermissionClosesItsSessions) {
     auto shop = log_in("shop", "s");
     ASSERT_TRUE(shop) << shop.error().to_string();
     shop->admin().set_timeout(std::chrono::seconds(1));
-    EXPECT_TRUE(shop->admin().cluster_status());
+    EXPECT_TRUE(cluster_status(shop->admin()));
     EXPECT_TRUE(remove_user ? admin().delete_user("shop") : admin().delete_permission("shop"));
-    EXPECT_FALSE(shop->admin().cluster_status());
+    EXPECT_FALSE(cluster_status(shop->admin()));
   }
 }
 

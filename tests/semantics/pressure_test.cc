@@ -91,10 +91,10 @@ TEST_F(Pressure, Line35OnlyTheNodeWithoutDiskSpaceRejects) {
   EXPECT_EQ(take(free.queue), (Bodies{"taken"}));
   // The blocked queue can still be consumed.
   EXPECT_EQ(take(blocked.queue), (Bodies{"before"}));
-  const auto status = admin().cluster_status();
+  const auto status = cluster_status(admin());
   ASSERT_TRUE(status);
-  for (const ShardDescription& shard : status->shards) {
-    EXPECT_EQ(shard.blocked_reason.empty(), shard.node != other_node()) << shard.shard;
+  for (const v1::ShardDescription& shard : status->shards()) {
+    EXPECT_EQ(shard.blocked_reason().empty(), shard.node() != other_node()) << shard.shard();
   }
   // Restart with the normal disk limit. Stop cleanly, because after a kill the message consumed
   // above could reappear.
@@ -164,11 +164,12 @@ TEST_F(Pressure, Line35MemoryLimitBlocksOneNodeUntilMessagesAreConsumed) {
   EXPECT_NE(state.reason.find("memory"), std::string::npos) << state.reason;
   EXPECT_NE(state.reason.find(other_node()), std::string::npos) << state.reason;
   EXPECT_GT(state.timeout.count(), 0);
-  const auto status = admin().cluster_status();
+  const auto status = cluster_status(admin());
   ASSERT_TRUE(status);
-  for (const ShardDescription& shard : status->shards) {
-    EXPECT_EQ(shard.blocked_reason.find("memory") != std::string::npos, shard.node == other_node())
-        << shard.shard << ": " << shard.blocked_reason;
+  for (const v1::ShardDescription& shard : status->shards()) {
+    EXPECT_EQ(shard.blocked_reason().find("memory") != std::string::npos,
+              shard.node() == other_node())
+        << shard.shard() << ": " << shard.blocked_reason();
   }
   // The session can still publish to other shards and consume from the blocked one.
   EXPECT_TRUE(publisher->publisher().publish_confirmed(Message::to_queue(free.queue, "m")).get());

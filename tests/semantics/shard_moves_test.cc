@@ -4,6 +4,7 @@
 #include <functional>
 #include <thread>
 
+#include "common/catalog/cluster_health.h"
 #include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
@@ -24,19 +25,19 @@ class MovingShards : public Semantics, public ::testing::WithParamInterface<bool
   }
   /// Moves every shard to the other node.
   void swap_shards() {
-    const ClusterDescription before = admin().cluster_status().value();
-    ClusterChange change;
-    for (const auto& shard : before.shards) {
-      change.move[shard.shard] = shard.node == "n1" ? "n2" : "n1";
+    const v1::ClusterStatusOk before = cluster_status(admin()).value();
+    v1::ClusterChange change;
+    for (const auto& shard : before.shards()) {
+      client::add_move(change, shard.shard(), shard.node() == "n1" ? "n2" : "n1");
     }
-    Result<std::vector<PlannedMove>> started = std::vector<PlannedMove>();
+    Result<std::vector<v1::PlannedMove>> started = std::vector<v1::PlannedMove>();
     ASSERT_TRUE(eventually([&] {
-      return static_cast<bool>(started = admin().change_cluster(change));
+      return static_cast<bool>(started = change_cluster(admin(), change));
     })) << started.error().to_string();
     ASSERT_TRUE(eventually([&] {
-      const ClusterDescription now = admin().cluster_status().value();
-      for (const auto& shard : now.shards) {
-        if (shard.moving() || shard.node == before.shards[shard.shard].node) return false;
+      const v1::ClusterStatusOk now = cluster_status(admin()).value();
+      for (const auto& shard : now.shards()) {
+        if (is_moving(shard) || shard.node() == before.shards()[shard.shard()].node()) return false;
       }
       return true;
     })) << cluster().logs();

@@ -28,17 +28,17 @@ bool is_caused_by_outage(const client::Error& error) {
 }
 
 /// Warns of `quarantine` files on the nodes `ids`, which are leaving the cluster.
-void warn_of_quarantine(Console& console, const client::ClusterDescription& cluster,
-                        const std::vector<std::string>& ids) {
-  for (const client::NodeDescription& node : cluster.nodes) {
-    if (std::ranges::count(ids, node.id) == 0) continue;
-    if (node.connected && node.quarantined == 0) continue;
+void warn_of_quarantine(Console& console, const v1::ClusterStatusOk& cluster,
+                        const google::protobuf::RepeatedPtrField<std::string>& ids) {
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (std::ranges::count(ids, node.id()) == 0) continue;
+    if (node.connected() && node.quarantined() == 0) continue;
     console.note(fmt::format(
         "segue: warning: node {} {} in the file `quarantine`, which does not move with the shards. "
         "Copy that file before you delete the node's data directory",
-        printable(node.id),
-        node.connected ? "has " + counted(node.quarantined, "damaged message")
-                       : "is down and may have damaged messages"));
+        printable(node.id()),
+        node.connected() ? "has " + counted(node.quarantined(), "damaged message")
+                         : "is down and may have damaged messages"));
   }
 }
 
@@ -46,7 +46,7 @@ void warn_of_quarantine(Console& console, const client::ClusterDescription& clus
 
 void ChangeCommand::declare_move_options(OptionTable& options, std::string cancel_help) {
   options.flag(wait_, {"wait", 'w', "", "show progress until the work has finished"});
-  options.size(change_.bytes_per_second,
+  options.size(rate_,
                {"rate", 0, "SIZE",
                 "bytes per second for each move, or 0 for no limit (default: the setting "
                 "moves.bytes_per_second)"},
@@ -56,19 +56,21 @@ void ChangeCommand::declare_move_options(OptionTable& options, std::string cance
 }
 
 Status ChangeCommand::check(const OptionTable& /*options*/) {
-  if (cancel_ && (wait_ || change_.dry_run || change_.bytes_per_second)) {
+  if (cancel_ && (wait_ || plan_ || rate_)) {
     return usage_error("--cancel cannot be combined with --wait, --plan or --rate");
   }
-  if (change_.dry_run && wait_) return usage_error("--plan changes nothing, so omit --wait");
+  if (plan_ && wait_) return usage_error("--plan changes nothing, so omit --wait");
   return Status::ok();
 }
 
 int ChangeCommand::run_with(Console& console, client::Connection& connection) {
   client::Admin& admin = connection.admin();
-  const auto cluster = admin.cluster_status();
+  const auto cluster = cluster_status(admin);
   if (!cluster) return report(console, action_, cluster.error());
   if (const auto prepared = prepare(*cluster); !prepared)
     return report(console, action_, prepared.error());
+  change_.set_dry_run(plan_);
+  if (rate_) change_.set_bytes_per_second(*rate_);
   auto moves = submit(console, admin, change_);
   console.end_progress();
   if (!moves && console.stop_requested()) return kExitInterrupted;
@@ -79,27 +81,27 @@ int ChangeCommand::run_with(Console& console, client::Connection& connection) {
   for (const std::string& node : underfilled_nodes(*cluster, change_, moves_)) {
     console.note("segue: note: node " + printable(node) + " has no disk space for more shards");
   }
-  warn_of_quarantine(console, *cluster, change_.remove);
-  if (!wait_) warn_of_quarantine(console, *cluster, change_.drain);
+  warn_of_quarantine(console, *cluster, change_.remove());
+  if (!wait_) warn_of_quarantine(console, *cluster, change_.drain());
 
   int code = kExitOk;
   if (wait_) {
     code = wait_and_finish(console, admin);
-  } else if (change_.dry_run) {
+  } else if (plan_) {
     if (!json_) console.write("This is a plan; nothing was changed.\n");
   } else if (!moves_.empty()) {
     if (!json_) console.write("The moves run in the background; see `segue shard list`.\n");
-  } else if (!change_.add.empty()) {
+  } else if (!change_.add().empty()) {
     code = follow(console, admin, std::chrono::steady_clock::now() + kNewNodeGrace);
   }
   if (json_) console.write(change_json(change_, moves_, state(code)));
   return code;
 }
 
-client::Result<std::vector<client::PlannedMove>> ChangeCommand::submit(
-    Console& console, client::Admin& admin, const client::ClusterChange& change) {
+client::Result<std::vector<v1::PlannedMove>> ChangeCommand::submit(
+    Console& console, client::Admin& admin, const v1::ClusterChange& change) {
   while (true) {
-    auto moves = admin.change_cluster(change);
+    auto moves = change_cluster(admin, change);
     if (moves || !wait_ || !is_caused_by_outage(moves.error())) return moves;
     show_progress(console, "waiting: " + printable(moves.error().text));
     console.wait_readable(-1, kChangeRetryMs);
@@ -109,22 +111,23 @@ client::Result<std::vector<client::PlannedMove>> ChangeCommand::submit(
 
 const char* ChangeCommand::state(int exit_code) const {
   if (exit_code == kExitRefused) return "failed";
-  if (change_.dry_run) return "planned";
+  if (plan_) return "planned";
   if (cancel_) return "cancelled";
-  const bool immediate = moves_.empty() && change_.drain.empty();
+  const bool immediate = moves_.empty() && change_.drain().empty();
   return immediate || (wait_ && exit_code == kExitOk) ? "done" : "started";
 }
 
 int ChangeCommand::wait_and_finish(Console& console, client::Admin& admin) {
   const int code = follow(console, admin, std::chrono::steady_clock::time_point::max());
   if (code != kExitOk) return code;
-  if (remove_drained_ && !change_.drain.empty()) {
-    const client::ClusterChange removal{.remove = change_.drain};
+  if (remove_drained_ && !change_.drain().empty()) {
+    v1::ClusterChange removal;
+    *removal.mutable_remove() = change_.drain();
     if (const auto removed = submit(console, admin, removal); !removed)
       return report(console, action_, removed.error());
     if (!json_) console.write(change_text(removal, {}));
-    change_.remove.insert(change_.remove.end(), change_.drain.begin(), change_.drain.end());
-    change_.drain.clear();
+    change_.MergeFrom(removal);
+    change_.clear_drain();
   }
   if (!json_) console.write("Done.\n");
   return kExitOk;
@@ -139,12 +142,12 @@ int ChangeCommand::follow(Console& console, client::Admin& admin,
       console.note("segue: note: the new node has not connected yet; check `segue node list`");
       return kExitOk;
     }
-    const auto cluster = admin.shard_status();
+    const auto cluster = shard_status(admin);
     if (!cluster && !is_caused_by_outage(cluster.error()))
       return report(console, "follow the progress", cluster.error());
     // After a reconnect, the router may know less than its predecessor.
-    if (!cluster || cluster->catalog_index < newest_index) continue;
-    newest_index = cluster->catalog_index;
+    if (!cluster || cluster->catalog_index() < newest_index) continue;
+    newest_index = cluster->catalog_index();
     const MoveProgress progress = progress_of(change_, moves_, *cluster);
     if (progress.running) {
       show_progress(console, progress.text());
@@ -152,7 +155,7 @@ int ChangeCommand::follow(Console& console, client::Admin& admin,
     }
     console.end_progress();
     // Use the latest counts, because a node can find damage while it drains.
-    if (wait_) warn_of_quarantine(console, *cluster, change_.drain);
+    if (wait_) warn_of_quarantine(console, *cluster, change_.drain());
     for (const std::string& failure : progress.failures)
       console.note("segue: " + printable(failure));
     return progress.failures.empty() ? kExitOk : kExitRefused;

@@ -1,12 +1,13 @@
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "client/cli/connection/session.h"
-#include "segue/placement.h"
+#include "client/operator_calls.h"
 
 namespace segue::cli {
 
@@ -23,10 +24,11 @@ class ChangeCommand : public SessionCommand {
   /// Declares --wait, --rate, --cancel and --json.
   void declare_move_options(OptionTable& options, std::string cancel_help);
   /// Fills in `change_`, given the current state of the cluster.
-  virtual client::Status prepare(const client::ClusterDescription& cluster) = 0;
+  virtual client::Status prepare(const v1::ClusterStatusOk& cluster) = 0;
   int run_with(Console& console, client::Connection& connection) final;
 
-  client::ClusterChange change_;
+  v1::ClusterChange change_;
+  bool plan_ = false;
   bool wait_ = false;
   bool cancel_ = false;
   bool json_ = false;
@@ -35,8 +37,8 @@ class ChangeCommand : public SessionCommand {
 
  private:
   /// Sends `change`. With --wait, retries while a process that the change needs is down.
-  client::Result<std::vector<client::PlannedMove>> submit(Console& console, client::Admin& admin,
-                                                          const client::ClusterChange& change);
+  client::Result<std::vector<v1::PlannedMove>> submit(Console& console, client::Admin& admin,
+                                                      const v1::ClusterChange& change);
   /// Polls until the change has ended or `deadline` has passed, and returns an exit code. Outlasts
   /// restarts of any process.
   int follow(Console& console, client::Admin& admin,
@@ -46,7 +48,8 @@ class ChangeCommand : public SessionCommand {
   const char* state(int exit_code) const;
 
   const std::string action_;
-  std::vector<client::PlannedMove> moves_;
+  std::optional<std::uint64_t> rate_;
+  std::vector<v1::PlannedMove> moves_;
   std::chrono::steady_clock::time_point next_note_;
 };
 

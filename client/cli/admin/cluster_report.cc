@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <map>
 #include <optional>
 #include <set>
@@ -10,53 +11,28 @@
 #include <utility>
 
 #include "client/cli/terminal/table_output.h"
+#include "common/catalog/cluster_health.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
 
 namespace {
 
-std::uint64_t in_ms(std::chrono::milliseconds duration) {
-  return static_cast<std::uint64_t>(std::max<std::int64_t>(0, duration.count()));
-}
-
-std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
-  std::size_t count = 0;
-  for (const client::ShardDescription& shard : cluster.shards) count += shard.available ? 0 : 1;
-  return count;
-}
-
-bool replicates(const client::ClusterDescription& cluster) {
-  return !cluster.shards.empty() && cluster.shards.front().replication.has_value();
-}
-
-std::vector<std::string> in_sync_nodes(const client::ShardReplication& replication) {
+std::vector<std::string> in_sync_nodes(const v1::ShardDescription& shard) {
   std::vector<std::string> nodes;
-  for (const client::ReplicaDescription& replica : replication.replicas) {
-    if (replica.in_sync) nodes.push_back(replica.node);
+  for (const v1::ReplicaSet::Replica& replica : newest_replica_set(shard).replicas()) {
+    if (replica.in_sync()) nodes.push_back(replica.node());
   }
   std::ranges::sort(nodes);
   return nodes;
 }
 
-bool lacks_replicas(const client::ShardDescription& shard) {
-  return shard.replication && shard.replication->under_replicated;
-}
-
-std::vector<std::uint32_t> under_replicated_shards(const client::ClusterDescription& cluster) {
-  std::vector<std::uint32_t> numbers;
-  for (const client::ShardDescription& shard : cluster.shards) {
-    if (lacks_replicas(shard)) numbers.push_back(shard.shard);
-  }
-  return numbers;
-}
-
 /// Returns the part of the status heading that counts replicas. Routers do not know the settings.
-std::string replica_counts(const client::ClusterDescription& cluster) {
+std::string replica_counts(const v1::ClusterStatusOk& cluster) {
   std::set<std::size_t> counts;
-  for (const client::ShardDescription& shard : cluster.shards) {
-    if (shard.replication && shard.replication->version > 0)
-      counts.insert(shard.replication->replicas.size());
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    const v1::ReplicaSet& set = newest_replica_set(shard);
+    if (set.version() > 0) counts.insert(set.replicas_size());
   }
   if (counts.empty()) return {};
   std::string most = counted(*counts.rbegin(), "replica") + " per shard\n";
@@ -71,119 +47,113 @@ std::string entry_count(std::uint64_t count) {
 }
 
 /// Describes the replicas that are down or not in sync, or else the largest lag of the others.
-std::string lag_cell(const client::ClusterDescription& cluster,
-                     const client::ShardReplication& replication) {
+std::string lag_cell(const v1::ClusterStatusOk& cluster, const v1::ShardDescription& shard) {
   std::vector<std::string> parts;
   std::uint64_t largest = 0;
-  for (const client::ReplicaDescription& replica : replication.replicas) {
-    largest = std::max(largest, replica.lag_entries);
-    const client::NodeDescription* node = find_node(cluster, replica.node);
-    const bool down = node != nullptr && !node->connected;
-    if (replica.in_sync && !down) continue;
-    parts.push_back(replica.node + " " +
-                    (down                      ? "down"
-                     : replica.rebuilding      ? "rebuilding"
-                     : replica.lag_entries > 0 ? entry_count(replica.lag_entries) + " behind"
-                                               : "out of sync"));
+  for (const v1::ReplicaSet::Replica& replica : newest_replica_set(shard).replicas()) {
+    const v1::ReplicaReport::Follower& follower = follower_report(shard, replica.node());
+    largest = std::max(largest, follower.lag_entries());
+    const v1::NodeDescription* node = find_node(cluster, replica.node());
+    const bool down = node != nullptr && !node->connected();
+    if (replica.in_sync() && !down) continue;
+    parts.push_back(replica.node() + " " +
+                    (down                         ? "down"
+                     : follower.rebuilding()      ? "rebuilding"
+                     : follower.lag_entries() > 0 ? entry_count(follower.lag_entries()) + " behind"
+                                                  : "out of sync"));
   }
   return parts.empty() ? entry_count(largest) : fmt::format("{}", fmt::join(parts, ", "));
 }
 
 /// Returns why the shard is not served, or why its move is waiting.
-const std::string& problem_of(const client::ShardDescription& shard) {
-  return shard.problem.empty() && shard.report ? shard.report->problem : shard.problem;
+const std::string& problem_of(const v1::ShardDescription& shard) {
+  return shard.problem().empty() ? shard.report().problem() : shard.problem();
 }
 
-std::string membership_state(const client::ClusterDescription& cluster,
-                             const client::NodeDescription& node) {
-  if (!node.draining) return "active";
+std::string membership_state(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
+  if (!node.draining()) return "active";
   return is_drained(cluster, node) ? "drained" : "draining";
 }
 
 /// Returns the total size of the node's shards, or nullopt if one of them has no report.
-std::optional<std::uint64_t> shard_bytes_on(const client::ClusterDescription& cluster,
+std::optional<std::uint64_t> shard_bytes_on(const v1::ClusterStatusOk& cluster,
                                             const std::string& node) {
   std::uint64_t bytes = 0;
-  for (const client::ShardDescription& shard : cluster.shards) {
-    if (shard.node != node) continue;
-    if (!shard.report) return std::nullopt;
-    bytes += shard.report->bytes;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (shard.node() != node) continue;
+    if (!shard.has_report()) return std::nullopt;
+    bytes += shard.report().bytes();
   }
   return bytes;
 }
 
-std::string_view replicated_move_phase(const client::ShardDescription& shard) {
-  if (shard.node == shard.move_target) return "finishing";
-  for (const client::ReplicaDescription& replica : shard.replication->replicas) {
-    if (replica.node != shard.move_target) continue;
-    return replica.in_sync ? "switching" : replica.rebuilding ? "copying" : "catching up";
-  }
-  return "queued";
-}
-
-std::string_view move_phase(const client::ShardDescription& shard) {
-  if (shard.move_target.empty()) return shard.previous_node.empty() ? "" : "finishing";
-  if (shard.replication) return replicated_move_phase(shard);
-  if (!shard.report) return "pending";
-  switch (shard.report->phase) {
-    case client::ShardReport::Phase::kCopying:
-      return "copying";
-    case client::ShardReport::Phase::kCatchingUp:
-      return "catching up";
-    case client::ShardReport::Phase::kSealed:
-      return "switching";
-    default:
+std::string_view phase_text(const v1::ShardDescription& shard) {
+  switch (move_phase(shard)) {
+    case MovePhase::kNone:
+      break;
+    case MovePhase::kUnreported:
+      return "pending";
+    case MovePhase::kQueued:
       return "queued";
+    case MovePhase::kCopying:
+      return "copying";
+    case MovePhase::kCatchingUp:
+      return "catching up";
+    case MovePhase::kSwitching:
+      return "switching";
+    case MovePhase::kFinishing:
+      return "finishing";
   }
+  return "";
 }
 
-std::string move_cell(const client::ShardDescription& shard) {
-  if (!shard.move_failure.empty()) return "FAILED: " + shard.move_failure;
-  if (shard.move_target.empty()) return std::string(move_phase(shard));
-  std::string cell = fmt::format("to {}, {}", shard.move_target, move_phase(shard));
-  if (shard.report && shard.report->total_bytes > 0) {
-    cell += fmt::format(", {} of {}", human_bytes(shard.report->copied_bytes),
-                        human_bytes(shard.report->total_bytes));
+std::string move_cell(const v1::ShardDescription& shard) {
+  if (!shard.placement().move_failure().empty())
+    return "FAILED: " + shard.placement().move_failure();
+  if (!shard.placement().has_move()) return std::string(phase_text(shard));
+  std::string cell = fmt::format("to {}, {}", shard.placement().move().target(), phase_text(shard));
+  if (shard.report().total_bytes() > 0) {
+    cell += fmt::format(", {} of {}", human_bytes(shard.report().copied_bytes()),
+                        human_bytes(shard.report().total_bytes()));
   }
   return cell;
 }
 
-std::string move_summary(const client::ClusterDescription& cluster) {
+std::string move_summary(const v1::ClusterStatusOk& cluster) {
   std::vector<std::uint32_t> moving;
-  for (const client::ShardDescription& shard : cluster.shards) {
-    if (shard.moving()) moving.push_back(shard.shard);
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (is_moving(shard)) moving.push_back(shard.shard());
   }
   if (moving.empty()) return {};
   return fmt::format("\nmoving {} ({}); see `segue shard list`\n", counted(moving.size(), "shard"),
                      ranges(moving));
 }
 
-std::string shard_state(const client::ShardDescription& shard) {
-  if (!shard.available) return "DOWN";
-  if (!shard.blocked_reason.empty()) return "BLOCKED";
-  return lacks_replicas(shard) ? "DEGRADED" : "up";
+std::string shard_state(const v1::ShardDescription& shard) {
+  if (!shard.available()) return "DOWN";
+  if (!shard.blocked_reason().empty()) return "BLOCKED";
+  return is_under_replicated(shard) ? "DEGRADED" : "up";
 }
 
 /// Returns a table with a row per shard. `moves` adds the sizes and the progress of moves.
-Table shard_table(const client::ClusterDescription& cluster, bool moves) {
+Table shard_table(const v1::ClusterStatusOk& cluster, bool moves) {
   constexpr auto kRight = Table::Align::kRight;
-  const bool replicated = replicates(cluster);
+  const bool replicated = std::ranges::any_of(cluster.shards(), has_replicas);
   std::vector<Table::Column> columns{
       {"SHARD", kRight}, {replicated ? "LEADER" : "NODE"}, {"STATE"}, {"QUEUES", kRight}};
   if (replicated) columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
   if (moves) columns.insert(columns.end(), {{"SIZE", kRight}, {"MOVE"}});
   Table table(std::move(columns));
-  for (const client::ShardDescription& shard : cluster.shards) {
-    std::vector<std::string> row{std::to_string(shard.shard), shard.node, shard_state(shard),
-                                 grouped(shard.queues)};
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    std::vector<std::string> row{std::to_string(shard.shard()), shard.node(), shard_state(shard),
+                                 grouped(shard.queues())};
     if (replicated) {
-      const auto replication = shard.replication.value_or(client::ShardReplication{});
-      row.push_back(shard.home());
-      row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(replication), ",")));
-      row.push_back(lag_cell(cluster, replication));
+      row.push_back(home_of(shard));
+      row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(shard), ",")));
+      row.push_back(lag_cell(cluster, shard));
     }
     if (moves) {
-      row.push_back(shard.report ? human_bytes(shard.report->bytes) : "-");
+      row.push_back(shard.has_report() ? human_bytes(shard.report().bytes()) : "-");
       row.push_back(move_cell(shard));
     }
     table.add(std::move(row));
@@ -191,7 +161,7 @@ Table shard_table(const client::ClusterDescription& cluster, bool moves) {
   return table;
 }
 
-Table router_table(const client::ClusterDescription& cluster) {
+Table router_table(const v1::ClusterStatusOk& cluster) {
   Table table({{"ROUTER"},
                {"STATE"},
                {"ENDPOINT"},
@@ -199,18 +169,18 @@ Table router_table(const client::ClusterDescription& cluster) {
                {"MEMORY", Table::Align::kRight},
                {"LIMIT", Table::Align::kRight},
                {"UP"}});
-  for (const client::RouterDescription& router : cluster.routers) {
+  for (const v1::RouterDescription& router : cluster.routers()) {
     // The figures are known only for the router that answered the query (`self`).
-    table.add({router.id, router.down ? "DOWN" : "up", router.endpoint,
-               router.self ? grouped(router.sessions) : "-",
-               router.self ? human_bytes(router.memory_bytes) : "-",
-               router.self ? human_bytes(router.memory_limit) : "-",
-               router.self ? human_duration(in_ms(router.uptime)) : "-"});
+    table.add({router.id(), router.down() ? "DOWN" : "up", router.endpoint(),
+               router.self() ? grouped(router.sessions()) : "-",
+               router.self() ? human_bytes(router.memory_bytes()) : "-",
+               router.self() ? human_bytes(router.memory_limit()) : "-",
+               router.self() ? human_duration(router.uptime_ms()) : "-"});
   }
   return table;
 }
 
-Table node_table(const client::ClusterDescription& cluster) {
+Table node_table(const v1::ClusterStatusOk& cluster) {
   constexpr auto kRight = Table::Align::kRight;
   Table table({{"NODE"},
                {"STATE"},
@@ -222,56 +192,56 @@ Table node_table(const client::ClusterDescription& cluster) {
                {"LIMIT", kRight},
                {"DISK FREE", kRight},
                {"UP"}});
-  for (const client::NodeDescription& node : cluster.nodes) {
-    const std::string silent = human_duration(in_ms(node.silent));
-    if (!node.connected) {
-      table.add(
-          {node.id, "DOWN for " + silent, grouped(node.shards), "-", "-", "-", "-", "-", "-", "-"});
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    const std::string silent = human_duration(node.silent_ms());
+    if (!node.connected()) {
+      table.add({node.id(), "DOWN for " + silent, grouped(node.shards()), "-", "-", "-", "-", "-",
+                 "-", "-"});
       continue;
     }
-    std::string state = node.blocked_reason.empty() ? "up" : "BLOCKED";
-    if (node.draining) state += ", " + membership_state(cluster, node);
-    if (node.silent > cluster.link_heartbeat) state += ", silent for " + silent;
-    table.add({node.id, std::move(state), grouped(node.shards), grouped(node.queues),
-               grouped(node.ready), grouped(node.unacked), human_bytes(node.memory_bytes),
-               human_bytes(node.memory_limit), human_bytes(node.disk_free_bytes),
-               human_duration(in_ms(node.uptime))});
+    std::string state = node.blocked_reason().empty() ? "up" : "BLOCKED";
+    if (node.draining()) state += ", " + membership_state(cluster, node);
+    if (node.silent_ms() > cluster.link_heartbeat_ms()) state += ", silent for " + silent;
+    table.add({node.id(), std::move(state), grouped(node.shards()), grouped(node.queues()),
+               grouped(node.ready()), grouped(node.unacked()), human_bytes(node.memory_bytes()),
+               human_bytes(node.memory_limit()), human_bytes(node.disk_free_bytes()),
+               human_duration(node.uptime_ms())});
   }
   return table;
 }
 
 // Returns the warnings that `segue status` prints below the node table: nodes and shards that block
 // publishes, damaged messages and degraded replication. Shards are grouped by node and reason. A
-// shard is omitted if the same reason was already printed for its node.
-std::string reasons(const client::ClusterDescription& cluster) {
+// shard that is available is omitted if its node blocks publishes, because the reason is the same.
+std::string reasons(const v1::ClusterStatusOk& cluster) {
   std::string out;
-  for (const client::NodeDescription& node : cluster.nodes) {
-    if (!node.blocked_reason.empty()) {
-      out += fmt::format("\n{} is blocking publishes: {}", printable(node.id),
-                         printable(node.blocked_reason));
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (!node.blocked_reason().empty()) {
+      out += fmt::format("\n{} is blocking publishes: {}", printable(node.id()),
+                         printable(node.blocked_reason()));
     }
   }
-  for (const client::NodeDescription& node : cluster.nodes) {
-    if (node.clock_skew.count() != 0) {
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (node.clock_skew_ms() != 0) {
       out += fmt::format(
           "\nthe clock of {} differs from the router's by {}; synchronize the clocks, because TTLs "
           "and delays depend on them",
-          printable(node.id), human_duration(in_ms(std::chrono::abs(node.clock_skew))));
+          printable(node.id()), human_duration(std::abs(node.clock_skew_ms())));
     }
-    if (!node.etcd_problem.empty()) {
-      out += fmt::format("\nNode {}: {}", printable(node.id), printable(node.etcd_problem));
+    if (!node.etcd_problem().empty()) {
+      out += fmt::format("\nNode {}: {}", printable(node.id()), printable(node.etcd_problem()));
     }
-    if (node.quarantined == 0) continue;
+    if (node.quarantined() == 0) continue;
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
-                       printable(node.id), counted(node.quarantined, "damaged message"));
+                       printable(node.id()), counted(node.quarantined(), "damaged message"));
   }
   std::map<std::pair<std::string, std::string>, std::vector<std::uint32_t>> shards;
-  for (const client::ShardDescription& shard : cluster.shards) {
-    if (shard.blocked_reason.empty()) continue;
-    const client::NodeDescription* node = find_node(cluster, shard.node);
-    const bool already_reported = node != nullptr && !node->blocked_reason.empty() &&
-                                  shard.blocked_reason.ends_with(node->blocked_reason);
-    if (!already_reported) shards[{shard.node, shard.blocked_reason}].push_back(shard.shard);
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (shard.blocked_reason().empty()) continue;
+    const v1::NodeDescription* node = find_node(cluster, shard.node());
+    const bool already_reported =
+        shard.available() && node != nullptr && node->blocked_by() != v1::ALARM_NONE;
+    if (!already_reported) shards[{shard.node(), shard.blocked_reason()}].push_back(shard.shard());
   }
   for (const auto& [key, numbers] : shards) {
     out += fmt::format("\npublishes to {} {} on {} are blocked: {}",
@@ -285,66 +255,70 @@ std::string reasons(const client::ClusterDescription& cluster) {
   return out.empty() ? out : out + "\n";
 }
 
-void write_routers(JsonWriter& json, const client::ClusterDescription& cluster) {
+void write_routers(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
   json.key("routers").begin_array();
-  for (const client::RouterDescription& router : cluster.routers) {
-    json.begin_object().field("id", router.id).field("endpoint", router.endpoint);
-    json.field("self", router.self).field("sessions", router.sessions);
-    json.field("unconfirmed", router.unconfirmed).field("down", router.down);
-    json.field("memory_bytes", router.memory_bytes).field("memory_limit", router.memory_limit);
-    json.field("uptime_ms", in_ms(router.uptime));
-    json.field("pid", router.pid).end_object();
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    json.begin_object().field("id", router.id()).field("endpoint", router.endpoint());
+    json.field("self", router.self()).field("sessions", router.sessions());
+    json.field("unconfirmed", router.unconfirmed()).field("down", router.down());
+    json.field("memory_bytes", router.memory_bytes()).field("memory_limit", router.memory_limit());
+    json.field("uptime_ms", router.uptime_ms());
+    json.field("pid", router.pid()).end_object();
   }
   json.end_array();
 }
 
-void write_nodes(JsonWriter& json, const client::ClusterDescription& cluster) {
+void write_nodes(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
   json.begin_array();
-  for (const client::NodeDescription& node : cluster.nodes) {
-    json.begin_object().field("id", node.id).field("endpoint", node.endpoint);
-    json.field("connected", node.connected).field("shards", node.shards);
-    json.field("queues", node.queues).field("ready", node.ready).field("unacked", node.unacked);
-    json.field("memory_bytes", node.memory_bytes).field("memory_limit", node.memory_limit);
-    json.field("disk_free_bytes", node.disk_free_bytes).field("wal_bytes", node.wal_bytes);
-    json.field("blocked_reason", node.blocked_reason);
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    json.begin_object().field("id", node.id()).field("endpoint", node.endpoint());
+    json.field("connected", node.connected()).field("shards", node.shards());
+    json.field("queues", node.queues()).field("ready", node.ready());
+    json.field("unacked", node.unacked());
+    json.field("memory_bytes", node.memory_bytes()).field("memory_limit", node.memory_limit());
+    json.field("disk_free_bytes", node.disk_free_bytes()).field("wal_bytes", node.wal_bytes());
+    json.field("blocked_reason", node.blocked_reason());
     json.field("state", membership_state(cluster, node));
-    json.field("catalog_leader", node.id == cluster.catalog_leader);
-    if (const auto bytes = shard_bytes_on(cluster, node.id)) json.field("bytes", *bytes);
-    json.field("clock_skew_ms", std::int64_t{node.clock_skew.count()});
-    json.field("quarantined", node.quarantined);
-    json.field("zone", node.zone).field("etcd_problem", node.etcd_problem);
-    json.field("uptime_ms", in_ms(node.uptime));
-    json.field("silent_ms", in_ms(node.silent)).field("pid", node.pid).end_object();
+    json.field("catalog_leader", node.id() == cluster.catalog_leader());
+    if (const auto bytes = shard_bytes_on(cluster, node.id())) json.field("bytes", *bytes);
+    json.field("clock_skew_ms", node.clock_skew_ms());
+    json.field("quarantined", node.quarantined());
+    json.field("zone", node.zone()).field("etcd_problem", node.etcd_problem());
+    json.field("uptime_ms", node.uptime_ms());
+    json.field("silent_ms", node.silent_ms()).field("pid", node.pid()).end_object();
   }
   json.end_array();
 }
 
-void write_replication(JsonWriter& json, const client::ShardDescription& shard) {
-  json.field("home", shard.home()).key("in_sync").begin_array();
-  for (const std::string& node : in_sync_nodes(*shard.replication)) json.value(node);
+void write_replication(JsonWriter& json, const v1::ShardDescription& shard) {
+  json.field("home", home_of(shard)).key("in_sync").begin_array();
+  for (const std::string& node : in_sync_nodes(shard)) json.value(node);
   json.end_array().key("replicas").begin_array();
-  for (const client::ReplicaDescription& replica : shard.replication->replicas) {
-    json.begin_object().field("node", replica.node).field("in_sync", replica.in_sync);
-    json.field("rebuilding", replica.rebuilding).field("lag_entries", replica.lag_entries);
-    json.field("lag_bytes", replica.lag_bytes).end_object();
+  for (const v1::ReplicaSet::Replica& replica : newest_replica_set(shard).replicas()) {
+    const v1::ReplicaReport::Follower& follower = follower_report(shard, replica.node());
+    json.begin_object().field("node", replica.node()).field("in_sync", replica.in_sync());
+    json.field("rebuilding", follower.rebuilding()).field("lag_entries", follower.lag_entries());
+    json.field("lag_bytes", follower.lag_bytes()).end_object();
   }
   json.end_array();
 }
 
-void write_shards(JsonWriter& json, const client::ClusterDescription& cluster) {
+void write_shards(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
   json.begin_array();
-  for (const client::ShardDescription& shard : cluster.shards) {
-    json.begin_object().field("shard", shard.shard).field("node", shard.node);
-    json.field("available", shard.available).field("queues", shard.queues);
-    json.field("blocked_reason", shard.blocked_reason).field("epoch", shard.epoch);
-    json.field("move_target", shard.move_target).field("move_phase", move_phase(shard));
-    json.field("move_failure", shard.move_failure);
-    if (shard.report) {
-      json.field("bytes", shard.report->bytes).field("copied_bytes", shard.report->copied_bytes);
-      json.field("total_bytes", shard.report->total_bytes);
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    json.begin_object().field("shard", shard.shard()).field("node", shard.node());
+    json.field("available", shard.available()).field("queues", shard.queues());
+    json.field("blocked_reason", shard.blocked_reason()).field("epoch", shard.placement().epoch());
+    json.field("move_target", shard.placement().move().target());
+    json.field("move_phase", phase_text(shard));
+    json.field("move_failure", shard.placement().move_failure());
+    if (shard.has_report()) {
+      json.field("bytes", shard.report().bytes());
+      json.field("copied_bytes", shard.report().copied_bytes());
+      json.field("total_bytes", shard.report().total_bytes());
     }
-    if (shard.report || shard.replication) json.field("problem", problem_of(shard));
-    if (shard.replication) write_replication(json, shard);
+    if (shard.has_report() || has_replicas(shard)) json.field("problem", problem_of(shard));
+    if (has_replicas(shard)) write_replication(json, shard);
     json.end_object();
   }
   json.end_array();
@@ -352,84 +326,47 @@ void write_shards(JsonWriter& json, const client::ClusterDescription& cluster) {
 
 }  // namespace
 
-const client::NodeDescription* find_node(const client::ClusterDescription& cluster,
-                                         const std::string& id) {
-  const auto found =
-      std::find_if(cluster.nodes.begin(), cluster.nodes.end(),
-                   [&](const client::NodeDescription& node) { return node.id == id; });
-  return found == cluster.nodes.end() ? nullptr : &*found;
-}
-
-std::size_t replicas_on(const client::ClusterDescription& cluster, const std::string& node) {
-  return static_cast<std::size_t>(std::ranges::count_if(cluster.shards, [&](const auto& shard) {
-    return shard.replication &&
-           (shard.home() == node || shard.replication->needed_nodes.contains(node));
-  }));
-}
-
-bool is_drained(const client::ClusterDescription& cluster, const client::NodeDescription& node) {
-  return node.draining && node.shards == 0 && cluster.catalog_leader != node.id &&
-         replicas_on(cluster, node.id) == 0 &&
-         std::ranges::count(cluster.shards, node.id, &client::ShardDescription::previous_node) == 0;
-}
-
-bool healthy(const client::ClusterDescription& cluster) {
-  for (const client::RouterDescription& router : cluster.routers) {
-    if (router.down) return false;
-  }
-  for (const client::NodeDescription& node : cluster.nodes) {
-    if (!node.connected) return false;
-  }
-  return cluster.catalog_available && unavailable_shards(cluster) == 0;
-}
-
-bool degraded(const client::ClusterDescription& cluster) {
-  return std::ranges::any_of(cluster.shards, lacks_replicas) ||
-         std::ranges::any_of(cluster.nodes,
-                             [](const auto& node) { return !node.etcd_problem.empty(); });
-}
-
-MemberHealth member_health(const client::ClusterDescription& cluster, const std::string& id) {
+MemberHealth member_health(const v1::ClusterStatusOk& cluster, const std::string& id) {
   std::string all;
-  for (const client::RouterDescription& router : cluster.routers) {
-    all += (all.empty() ? "" : ", ") + printable(router.id);
-    if (router.id != id) continue;
-    if (router.down) return {true, false, fmt::format("router {} is DOWN", printable(id))};
-    if (!router.self)
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    all += (all.empty() ? "" : ", ") + printable(router.id());
+    if (router.id() != id) continue;
+    if (router.down()) return {true, false, fmt::format("router {} is DOWN", printable(id))};
+    if (!router.self())
       return {true, false,
               fmt::format("router {} is not the connected router; select it with --router",
                           printable(id))};
     return {
         true, true,
-        fmt::format("router {} is up for {}", printable(id), human_duration(in_ms(router.uptime)))};
+        fmt::format("router {} is up for {}", printable(id), human_duration(router.uptime_ms()))};
   }
-  for (const client::NodeDescription& node : cluster.nodes) {
-    all += (all.empty() ? "" : ", ") + printable(node.id);
-    if (node.id != id) continue;
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    all += (all.empty() ? "" : ", ") + printable(node.id());
+    if (node.id() != id) continue;
     const std::string name = "node " + printable(id);
-    if (!node.connected) {
+    if (!node.connected()) {
       return {true, false,
-              fmt::format("{} is DOWN for {}", name, human_duration(in_ms(node.silent)))};
+              fmt::format("{} is DOWN for {}", name, human_duration(node.silent_ms()))};
     }
     return {true, true,
-            fmt::format("{} is up for {}{}", name, human_duration(in_ms(node.uptime)),
-                        node.blocked_reason.empty()
+            fmt::format("{} is up for {}{}", name, human_duration(node.uptime_ms()),
+                        node.blocked_reason().empty()
                             ? ""
-                            : "; it is blocking publishes: " + printable(node.blocked_reason))};
+                            : "; it is blocking publishes: " + printable(node.blocked_reason()))};
   }
   return {false, false,
           fmt::format("unknown router or node '{}'; the members are {}", printable(id), all)};
 }
 
-std::string cluster_json(const client::ClusterDescription& cluster) {
+std::string cluster_json(const v1::ClusterStatusOk& cluster) {
   JsonWriter json;
-  json.begin_object().field("cluster", cluster.cluster).field("version", cluster.version);
+  json.begin_object().field("cluster", cluster.cluster()).field("version", cluster.version());
   json.field("healthy", healthy(cluster) && !degraded(cluster));
-  json.field("shard_count", cluster.shard_count);
+  json.field("shard_count", cluster.shard_count());
   json.field("under_replicated_shards", under_replicated_shards(cluster).size());
-  json.field("catalog_index", cluster.catalog_index);
-  json.field("catalog_leader", cluster.catalog_leader);
-  json.field("catalog_available", cluster.catalog_available);
+  json.field("catalog_index", cluster.catalog_index());
+  json.field("catalog_leader", cluster.catalog_leader());
+  json.field("catalog_available", cluster.catalog_available());
   write_routers(json, cluster);
   write_nodes(json.key("nodes"), cluster);
   write_shards(json.key("shards"), cluster);
@@ -437,14 +374,15 @@ std::string cluster_json(const client::ClusterDescription& cluster) {
   return json.take() + "\n";
 }
 
-std::string cluster_text(const client::ClusterDescription& cluster, bool shards) {
-  const std::size_t down = unavailable_shards(cluster);
+std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards) {
+  const auto down = std::ranges::count(cluster.shards(), false, &v1::ShardDescription::available);
   std::string out = fmt::format(
       "Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n\n",
-      printable(cluster.cluster), printable(cluster.version), counted(cluster.shard_count, "shard"),
+      printable(cluster.cluster()), printable(cluster.version()),
+      counted(cluster.shard_count(), "shard"),
       down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "", replica_counts(cluster),
-      grouped(cluster.catalog_index), printable(cluster.catalog_leader),
-      cluster.catalog_available ? "" : " (catalog UNAVAILABLE: declarations fail)");
+      grouped(cluster.catalog_index()), printable(cluster.catalog_leader()),
+      cluster.catalog_available() ? "" : " (catalog UNAVAILABLE: declarations fail)");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
   out += move_summary(cluster);
@@ -452,7 +390,7 @@ std::string cluster_text(const client::ClusterDescription& cluster, bool shards)
   return out;
 }
 
-std::string nodes_text(const client::ClusterDescription& cluster) {
+std::string nodes_text(const v1::ClusterStatusOk& cluster) {
   constexpr auto kRight = Table::Align::kRight;
   Table table({{"NODE"},
                {"STATE"},
@@ -461,26 +399,26 @@ std::string nodes_text(const client::ClusterDescription& cluster) {
                {"SIZE", kRight},
                {"DISK FREE", kRight},
                {"CATALOG"}});
-  for (const client::NodeDescription& node : cluster.nodes) {
-    const auto bytes = shard_bytes_on(cluster, node.id);
-    table.add({node.id, membership_state(cluster, node) + (node.connected ? "" : ", DOWN"),
-               node.endpoint, grouped(node.shards), bytes ? human_bytes(*bytes) : "-",
-               node.connected ? human_bytes(node.disk_free_bytes) : "-",
-               node.id == cluster.catalog_leader ? "leader" : ""});
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    const auto bytes = shard_bytes_on(cluster, node.id());
+    table.add({node.id(), membership_state(cluster, node) + (node.connected() ? "" : ", DOWN"),
+               node.endpoint(), grouped(node.shards()), bytes ? human_bytes(*bytes) : "-",
+               node.connected() ? human_bytes(node.disk_free_bytes()) : "-",
+               node.id() == cluster.catalog_leader() ? "leader" : ""});
   }
   return table.text() + move_summary(cluster);
 }
 
-std::string nodes_json(const client::ClusterDescription& cluster) {
+std::string nodes_json(const v1::ClusterStatusOk& cluster) {
   JsonWriter json;
   write_nodes(json, cluster);
   return json.take() + "\n";
 }
 
-std::string shards_text(const client::ClusterDescription& cluster) {
+std::string shards_text(const v1::ClusterStatusOk& cluster) {
   std::map<std::string, std::vector<std::uint32_t>> shards;
-  for (const client::ShardDescription& shard : cluster.shards) {
-    if (!problem_of(shard).empty()) shards[problem_of(shard)].push_back(shard.shard);
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (!problem_of(shard).empty()) shards[problem_of(shard)].push_back(shard.shard());
   }
   std::string problems;
   for (const auto& [problem, numbers] : shards) {
@@ -490,7 +428,7 @@ std::string shards_text(const client::ClusterDescription& cluster) {
   return shard_table(cluster, true).text() + (problems.empty() ? "" : "\n" + problems);
 }
 
-std::string shards_json(const client::ClusterDescription& cluster) {
+std::string shards_json(const v1::ClusterStatusOk& cluster) {
   JsonWriter json;
   write_shards(json, cluster);
   return json.take() + "\n";

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "segue/garbage.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::cli {
 
@@ -15,13 +15,13 @@ struct QueueGarbage {
 };
 
 /// Formats the output of `segue segments`, with a usage bar for each segment.
-std::string segments_text(const std::string& queue, const client::QueueSegments& files);
-std::string segments_json(const std::string& queue, const client::QueueSegments& files);
+std::string segments_text(const std::string& queue, const v1::ListSegmentsOk& files);
+std::string segments_json(const std::string& queue, const v1::ListSegmentsOk& files);
 
 /// Formats the output of the `segue gc` commands.
-std::string garbage_text(const std::vector<client::GarbageDescription>& nodes,
+std::string garbage_text(const std::vector<v1::GarbageDescription>& nodes,
                          const QueueGarbage* queue = nullptr);
-std::string garbage_json(const std::vector<client::GarbageDescription>& nodes,
+std::string garbage_json(const std::vector<v1::GarbageDescription>& nodes,
                          const QueueGarbage* queue = nullptr);
 
 }  // namespace segue::cli

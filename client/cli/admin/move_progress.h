@@ -5,8 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "segue/cluster.h"
-#include "segue/placement.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::cli {
 
@@ -29,15 +28,14 @@ struct MoveProgress {
   std::string text() const;
 };
 
-/// Compares `cluster`, from Admin::shard_status(), with the goal of `change` and its `moves`.
-MoveProgress progress_of(const client::ClusterChange& change,
-                         const std::vector<client::PlannedMove>& moves,
-                         const client::ClusterDescription& cluster);
+/// Compares `cluster`, from shard_status(), with the goal of `change` and its `moves`.
+MoveProgress progress_of(const v1::ClusterChange& change, const std::vector<v1::PlannedMove>& moves,
+                         const v1::ClusterStatusOk& cluster);
 
 /// Returns the moves that are queued or running in `cluster`.
-std::vector<client::PlannedMove> pending_moves(const client::ClusterDescription& cluster);
+std::vector<v1::PlannedMove> pending_moves(const v1::ClusterStatusOk& cluster);
 
 /// Estimates the duration of `moves` at their rate limits. Returns nullopt if one has no limit.
-std::optional<std::uint64_t> estimate_seconds(const std::vector<client::PlannedMove>& moves);
+std::optional<std::uint64_t> estimate_seconds(const std::vector<v1::PlannedMove>& moves);
 
 }  // namespace segue::cli

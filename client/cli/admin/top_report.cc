@@ -14,11 +14,11 @@ namespace segue::cli {
 
 namespace {
 
-double top_rank(const client::QueueDescription& queue, const std::string& order) {
-  if (order == "ready") return static_cast<double>(queue.ready);
-  if (order == "unacked") return static_cast<double>(queue.unacked);
-  if (order == "age") return static_cast<double>(queue.head_age.count());
-  return queue.traffic.publish_rate + queue.traffic.deliver_rate;
+double top_rank(const v1::QueueDescription& queue, const std::string& order) {
+  if (order == "ready") return static_cast<double>(queue.ready());
+  if (order == "unacked") return static_cast<double>(queue.unacked());
+  if (order == "age") return static_cast<double>(queue.head_age_ms());
+  return queue.traffic().publish_rate() + queue.traffic().deliver_rate();
 }
 
 std::string rate_cell(double rate) {
@@ -42,23 +42,23 @@ std::vector<std::string> flow_row(const std::string& node, const Source& source,
                                   const std::string& figure, const std::string& last) {
   if (!known) return {node, "?", "?", "?", "?", "?", "?", "?", last};
   return {node,
-          rate_cell(source.traffic.publish_rate),
-          rate_cell(source.traffic.deliver_rate),
-          rate_cell(source.traffic.ack_rate),
-          grouped(source.ready),
-          grouped(source.unacked),
-          grouped(source.consumers),
+          rate_cell(source.traffic().publish_rate()),
+          rate_cell(source.traffic().deliver_rate()),
+          rate_cell(source.traffic().ack_rate()),
+          grouped(source.ready()),
+          grouped(source.unacked()),
+          grouped(source.consumers()),
           figure,
           last};
 }
 
 template <typename Source>
 void write_flow(JsonWriter& json, const Source& source) {
-  json.field("publish_rate", source.traffic.publish_rate);
-  json.field("deliver_rate", source.traffic.deliver_rate)
-      .field("ack_rate", source.traffic.ack_rate);
-  json.field("ready", source.ready).field("unacked", source.unacked);
-  json.field("consumers", source.consumers);
+  json.field("publish_rate", source.traffic().publish_rate());
+  json.field("deliver_rate", source.traffic().deliver_rate());
+  json.field("ack_rate", source.traffic().ack_rate());
+  json.field("ready", source.ready()).field("unacked", source.unacked());
+  json.field("consumers", source.consumers());
 }
 
 }  // namespace
@@ -67,56 +67,57 @@ std::vector<std::string> top_orders() {
   return {"rate", "ready", "unacked", "age"};
 }
 
-void keep_top_queues(std::vector<client::QueueDescription>& queues, const std::string& order,
+void keep_top_queues(std::vector<v1::QueueDescription>& queues, const std::string& order,
                      std::size_t limit) {
   const auto end = queues.begin() + static_cast<std::ptrdiff_t>(std::min(limit, queues.size()));
   std::partial_sort(queues.begin(), end, queues.end(), [&](const auto& a, const auto& b) {
-    return std::forward_as_tuple(top_rank(b, order), b.ready + b.unacked, a.name) <
-           std::forward_as_tuple(top_rank(a, order), a.ready + a.unacked, b.name);
+    return std::forward_as_tuple(top_rank(b, order), b.ready() + b.unacked(), a.name()) <
+           std::forward_as_tuple(top_rank(a, order), a.ready() + a.unacked(), b.name());
   });
   queues.erase(end, queues.end());
 }
 
 std::string top_text(const TopSnapshot& snapshot) {
   Table nodes = flow_table("NODE", {{"MEMORY", Table::Align::kRight}, {"STATE"}});
-  for (const client::NodeDescription& node : snapshot.cluster.nodes) {
-    std::string state = node.blocked_reason.empty() ? "up" : "BLOCKED: " + node.blocked_reason;
-    if (!node.connected) state = "DOWN";
-    nodes.add(flow_row(node.id, node, node.connected, human_bytes(node.memory_bytes), state));
+  for (const v1::NodeDescription& node : snapshot.cluster.nodes()) {
+    std::string state = node.blocked_reason().empty() ? "up" : "BLOCKED: " + node.blocked_reason();
+    if (!node.connected()) state = "DOWN";
+    nodes.add(flow_row(node.id(), node, node.connected(), human_bytes(node.memory_bytes()), state));
   }
   // The name comes last, so that a long name cannot push the figures off the screen.
   Table queues = flow_table("NODE", {{"AGE", Table::Align::kRight}, {"QUEUE"}});
-  for (const client::QueueDescription& queue : snapshot.queues) {
-    const std::string age = queue.ready == 0 ? "-" : human_duration(queue.head_age.count());
-    queues.add(flow_row(queue.node, queue, queue.available, age, queue.name));
+  for (const v1::QueueDescription& queue : snapshot.queues) {
+    const std::string age = queue.ready() == 0 ? "-" : human_duration(queue.head_age_ms());
+    queues.add(flow_row(queue.node(), queue, queue.available(), age, queue.name()));
   }
   std::string time;
   append_time(time, snapshot.time.time_since_epoch().count());
   return fmt::format("cluster {}, {}, showing {} of {}\n\n{}\n{}",
-                     printable(snapshot.cluster.cluster), time, grouped(snapshot.queues.size()),
+                     printable(snapshot.cluster.cluster()), time, grouped(snapshot.queues.size()),
                      counted(snapshot.queue_count, "queue"), nodes.text(), queues.text());
 }
 
 std::string top_json(const TopSnapshot& snapshot) {
   JsonWriter json;
-  json.begin_object().field("cluster", snapshot.cluster.cluster);
+  json.begin_object().field("cluster", snapshot.cluster.cluster());
   json.field("time_ms", std::int64_t{snapshot.time.time_since_epoch().count()});
   json.field("queue_count", std::uint64_t{snapshot.queue_count}).key("nodes").begin_array();
-  for (const client::NodeDescription& node : snapshot.cluster.nodes) {
-    json.begin_object().field("id", node.id).field("connected", node.connected);
-    if (node.connected) {
+  for (const v1::NodeDescription& node : snapshot.cluster.nodes()) {
+    json.begin_object().field("id", node.id()).field("connected", node.connected());
+    if (node.connected()) {
       write_flow(json, node);
-      json.field("memory_bytes", node.memory_bytes).field("blocked_reason", node.blocked_reason);
+      json.field("memory_bytes", node.memory_bytes());
+      json.field("blocked_reason", node.blocked_reason());
     }
     json.end_object();
   }
   json.end_array().key("queues").begin_array();
-  for (const client::QueueDescription& queue : snapshot.queues) {
-    json.begin_object().field("name", queue.name).field("node", queue.node);
-    json.field("available", queue.available);
-    if (queue.available) {
+  for (const v1::QueueDescription& queue : snapshot.queues) {
+    json.begin_object().field("name", queue.name()).field("node", queue.node());
+    json.field("available", queue.available());
+    if (queue.available()) {
       write_flow(json, queue);
-      json.field("head_age_ms", std::int64_t{queue.head_age.count()});
+      json.field("head_age_ms", queue.head_age_ms());
     }
     json.end_object();
   }

@@ -4,7 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "segue/cluster.h"
+#include "segue/v1/client.pb.h"
+#include "segue/value.h"
 
 namespace segue::cli {
 
@@ -13,15 +14,15 @@ std::vector<std::string> top_orders();
 
 /// Sorts `queues` by `order`, highest first, and keeps the first `limit`. Ties go to the queue with
 /// more messages, and then to the first name. Requires one of top_orders().
-void keep_top_queues(std::vector<client::QueueDescription>& queues, const std::string& order,
+void keep_top_queues(std::vector<v1::QueueDescription>& queues, const std::string& order,
                      std::size_t limit);
 
 /// One refresh of `segue top`.
 struct TopSnapshot {
   client::Timestamp time{};
-  client::ClusterDescription cluster;
+  v1::ClusterStatusOk cluster;
   /// The queues to show, and the number of queues that they were chosen from.
-  std::vector<client::QueueDescription> queues;
+  std::vector<v1::QueueDescription> queues;
   std::size_t queue_count = 0;
 };
 

@@ -14,14 +14,14 @@
 #include "client/cli/local_cluster/node_program.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
+#include "client/wire/convert.h"
+#include "common/text/enum_text.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
 
 namespace {
-
-using client::BackupAction;
-using client::BackupDescription;
 
 constexpr const char* kBackupHelp =
     "Copies a node's queues, messages and catalog. A backup includes a manifest of file checksums. "
@@ -65,6 +65,19 @@ constexpr const char* kRestoreHelp =
 
 constexpr int kBackupPollMs = 100;
 
+/// Starts, queries or cancels the online backup of `node`.
+client::Result<v1::NodeBackupOk> node_backup(client::Connection& connection,
+                                             v1::NodeBackup::Action action, const std::string& node,
+                                             const std::string& target = {}) {
+  v1::Request request;
+  request.mutable_node_backup()->set_action(action);
+  request.mutable_node_backup()->set_node(node);
+  request.mutable_node_backup()->set_target(target);
+  const auto reply = call(connection.admin(), request);
+  if (!reply) return reply.error();
+  return reply->node_backup_ok();
+}
+
 class BackupCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
@@ -105,24 +118,24 @@ class BackupCommand final : public SessionCommand {
   int run_with(Console& console, client::Connection& connection) override {
     const bool whole_cluster = online_ && node_.empty();
     const auto cluster =
-        whole_cluster ? wait_for_moves(console, connection) : connection.admin().cluster_status();
+        whole_cluster ? wait_for_moves(console, connection) : cluster_status(connection.admin());
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (console.stop_requested()) return kExitInterrupted;
     if (whole_cluster) layout_ = *cluster;
     std::vector<std::string> nodes;
-    for (const auto& node : cluster->nodes) {
-      if (whole_cluster && !node.connected) {
+    for (const auto& node : cluster->nodes()) {
+      if (whole_cluster && !node.connected()) {
         console.note(
             fmt::format("segue: cannot back up the cluster: node {} is down; start it, or back up "
                         "the other nodes with --node",
-                        printable(node.id)));
+                        printable(node.id())));
         return kExitRefused;
       }
-      if (node.id != cluster->catalog_leader) nodes.push_back(node.id);
+      if (node.id() != cluster->catalog_leader()) nodes.push_back(node.id());
     }
     // Back up the catalog leader last. The other nodes replicate the catalog (the cluster's
     // metadata) from the leader, so their backups must not hold a newer version than the leader's.
-    nodes.push_back(cluster->catalog_leader);
+    nodes.push_back(cluster->catalog_leader());
     if (!node_.empty()) nodes = {node_};
     if (status_ || cancel_) return query_nodes(console, connection, nodes);
     std::error_code error;
@@ -138,16 +151,16 @@ class BackupCommand final : public SessionCommand {
     json.begin_array();
     for (const std::string& node : nodes) {
       const std::string directory = node_.empty() ? fmt::format("{}/{}", target, node) : target;
-      BackupDescription result;
+      v1::NodeBackupOk result;
       const int code = back_up(console, connection, node, directory, result);
       if (code != kExitOk) return code;
       if (json_) {
         json.begin_object().field("node", node).field("directory", directory);
-        json.field("files", result.files).field("bytes", result.copied_bytes).end_object();
+        json.field("files", result.files()).field("bytes", result.copied_bytes()).end_object();
       } else {
         console.write(fmt::format("backup of node {}: {}, {}, in {}\n", printable(node),
-                                  counted(result.files, "file"), human_bytes(result.copied_bytes),
-                                  printable(directory)));
+                                  counted(result.files(), "file"),
+                                  human_bytes(result.copied_bytes()), printable(directory)));
         console.flush();
       }
     }
@@ -169,12 +182,12 @@ class BackupCommand final : public SessionCommand {
 
   /// Returns the cluster's status once nothing is moving. Returns earlier after an interrupt, or if
   /// a node is down, because its moves cannot finish.
-  static client::Result<client::ClusterDescription> wait_for_moves(Console& console,
-                                                                   client::Connection& connection) {
+  static client::Result<v1::ClusterStatusOk> wait_for_moves(Console& console,
+                                                            client::Connection& connection) {
     for (bool first = true;; first = false) {
-      auto cluster = connection.admin().cluster_status();
+      auto cluster = cluster_status(connection.admin());
       if (!cluster || !layout_is_changing(*cluster) || console.stop_requested() ||
-          !std::ranges::all_of(cluster->nodes, &client::NodeDescription::connected)) {
+          !std::ranges::all_of(cluster->nodes(), &v1::NodeDescription::connected)) {
         return cluster;
       }
       if (first) console.note("segue: waiting for shard moves to finish; see `segue shard list`");
@@ -188,11 +201,11 @@ class BackupCommand final : public SessionCommand {
   bool verify_layout(Console& console, client::Connection& connection,
                      const std::string& node) const {
     if (!layout_) return true;
-    const auto current = connection.admin().cluster_status();
+    const auto current = cluster_status(connection.admin());
     const std::string problem =
         current ? layout_change(*layout_, *current) : current.error().to_string();
     if (problem.empty()) return true;
-    (void)connection.admin().node_backup(BackupAction::kCancel, node);
+    (void)node_backup(connection, v1::NodeBackup::ACTION_CANCEL, node);
     console.end_progress();
     console.note(
         fmt::format("segue: cannot back up the cluster consistently: {}; delete {} and try again",
@@ -207,8 +220,9 @@ class BackupCommand final : public SessionCommand {
     JsonWriter json;
     json.begin_array();
     for (const std::string& node : nodes) {
-      const auto backup = connection.admin().node_backup(
-          cancel_ ? BackupAction::kCancel : BackupAction::kStatus, node);
+      const auto backup = node_backup(
+          connection, cancel_ ? v1::NodeBackup::ACTION_CANCEL : v1::NodeBackup::ACTION_STATUS,
+          node);
       if (!backup) {
         code = report(console, fmt::format("query node {}", node), backup.error());
         continue;
@@ -217,66 +231,53 @@ class BackupCommand final : public SessionCommand {
         console.write(fmt::format("node {}: {}\n", printable(node), text_of(*backup)));
         continue;
       }
-      json.begin_object().field("node", node).field("state", name_of(backup->state));
-      if (backup->state != BackupDescription::State::kNone) {
-        json.field("directory", backup->target).field("files", backup->files);
-        json.field("bytes", backup->copied_bytes).field("total_bytes", backup->total_bytes);
+      json.begin_object().field("node", node);
+      json.field("state", enum_text(v1::NodeBackupOk::State_Name(backup->state())));
+      if (backup->state() != v1::NodeBackupOk::STATE_NONE) {
+        json.field("directory", backup->target()).field("files", backup->files());
+        json.field("bytes", backup->copied_bytes()).field("total_bytes", backup->total_bytes());
       }
-      if (backup->failure) json.field("failure", backup->failure->text);
+      if (backup->has_failure()) json.field("failure", backup->failure().text());
       json.end_object();
     }
     if (json_) console.write(json.end_array().take() + "\n");
     return code;
   }
 
-  static const char* name_of(BackupDescription::State state) {
-    switch (state) {
-      case BackupDescription::State::kRunning:
-        return "running";
-      case BackupDescription::State::kDone:
-        return "done";
-      case BackupDescription::State::kFailed:
-        return "failed";
-      case BackupDescription::State::kNone:
-        break;
-    }
-    return "none";
-  }
-
-  std::string text_of(const BackupDescription& backup) const {
-    const std::string where = printable(backup.target);
-    switch (backup.state) {
-      case BackupDescription::State::kRunning:
+  std::string text_of(const v1::NodeBackupOk& backup) const {
+    const std::string where = printable(backup.target());
+    switch (backup.state()) {
+      case v1::NodeBackupOk::STATE_RUNNING:
         return fmt::format("{}{}, {} of {}", cancel_ ? "cancelling the backup to " : "copying to ",
-                           where, human_bytes(backup.copied_bytes),
-                           human_bytes(backup.total_bytes));
-      case BackupDescription::State::kDone:
+                           where, human_bytes(backup.copied_bytes()),
+                           human_bytes(backup.total_bytes()));
+      case v1::NodeBackupOk::STATE_DONE:
         return fmt::format("finished its backup in {}: {}, {}", where,
-                           counted(backup.files, "file"), human_bytes(backup.copied_bytes));
-      case BackupDescription::State::kFailed:
+                           counted(backup.files(), "file"), human_bytes(backup.copied_bytes()));
+      case v1::NodeBackupOk::STATE_FAILED:
         return fmt::format("did not finish its backup in {}{}", where,
-                           backup.failure ? ": " + printable(backup.failure->text) : "");
-      case BackupDescription::State::kNone:
+                           backup.has_failure() ? ": " + printable(backup.failure().text()) : "");
+      default:
         break;
     }
     return "no backup since the node started";
   }
 
   int back_up(Console& console, client::Connection& connection, const std::string& node,
-              const std::string& target, BackupDescription& result) const {
+              const std::string& target, v1::NodeBackupOk& result) const {
     const std::string what = "back up node " + node;
-    auto current = connection.admin().node_backup(BackupAction::kStart, node, target);
+    auto current = node_backup(connection, v1::NodeBackup::ACTION_START, node, target);
     if (!current) return report(console, what, current.error());
     bool cancelled = false;
-    while (current->state == BackupDescription::State::kRunning) {
-      console.progress(fmt::format("{}: {} of {}", node, human_bytes(current->copied_bytes),
-                                   human_bytes(current->total_bytes)));
+    while (current->state() == v1::NodeBackupOk::STATE_RUNNING) {
+      console.progress(fmt::format("{}: {} of {}", node, human_bytes(current->copied_bytes()),
+                                   human_bytes(current->total_bytes())));
       console.wait_readable(-1, kBackupPollMs);
       const bool cancel =
           !std::exchange(cancelled, cancelled || console.stop_requested()) && cancelled;
       if (cancelled && console.stop_again()) return kExitInterrupted;
-      current = connection.admin().node_backup(
-          cancel ? BackupAction::kCancel : BackupAction::kStatus, node);
+      current = node_backup(
+          connection, cancel ? v1::NodeBackup::ACTION_CANCEL : v1::NodeBackup::ACTION_STATUS, node);
       if (!current) {
         console.end_progress();
         return report(console, what, current.error());
@@ -285,18 +286,18 @@ class BackupCommand final : public SessionCommand {
     }
     console.end_progress();
     result = *current;
-    if (current->state == BackupDescription::State::kDone && current->target == target)
+    if (current->state() == v1::NodeBackupOk::STATE_DONE && current->target() == target)
       return kExitOk;
     if (cancelled) {
       console.note("segue: interrupted; no files were left in " + target);
       return kExitInterrupted;
     }
-    if (current->failure && current->target == target) {
-      if (current->failure->code != client::ErrorCode::kConnectionForced) {
-        return report(console, what, *current->failure);
-      }
+    if (current->has_failure() && current->target() == target) {
+      const client::Error failure = client::from_wire(current->failure());
+      if (failure.code != client::ErrorCode::kConnectionForced)
+        return report(console, what, failure);
       console.note(fmt::format("segue: cannot {}: {} by another client; no files were left in {}",
-                               what, printable(current->failure->text), printable(target)));
+                               what, printable(failure.text), printable(target)));
       return kExitRefused;
     }
     console.note(
@@ -306,7 +307,7 @@ class BackupCommand final : public SessionCommand {
   }
 
   // The status at the start of a backup of the whole cluster.
-  std::optional<client::ClusterDescription> layout_;
+  std::optional<v1::ClusterStatusOk> layout_;
   std::string first_;
   std::string second_;
   std::string node_;

@@ -1,14 +1,15 @@
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
 
 #include "client/cli/admin/change_command.h"
-#include "client/cli/admin/cluster_report.h"
 #include "client/cli/admin/move_progress.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/terminal/exit_codes.h"
+#include "common/catalog/cluster_health.h"
 #include "common/config/config.h"
 
 namespace segue::cli {
@@ -32,25 +33,25 @@ class ClusterApply final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(path_, {"FILE", "the cluster's YAML configuration"});
-    options.flag(change_.dry_run, {"plan", 0, "", "show the difference without changing anything"});
+    options.flag(plan_, {"plan", 0, "", "show the difference without changing anything"});
     declare_move_options(options, "cancel all moves and drains; added nodes stay");
   }
 
-  client::Status prepare(const client::ClusterDescription& cluster) override {
-    if (config_.cluster != cluster.cluster) {
+  client::Status prepare(const v1::ClusterStatusOk& cluster) override {
+    if (config_.cluster != cluster.cluster()) {
       return mismatch(fmt::format("cluster '{}', but the router serves '{}'; check --router",
-                                  config_.cluster, cluster.cluster));
+                                  config_.cluster, cluster.cluster()));
     }
-    if (config_.shards != cluster.shard_count) {
+    if (config_.shards != cluster.shard_count()) {
       return mismatch(fmt::format(
           "a cluster with {} shards, but this one has {}; the shard count cannot change",
-          config_.shards, cluster.shard_count));
+          config_.shards, cluster.shard_count()));
     }
     if (!cancel_) return compare(cluster);
-    for (const client::PlannedMove& move : pending_moves(cluster))
-      change_.cancel_move.push_back(move.shard);
-    for (const client::NodeDescription& node : cluster.nodes) {
-      if (node.draining) change_.cancel_drain.push_back(node.id);
+    for (const v1::PlannedMove& move : pending_moves(cluster))
+      change_.add_cancel_move(move.shard());
+    for (const v1::NodeDescription& node : cluster.nodes()) {
+      if (node.draining()) change_.add_cancel_drain(node.id());
     }
     return {};
   }
@@ -61,25 +62,26 @@ class ClusterApply final : public ChangeCommand {
         client::ErrorCode::kPreconditionFailed, {}, fmt::format("{} describes {}", path_, text)};
   }
 
-  client::Status compare(const client::ClusterDescription& cluster) {
-    change_.rebalance = true;
+  client::Status compare(const v1::ClusterStatusOk& cluster) {
+    change_.set_rebalance(true);
     for (const NodeConfig& wanted : config_.nodes) {
-      const client::NodeDescription* node = find_node(cluster, wanted.id);
+      const v1::NodeDescription* node = find_node(cluster, wanted.id);
       if (node == nullptr) {
-        change_.add[wanted.id] = wanted.endpoint;
-      } else if (node->endpoint != wanted.endpoint) {
+        client::add_node(change_, wanted.id, wanted.endpoint);
+      } else if (node->endpoint() != wanted.endpoint) {
         return mismatch(
             fmt::format("node {} at {}, but the router uses {}; to change an endpoint, restart the "
                         "processes with the new file",
-                        wanted.id, wanted.endpoint, node->endpoint));
-      } else if (node->draining) {
-        change_.cancel_drain.push_back(wanted.id);
+                        wanted.id, wanted.endpoint, node->endpoint()));
+      } else if (node->draining()) {
+        change_.add_cancel_drain(wanted.id);
       }
     }
-    for (const client::NodeDescription& node : cluster.nodes) {
-      if (config_.find_node(node.id) != nullptr) continue;
-      (is_drained(cluster, node) ? change_.remove : change_.drain).push_back(node.id);
+    for (const v1::NodeDescription& node : cluster.nodes()) {
+      if (config_.find_node(node.id()) != nullptr) continue;
+      is_drained(cluster, node) ? change_.add_remove(node.id()) : change_.add_drain(node.id());
     }
+    std::ranges::sort(*change_.mutable_add(), {}, &v1::NodeMember::id);
     return {};
   }
 

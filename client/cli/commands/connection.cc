@@ -2,25 +2,27 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <chrono>
 #include <limits>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "client/cli/admin/cluster_definitions.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/every_router_command.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/outcome.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/protocol_call.h"
+#include "common/base/clock.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
 
 namespace {
 
-std::string connection_id(const std::string& router, const client::SessionDescription& session) {
-  return fmt::format("{}/{}", router, session.id);
+std::string connection_id(const std::string& router, const v1::SessionDescription& session) {
+  return fmt::format("{}/{}", router, session.id());
 }
 
 std::string or_dash(const std::string& text) {
@@ -28,9 +30,10 @@ std::string or_dash(const std::string& text) {
 }
 
 void write_client(JsonWriter& json, const std::string& router,
-                  const client::SessionDescription& session) {
-  json.field("router", router).field("client_name", session.client_name);
-  json.field("user", session.user).field("vhost", session.vhost).field("address", session.address);
+                  const v1::SessionDescription& session) {
+  json.field("router", router).field("client_name", session.client_name());
+  json.field("user", session.user()).field("vhost", session.vhost());
+  json.field("address", session.address());
 }
 
 class ConnectionList final : public EveryRouterCommand {
@@ -42,15 +45,15 @@ class ConnectionList final : public EveryRouterCommand {
   int run_with(Console& console, std::vector<Router>& routers, int exit_code) override {
     array_.begin_array();
     for (Router& router : routers) {
-      const auto sessions = router.connection.admin().list_all_sessions();
-      if (!sessions) {
-        exit_code = report(console, "list the connections of " + router.id, sessions.error());
-        continue;
-      }
-      for (const client::SessionDescription& session : *sessions) {
-        if (session.id == router.own_session) continue;
+      const auto add = [&](const v1::SessionDescription& session) {
+        if (session.id() == router.own_session) return Status();
         json_ ? add_object(router.id, session) : add_row(router.id, session);
-      }
+        return Status();
+      };
+      const client::Status listed = run_listing(
+          router.connection, [&](RequestSender& sender) { return each_session(sender, {}, add); });
+      if (!listed)
+        exit_code = report(console, "list the connections of " + router.id, listed.error());
     }
     console.write(json_ ? array_.end_array().take() + "\n" : table_.text());
     note_other_routers(console, routers);
@@ -58,21 +61,21 @@ class ConnectionList final : public EveryRouterCommand {
   }
 
  private:
-  void add_row(const std::string& router, const client::SessionDescription& session) {
-    const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(
-        std::chrono::system_clock::now() - session.opened);
-    table_.add({connection_id(router, session), or_dash(session.user), session.vhost,
-                session.address, human_duration(std::max<std::int64_t>(0, age.count())),
-                grouped(session.consumers), grouped(session.published), grouped(session.delivered),
-                grouped(session.unconfirmed), or_dash(session.client_name)});
+  void add_row(const std::string& router, const v1::SessionDescription& session) {
+    const std::int64_t age = SystemClock().wall_ms() - session.opened_ms();
+    table_.add({connection_id(router, session), or_dash(session.user()), session.vhost(),
+                session.address(), human_duration(std::max<std::int64_t>(0, age)),
+                grouped(session.consumers()), grouped(session.published()),
+                grouped(session.delivered()), grouped(session.unconfirmed()),
+                or_dash(session.client_name())});
   }
-  void add_object(const std::string& router, const client::SessionDescription& session) {
+  void add_object(const std::string& router, const v1::SessionDescription& session) {
     array_.begin_object().field("id", connection_id(router, session));
     write_client(array_, router, session);
-    array_.field("protocol", session.protocol);
-    array_.field("opened_ms", std::int64_t{session.opened.time_since_epoch().count()});
-    array_.field("consumers", session.consumers).field("published", session.published);
-    array_.field("delivered", session.delivered).field("unconfirmed", session.unconfirmed);
+    array_.field("protocol", session.protocol());
+    array_.field("opened_ms", session.opened_ms());
+    array_.field("consumers", session.consumers()).field("published", session.published());
+    array_.field("delivered", session.delivered()).field("unconfirmed", session.unconfirmed());
     array_.end_object();
   }
 
@@ -123,10 +126,13 @@ class ConnectionClose final : public EveryRouterCommand {
       note_other_routers(console, routers);
       return connect_code == kExitOk ? kExitRefused : connect_code;
     }
-    const client::Status closed =
+    v1::Request request;
+    request.mutable_close_session()->set_session(session_);
+    request.mutable_close_session()->set_reason(reason_);
+    const client::Result<v1::Reply> closed =
         session_ == router->own_session
             ? client::Error{client::ErrorCode::kNotFound, {}, "it does not exist"}
-            : router->connection.admin().close_session(session_, reason_);
+            : call(router->connection.admin(), request);
     if (!closed) return report(console, "close connection " + id_, closed.error());
     print_outcome(console, json_, "connection", id_, "closed");
     return kExitOk;
@@ -151,14 +157,15 @@ class ConsumerList final : public EveryRouterCommand {
   int run_with(Console& console, std::vector<Router>& routers, int exit_code) override {
     array_.begin_array();
     for (Router& router : routers) {
-      const auto consumers = router.connection.admin().list_all_consumers(queue_);
-      if (!consumers) {
-        exit_code = report(console, "list the consumers of " + router.id, consumers.error());
-        continue;
-      }
-      for (const client::ConsumerDescription& consumer : *consumers) {
+      const auto add = [&](const v1::ConsumerDescription& consumer) {
         json_ ? add_object(router.id, consumer) : add_row(router.id, consumer);
-      }
+        return Status();
+      };
+      const client::Status listed = run_listing(router.connection, [&](RequestSender& sender) {
+        return each_consumer(sender, queue_, add);
+      });
+      if (!listed)
+        exit_code = report(console, "list the consumers of " + router.id, listed.error());
     }
     console.write(json_ ? array_.end_array().take() + "\n" : table_.text());
     note_other_routers(console, routers);
@@ -166,24 +173,24 @@ class ConsumerList final : public EveryRouterCommand {
   }
 
  private:
-  void add_row(const std::string& router, const client::ConsumerDescription& consumer) {
-    std::string state = consumer.active ? "active" : "inactive";
-    if (consumer.exclusive) state += ", exclusive";
-    if (consumer.no_ack) state += ", no-ack";
-    table_.add({consumer.queue, consumer.session.vhost, connection_id(router, consumer.session),
-                std::move(state),
-                consumer.prefetch_count == 0 ? "-" : grouped(consumer.prefetch_count),
-                grouped(consumer.unacked), grouped(consumer.delivered),
-                or_dash(consumer.session.client_name)});
+  void add_row(const std::string& router, const v1::ConsumerDescription& consumer) {
+    std::string state = consumer.active() ? "active" : "inactive";
+    if (consumer.exclusive()) state += ", exclusive";
+    if (consumer.no_ack()) state += ", no-ack";
+    table_.add({consumer.queue(), consumer.session().vhost(),
+                connection_id(router, consumer.session()), std::move(state),
+                consumer.prefetch_count() == 0 ? "-" : grouped(consumer.prefetch_count()),
+                grouped(consumer.unacked()), grouped(consumer.delivered()),
+                or_dash(consumer.session().client_name())});
   }
-  void add_object(const std::string& router, const client::ConsumerDescription& consumer) {
-    array_.begin_object().field("queue", consumer.queue);
-    array_.field("connection", connection_id(router, consumer.session));
-    write_client(array_, router, consumer.session);
-    array_.field("active", consumer.active).field("exclusive", consumer.exclusive);
-    array_.field("no_ack", consumer.no_ack).field("priority", consumer.priority);
-    array_.field("prefetch_count", consumer.prefetch_count).field("unacked", consumer.unacked);
-    array_.field("delivered", consumer.delivered).end_object();
+  void add_object(const std::string& router, const v1::ConsumerDescription& consumer) {
+    array_.begin_object().field("queue", consumer.queue());
+    array_.field("connection", connection_id(router, consumer.session()));
+    write_client(array_, router, consumer.session());
+    array_.field("active", consumer.active()).field("exclusive", consumer.exclusive());
+    array_.field("no_ack", consumer.no_ack()).field("priority", consumer.priority());
+    array_.field("prefetch_count", consumer.prefetch_count()).field("unacked", consumer.unacked());
+    array_.field("delivered", consumer.delivered()).end_object();
   }
 
   static constexpr auto kRight = Table::Align::kRight;

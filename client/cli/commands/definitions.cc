@@ -17,6 +17,7 @@
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/input_file.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
 #include "common/definitions/definitions.h"
 #include "common/text/json_output.h"
 
@@ -218,8 +219,8 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
   bool wait_until_up(Console& console, client::Connection& connection) const {
     const auto end = std::chrono::steady_clock::now() + wait_;
     while (std::chrono::steady_clock::now() < end) {
-      const auto status = connection.admin().cluster_status();
-      if (status && status->catalog_available) return true;
+      const auto status = cluster_status(connection.admin());
+      if (status && status->catalog_available()) return true;
       if (console.stop_requested()) return false;
       console.wait_readable(-1, 100);
     }

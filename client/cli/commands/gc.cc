@@ -1,5 +1,6 @@
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -8,12 +9,14 @@
 #include "client/cli/connection/session.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
+#include "client/wire/convert.h"
 
 namespace segue::cli {
 
 namespace {
 
-using client::GarbageAction;
+using GarbageAction = v1::CollectGarbage::Action;
 
 constexpr const char* kStatusHelp =
     "Shows garbage collection (GC) on each node. Totals count from the node's start.\n\n"
@@ -68,7 +71,7 @@ class GcCommand final : public SessionCommand {
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"QUEUE", "the queue's name (default: all queues)", false,
                                OptionTable::Names::kQueues});
-    if (action_ == GarbageAction::kRun) {
+    if (action_ == v1::CollectGarbage::ACTION_RUN) {
       options.flag(wait_, {"wait", 'w', "", "wait until collection has finished"});
     }
     options.flag(json_, {"json", 0, "", "print JSON"});
@@ -76,20 +79,20 @@ class GcCommand final : public SessionCommand {
   std::string queue() const override { return name_; }
 
   int run_with(Console& console, client::Connection& connection) override {
-    auto nodes = connection.admin().collect_garbage(action_, name_);
+    auto nodes = collect_garbage(connection.admin(), action_, name_);
     if (!nodes) return report(console, operation(), nodes.error());
     int code = kExitOk;
     if (wait_ && !failed(*nodes)) code = wait(console, connection, *nodes);
     if (code != kExitOk) return code;
     std::optional<QueueGarbage> queue;
     if (!name_.empty()) {
-      const auto files = connection.admin().list_segments({.queue = name_, .limit = 1});
-      if (!files) return report(console, operation(), files.error());
-      queue = QueueGarbage{name_, files->files.paused, files->files.running};
+      const auto state = queue_state(connection);
+      if (!state) return report(console, operation(), state.error());
+      queue = *state;
     }
     const QueueGarbage* shown = queue ? &*queue : nullptr;
     console.write(json_ ? garbage_json(*nodes, shown) : garbage_text(*nodes, shown));
-    if (action_ == GarbageAction::kRun && !queue) report_paused_queues(console, *nodes);
+    if (action_ == v1::CollectGarbage::ACTION_RUN && !queue) report_paused_queues(console, *nodes);
     return failed(*nodes) ? kExitRefused : kExitOk;
   }
 
@@ -97,17 +100,23 @@ class GcCommand final : public SessionCommand {
   std::string operation() const {
     return verb_ + (name_.empty() ? "" : fmt::format(" of queue '{}'", name_));
   }
-  static bool failed(const std::vector<client::GarbageDescription>& nodes) {
-    for (const client::GarbageDescription& node : nodes) {
-      if (node.error) return true;
-    }
-    return false;
+  static bool failed(const std::vector<v1::GarbageDescription>& nodes) {
+    return std::ranges::any_of(nodes, &v1::GarbageDescription::has_error);
+  }
+  client::Result<QueueGarbage> queue_state(client::Connection& connection) const {
+    v1::Request request;
+    request.mutable_list_segments()->set_queue(name_);
+    request.mutable_list_segments()->set_limit(1);
+    const auto reply = call(connection.admin(), request);
+    if (!reply) return reply.error();
+    return QueueGarbage{name_, reply->list_segments_ok().paused(),
+                        reply->list_segments_ok().running()};
   }
 
   static void report_paused_queues(Console& console,
-                                   const std::vector<client::GarbageDescription>& nodes) {
+                                   const std::vector<v1::GarbageDescription>& nodes) {
     std::uint64_t paused = 0;
-    for (const client::GarbageDescription& node : nodes) paused += node.paused_queues;
+    for (const v1::GarbageDescription& node : nodes) paused += node.paused_queues();
     if (paused == 0) return;
     console.note(fmt::format("segue: note: skipped {}; run `segue gc resume` to resume collection",
                              counted(paused, "paused queue")));
@@ -115,27 +124,27 @@ class GcCommand final : public SessionCommand {
 
   // Returns true if garbage collection has finished. Stores the latest statistics in `nodes`.
   client::Result<bool> is_done(client::Connection& connection,
-                               std::vector<client::GarbageDescription>& nodes) const {
+                               std::vector<v1::GarbageDescription>& nodes) const {
     bool done = true;
     if (!name_.empty()) {
-      const auto files = connection.admin().list_segments({.queue = name_, .limit = 1});
-      if (!files) return files.error();
-      done = !files->files.running;
+      const auto state = queue_state(connection);
+      if (!state) return state.error();
+      done = !state->running;
     }
     // Fetch the statistics last, so that they are final if the collection is done.
-    auto now = connection.admin().collect_garbage(GarbageAction::kStatus, name_);
+    auto now = collect_garbage(connection.admin(), v1::CollectGarbage::ACTION_STATUS, name_);
     if (!now) return now.error();
     nodes = std::move(*now);
     if (!name_.empty()) return done;
-    for (const client::GarbageDescription& node : nodes) {
-      if (node.error) return *node.error;
-      if (node.running) return false;
+    for (const v1::GarbageDescription& node : nodes) {
+      if (node.has_error()) return client::from_wire(node.error());
+      if (node.running()) return false;
     }
     return done;
   }
 
   int wait(Console& console, client::Connection& connection,
-           std::vector<client::GarbageDescription>& nodes) {
+           std::vector<v1::GarbageDescription>& nodes) {
     while (true) {
       const auto done = is_done(connection, nodes);
       if (!done) {
@@ -144,7 +153,7 @@ class GcCommand final : public SessionCommand {
       }
       if (*done) break;
       std::uint64_t reclaimed = 0;
-      for (const client::GarbageDescription& node : nodes) reclaimed += node.reclaimed_bytes;
+      for (const v1::GarbageDescription& node : nodes) reclaimed += node.reclaimed_bytes();
       console.progress(human_bytes(reclaimed) + " reclaimed since the nodes started");
       console.wait_readable(-1, kGcPollMs);
       if (console.stop_requested()) return kExitInterrupted;
@@ -170,22 +179,22 @@ CommandEntry entry(const char* path, const char* summary, const char* help, Garb
 
 CommandEntry gc_status_command() {
   return entry("gc status", "show garbage collection statistics", kStatusHelp,
-               GarbageAction::kStatus, "get the garbage collection status");
+               v1::CollectGarbage::ACTION_STATUS, "get the garbage collection status");
 }
 
 CommandEntry gc_run_command() {
-  return entry("gc run", "collect garbage now", kRunHelp, GarbageAction::kRun,
+  return entry("gc run", "collect garbage now", kRunHelp, v1::CollectGarbage::ACTION_RUN,
                "start garbage collection");
 }
 
 CommandEntry gc_pause_command() {
-  return entry("gc pause", "pause garbage collection", kPauseHelp, GarbageAction::kPause,
+  return entry("gc pause", "pause garbage collection", kPauseHelp, v1::CollectGarbage::ACTION_PAUSE,
                "pause garbage collection");
 }
 
 CommandEntry gc_resume_command() {
-  return entry("gc resume", "resume garbage collection", kResumeHelp, GarbageAction::kResume,
-               "resume garbage collection");
+  return entry("gc resume", "resume garbage collection", kResumeHelp,
+               v1::CollectGarbage::ACTION_RESUME, "resume garbage collection");
 }
 
 }  // namespace segue::cli

@@ -33,8 +33,8 @@ class NodeAdd final : public ChangeCommand {
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
-  client::Status prepare(const client::ClusterDescription& /*cluster*/) override {
-    change_.add[id_] = endpoint_;
+  client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
+    client::add_node(change_, id_, endpoint_);
     return {};
   }
 
@@ -50,12 +50,13 @@ class NodeDrain final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(ids_, {"NODE", "the nodes to drain"});
-    options.flag(change_.dry_run, {"plan", 0, "", "show the moves without starting them"});
+    options.flag(plan_, {"plan", 0, "", "show the moves without starting them"});
     declare_move_options(options, "stop draining; shards that have moved do not return");
   }
 
-  client::Status prepare(const client::ClusterDescription& /*cluster*/) override {
-    (cancel_ ? change_.cancel_drain : change_.drain) = ids_;
+  client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
+    for (const std::string& id : ids_)
+      cancel_ ? change_.add_cancel_drain(id) : change_.add_drain(id);
     return {};
   }
 
@@ -69,11 +70,17 @@ class NodeRemove final : public ChangeCommand {
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(change_.remove, {"NODE", "the nodes to remove"});
+    options.positional(ids_, {"NODE", "the nodes to remove"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
-  client::Status prepare(const client::ClusterDescription& /*cluster*/) override { return {}; }
+  client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
+    for (const std::string& id : ids_) change_.add_remove(id);
+    return {};
+  }
+
+ private:
+  std::vector<std::string> ids_;
 };
 
 class NodeList final : public SessionCommand {
@@ -83,7 +90,7 @@ class NodeList final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto cluster = connection.admin().shard_status();
+    const auto cluster = shard_status(connection.admin());
     if (!cluster) return report(console, "list the nodes", cluster.error());
     console.write(json_ ? nodes_json(*cluster) : nodes_text(*cluster));
     return kExitOk;

@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "client/cli/admin/remedy_plan.h"
@@ -15,6 +16,7 @@
 #include "client/cli/connection/session.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
 #include "common/base/clock.h"
 
 namespace segue::cli {
@@ -26,10 +28,10 @@ constexpr std::chrono::seconds kRemedyWait{60};
 
 /// Polls until `obstacle` returns an empty string, and returns an exit code.
 int wait_for_remedy(Console& console, client::Admin& admin,
-                    const std::function<std::string(const client::ClusterDescription&)>& obstacle) {
+                    const std::function<std::string(const v1::ClusterStatusOk&)>& obstacle) {
   const auto deadline = std::chrono::steady_clock::now() + kRemedyWait;
   for (;; console.wait_readable(-1, kRemedyPollMs)) {
-    const auto cluster = admin.shard_status();
+    const auto cluster = shard_status(admin);
     const std::string reason = printable(cluster ? obstacle(*cluster) : cluster.error().text);
     const bool expired = std::chrono::steady_clock::now() >= deadline;
     if (!reason.empty() && !expired && !console.stop_requested()) {
@@ -72,27 +74,31 @@ class ForceLeader final : public SessionCommand {
       shard = unserved_shard(admin);
       if (!shard) return report(console, kAction, shard.error());
     }
-    if (const auto sent = admin.force_leader(shard_, node_); !sent)
+    v1::Request request;
+    request.mutable_override_placement()->set_node(node_);
+    request.mutable_override_placement()->set_force_leader(shard_);
+    if (const auto sent = call(admin, request); !sent)
       return report(console, kAction, sent.error());
-    return wait_for_remedy(console, admin, [&](const client::ClusterDescription& cluster) {
-      if (shard_ >= cluster.shards.size()) return std::string("the router has no catalog");
-      const client::ShardDescription& now = cluster.shards[shard_];
-      if (!now.available || now.epoch <= shard->epoch) {
-        return now.problem.empty() ? "the shard has no new leader yet" : now.problem;
+    return wait_for_remedy(console, admin, [&](const v1::ClusterStatusOk& cluster) {
+      if (std::cmp_greater_equal(shard_, cluster.shards_size()))
+        return std::string("the router has no catalog");
+      const v1::ShardDescription& now = cluster.shards()[shard_];
+      if (!now.available() || now.placement().epoch() <= shard->placement().epoch()) {
+        return now.problem().empty() ? "the shard has no new leader yet" : now.problem();
       }
       console.end_progress();
-      console.write(fmt::format("Shard {} is served by node {}.\n", shard_, printable(now.node)));
+      console.write(fmt::format("Shard {} is served by node {}.\n", shard_, printable(now.node())));
       return std::string();
     });
   }
 
  private:
-  client::Result<client::ShardDescription> unserved_shard(client::Admin& admin) const {
-    const auto cluster = admin.shard_status();
+  client::Result<v1::ShardDescription> unserved_shard(client::Admin& admin) const {
+    const auto cluster = shard_status(admin);
     if (!cluster) return cluster.error();
     if (const auto allowed = check_forced_leader(*cluster, shard_, node_); !allowed)
       return allowed.error();
-    return cluster->shards[shard_];
+    return cluster->shards()[shard_];
   }
 
   /// Returns true if the operator confirms at a terminal.
@@ -127,7 +133,7 @@ class ClusterRecover final : public SessionCommand {
   int run_with(Console& console, client::Connection& connection) override {
     constexpr const char* kAction = "recover the placement records";
     client::Admin& admin = connection.admin();
-    const auto cluster = admin.shard_status();
+    const auto cluster = shard_status(admin);
     if (!cluster) return report(console, kAction, cluster.error());
     const auto plan = plan_recovery(*cluster, lost_);
     if (!plan) return report(console, kAction, plan.error());
@@ -135,7 +141,11 @@ class ClusterRecover final : public SessionCommand {
       console.write("There is nothing to recover: no running node reports a problem with etcd.\n");
       return kExitOk;
     }
-    if (const auto sent = admin.restore_placement(plan->node, plan->records); !sent)
+    v1::Request request;
+    request.mutable_override_placement()->set_node(plan->node);
+    request.mutable_override_placement()->mutable_restore()->Add(plan->records.begin(),
+                                                                 plan->records.end());
+    if (const auto sent = call(admin, request); !sent)
       return report(console, kAction, sent.error());
     console.write(fmt::format("Node {} is writing the records of {} to etcd.\n",
                               printable(plan->node), counted(plan->records.size(), "shard")));
@@ -146,9 +156,10 @@ class ClusterRecover final : public SessionCommand {
   }
 
  private:
-  static std::string first_etcd_problem(const client::ClusterDescription& cluster) {
-    for (const client::NodeDescription& node : cluster.nodes) {
-      if (!node.etcd_problem.empty()) return fmt::format("node {}: {}", node.id, node.etcd_problem);
+  static std::string first_etcd_problem(const v1::ClusterStatusOk& cluster) {
+    for (const v1::NodeDescription& node : cluster.nodes()) {
+      if (!node.etcd_problem().empty())
+        return fmt::format("node {}: {}", node.id(), node.etcd_problem());
     }
     return {};
   }

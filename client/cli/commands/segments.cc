@@ -4,6 +4,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
 #include "client/cli/terminal/exit_codes.h"
+#include "client/operator_calls.h"
 
 namespace segue::cli {
 
@@ -34,7 +35,7 @@ class SegmentsCommand final : public SessionCommand {
   std::string queue() const override { return name_; }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto files = connection.admin().list_all_segments(name_);
+    const auto files = list_all_segments(connection.admin(), name_);
     if (!files)
       return report(console, fmt::format("list the segments of '{}'", name_), files.error());
     console.write(json_ ? segments_json(name_, *files) : segments_text(name_, *files));

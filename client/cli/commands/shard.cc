@@ -3,12 +3,14 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "client/cli/admin/change_command.h"
 #include "client/cli/admin/cluster_report.h"
 #include "client/cli/admin/move_progress.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/terminal/exit_codes.h"
+#include "common/catalog/cluster_health.h"
 
 namespace segue::cli {
 
@@ -21,7 +23,7 @@ class ShardList final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto cluster = connection.admin().shard_status();
+    const auto cluster = shard_status(connection.admin());
     if (!cluster) return report(console, "list the shards", cluster.error());
     console.write(json_ ? shards_json(*cluster) : shards_text(*cluster));
     if (const auto moves = pending_moves(*cluster); !json_ && !moves.empty()) {
@@ -53,11 +55,12 @@ class ShardMove final : public ChangeCommand {
     declare_move_options(options, "cancel the shard's move, unless it has finished");
   }
 
-  client::Status prepare(const client::ClusterDescription& cluster) override {
+  client::Status prepare(const v1::ClusterStatusOk& cluster) override {
     if (!cancel_) {
-      change_.move[shard_] = target_;
-    } else if (shard_ >= cluster.shards.size() || !cluster.shards[shard_].move_target.empty()) {
-      change_.cancel_move.push_back(shard_);
+      client::add_move(change_, shard_, target_);
+    } else if (std::cmp_greater_equal(shard_, cluster.shards_size()) ||
+               cluster.shards()[shard_].placement().has_move()) {
+      change_.add_cancel_move(shard_);
     }
     return {};
   }
@@ -73,24 +76,24 @@ class Rebalance final : public ChangeCommand {
   Rebalance() : ChangeCommand("rebalance") {}
 
   Status check(const OptionTable& options) override {
-    if (change_.dry_run + apply_ + cancel_ != 1)
+    if (plan_ + apply_ + cancel_ != 1)
       return usage_error("specify one of --plan, --apply and --cancel");
     return ChangeCommand::check(options);
   }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.flag(change_.dry_run, {"plan", 0, "", "show the moves without starting them"});
+    options.flag(plan_, {"plan", 0, "", "show the moves without starting them"});
     options.flag(apply_, {"apply", 0, "", "start the moves"});
     declare_move_options(options, "cancel all moves, except those that drain a node");
   }
 
-  client::Status prepare(const client::ClusterDescription& cluster) override {
-    change_.rebalance = !cancel_;
+  client::Status prepare(const v1::ClusterStatusOk& cluster) override {
+    change_.set_rebalance(!cancel_);
     if (!cancel_) return {};
-    for (const client::PlannedMove& move : pending_moves(cluster)) {
-      const client::NodeDescription* source = find_node(cluster, move.source);
-      if (source == nullptr || !source->draining) change_.cancel_move.push_back(move.shard);
+    for (const v1::PlannedMove& move : pending_moves(cluster)) {
+      const v1::NodeDescription* source = find_node(cluster, move.source());
+      if (source == nullptr || !source->draining()) change_.add_cancel_move(move.shard());
     }
     return {};
   }

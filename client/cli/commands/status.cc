@@ -6,6 +6,8 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
 #include "client/cli/terminal/exit_codes.h"
+#include "client/operator_calls.h"
+#include "common/catalog/cluster_health.h"
 
 namespace segue::cli {
 
@@ -38,7 +40,7 @@ class StatusCommand final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    auto cluster = connection.admin().cluster_status();
+    auto cluster = cluster_status(connection.admin());
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (member_) return report_member(console, *cluster);
     add_unserved_shards(connection.admin(), *cluster);
@@ -49,15 +51,15 @@ class StatusCommand final : public SessionCommand {
  private:
   // Only a node knows that it cannot serve one of its shards. The router's view stands if the user
   // is no administrator, the router has an older version or a node is slow.
-  static void add_unserved_shards(client::Admin& admin, client::ClusterDescription& cluster) {
+  static void add_unserved_shards(client::Admin& admin, v1::ClusterStatusOk& cluster) {
     admin.set_timeout(std::chrono::milliseconds(500));
-    auto detailed = admin.shard_status();
+    auto detailed = shard_status(admin);
     if (!detailed) return;
-    cluster.shards = std::move(detailed->shards);
-    for (client::ShardDescription& shard : cluster.shards) shard.report.reset();
+    cluster.mutable_shards()->Swap(detailed->mutable_shards());
+    for (v1::ShardDescription& shard : *cluster.mutable_shards()) shard.clear_report();
   }
 
-  int report_member(Console& console, const client::ClusterDescription& cluster) const {
+  int report_member(Console& console, const v1::ClusterStatusOk& cluster) const {
     const MemberHealth health = member_health(cluster, *member_);
     if (!health.known) {
       console.note("segue: " + health.text);

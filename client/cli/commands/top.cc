@@ -11,6 +11,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
 #include "client/cli/terminal/exit_codes.h"
+#include "client/operator_calls.h"
 
 namespace segue::cli {
 
@@ -87,22 +88,24 @@ class TopCommand final : public SessionCommand {
 
   /// Reads a snapshot that fits on a screen of `rows` lines. 0 means that there is no screen.
   client::Result<TopSnapshot> fetch(client::Admin& admin, std::size_t rows) const {
-    auto cluster = admin.cluster_status();
+    auto cluster = cluster_status(admin);
     if (!cluster) return cluster.error();
     TopSnapshot snapshot;
     snapshot.time = std::chrono::floor<std::chrono::milliseconds>(std::chrono::system_clock::now());
     snapshot.cluster = std::move(*cluster);
-    const std::size_t room = rows - std::min(rows, kFixedRows + snapshot.cluster.nodes.size());
+    const std::size_t room = rows - std::min(rows, kFixedRows + snapshot.cluster.nodes().size());
     const std::size_t limit =
         rows == 0 ? limit_.value_or(kDefaultQueues) : std::min(room, limit_.value_or(room));
-    for (client::Admin::ListOptions options;;) {
-      const auto page = admin.list_queues(options);
-      if (!page) return page.error();
-      snapshot.queue_count += page->queues.size();
-      snapshot.queues.insert(snapshot.queues.end(), page->queues.begin(), page->queues.end());
+    for (v1::Request request;;) {
+      v1::ListQueues& list = *request.mutable_list_queues();
+      const auto reply = call(admin, request);
+      if (!reply) return reply.error();
+      const auto& queues = reply->list_queues_ok().queues();
+      snapshot.queue_count += queues.size();
+      snapshot.queues.insert(snapshot.queues.end(), queues.begin(), queues.end());
       keep_top_queues(snapshot.queues, order_, limit);
-      if (!page->more || page->queues.empty()) return snapshot;
-      options.after = page->queues.back().name;
+      if (!reply->list_queues_ok().more() || queues.empty()) return snapshot;
+      list.set_after(queues.rbegin()->name());
     }
   }
 

@@ -357,7 +357,8 @@ class UpCommand final : public Command {
     const auto& status = readiness.cluster();
     if (status) report_idle_nodes(console, *status);
     if (definitions_ || !config.definitions.empty()) {
-      report_definitions(console, cluster, status ? status->catalog_leader : config.catalog_leader);
+      report_definitions(console, cluster,
+                         status ? status->catalog_leader() : config.catalog_leader);
     }
     login_refused_ = readiness.login_refused();
     if (login_refused_) {
@@ -427,7 +428,7 @@ class UpCommand final : public Command {
   }
 
   // Warns about nodes that own no shards, which would otherwise go unnoticed.
-  static void report_idle_nodes(Console& console, const client::ClusterDescription& status) {
+  static void report_idle_nodes(Console& console, const v1::ClusterStatusOk& status) {
     const std::vector<std::string> idle = nodes_without_shards(status);
     if (idle.empty()) return;
     std::string names;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/cli/terminal/exit_codes.h"
+#include "client/operator_calls.h"
 #include "common/base/utf8.h"
 
 namespace segue::cli {
@@ -47,12 +48,12 @@ int EveryRouterCommand::run(Console& console) {
 }
 
 void EveryRouterCommand::note_other_routers(Console& console, std::vector<Router>& routers) {
-  const auto cluster = routers.front().connection.admin().cluster_status();
+  const auto cluster = cluster_status(routers.front().connection.admin());
   if (!cluster) return;
-  for (const client::RouterDescription& router : cluster->routers) {
-    if (router.down || std::ranges::count(routers, router.id, &Router::id) > 0) continue;
+  for (const v1::RouterDescription& router : cluster->routers()) {
+    if (router.down() || std::ranges::count(routers, router.id(), &Router::id) > 0) continue;
     console.note(fmt::format("segue: router {} ({}) is not included; add it with --router",
-                             printable(router.id), printable(router.endpoint)));
+                             printable(router.id()), printable(router.endpoint())));
   }
 }
 

@@ -5,16 +5,17 @@
 
 namespace segue::cli {
 
-std::map<std::string, pid_t> cluster_processes(const client::ClusterDescription& cluster) {
+std::map<std::string, pid_t> cluster_processes(const v1::ClusterStatusOk& cluster) {
   const std::string here = machine_name();
   std::map<std::string, pid_t> processes;
   const auto add = [&](const std::string& id, std::uint32_t pid, const std::string& machine) {
     if (pid != 0 && !here.empty() && machine == here) processes[id] = static_cast<pid_t>(pid);
   };
-  for (const client::RouterDescription& router : cluster.routers) {
-    add(router.id, router.pid, router.machine);
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    add(router.id(), router.pid(), router.machine());
   }
-  for (const client::NodeDescription& node : cluster.nodes) add(node.id, node.pid, node.machine);
+  for (const v1::NodeDescription& node : cluster.nodes())
+    add(node.id(), node.pid(), node.machine());
   return processes;
 }
 

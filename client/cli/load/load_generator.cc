@@ -13,6 +13,7 @@
 #include "client/cli/load/load_consumer.h"
 #include "client/cli/load/load_producer.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
 #include "common/base/random.h"
 #include "segue/client.h"
 
@@ -44,7 +45,7 @@ class LoadRun {
 
   client::Result<LoadReport> run() {
     if (client::Status declared = declare_queues(); !declared) return declared.error();
-    if (const auto cluster = control_.admin().cluster_status()) {
+    if (const auto cluster = cluster_status(control_.admin())) {
       processes_ = cluster_processes(*cluster);
     }
     const auto cpu_before = cluster_cpu_seconds(processes_);

@@ -12,6 +12,7 @@
 #include <fstream>
 #include <set>
 
+#include "common/catalog/cluster_health.h"
 #include "common/process/key_file.h"
 #include "common/process/regular_file.h"
 #include "common/text/json_output.h"
@@ -223,12 +224,12 @@ bool was_removed(const NodeConfig& node) {
   return std::filesystem::exists(node.marker_path("removed"), error);
 }
 
-std::vector<std::string> nodes_without_shards(const client::ClusterDescription& cluster) {
+std::vector<std::string> nodes_without_shards(const v1::ClusterStatusOk& cluster) {
   std::set<std::string> busy;
-  for (const client::ShardDescription& shard : cluster.shards) busy.insert(shard.home());
+  for (const v1::ShardDescription& shard : cluster.shards()) busy.insert(home_of(shard));
   std::vector<std::string> idle;
-  for (const client::NodeDescription& node : cluster.nodes) {
-    if (!busy.contains(node.id)) idle.push_back(node.id);
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (!busy.contains(node.id())) idle.push_back(node.id());
   }
   return idle;
 }

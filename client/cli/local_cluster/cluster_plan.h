@@ -8,6 +8,7 @@
 #include "common/base/status.h"
 #include "common/config/config.h"
 #include "segue/client.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::cli {
 
@@ -57,6 +58,6 @@ std::vector<std::string> nodes_with_data(const std::string& data_dir);
 bool was_removed(const NodeConfig& node);
 
 /// Returns the ids of the nodes that own no shards.
-std::vector<std::string> nodes_without_shards(const client::ClusterDescription& cluster);
+std::vector<std::string> nodes_without_shards(const v1::ClusterStatusOk& cluster);
 
 }  // namespace segue::cli

@@ -5,8 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cli/admin/cluster_report.h"
 #include "client/cli/connection/endpoint.h"
+#include "client/operator_calls.h"
+#include "common/catalog/cluster_health.h"
 #include "common/process/machine.h"
 
 namespace segue::cli {
@@ -14,27 +15,25 @@ namespace segue::cli {
 namespace {
 
 /// Describes a node that is not connected, or returns an empty string.
-std::string absent_node(const client::ClusterDescription& cluster,
+std::string absent_node(const v1::ClusterStatusOk& cluster,
                         const std::vector<LocalCluster::Member>& members) {
-  const auto node = std::ranges::find(cluster.nodes, false, &client::NodeDescription::connected);
-  if (node == cluster.nodes.end()) return {};
-  if (std::ranges::count(members, node->id, &LocalCluster::Member::id) > 0) {
-    return fmt::format("node {} is not connected", node->id);
+  const auto node = std::ranges::find(cluster.nodes(), false, &v1::NodeDescription::connected);
+  if (node == cluster.nodes().end()) return {};
+  if (std::ranges::count(members, node->id(), &LocalCluster::Member::id) > 0) {
+    return fmt::format("node {} is not connected", node->id());
   }
   return fmt::format(
       "node {} is still a member, but was not started; list it in the configuration until it has "
       "been drained and removed",
-      node->id);
+      node->id());
 }
 
 /// Describes a shard that lacks some of its `factor` in-sync replicas, or returns an empty string.
-std::string missing_replicas(const client::ClusterDescription& cluster, std::uint32_t factor) {
-  for (const client::ShardDescription& shard : cluster.shards) {
-    const auto replication = shard.replication.value_or(client::ShardReplication{});
-    const auto in_sync = static_cast<std::uint32_t>(
-        std::ranges::count(replication.replicas, true, &client::ReplicaDescription::in_sync));
+std::string missing_replicas(const v1::ClusterStatusOk& cluster, std::uint32_t factor) {
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    const std::uint32_t in_sync = count_in_sync(newest_replica_set(shard));
     if (in_sync >= factor) continue;
-    return fmt::format("shard {} has {} of {} replicas in sync", shard.shard, in_sync, factor);
+    return fmt::format("shard {} has {} of {} replicas in sync", shard.shard(), in_sync, factor);
   }
   return {};
 }
@@ -67,16 +66,15 @@ ClusterReadiness::ClusterReadiness(const ClusterConfig& config)
   }
 }
 
-bool ClusterReadiness::is_own(const client::ClusterDescription& cluster,
+bool ClusterReadiness::is_own(const v1::ClusterStatusOk& cluster,
                               const std::vector<LocalCluster::Member>& members,
                               const std::string& id) {
-  const auto self = std::find_if(cluster.routers.begin(), cluster.routers.end(),
-                                 [](const auto& router) { return router.self; });
+  const auto self = std::ranges::find_if(cluster.routers(), &v1::RouterDescription::self);
   const auto child = std::find_if(members.begin(), members.end(),
                                   [&](const auto& member) { return member.id == id; });
-  return self != cluster.routers.end() && child != members.end() && self->id == id &&
-         child->pid > 0 && self->pid == static_cast<std::uint32_t>(child->pid) &&
-         self->machine == machine_name();
+  return self != cluster.routers().end() && child != members.end() && self->id() == id &&
+         child->pid > 0 && self->pid() == static_cast<std::uint32_t>(child->pid) &&
+         self->machine() == machine_name();
 }
 
 bool ClusterReadiness::check_router(Router& router,
@@ -95,21 +93,21 @@ bool ClusterReadiness::check_router(Router& router,
   client::Admin& admin = router.connection->admin();
   // The catalog's copy of the in-sync sets may be outdated, but only administrators can ask the
   // nodes.
-  auto cluster = factor_ > 0 ? admin.shard_status() : admin.cluster_status();
+  auto cluster = factor_ > 0 ? shard_status(admin) : cluster_status(admin);
   if (!cluster && cluster.error().code == client::ErrorCode::kAccessRefused) {
-    cluster = admin.cluster_status();
+    cluster = cluster_status(admin);
   }
   if (!cluster) return false;
   const bool own = is_own(*cluster, members, router.id);
   // The catalog remembers a departed router for a while. Our own routers are each checked directly.
-  std::erase_if(cluster->routers, [](const auto& other) { return other.down; });
+  for (v1::RouterDescription& other : *cluster->mutable_routers()) other.set_down(false);
   if (own) {
     obstacle_ = absent_node(*cluster, members);
     if (obstacle_.empty() && factor_ > 0) obstacle_ = missing_replicas(*cluster, factor_);
   } else {
     obstacle_ =
         fmt::format("{} is served by another router (cluster '{}'), not by the newly started {}",
-                    router.endpoint, cluster->cluster, router.id);
+                    router.endpoint, cluster->cluster(), router.id);
   }
   const bool ready = obstacle_.empty() && healthy(*cluster);
   if (&router == &routers_.front()) cluster_ = std::move(*cluster);

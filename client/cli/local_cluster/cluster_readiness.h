@@ -6,6 +6,7 @@
 #include "client/cli/local_cluster/local_cluster.h"
 #include "common/config/config.h"
 #include "segue/client.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::cli {
 
@@ -27,14 +28,14 @@ class ClusterReadiness {
   void require_replicas(std::uint32_t factor) { factor_ = factor; }
 
   /// Returns the first router's latest status, or nullopt if it has not sent one.
-  const std::optional<client::ClusterDescription>& cluster() const { return cluster_; }
+  const std::optional<v1::ClusterStatusOk>& cluster() const { return cluster_; }
   /// Returns true if a router refused the login, so that the nodes could not be checked.
   bool login_refused() const { return login_refused_; }
   /// Returns why the last check() failed, or an empty string if the reason is unknown.
   const std::string& obstacle() const { return obstacle_; }
 
   /// Returns true if the status `cluster` came from the router that we started as member `id`.
-  static bool is_own(const client::ClusterDescription& cluster,
+  static bool is_own(const v1::ClusterStatusOk& cluster,
                      const std::vector<LocalCluster::Member>& members, const std::string& id);
 
  private:
@@ -48,7 +49,7 @@ class ClusterReadiness {
 
   std::string router_key_file_;
   std::vector<Router> routers_;
-  std::optional<client::ClusterDescription> cluster_;
+  std::optional<v1::ClusterStatusOk> cluster_;
   std::string obstacle_;
   std::uint32_t factor_ = 0;
   bool login_refused_ = false;

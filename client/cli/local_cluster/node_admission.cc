@@ -5,16 +5,18 @@
 #include <algorithm>
 
 #include "client/cli/local_cluster/cluster_readiness.h"
+#include "client/operator_calls.h"
+#include "common/catalog/cluster_health.h"
 
 namespace segue::cli {
 
 namespace {
 
 bool are_connected(client::Admin& admin, const std::vector<std::string>& ids) {
-  const auto cluster = admin.cluster_status();
+  const auto cluster = cluster_status(admin);
   return cluster && std::ranges::all_of(ids, [&](const std::string& id) {
-           const auto node = std::ranges::find(cluster->nodes, id, &client::NodeDescription::id);
-           return node != cluster->nodes.end() && node->connected;
+           const v1::NodeDescription* node = find_node(*cluster, id);
+           return node != nullptr && node->connected();
          });
 }
 
@@ -33,15 +35,15 @@ Status admit_nodes(Console& console, const ClusterConfig& config,
   if (!connection) return failed(connection.error().to_string());
   client::Admin& admin = connection->admin();
   admin.set_timeout(timeout);
-  client::ClusterChange change;
-  for (const std::string& id : ids) change.add[id] = config.find_node(id)->endpoint;
+  v1::ClusterChange change;
+  for (const std::string& id : ids) client::add_node(change, id, config.find_node(id)->endpoint);
   const SystemClock clock;
   const TimePoint deadline = clock.now() + timeout;
   while (!are_connected(admin, ids)) {
     if (console.stop_requested() || clock.now() >= deadline) return failed("not connected yet");
     console.wait_readable(-1, 50);
     // Retry while a new node or the catalog leader is still starting.
-    const auto added = admin.change_cluster(change);
+    const auto added = change_cluster(admin, change);
     if (!added && added.error().code != client::ErrorCode::kShardUnavailable &&
         added.error().code != client::ErrorCode::kCatalogUnavailable) {
       return failed(added.error().to_string());

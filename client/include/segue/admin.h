@@ -7,13 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "segue/backup.h"
 #include "segue/cluster.h"
-#include "segue/garbage.h"
 #include "segue/message.h"
-#include "segue/placement.h"
 #include "segue/result.h"
-#include "segue/sessions.h"
 #include "segue/value.h"
 
 namespace segue::client {
@@ -69,12 +65,14 @@ struct Binding {
   std::string to_exchange{};
 };
 
-/// Manages and inspects the queues, exchanges, users and nodes of a cluster. Owned by its
-/// Connection. Thread-safe.
+/// Manages and inspects the queues, exchanges, policies, virtual hosts and users of a cluster.
+/// Owned by its Connection. Thread-safe. For nodes, shards, garbage collection, backups and
+/// connections, use the `segue` command or the HTTP API.
 ///
-/// Each operation has a blocking form and an `_async` form that returns a future, so that many
+/// Calls block, and fail with NOT_ALLOWED in handlers that run on the I/O thread. The calls that
+/// applications make in bulk also have an `_async` form that returns a future, so that many
 /// requests can be in flight. Both fail with TIMEOUT if no reply arrives in time; see
-/// set_timeout(). Blocking forms fail with NOT_ALLOWED in handlers that run on the I/O thread.
+/// set_timeout().
 ///
 /// Idempotent requests, such as declares, binds and queries, are resent after a reconnect. Others,
 /// such as purging, deleting a queue or exchange, or declaring an unnamed queue, fail with
@@ -119,16 +117,13 @@ class Admin {
                                              const ExchangeOptions& options = {});
   /// Looks up an exchange without creating it. Returns NOT_FOUND if it is missing.
   Status find_exchange(const std::string& name);
-  std::future<Status> find_exchange_async(const std::string& name);
   Status delete_exchange(const std::string& name, bool if_unused = false);
-  std::future<Status> delete_exchange_async(const std::string& name, bool if_unused = false);
 
   /// Creates a binding. It applies to every message this connection publishes after the call
   /// succeeds.
   Status bind(const Binding& binding);
   std::future<Status> bind_async(const Binding& binding);
   Status unbind(const Binding& binding);
-  std::future<Status> unbind_async(const Binding& binding);
 
   /// Lists are paged in name order. While `more` is true, pass the last name as ListOptions::after.
   struct QueuePage {
@@ -146,7 +141,6 @@ class Admin {
     bool operator_policies = false;
   };
   Result<QueuePage> list_queues(const ListOptions& options);
-  std::future<Result<QueuePage>> list_queues_async(const ListOptions& options);
   /// Fetches all pages and concatenates them, as do the other list_all functions.
   Result<std::vector<QueueDescription>> list_all_queues(bool names_only = false);
 
@@ -155,7 +149,6 @@ class Admin {
     bool more = false;
   };
   Result<ExchangePage> list_exchanges(const ListOptions& options);
-  std::future<Result<ExchangePage>> list_exchanges_async(const ListOptions& options);
   Result<std::vector<ExchangeDescription>> list_all_exchanges();
 
   struct BindingPage {
@@ -173,127 +166,50 @@ class Admin {
     std::string to_exchange{};
   };
   Result<BindingPage> list_bindings(const ListBindingsOptions& options);
-  std::future<Result<BindingPage>> list_bindings_async(const ListBindingsOptions& options);
   Result<std::vector<BindingDescription>> list_all_bindings(const std::string& exchange = {},
                                                             const std::string& queue = {});
 
   /// Creates or replaces a policy. It applies immediately, including to existing queues and
   /// exchanges.
   Status set_policy(const PolicyDescription& policy);
-  std::future<Status> set_policy_async(const PolicyDescription& policy);
   Status delete_policy(const std::string& name, bool is_operator = false);
-  std::future<Status> delete_policy_async(const std::string& name, bool is_operator = false);
   struct PolicyPage {
     std::vector<PolicyDescription> policies;
     bool more = false;
   };
   Result<PolicyPage> list_policies(const ListOptions& options);
-  std::future<Result<PolicyPage>> list_policies_async(const ListOptions& options);
   Result<std::vector<PolicyDescription>> list_all_policies(bool is_operator = false);
 
   /// Creates a virtual host. May be called from a session in any virtual host.
   Status declare_vhost(const std::string& name, const VhostOptions& options = {});
-  std::future<Status> declare_vhost_async(const std::string& name,
-                                          const VhostOptions& options = {});
   /// Deletes a virtual host and everything in it, and waits for the deletion to finish. Its
   /// sessions are closed first, so call this from another virtual host. If the call times out, the
   /// broker still continues the deletion.
   Status delete_vhost(const std::string& name);
-  std::future<Status> delete_vhost_async(const std::string& name);
   struct VhostPage {
     std::vector<VhostDescription> vhosts;
     bool more = false;
   };
   Result<VhostPage> list_vhosts(const ListOptions& options);
-  std::future<Result<VhostPage>> list_vhosts_async(const ListOptions& options);
   Result<std::vector<VhostDescription>> list_all_vhosts();
 
   /// Creates or updates a user. Only a hash of the password is sent. Once a user exists, new
   /// connections must log in; existing sessions stay open. Only administrators may manage users.
   Status set_user(const std::string& name, const UserOptions& options);
-  std::future<Status> set_user_async(const std::string& name, const UserOptions& options);
   /// Deletes a user and closes that user's sessions. Deleting the last user disables
   /// authentication.
   Status delete_user(const std::string& name);
-  std::future<Status> delete_user_async(const std::string& name);
   /// Sets a user's permissions in `vhost`, which defaults to this connection's virtual host.
   Status set_permission(const std::string& user, const Permission& permission,
                         const std::string& vhost = {});
-  std::future<Status> set_permission_async(const std::string& user, const Permission& permission,
-                                           const std::string& vhost = {});
   /// Revokes a user's access to `vhost`.
   Status delete_permission(const std::string& user, const std::string& vhost = {});
-  std::future<Status> delete_permission_async(const std::string& user,
-                                              const std::string& vhost = {});
   struct UserPage {
     std::vector<UserDescription> users;
     bool more = false;
   };
   Result<UserPage> list_users(const ListOptions& options);
-  std::future<Result<UserPage>> list_users_async(const ListOptions& options);
   Result<std::vector<UserDescription>> list_all_users();
-
-  /// The following calls concern only the connected router, and only the user's own sessions unless
-  /// the user is an administrator. Ids are specific to a router, so use a connection whose
-  /// ConnectionOptions::routers names just that router. The calls are not resent after a reconnect.
-  struct SessionPage {
-    std::vector<SessionDescription> sessions;
-    bool more = false;
-  };
-  /// Lists the sessions whose id is greater than `after`, oldest first. A `limit` of 0 means 1,000.
-  Result<SessionPage> list_sessions(std::uint64_t after = 0, std::uint32_t limit = 0);
-  std::future<Result<SessionPage>> list_sessions_async(std::uint64_t after = 0,
-                                                       std::uint32_t limit = 0);
-  Result<std::vector<SessionDescription>> list_all_sessions();
-  /// Closes a session with CONNECTION_FORCED and `reason`, which may have up to 200 bytes. Returns
-  /// NOT_FOUND unless list_sessions() would show the session.
-  Status close_session(std::uint64_t id, const std::string& reason = {});
-  std::future<Status> close_session_async(std::uint64_t id, const std::string& reason = {});
-  struct ConsumerPage {
-    std::vector<ConsumerDescription> consumers;
-    bool more = false;
-  };
-  /// Lists consumers like list_sessions(). If `queue` is not empty, lists only the consumers of
-  /// that queue in this connection's virtual host.
-  Result<ConsumerPage> list_consumers(const std::string& queue = {}, std::uint64_t after = 0,
-                                      std::uint32_t limit = 0);
-  std::future<Result<ConsumerPage>> list_consumers_async(const std::string& queue = {},
-                                                         std::uint64_t after = 0,
-                                                         std::uint32_t limit = 0);
-  Result<std::vector<ConsumerDescription>> list_all_consumers(const std::string& queue = {});
-
-  struct ListSegmentsOptions {
-    std::string queue;
-    /// Lists only segment files whose first message sequence number is greater than this value.
-    std::uint64_t after = 0;
-    /// For a priority queue, lists the segments of this priority and higher.
-    std::uint32_t priority = 0;
-    /// The maximum page size. 0 means 1,000.
-    std::uint32_t limit = 0;
-  };
-  struct SegmentPage {
-    QueueSegments files;
-    bool more = false;
-  };
-  Result<SegmentPage> list_segments(const ListSegmentsOptions& options);
-  std::future<Result<SegmentPage>> list_segments_async(const ListSegmentsOptions& options);
-  /// Returns all segment files of a queue.
-  Result<QueueSegments> list_all_segments(const std::string& queue);
-
-  /// Queries or controls garbage collection on all nodes, or only for `queue` if one is given.
-  /// Returns one entry per node. kRun fails with PRECONDITION_FAILED while collection is paused.
-  Result<std::vector<GarbageDescription>> collect_garbage(GarbageAction action,
-                                                          const std::string& queue = {});
-  std::future<Result<std::vector<GarbageDescription>>> collect_garbage_async(
-      GarbageAction action, const std::string& queue = {});
-
-  /// Starts, queries or cancels an online backup of a node. `target` is an absolute path on the
-  /// node's machine. kStart fails with PRECONDITION_FAILED while another backup is running.
-  Result<BackupDescription> node_backup(BackupAction action, const std::string& node,
-                                        const std::string& target = {});
-  std::future<Result<BackupDescription>> node_backup_async(BackupAction action,
-                                                           const std::string& node,
-                                                           const std::string& target = {});
 
   struct BrowsePage {
     std::vector<Message> messages;
@@ -313,16 +229,11 @@ class Admin {
   /// approximate page size; 0 means 1 MiB.
   Result<BrowsePage> browse(const std::string& queue, std::uint64_t after = 0,
                             std::uint64_t max_bytes = 0);
-  std::future<Result<BrowsePage>> browse_async(const std::string& queue, std::uint64_t after = 0,
-                                               std::uint64_t max_bytes = 0);
 
   /// Like browse(), but reads delayed messages that are not due yet, in arrival order. Their
   /// positions can be passed to cancel_delayed().
   Result<BrowsePage> browse_delayed(const std::string& queue, std::uint64_t after = 0,
                                     std::uint64_t max_bytes = 0);
-  std::future<Result<BrowsePage>> browse_delayed_async(const std::string& queue,
-                                                       std::uint64_t after = 0,
-                                                       std::uint64_t max_bytes = 0);
 
   /// An inclusive range of message positions.
   struct PositionRange {
@@ -334,34 +245,6 @@ class Admin {
   /// removed, once the removal is durable.
   Result<std::uint64_t> cancel_delayed(const std::string& queue,
                                        const std::vector<PositionRange>& positions);
-  std::future<Result<std::uint64_t>> cancel_delayed_async(
-      const std::string& queue, const std::vector<PositionRange>& positions);
-
-  /// Returns the state of the routers, nodes and shards, as seen by the connected router.
-  Result<ClusterDescription> cluster_status();
-  std::future<Result<ClusterDescription>> cluster_status_async();
-
-  /// Like cluster_status(), but also asks the nodes for shard sizes and the progress of moves.
-  Result<ClusterDescription> shard_status();
-  std::future<Result<ClusterDescription>> shard_status_async();
-
-  /// Applies all parts of `change` or none, and returns the moves that it needs. The moves run in
-  /// the background and survive restarts; shard_status() shows their progress. Safe to repeat.
-  ///
-  /// Fails with PRECONDITION_FAILED if the change is unsafe, RESOURCE_ERROR if a target lacks disk
-  /// space, and SHARD_UNAVAILABLE if a node to add, or a node of a new move, is down.
-  Result<std::vector<PlannedMove>> change_cluster(const ClusterChange& change);
-  std::future<Result<std::vector<PlannedMove>>> change_cluster_async(const ClusterChange& change);
-
-  /// Makes `node` the leader of a replicated shard with whatever data it has, and discards all
-  /// other copies. This can lose confirmed messages. Returns once the node has accepted the
-  /// request; shard_status() shows the result. Needs no catalog leader, and is not retried.
-  Status force_leader(std::uint32_t shard, const std::string& node);
-
-  /// Makes `node` write `records` (see ShardReplication::record) to etcd, wherever etcd has no
-  /// record or an older one. Returns once the node has accepted the request. Needs no catalog
-  /// leader.
-  Status restore_placement(const std::string& node, const std::vector<std::string>& records);
 
   /// Sets the timeout for later calls. The default is ConnectionOptions::request_timeout.
   void set_timeout(std::chrono::milliseconds timeout);

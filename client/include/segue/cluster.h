@@ -2,8 +2,8 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -20,7 +20,7 @@ struct EffectiveSetting {
   std::string origin;
 };
 
-/// The message flow through a queue or a node. The counters can restart at 0 when a node restarts
+/// The message flow through a queue. The counters can restart at 0 when a node restarts
 /// or a shard moves. The rates are messages per second, averaged over the last few seconds.
 struct Traffic {
   std::uint64_t published = 0;
@@ -202,166 +202,6 @@ struct BindingDescription {
   Table arguments{};
   /// The destination of an exchange-to-exchange binding. Empty for a binding to a queue.
   std::string to_exchange{};
-};
-
-struct RouterDescription {
-  std::string id;
-  std::string endpoint;
-  /// True for the router that replied. The counters of the other routers are unknown.
-  bool self = false;
-  std::uint32_t sessions = 0;
-  std::uint64_t unconfirmed = 0;
-  std::chrono::milliseconds uptime{0};
-  /// The router's process id, or 0 if unknown.
-  std::uint32_t pid = 0;
-  /// An opaque id of the machine that the router runs on.
-  std::string machine{};
-  /// True if no reachable node is connected to this router.
-  bool down = false;
-  /// The resident memory of the router's process, and its limit.
-  std::uint64_t memory_bytes = 0;
-  std::uint64_t memory_limit = 0;
-};
-
-struct NodeDescription {
-  std::string id;
-  std::string endpoint;
-  bool connected = false;
-  std::uint32_t shards = 0;
-  std::uint64_t queues = 0;
-  std::uint64_t memory_bytes = 0;
-  std::uint64_t memory_limit = 0;
-  std::uint64_t disk_free_bytes = 0;
-  std::uint64_t wal_bytes = 0;
-  /// Why the node is blocking publishes. Empty if it accepts them.
-  std::string blocked_reason{};
-  std::chrono::milliseconds uptime{0};
-  std::uint64_t ready = 0;
-  std::uint64_t unacked = 0;
-  /// Time since the router last heard from the node, or the router's uptime if it never has.
-  std::chrono::milliseconds silent{0};
-  /// The node's process id, or 0 if unknown.
-  std::uint32_t pid = 0;
-  /// An opaque id of the machine that the node runs on.
-  std::string machine{};
-  /// The number of damaged messages that the node has set aside in its quarantine file.
-  std::uint64_t quarantined = 0;
-  /// True if the node is giving up its shards, or has done so.
-  bool draining = false;
-  /// The difference between the node's wall clock and the router's, or 0 if it is small.
-  std::chrono::milliseconds clock_skew{0};
-  /// The totals of the node's queues.
-  Traffic traffic{};
-  std::uint64_t consumers = 0;
-  std::string zone{};
-  /// Why the node cannot use the placement records in etcd. Empty if it can, or needs none.
-  std::string etcd_problem{};
-};
-
-/// A node's report on one of its shards.
-struct ShardReport {
-  enum class Phase { kNone, kQueued, kCopying, kCatchingUp, kSealed };
-
-  bool serving = false;
-  /// The approximate number of bytes that a move would copy.
-  std::uint64_t bytes = 0;
-  /// The progress of the current move.
-  Phase phase = Phase::kNone;
-  std::uint64_t copied_bytes = 0;
-  std::uint64_t total_bytes = 0;
-  std::chrono::milliseconds elapsed{0};
-  /// Why the shard is not served, or why its move is waiting.
-  std::string problem{};
-};
-
-/// One node's copy of a replicated shard. Only Admin::shard_status() sets the fields after
-/// `in_sync`.
-struct ReplicaDescription {
-  /// How far the log of a copy reaches. Logs are compared by epoch, and then by index.
-  struct Position {
-    std::uint64_t epoch = 0;
-    std::uint64_t index = 0;
-    /// The index of the last entry that the node knows to be committed.
-    std::uint64_t committed = 0;
-    /// The time of the last committed message, in Unix milliseconds, or 0.
-    std::int64_t last_message_ms = 0;
-  };
-
-  std::string node;
-  /// True if the replica has every confirmed message, and can therefore become the leader.
-  bool in_sync = false;
-  /// True if the node reported on the shard.
-  bool answered = false;
-  /// Unset if the node did not answer, or has no usable copy.
-  std::optional<Position> position{};
-  /// True while the replica waits for a snapshot from the leader, or receives one.
-  bool rebuilding = false;
-  /// The part of the leader's log that the replica has not synced. 0 if the leader did not answer.
-  std::uint64_t lag_entries = 0;
-  std::uint64_t lag_bytes = 0;
-};
-
-/// The replication of one shard, according to the newest record that the catalog or a node knows.
-struct ShardReplication {
-  /// The preferred leader.
-  std::string home{};
-  /// True if fewer replicas are in sync than the setting replication.factor asks for.
-  bool under_replicated = false;
-  /// Includes the leader.
-  std::vector<ReplicaDescription> replicas{};
-  /// Copies that nodes still have, but that the record does not list.
-  std::vector<ReplicaDescription> unlisted{};
-  /// The nodes that cannot be removed yet, because this record or the catalog's lists them.
-  std::set<std::string> needed_nodes{};
-  /// Increases with every change of the record. 0 if there is none.
-  std::uint64_t version = 0;
-  /// The record in an opaque form, for Admin::restore_placement().
-  std::string record{};
-};
-
-struct ShardDescription {
-  std::uint32_t shard = 0;
-  std::string node;
-  bool available = false;
-  std::uint64_t queues = 0;
-  std::string blocked_reason{};
-  /// Increases each time the shard changes its leader.
-  std::uint64_t epoch = 0;
-  /// The target of a queued or running move, and the move's rate limit (0 for none).
-  std::string move_target{};
-  std::uint64_t move_bytes_per_second = 0;
-  /// The source of a move that is finishing. That node still has a copy of the shard.
-  std::string previous_node{};
-  /// Why the last move was given up.
-  std::string move_failure{};
-  /// Set by Admin::shard_status(), if the shard's node answered.
-  std::optional<ShardReport> report{};
-  /// Unset if the cluster does not replicate.
-  std::optional<ShardReplication> replication{};
-  /// Why a replicated shard is not available, if a node has reported a reason.
-  std::string problem{};
-
-  /// Returns the node from which a move starts. That is `node`, except after a failover.
-  const std::string& home() const {
-    return replication && !replication->home.empty() ? replication->home : node;
-  }
-  bool moving() const { return !move_target.empty() || !previous_node.empty(); }
-};
-
-struct ClusterDescription {
-  std::string cluster;
-  std::string version;
-  std::uint32_t shard_count = 0;
-  std::uint64_t catalog_index = 0;
-  /// The node that leads the catalog (the cluster's metadata), even if that node is down.
-  std::string catalog_leader;
-  /// True if the catalog leader is connected. Without it, nothing can be declared or deleted.
-  bool catalog_available = false;
-  std::vector<RouterDescription> routers;
-  std::vector<NodeDescription> nodes;
-  std::vector<ShardDescription> shards;
-  /// The heartbeat interval between routers and nodes. A healthy node is never silent for longer.
-  std::chrono::milliseconds link_heartbeat{0};
 };
 
 }  // namespace segue::client

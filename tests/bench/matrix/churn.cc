@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/operator_calls.h"
 #include "segue/client.h"
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
@@ -97,12 +98,12 @@ class Holder {
 };
 
 Result<Sample> sample(client::Admin& admin) {
-  const auto listed = admin.list_all_segments(kQueue);
+  const auto listed = list_all_segments(admin, kQueue);
   if (!listed) return failed("list segments", listed.error());
   Sample sample;
-  for (const auto& segment : listed->segments) {
-    sample.file_bytes += segment.bytes;
-    sample.valid_bytes += segment.valid_bytes;
+  for (const auto& segment : listed->segments()) {
+    sample.file_bytes += segment.bytes();
+    sample.valid_bytes += segment.valid_bytes();
   }
   return sample;
 }
@@ -115,7 +116,7 @@ struct Run {
   // How long GC took to catch up after publishing stopped. It has caught up once disk use is at
   // most 2 * live bytes + kSlackBytes.
   double idle_seconds = 0;
-  client::GarbageDescription garbage;
+  v1::GarbageDescription garbage;
 };
 
 Status churn(Run& run, client::Connection& connection, Source& source, std::uint64_t held) {
@@ -157,7 +158,7 @@ Status churn(Run& run, client::Connection& connection, Source& source, std::uint
     while (consumer->next_batch(1000, milliseconds(100))) {
     }
   } while (run.after.excess() > 0);
-  const auto garbage = connection.admin().collect_garbage(client::GarbageAction::kStatus);
+  const auto garbage = collect_garbage(connection.admin(), v1::CollectGarbage::ACTION_STATUS);
   if (!garbage) return failed("get GC status", garbage.error());
   run.garbage = garbage->at(0);
   return Status::ok();
@@ -190,9 +191,9 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   results.record("peak disk use above the GC space guarantee, second half of the run, MiB",
                  peak_excess[1] / kMib);
   results.record("time to reach the bound after the load, s", run.idle_seconds);
-  results.record("copied, MiB", run.garbage.copied_bytes / kMib);
+  results.record("copied, MiB", run.garbage.copied_bytes() / kMib);
   results.record("reclaimed, MiB",
-                 (run.garbage.reclaimed_bytes + run.garbage.dropped_bytes) / kMib);
+                 (run.garbage.reclaimed_bytes() + run.garbage.dropped_bytes()) / kMib);
   return Status::ok();
 }
 

@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "client/operator_calls.h"
 #include "segue/client.h"
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
@@ -15,7 +16,7 @@ namespace {
 
 // Pauses GC, fills the queue and acknowledges two out of every three messages.
 Status make_garbage(client::Connection& connection, const std::string& queue, std::uint64_t count) {
-  const auto paused = connection.admin().collect_garbage(client::GarbageAction::kPause);
+  const auto paused = collect_garbage(connection.admin(), v1::CollectGarbage::ACTION_PAUSE);
   if (!paused) return failed("pause collecting", paused.error());
   const auto declared = connection.admin().declare_queue(queue);
   if (!declared) return failed("declare", declared.error());
@@ -69,21 +70,21 @@ Status measure_garbage(const BenchmarkOptions& options, Results& results) {
 
   options.progress("measuring latencies during GC");
   client::Admin& admin = connected->admin();
-  for (const auto action : {client::GarbageAction::kResume, client::GarbageAction::kRun}) {
-    const auto reply = admin.collect_garbage(action);
+  for (const auto action : {v1::CollectGarbage::ACTION_RESUME, v1::CollectGarbage::ACTION_RUN}) {
+    const auto reply = collect_garbage(admin, action);
     if (!reply) return failed("collect", reply.error());
   }
   const auto collecting = latencies_at(bed, rate);
   if (!collecting) return collecting.status();
-  const auto garbage = admin.collect_garbage(client::GarbageAction::kStatus);
+  const auto garbage = collect_garbage(admin, v1::CollectGarbage::ACTION_STATUS);
   if (!garbage) return failed("get GC status", garbage.error());
   const auto& node = garbage->at(0);
-  if (node.copies == 0) return Status(Code::kInternalError, "GC did not run");
+  if (node.copies() == 0) return Status(Code::kInternalError, "GC did not run");
   results.record("offered load, messages/s", rate);
   record_latencies(results, "GC", *quiet, *collecting, at_most(1.5));
-  results.record("copied, MiB", node.copied_bytes / kMib);
-  results.record("reclaimed, MiB", node.reclaimed_bytes / kMib);
-  results.record("longest reactor pause, us", node.longest_pause.count());
+  results.record("copied, MiB", node.copied_bytes() / kMib);
+  results.record("reclaimed, MiB", node.reclaimed_bytes() / kMib);
+  results.record("longest reactor pause, us", node.longest_pause_us());
   return Status::ok();
 }
 

@@ -39,10 +39,10 @@ class MoveBenchmark {
     if (!large) return large.status();
     SEGUE_RETURN_IF_ERROR(compare_with_copy(large->total));
     SEGUE_RETURN_IF_ERROR(measure_other_shards());
-    for (const client::NodeDescription& node : cluster_.nodes) {
-      const auto peak = static_cast<double>(memory_of(static_cast<pid_t>(node.pid)).peak_kib);
-      results_.record(fmt::format("peak memory of {}, ratio to memory_limit", node.id),
-                      peak * 1024 / static_cast<double>(node.memory_limit), at_most(1));
+    for (const v1::NodeDescription& node : cluster_.nodes()) {
+      const auto peak = static_cast<double>(memory_of(static_cast<pid_t>(node.pid())).peak_kib);
+      results_.record(fmt::format("peak memory of {}, ratio to memory_limit", node.id()),
+                      peak * 1024 / static_cast<double>(node.memory_limit()), at_most(1));
     }
     const auto backlog = wait_available(connection_, backlog_queue());
     if (!backlog) return backlog.status();
@@ -52,15 +52,17 @@ class MoveBenchmark {
   }
 
  private:
-  Status adopt(const Result<client::ClusterDescription>& cluster) {
+  Status adopt(const Result<v1::ClusterStatusOk>& cluster) {
     if (!cluster) return cluster.status();
     cluster_ = *cluster;
     return {};
   }
   std::string backlog_queue() const { return queue_on_shard(cluster_, kMovedShard, "backlog-"); }
-  const std::string& owner() const { return cluster_.shards[kMovedShard].node; }
-  client::ClusterChange move_away() const {
-    return {.move = {{kMovedShard, owner() == "n1" ? "n2" : "n1"}}};
+  const std::string& owner() const { return cluster_.shards()[kMovedShard].node(); }
+  v1::ClusterChange move_away() const {
+    v1::ClusterChange change;
+    client::add_move(change, kMovedShard, owner() == "n1" ? "n2" : "n1");
+    return change;
   }
 
   Result<MoveTimes> grow_and_move(std::uint64_t messages) {
@@ -97,8 +99,8 @@ class MoveBenchmark {
     auto consumer = connection_.subscribe(queue);
     if (!consumer) return failed("consume", consumer.error());
     const std::string source = owner();
-    client::ClusterChange change = move_away();
-    change.bytes_per_second = 0;
+    v1::ClusterChange change = move_away();
+    change.set_bytes_per_second(0);
     const Stopwatch total;
     auto moved =
         std::async(std::launch::async, [&] { return change_and_wait(connection_, change); });
@@ -109,9 +111,9 @@ class MoveBenchmark {
       if (!elapsed) return elapsed.status();
       times.longest_round_trip = std::max(times.longest_round_trip, *elapsed);
       // A message that the pause delays arrives only after the shard has changed its node.
-      const auto cluster = connection_.admin().cluster_status();
+      const auto cluster = cluster_status(connection_.admin());
       if (!cluster) return failed("status", cluster.error());
-      if (cluster->shards[kMovedShard].node == source) continue;
+      if (cluster->shards()[kMovedShard].node() == source) continue;
       times.longest_handover_round_trip = std::max(times.longest_handover_round_trip, *elapsed);
     }
     times.total = total.seconds();
@@ -172,13 +174,15 @@ class MoveBenchmark {
     const auto before = run_load_on(bed_, load);
     if (!before) return before.status();
     const std::string source = owner();
-    const auto started = connection_.admin().change_cluster(move_away());
+    const auto started = change_cluster(connection_.admin(), move_away());
     if (!started) return failed("move", started.error());
     const auto during = run_load_on(bed_, load);
     if (!during) return during.status();
-    const auto progress = connection_.admin().shard_status();
+    const auto progress = shard_status(connection_.admin());
     if (!progress) return failed("status", progress.error());
-    SEGUE_RETURN_IF_ERROR(adopt(change_and_wait(connection_, {.cancel_move = {kMovedShard}})));
+    v1::ClusterChange cancel;
+    cancel.add_cancel_move(kMovedShard);
+    SEGUE_RETURN_IF_ERROR(adopt(change_and_wait(connection_, cancel)));
     if (owner() != source) {
       return Status(Code::kInternalError, "the move ended before the load did; raise --count");
     }
@@ -186,8 +190,8 @@ class MoveBenchmark {
     const auto after = run_load_on(bed_, load);
     if (!after) return after.status();
     const double quiet = (before->consume_per_s() + after->consume_per_s()) / 2;
-    const auto copied = static_cast<double>(
-        progress->shards[kMovedShard].report.value_or(client::ShardReport()).copied_bytes);
+    const auto copied =
+        static_cast<double>(progress->shards()[kMovedShard].report().copied_bytes());
     results_.record("move at the default limit, MiB/s", copied / kMib / during->consume_seconds);
     results_.record("other shards without a move, messages/s", quiet);
     results_.record("other shards during that move, ratio", during->consume_per_s() / quiet,
@@ -199,7 +203,7 @@ class MoveBenchmark {
   TestBed& bed_;
   client::Connection& connection_;
   Results& results_;
-  client::ClusterDescription cluster_;
+  v1::ClusterStatusOk cluster_;
   std::uint64_t stored_ = 0;
 };
 

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/operator_calls.h"
 #include "segue/client.h"
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
@@ -75,21 +76,21 @@ struct Outcome {
 };
 
 Result<GcSample> gc_sample(client::Admin& admin) {
-  const auto listed = admin.list_all_segments(kQueue);
+  const auto listed = list_all_segments(admin, kQueue);
   if (!listed) return failed("list segments", listed.error());
   GcSample gc_sample;
-  for (const auto& segment : listed->segments) {
-    gc_sample.file_bytes += segment.bytes;
-    gc_sample.valid_bytes += segment.valid_bytes;
-    gc_sample.valid += segment.valid;
+  for (const auto& segment : listed->segments()) {
+    gc_sample.file_bytes += segment.bytes();
+    gc_sample.valid_bytes += segment.valid_bytes();
+    gc_sample.valid += segment.valid();
   }
-  const auto garbage = admin.collect_garbage(client::GarbageAction::kStatus);
+  const auto garbage = collect_garbage(admin, v1::CollectGarbage::ACTION_STATUS);
   if (!garbage) return failed("get GC status", garbage.error());
-  const client::GarbageDescription& node = garbage->at(0);
-  gc_sample.copied_bytes = node.copied_bytes;
-  gc_sample.reclaimed_bytes = node.reclaimed_bytes;
-  gc_sample.dropped_bytes = node.dropped_bytes;
-  gc_sample.collecting = node.waiting_queues > 0 || node.running;
+  const v1::GarbageDescription& node = garbage->at(0);
+  gc_sample.copied_bytes = node.copied_bytes();
+  gc_sample.reclaimed_bytes = node.reclaimed_bytes();
+  gc_sample.dropped_bytes = node.dropped_bytes();
+  gc_sample.collecting = node.waiting_queues() > 0 || node.running();
   return gc_sample;
 }
 

@@ -37,15 +37,17 @@ Result<double> throughput_with_quota(const BenchmarkOptions& options, std::uint3
   auto connection = connect(**bed);
   if (!connection) return connection.status();
   if (const auto started = wait_until_settled(*connection); !started) return started.status();
-  const auto cluster = change_and_wait(*connection, {.rebalance = true});
+  v1::ClusterChange rebalance;
+  rebalance.set_rebalance(true);
+  const auto cluster = change_and_wait(*connection, rebalance);
   if (!cluster) return cluster.status();
   const std::vector<std::string> queues = queue_on_each_node(*cluster);
   // Let every node allocate its memory and WAL files before the quota applies.
   cli::LoadOptions load;
   load.count = 200'000;
   if (auto warm_up = load_each(**bed, queues, load); !warm_up) return warm_up;
-  for (const client::NodeDescription& node : cluster->nodes) {
-    SEGUE_RETURN_IF_ERROR(quota.limit(static_cast<pid_t>(node.pid), kScalingCpuPercent));
+  for (const v1::NodeDescription& node : cluster->nodes()) {
+    SEGUE_RETURN_IF_ERROR(quota.limit(static_cast<pid_t>(node.pid()), kScalingCpuPercent));
   }
   load.count.reset();
   load.duration = std::chrono::seconds(options.seconds);

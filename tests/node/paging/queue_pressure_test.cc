@@ -141,6 +141,7 @@ TEST_F(Pressure, BlocksPublishesWhileSpillingIsStalled) {
   ASSERT_NE(confirm_of(refused), nullptr);
   EXPECT_EQ(confirm_of(refused)->error().code(), static_cast<std::uint32_t>(Code::kShardBlocked));
   EXPECT_NE(center->state().blocked_reason().find("memory"), std::string::npos);
+  EXPECT_EQ(center->state().blocked_by(), v1::ALARM_MEMORY);
   const std::uint64_t had = status(1).ready();
   disk.finish_on_poll = true;
   for (int i = 0; i < 20; ++i) tick();
@@ -174,6 +175,7 @@ TEST_F(Pressure, FullDiskBlocksPublishesButNotConsumersAndRecovers) {
   ASSERT_NE(confirm_of(refused), nullptr);
   EXPECT_EQ(confirm_of(refused)->error().code(), static_cast<std::uint32_t>(Code::kShardBlocked));
   EXPECT_NE(center->state().blocked_reason().find("disk"), std::string::npos);
+  EXPECT_EQ(center->state().blocked_by(), v1::ALARM_DISK);
   subscribe(1, 1);
   run_until_idle();
   EXPECT_EQ(take(1).size(), 100u);
@@ -220,6 +222,7 @@ TEST_F(Pressure, AFailedStoreIsRepeatedInOrder) {
   disk.store_result = Status(Code::kNoSpace, "no space left");
   fill(5'000);
   EXPECT_NE(center->state().blocked_reason().find("disk"), std::string::npos);
+  EXPECT_EQ(center->state().blocked_by(), v1::ALARM_DISK);
   EXPECT_TRUE(disk.stored_sequences(QueueId{1}).empty());
   disk.store_result = {};
   for (int i = 0; i < 30; ++i) tick(std::chrono::milliseconds(200));

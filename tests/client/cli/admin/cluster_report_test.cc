@@ -6,30 +6,27 @@
 #include <nlohmann/json.hpp>
 
 #include "client/cli/load/cluster_cpu.h"
+#include "common/catalog/cluster_health.h"
 #include "common/process/machine.h"
 #include "common/text/json_input.h"
+#include "tests/fakes/text_proto.h"
 
 namespace segue::cli {
 namespace {
 
-using std::chrono::milliseconds;
-using std::chrono::seconds;
-
 /// Returns a healthy cluster with one router, two nodes and eight shards.
-client::ClusterDescription cluster() {
-  client::ClusterDescription result;
-  result.cluster = "c";
-  result.version = "1";
-  result.shard_count = 8;
-  result.catalog_leader = "n1";
-  result.catalog_available = true;
-  result.link_heartbeat = seconds(1);
-  result.routers.push_back({.id = "r1", .endpoint = "ipc://r1", .self = true});
-  for (const char* id : {"n1", "n2"}) {
-    result.nodes.push_back({.id = id, .endpoint = {}, .connected = true, .shards = 4});
-  }
+v1::ClusterStatusOk cluster() {
+  auto result = text_proto<v1::ClusterStatusOk>(R"(
+      cluster: 'c' version: '1' shard_count: 8 link_heartbeat_ms: 1000
+      catalog_leader: 'n1' catalog_available: true
+      routers {id: 'r1' endpoint: 'ipc://r1' self: true}
+      nodes {id: 'n1' connected: true shards: 4}
+      nodes {id: 'n2' connected: true shards: 4})");
   for (std::uint32_t i = 0; i < 8; ++i) {
-    result.shards.push_back({.shard = i, .node = i < 3 || i == 7 ? "n1" : "n2", .available = true});
+    v1::ShardDescription& shard = *result.add_shards();
+    shard.set_shard(i);
+    shard.set_node(i < 3 || i == 7 ? "n1" : "n2");
+    shard.set_available(true);
   }
   return result;
 }
@@ -39,14 +36,14 @@ bool has(const std::string& text, const std::string& part) {
 }
 
 TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
-  client::ClusterDescription dead = cluster();
-  dead.nodes[0].connected = false;
-  dead.nodes[0].silent = seconds(12);
-  dead.catalog_available = false;
-  for (client::ShardDescription& shard : dead.shards) {
-    if (shard.node != "n1") continue;
-    shard.available = false;
-    shard.blocked_reason = "node n1 is not reachable";
+  v1::ClusterStatusOk dead = cluster();
+  dead.mutable_nodes(0)->set_connected(false);
+  dead.mutable_nodes(0)->set_silent_ms(12000);
+  dead.set_catalog_available(false);
+  for (v1::ShardDescription& shard : *dead.mutable_shards()) {
+    if (shard.node() != "n1") continue;
+    shard.set_available(false);
+    shard.set_blocked_reason("node n1 is not reachable");
   }
   const std::string text = cluster_text(dead, false);
   EXPECT_TRUE(has(text, "8 shards, 4 of them DOWN")) << text;
@@ -59,20 +56,21 @@ TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
 }
 
 TEST(ClusterText, ShowsAgeOfCountsWhenHeartbeatIsOverdue) {
-  client::ClusterDescription old = cluster();
-  old.nodes[0].silent = milliseconds(900);
-  old.nodes[1].silent = milliseconds(1900);
+  v1::ClusterStatusOk old = cluster();
+  old.mutable_nodes(0)->set_silent_ms(900);
+  old.mutable_nodes(1)->set_silent_ms(1900);
   const std::string text = cluster_text(old, false);
   EXPECT_TRUE(has(text, "n1    up                 ")) << text;
   EXPECT_TRUE(has(text, "n2    up, silent for 1s  ")) << text;
 }
 
 TEST(ClusterText, ShowsNodeReasonOnceAndUsesSingularForOneShard) {
-  client::ClusterDescription blocked = cluster();
-  blocked.shard_count = 1;
-  blocked.nodes[0].blocked_reason = "memory";
-  blocked.shards[1].blocked_reason = "node n1 is blocking publishes: memory";
-  blocked.shards[4].blocked_reason = "held";
+  v1::ClusterStatusOk blocked = cluster();
+  blocked.set_shard_count(1);
+  blocked.mutable_nodes(0)->set_blocked_reason("memory");
+  blocked.mutable_nodes(0)->set_blocked_by(v1::ALARM_MEMORY);
+  blocked.mutable_shards(1)->set_blocked_reason("node n1 is blocking publishes: memory");
+  blocked.mutable_shards(4)->set_blocked_reason("held");
   const std::string text = cluster_text(blocked, false);
   EXPECT_TRUE(has(text, "1 shard\n")) << text;
   EXPECT_TRUE(has(
@@ -81,35 +79,40 @@ TEST(ClusterText, ShowsNodeReasonOnceAndUsesSingularForOneShard) {
 }
 
 TEST(ClusterText, DescribesReplicas) {
-  client::ClusterDescription given = cluster();
-  for (client::ShardDescription& shard : given.shards) {
-    shard.replication = client::ShardReplication{};
-    shard.replication->version = 1;
-    shard.replication->replicas = {{"n1", true}, {"n2", false}};
-    shard.replication->replicas[1].lag_entries = 5;
-    if (shard.shard < 3) shard.problem = "too few replicas";
+  v1::ClusterStatusOk given = cluster();
+  for (v1::ShardDescription& shard : *given.mutable_shards()) {
+    shard.MergeFrom(text_proto<v1::ShardDescription>(R"(
+        placement {mode: MODE_REPLICATED
+                   replica_set {version: 1 replicas {node: 'n1' in_sync: true} replicas {node: 'n2'}}}
+        replicas {followers {node: 'n2' lag_entries: 5}})"));
+    shard.mutable_replicas(0)->set_node(shard.node());
+    if (shard.shard() < 3) shard.set_problem("too few replicas");
   }
   EXPECT_TRUE(has(cluster_text(given, false), "\n2 replicas per shard\nCatalog"));
   EXPECT_TRUE(has(shards_text(given), "n2 5 entries behind"));
   EXPECT_TRUE(has(shards_text(given), "\nshards 0-2: too few replicas\n"));
-  given.nodes[1].connected = false;
+  given.mutable_nodes(1)->set_connected(false);
   EXPECT_TRUE(has(shards_text(given), "n2 down"));
-  given.shards[0].replication->replicas.pop_back();
+  given.mutable_shards(0)
+      ->mutable_placement()
+      ->mutable_replica_set()
+      ->mutable_replicas()
+      ->RemoveLast();
   EXPECT_TRUE(has(cluster_text(given, false), "\n1 to 2 replicas per shard\nIf this difference"));
 }
 
 TEST(ClusterText, ReportsAConversionThatHasNotStarted) {
-  client::ClusterDescription given = cluster();
-  given.nodes[0].etcd_problem = "replication has not started";
+  v1::ClusterStatusOk given = cluster();
+  given.mutable_nodes(0)->set_etcd_problem("replication has not started");
   EXPECT_TRUE(has(cluster_text(given, false), "\nNode n1: replication has not started\n"));
   EXPECT_TRUE(healthy(given));
   EXPECT_TRUE(degraded(given));
 }
 
 TEST(ClusterJson, ContainsTheTableFields) {
-  client::ClusterDescription given = cluster();
-  given.nodes[1].silent = milliseconds(1900);
-  given.nodes[1].pid = 77;
+  v1::ClusterStatusOk given = cluster();
+  given.mutable_nodes(1)->set_silent_ms(1900);
+  given.mutable_nodes(1)->set_pid(77);
   const auto json = parse_json(cluster_json(given));
   ASSERT_TRUE(json.is_ok());
   const std::string text = cluster_json(given);
@@ -118,12 +121,12 @@ TEST(ClusterJson, ContainsTheTableFields) {
 }
 
 TEST(ClusterCpu, CountsOnlyLocalProcesses) {
-  client::ClusterDescription given = cluster();
+  v1::ClusterStatusOk given = cluster();
   const auto own = static_cast<std::uint32_t>(::getpid());
-  given.nodes[0].pid = own;
-  given.nodes[0].machine = machine_name();
-  given.nodes[1].pid = own;
-  given.nodes[1].machine = "another";
+  given.mutable_nodes(0)->set_pid(own);
+  given.mutable_nodes(0)->set_machine(machine_name());
+  given.mutable_nodes(1)->set_pid(own);
+  given.mutable_nodes(1)->set_machine("another");
   const auto processes = cluster_processes(given);
   ASSERT_EQ(processes.size(), 1u);
   EXPECT_EQ(processes.at("n1"), ::getpid());
@@ -131,10 +134,10 @@ TEST(ClusterCpu, CountsOnlyLocalProcesses) {
 }
 
 TEST(ClusterText, ReportsQuarantinedMessages) {
-  client::ClusterDescription cluster;
-  cluster.nodes.push_back({"n1", "tcp://b:1"});
+  v1::ClusterStatusOk cluster;
+  cluster.add_nodes()->set_id("n1");
   EXPECT_EQ(cluster_text(cluster, false).find("quarantined"), std::string::npos);
-  cluster.nodes[0].quarantined = 3;
+  cluster.mutable_nodes(0)->set_quarantined(3);
   EXPECT_NE(cluster_text(cluster, false)
                 .find("\nn1 has quarantined 3 damaged messages in the file `quarantine`"),
             std::string::npos);
@@ -142,14 +145,14 @@ TEST(ClusterText, ReportsQuarantinedMessages) {
 }
 
 TEST(MemberHealth, IsIndependentOfOtherMembers) {
-  client::ClusterDescription cluster;
-  cluster.routers.push_back({"r1", "tcp://a:1"});
-  cluster.routers.push_back({"r2", "tcp://a:2"});
-  cluster.routers[1].self = true;
-  cluster.nodes.push_back({"n1", "tcp://b:1"});
-  cluster.nodes.push_back({"n2", "tcp://b:2"});
-  cluster.nodes[1].connected = true;
-  cluster.nodes[1].blocked_reason = "the disk is full";
+  v1::ClusterStatusOk cluster;
+  cluster.add_routers()->set_id("r1");
+  cluster.add_routers()->set_id("r2");
+  cluster.mutable_routers(1)->set_self(true);
+  cluster.add_nodes()->set_id("n1");
+  cluster.add_nodes()->set_id("n2");
+  cluster.mutable_nodes(1)->set_connected(true);
+  cluster.mutable_nodes(1)->set_blocked_reason("the disk is full");
   EXPECT_FALSE(member_health(cluster, "r1").up);
   EXPECT_TRUE(member_health(cluster, "r2").up);
   EXPECT_FALSE(member_health(cluster, "n1").up);

@@ -5,18 +5,22 @@
 #include <nlohmann/json.hpp>
 
 #include "common/text/json_input.h"
+#include "tests/fakes/text_proto.h"
 
 namespace segue::cli {
 namespace {
 
-client::QueueSegments files() {
-  client::QueueSegments result;
-  result.node = "n1";
-  result.segments = {{"sealed", 1, 1000, 1, 1 << 20, 1 << 19, 1000, 500},
-                     {"compacting", 1001, 2000, 0, 1 << 20, 1100, 1000, 1},
-                     {"merging", 2001, 3000, 0, 1 << 18, 1 << 18, 1000, 1000},
-                     {"active", 3001, 3001, 0, 100, 100, 1, 1}};
-  return result;
+v1::ListSegmentsOk files() {
+  return text_proto<v1::ListSegmentsOk>(R"(
+      node: 'n1'
+      segments {state: STATE_SEALED first: 1 last: 1000 generation: 1
+                bytes: 1048576 valid_bytes: 524288 messages: 1000 valid: 500}
+      segments {state: STATE_COMPACTING first: 1001 last: 2000
+                bytes: 1048576 valid_bytes: 1100 messages: 1000 valid: 1}
+      segments {state: STATE_MERGING first: 2001 last: 3000
+                bytes: 262144 valid_bytes: 262144 messages: 1000 valid: 1000}
+      segments {state: STATE_ACTIVE first: 3001 last: 3001
+                bytes: 100 valid_bytes: 100 messages: 1 valid: 1})");
 }
 
 bool contains(const std::string& text, const std::string& part) {
@@ -40,9 +44,9 @@ TEST(SegmentsText, DrawsABarForEachFile) {
 }
 
 TEST(SegmentsText, ReportsEmptyAndPausedQueue) {
-  client::QueueSegments none;
-  none.node = "n1";
-  none.paused = true;
+  v1::ListSegmentsOk none;
+  none.set_node("n1");
+  none.set_paused(true);
   const std::string text = segments_text("q", none);
   EXPECT_TRUE(contains(text, "no files")) << text;
   EXPECT_TRUE(contains(text, "paused")) << text;
@@ -50,10 +54,10 @@ TEST(SegmentsText, ReportsEmptyAndPausedQueue) {
 }
 
 TEST(SegmentsText, ShowsExpiryColumnOnlyWhenNeeded) {
-  client::QueueSegments result = files();
+  v1::ListSegmentsOk result = files();
   EXPECT_FALSE(contains(segments_text("q", result), "EXPIRES"));
   EXPECT_TRUE(contains(segments_json("q", result), "\"expires_ms\":null}"));
-  result.segments[1].expires = client::Timestamp(std::chrono::milliseconds(1'796'029'502'345));
+  result.mutable_segments(1)->set_expires_ms(1'796'029'502'345);
   const std::string text = segments_text("q", result);
   EXPECT_TRUE(contains(text, "LEFT  EXPIRES FROM              # VALID")) << text;
   EXPECT_TRUE(contains(text, "500  -                         ####")) << text;
@@ -74,17 +78,17 @@ TEST(SegmentsJson, HasAllNumbersAndTheirSums) {
 }
 
 TEST(GarbageText, IsIdleWithoutWaitingQueuesDespiteRecentCopying) {
-  std::vector<client::GarbageDescription> nodes(1);
-  nodes[0].node = "n1";
-  nodes[0].bytes_per_second = 64 << 20;
+  std::vector<v1::GarbageDescription> nodes(1);
+  nodes[0].set_node("n1");
+  nodes[0].set_bytes_per_second(64 << 20);
   EXPECT_TRUE(contains(garbage_text(nodes), "n1    idle")) << garbage_text(nodes);
-  nodes[0].waiting_queues = 1;
+  nodes[0].set_waiting_queues(1);
   EXPECT_TRUE(contains(garbage_text(nodes), "n1    collecting")) << garbage_text(nodes);
 }
 
 TEST(GarbageText, ShowsWhetherQueueIsPausedOrBeingCollected) {
-  std::vector<client::GarbageDescription> nodes(1);
-  nodes[0].node = "n1";
+  std::vector<v1::GarbageDescription> nodes(1);
+  nodes[0].set_node("n1");
   QueueGarbage queue{"q", true, false};
   EXPECT_TRUE(contains(garbage_text(nodes, &queue),
                        "\nQueue q: garbage collection is paused; run `segue gc resume q`\n"));
@@ -92,23 +96,23 @@ TEST(GarbageText, ShowsWhetherQueueIsPausedOrBeingCollected) {
   EXPECT_TRUE(contains(garbage_text(nodes, &queue), "\nQueue q: a manual collection is running"));
   EXPECT_TRUE(contains(garbage_json(nodes, &queue),
                        "\"queue\":\"q\",\"queue_paused\":false,\"queue_running\":true}"));
-  nodes[0].paused = true;
+  nodes[0].set_paused(true);
   EXPECT_TRUE(contains(garbage_text(nodes, &queue), "paused on its node; run `segue gc resume`"));
 }
 
 TEST(GarbageText, ShowsEachNodeAndItsError) {
-  std::vector<client::GarbageDescription> nodes(3);
-  nodes[0].node = "n1";
-  nodes[0].debt_bytes = 5 << 20;
-  nodes[0].bytes_per_second = 64 << 20;
-  nodes[0].running = true;
-  nodes[0].longest_pause = std::chrono::microseconds(14);
-  nodes[1].node = "n2";
-  nodes[1].paused = true;
-  nodes[1].paused_queues = 3;
-  nodes[1].last_pause = std::chrono::microseconds(1250);
-  nodes[2].node = "n3";
-  nodes[2].error = client::Error{client::ErrorCode::kShardUnavailable, "", "node n3 is down"};
+  std::vector<v1::GarbageDescription> nodes(3);
+  nodes[0].set_node("n1");
+  nodes[0].set_debt_bytes(5 << 20);
+  nodes[0].set_bytes_per_second(64 << 20);
+  nodes[0].set_running(true);
+  nodes[0].set_longest_pause_us(14);
+  nodes[1].set_node("n2");
+  nodes[1].set_paused(true);
+  nodes[1].set_paused_queues(3);
+  nodes[1].set_last_pause_us(1250);
+  nodes[2].set_node("n3");
+  nodes[2].mutable_error()->set_text("node n3 is down");
   const std::string text = garbage_text(nodes);
   EXPECT_TRUE(contains(text, "n1    collecting  5.0 MiB")) << text;
   EXPECT_TRUE(contains(text, "64.0 MiB/s")) << text;
@@ -122,11 +126,11 @@ TEST(GarbageText, ShowsEachNodeAndItsError) {
 }
 
 TEST(GarbageText, ShowsScrubberProgress) {
-  std::vector<client::GarbageDescription> nodes(2);
-  nodes[0].node = "n1";
-  nodes[0].scrub_bytes_per_second = 4 << 20;
-  nodes[0].scrubbed_bytes = 5 << 20;
-  nodes[1].node = "n2";
+  std::vector<v1::GarbageDescription> nodes(2);
+  nodes[0].set_node("n1");
+  nodes[0].set_scrub_bytes_per_second(4 << 20);
+  nodes[0].set_scrubbed_bytes(5 << 20);
+  nodes[1].set_node("n2");
   std::string text = garbage_text(nodes);
   EXPECT_TRUE(
       contains(text,
@@ -136,9 +140,9 @@ TEST(GarbageText, ShowsScrubberProgress) {
       << text;
   EXPECT_TRUE(contains(text, "\nn2 has scrubbing disabled")) << text;
   EXPECT_TRUE(contains(garbage_json(nodes), "\"scrub_passes\":0,\"last_scrub_ago_ms\":null"));
-  nodes[0].scrub_passes = 2;
-  nodes[0].last_scrub_ago = std::chrono::minutes(5);
-  nodes[0].scrub_found = 1;
+  nodes[0].set_scrub_passes(2);
+  nodes[0].set_last_scrub_ago_ms(300'000);
+  nodes[0].set_scrub_found(1);
   text = garbage_text(nodes);
   EXPECT_TRUE(contains(text, "the last full pass finished 5m ago; 1 damaged message found\n"))
       << text;

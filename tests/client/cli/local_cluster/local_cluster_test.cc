@@ -231,18 +231,18 @@ TEST(LocalCluster, FindsLastWarningOrError) {
 }
 
 TEST(ClusterReadiness, IdentifiesOwnRouterByPid) {
-  client::ClusterDescription cluster;
-  cluster.routers.push_back({"r1", "tcp://a:1"});
-  cluster.routers.push_back({"r2", "tcp://a:2"});
-  cluster.routers[1].self = true;
-  cluster.routers[1].pid = 17;
-  cluster.routers[1].machine = machine_name();
+  v1::ClusterStatusOk cluster;
+  cluster.add_routers()->set_id("r1");
+  cluster.add_routers()->set_id("r2");
+  cluster.mutable_routers(1)->set_self(true);
+  cluster.mutable_routers(1)->set_pid(17);
+  cluster.mutable_routers(1)->set_machine(machine_name());
   const std::vector<LocalCluster::Member> members{{"r1", true, "", 16}, {"r2", true, "", 17}};
   EXPECT_TRUE(ClusterReadiness::is_own(cluster, members, "r2"));
   EXPECT_FALSE(ClusterReadiness::is_own(cluster, members, "r1"));
   EXPECT_FALSE(ClusterReadiness::is_own(cluster, {{"r2", true, "", 18}}, "r2"));
   EXPECT_FALSE(ClusterReadiness::is_own(cluster, {{"r2", true, "", -1}}, "r2"));
-  cluster.routers[1].machine = "another";
+  cluster.mutable_routers(1)->set_machine("another");
   EXPECT_FALSE(ClusterReadiness::is_own(cluster, members, "r2"));
 }
 
@@ -282,8 +282,8 @@ TEST(ClusterPlan, GeneratesValidConfiguration) {
         parse_cluster_config(*yaml, "cluster.yaml", process_environment());
     ASSERT_TRUE(config.is_ok()) << config.status().message();
     EXPECT_EQ(config->nodes.size(), 3u);
-    EXPECT_EQ(config->nodes[2].endpoint, "ipc://" + directory.path() + "/n3.sock");
-    EXPECT_EQ(config->nodes[2].data_dir, directory.path() + "/n3");
+    EXPECT_EQ(config->nodes()[2].endpoint, "ipc://" + directory.path() + "/n3.sock");
+    EXPECT_EQ(config->nodes()[2].data_dir, directory.path() + "/n3");
     EXPECT_EQ(config->durability.sync, durability == std::string("sync"));
   }
 }
@@ -295,7 +295,7 @@ TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   const Result<ClusterConfig> config =
       parse_cluster_config(*yaml, "cluster.yaml", process_environment());
   ASSERT_TRUE(config.is_ok()) << config.status().message();
-  EXPECT_TRUE(config->nodes[0].endpoint.starts_with("tcp://127.0.0.1:"));
+  EXPECT_TRUE(config->nodes()[0].endpoint.starts_with("tcp://127.0.0.1:"));
   EXPECT_EQ(config->storage.data_dir, deep);
   EXPECT_FALSE(config->security.cluster_key_files.empty());
 }

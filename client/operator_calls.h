@@ -1,0 +1,36 @@
+#pragma once
+
+// The operator's requests that the CLI sends from several places. They return the protobuf replies,
+// which client.proto documents. Like protocol_call.h, this header is not installed.
+
+#include <string>
+#include <vector>
+
+#include "client/protocol_call.h"
+
+namespace segue::client {
+
+/// Returns the state of the routers, nodes and shards, as seen by the connected router.
+Result<v1::ClusterStatusOk> cluster_status(Admin& admin);
+/// Like cluster_status(), but also asks the nodes for shard sizes and the progress of moves.
+Result<v1::ClusterStatusOk> shard_status(Admin& admin);
+
+/// Applies all parts of `change` or none, and returns the moves that it needs. The moves run in the
+/// background and survive restarts; shard_status() shows their progress. Safe to repeat.
+///
+/// Fails with PRECONDITION_FAILED if the change is unsafe, RESOURCE_ERROR if a target lacks disk
+/// space, and SHARD_UNAVAILABLE if a node to add, or a node of a new move, is down.
+Result<std::vector<v1::PlannedMove>> change_cluster(Admin& admin, const v1::ClusterChange& change);
+/// Adds the admission of a node, or the move of a shard, to `change`.
+void add_node(v1::ClusterChange& change, const std::string& id, const std::string& endpoint);
+void add_move(v1::ClusterChange& change, std::uint32_t shard, const std::string& target);
+
+/// Queries or controls garbage collection on all nodes, or only for `queue` if one is given.
+/// Returns one entry per node.
+Result<std::vector<v1::GarbageDescription>> collect_garbage(Admin& admin,
+                                                            v1::CollectGarbage::Action action,
+                                                            const std::string& queue = {});
+/// Returns all segment files of a queue.
+Result<v1::ListSegmentsOk> list_all_segments(Admin& admin, const std::string& queue);
+
+}  // namespace segue::client

@@ -1,0 +1,178 @@
+#include "common/catalog/cluster_health.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "common/text/number_format.h"
+
+namespace segue {
+
+namespace {
+
+MovePhase replicated_move_phase(const v1::ShardDescription& shard, const std::string& target) {
+  if (shard.node() == target) return MovePhase::kFinishing;
+  const v1::ReplicaSet::Replica* replica = find_replica(newest_replica_set(shard), target);
+  if (replica == nullptr) return MovePhase::kQueued;
+  if (replica->in_sync()) return MovePhase::kSwitching;
+  return follower_report(shard, target).rebuilding() ? MovePhase::kCopying : MovePhase::kCatchingUp;
+}
+
+void add_node_alarms(const v1::NodeDescription& node, std::vector<Alarm>& alarms) {
+  if (!node.connected()) {
+    alarms.push_back({v1::ALARM_NODE_DOWN, node.id(),
+                      "it is unreachable and holds " + counted(node.shards(), "shard"),
+                      node.shards() > 0});
+  }
+  if (node.blocked_by() != v1::ALARM_NONE) {
+    alarms.push_back({node.blocked_by(), node.id(), node.blocked_reason(), true});
+  }
+  if (node.quarantined() > 0) {
+    alarms.push_back({v1::ALARM_QUARANTINE, node.id(),
+                      "the node has quarantined " + counted(node.quarantined(), "corrupt message"),
+                      false});
+  }
+  if (node.clock_skew_ms() != 0) {
+    alarms.push_back(
+        {v1::ALARM_CLOCK_SKEW, node.id(),
+         fmt::format("its clock differs from the router's by {} ms", node.clock_skew_ms()), false});
+  }
+}
+
+void add_replication_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alarm>& alarms) {
+  const auto& shards = cluster.shards();
+  const auto is_stopped = [](const auto& shard) { return !shard.problem().empty(); };
+  if (const auto first = std::ranges::find_if(shards, is_stopped); first != shards.end()) {
+    const auto count = static_cast<std::uint64_t>(std::ranges::count_if(shards, is_stopped));
+    // This alarm goes first, because the console shows only a few.
+    alarms.insert(alarms.begin(),
+                  {v1::ALARM_SHARD_UNAVAILABLE, "",
+                   fmt::format("{} cannot be served; shard {}: {}", counted(count, "shard"),
+                               first->shard(), first->problem()),
+                   true});
+  }
+  if (const std::size_t count = under_replicated_shards(cluster).size(); count > 0) {
+    alarms.push_back({v1::ALARM_UNDER_REPLICATED, "",
+                      "a replica is missing or out of sync in " + counted(count, "shard"), false});
+  }
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (node.etcd_problem().empty()) continue;
+    alarms.push_back({v1::ALARM_ETCD, node.id(), node.etcd_problem(), false});
+  }
+}
+
+}  // namespace
+
+bool has_replicas(const v1::ShardDescription& shard) {
+  return shard.placement().mode() != v1::ShardPlacement::MODE_SINGLE;
+}
+
+const v1::ReplicaSet& newest_replica_set(const v1::ShardDescription& shard) {
+  const v1::ReplicaSet* newest = &shard.placement().replica_set();
+  for (const v1::ReplicaReport& report : shard.replicas()) {
+    if (report.replica_set().version() > newest->version()) newest = &report.replica_set();
+  }
+  return *newest;
+}
+
+const v1::ReplicaReport::Follower& follower_report(const v1::ShardDescription& shard,
+                                                   std::string_view node) {
+  for (const v1::ReplicaReport& report : shard.replicas()) {
+    if (report.node() != shard.node()) continue;
+    for (const v1::ReplicaReport::Follower& follower : report.followers()) {
+      if (follower.node() == node) return follower;
+    }
+  }
+  return v1::ReplicaReport::Follower::default_instance();
+}
+
+bool is_under_replicated(const v1::ShardDescription& shard) {
+  const v1::ReplicaSet& set = newest_replica_set(shard);
+  return has_replicas(shard) && (set.version() == 0 || count_in_sync(set) < set.factor());
+}
+
+const std::string& home_of(const v1::ShardDescription& shard) {
+  const std::string& home = shard.placement().home();
+  return has_replicas(shard) && !home.empty() ? home : shard.node();
+}
+
+MovePhase move_phase(const v1::ShardDescription& shard) {
+  const v1::ShardPlacement& placement = shard.placement();
+  if (!placement.has_move()) {
+    return placement.previous_node().empty() ? MovePhase::kNone : MovePhase::kFinishing;
+  }
+  if (has_replicas(shard)) return replicated_move_phase(shard, placement.move().target());
+  if (!shard.has_report()) return MovePhase::kUnreported;
+  switch (shard.report().phase()) {
+    case v1::ShardReport::PHASE_COPYING:
+      return MovePhase::kCopying;
+    case v1::ShardReport::PHASE_CATCHING_UP:
+      return MovePhase::kCatchingUp;
+    case v1::ShardReport::PHASE_SEALED:
+      return MovePhase::kSwitching;
+    default:
+      return MovePhase::kQueued;
+  }
+}
+
+const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::string_view id) {
+  const auto found = std::ranges::find(cluster.nodes(), id, &v1::NodeDescription::id);
+  return found == cluster.nodes().end() ? nullptr : &*found;
+}
+
+std::size_t replicas_on(const v1::ClusterStatusOk& cluster, std::string_view node) {
+  return static_cast<std::size_t>(std::ranges::count_if(cluster.shards(), [&](const auto& shard) {
+    // The catalog refuses to remove a node as long as its own copy of the record lists that node.
+    return has_replicas(shard) &&
+           (home_of(shard) == node || find_replica(newest_replica_set(shard), node) != nullptr ||
+            find_replica(shard.placement().replica_set(), node) != nullptr);
+  }));
+}
+
+bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
+  return node.draining() && node.shards() == 0 && cluster.catalog_leader() != node.id() &&
+         replicas_on(cluster, node.id()) == 0 &&
+         std::ranges::none_of(cluster.shards(), [&](const auto& shard) {
+           return shard.placement().previous_node() == node.id();
+         });
+}
+
+std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster) {
+  std::vector<Alarm> alarms;
+  if (!cluster.catalog_available()) {
+    alarms.push_back({v1::ALARM_CATALOG, cluster.catalog_leader(),
+                      "the catalog leader is unavailable, so declares fail", true});
+  }
+  for (const v1::NodeDescription& node : cluster.nodes()) add_node_alarms(node, alarms);
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    if (!router.down()) continue;
+    alarms.push_back(
+        {v1::ALARM_ROUTER_DOWN, router.id(), "the router is connected to no node", false});
+  }
+  add_replication_alarms(cluster, alarms);
+  return alarms;
+}
+
+std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cluster) {
+  std::vector<std::uint32_t> numbers;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (is_under_replicated(shard)) numbers.push_back(shard.shard());
+  }
+  return numbers;
+}
+
+bool healthy(const v1::ClusterStatusOk& cluster) {
+  return std::ranges::all_of(cluster.shards(), &v1::ShardDescription::available) &&
+         std::ranges::none_of(alarms_of(cluster), [](const Alarm& alarm) {
+           return alarm.kind == v1::ALARM_CATALOG || alarm.kind == v1::ALARM_NODE_DOWN ||
+                  alarm.kind == v1::ALARM_ROUTER_DOWN;
+         });
+}
+
+bool degraded(const v1::ClusterStatusOk& cluster) {
+  return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
+    return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD;
+  });
+}
+
+}  // namespace segue

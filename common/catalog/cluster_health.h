@@ -1,0 +1,75 @@
+#pragma once
+
+// Derives health, alarms and the phases of moves from a router's status report. The CLI and the
+// HTTP API both use these functions, so that they agree. Pointers and references in the results
+// point into the arguments.
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/catalog/replica_sets.h"
+#include "segue/v1/client.pb.h"
+
+namespace segue {
+
+// ---- shards
+
+/// Returns true if the shard is replicated, or will be once replication has started.
+bool has_replicas(const v1::ShardDescription& shard);
+/// Returns the record with the highest version that the catalog or a node knows. Its version is 0
+/// if the shard has none.
+const v1::ReplicaSet& newest_replica_set(const v1::ShardDescription& shard);
+/// Returns the leader's report on the replica on `node`, or an empty report if there is none.
+const v1::ReplicaReport::Follower& follower_report(const v1::ShardDescription& shard,
+                                                   std::string_view node);
+/// Returns true if the shard should be replicated, but has fewer in-sync replicas than the factor.
+bool is_under_replicated(const v1::ShardDescription& shard);
+/// Returns the node from which a move starts. That is the leader, except after a failover.
+const std::string& home_of(const v1::ShardDescription& shard);
+
+enum class MovePhase {
+  kNone,
+  kUnreported,  // the shard is to move, but its node has not reported how far it is
+  kQueued,
+  kCopying,
+  kCatchingUp,
+  kSwitching,  // the target has all data, and is about to lead
+  kFinishing,  // the target leads, and the records or the source's copy are being cleaned up
+};
+MovePhase move_phase(const v1::ShardDescription& shard);
+inline bool is_moving(const v1::ShardDescription& shard) {
+  return move_phase(shard) != MovePhase::kNone;
+}
+
+// ---- nodes
+
+/// Returns the node with `id`, or null.
+const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::string_view id);
+/// Returns the number of replicated shards that still need `node`.
+std::size_t replicas_on(const v1::ClusterStatusOk& cluster, std::string_view node);
+/// Returns true if `node` has finished draining and can be removed.
+bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node);
+
+// ---- the cluster
+
+struct Alarm {
+  v1::AlarmKind kind;
+  /// The node or router concerned. Empty for an alarm about shards.
+  std::string member;
+  std::string reason;
+  /// True if some publishes or declares fail or wait.
+  bool affects_service;
+};
+/// Returns the active alarms. One about shards that cannot be served comes first.
+std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster);
+
+std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cluster);
+/// Returns true if every router and node is up, and the catalog and all shards are available.
+bool healthy(const v1::ClusterStatusOk& cluster);
+/// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
+/// failure may then make shards unavailable.
+bool degraded(const v1::ClusterStatusOk& cluster);
+
+}  // namespace segue
