@@ -101,6 +101,9 @@ Status ConnectionCore::wait_until_connected() {
   });
   if (state_ == ConnectionState::kConnected) return {};
   Error error{ErrorCode::kDisconnected, options_.routers.front(), "cannot connect to any router"};
+  if (router_errors_.empty()) {
+    error.text += fmt::format(": no answer within {} ms", options_.connect_timeout.count());
+  }
   for (const auto& [router, router_error] : router_errors_) {
     error.text += fmt::format("; {}: {}", router, router_error.to_string());
     if (router_error.reason == ErrorReason::kHandshakeFailed) error.reason = router_error.reason;

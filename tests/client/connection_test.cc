@@ -96,11 +96,12 @@ TEST_F(Connecting, GivesUpAfterTheTimeoutWhenNobodyAnswers) {
   one_.edit([](auto& behaviour) { behaviour.up = false; });
   ConnectionOptions settings = options();
   settings.routers = {"one"};
-  settings.connect_timeout = std::chrono::milliseconds(120);
+  settings.attempt_timeout = kLong;
+  settings.connect_timeout = std::chrono::milliseconds(20);
   const Result<Connection> connection = try_open(settings);
   ASSERT_FALSE(connection);
   EXPECT_EQ(connection.error().code, ErrorCode::kDisconnected);
-  EXPECT_NE(connection.error().text.find("did not answer"), std::string::npos);
+  EXPECT_EQ(connection.error().text, "cannot connect to any router: no answer within 20 ms");
 }
 
 TEST_F(Connecting, RefusesAnUnusableEndpointAtOnce) {
