@@ -32,6 +32,8 @@ segue_library(segue_common
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON)
 endif()
+# A separate object file keeps CLI11 out of the applications that link this library.
+set_source_files_properties(process/server_options.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 # Public headers shared by the client and storage libraries.
 target_include_directories(segue_common PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)

@@ -1,4 +1,3 @@
-#include <CLI/CLI.hpp>
 #include <cstdio>
 #include <filesystem>
 #include <memory>
@@ -15,6 +14,7 @@
 #include "common/process/logging.h"
 #include "common/process/memory_trim.h"
 #include "common/process/program_error.h"
+#include "common/process/server_options.h"
 #include "common/protocol/protobuf_setup.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/first_administrator.h"
@@ -89,6 +89,11 @@ void print_error(const std::string& text) {
 
 /// Validates combinations of options. Returns an exit code if they are invalid.
 std::optional<int> check(const Arguments& arguments) {
+  if ((arguments.recover_catalog || arguments.accept_data_loss) &&
+      (arguments.id.empty() || arguments.check)) {
+    print_error("--recover-catalog and --accept-data-loss require --id, and exclude --check");
+    return kExitUsage;
+  }
   if (arguments.dry_run && !arguments.repair) {
     print_error("--dry-run requires --repair");
     return kExitUsage;
@@ -101,10 +106,6 @@ std::optional<int> check(const Arguments& arguments) {
   if (!arguments.check_data.empty()) return std::nullopt;
   if (arguments.repair) {
     print_error("--repair requires --check-data");
-    return kExitUsage;
-  }
-  if (arguments.config.empty()) {
-    print_error("--config is required; see --help");
     return kExitUsage;
   }
   if (arguments.json) {
@@ -120,57 +121,43 @@ std::optional<int> check(const Arguments& arguments) {
 
 /// Parses the command line. Returns an exit code if the program should exit now.
 std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
-  CLI::App app(
-      "segue-node: a node of a Segue cluster. Holds shards: queues, their messages, and "
-      "a copy of the catalog.");
-  app.footer(kFooter);
-  app.add_option("-c,--config", arguments.config, "The cluster's YAML file")->type_name("FILE");
-  app.add_option("-i,--id", arguments.id, "This node's id in the configuration")->type_name("ID");
-  app.add_option("--log-level", arguments.log_level,
-                 "trace, debug, info, warn, error or off; overrides logging.level")
-      ->type_name("LEVEL");
-  app.add_option("--definitions", arguments.definitions,
-                 "A definitions file to apply in addition to the configured ones; repeatable")
-      ->type_name("FILE");
-  app.add_flag("--check", arguments.check,
-               "Validate the configuration and its definitions files, then exit");
-  app.add_option("--check-data", arguments.check_data,
-                 "Check a stopped node's data directory, or each one directly under DIR, then "
-                 "exit. Read-only; needs no configuration")
-      ->type_name("DIR");
-  app.add_flag("--repair", arguments.repair,
-               "With --check-data: repair the directory so that the node can start. Replaced files "
-               "are kept in a subdirectory");
-  app.add_flag("--dry-run", arguments.dry_run,
-               "With --repair: print the planned repairs without changing anything");
-  app.add_option("--back-up", arguments.back_up,
-                 "Copy a stopped node's data directory to --to, with a manifest, then exit")
-      ->type_name("DIR");
-  app.add_option("--restore", arguments.restore,
-                 "Restore a backup into the data directory --to, then exit")
-      ->type_name("BACKUP");
-  app.add_option("--to", arguments.to,
-                 "Destination of --back-up or --restore; must be new or empty")
-      ->type_name("DIR");
-  app.add_flag("--json", arguments.json, "With --check-data, --back-up, --restore: print JSON");
-  app.add_flag("--recover-catalog", arguments.recover_catalog,
-               "Replace this stopped node's lost or outdated catalog with a running node's copy, "
-               "then exit")
-      ->needs("--id")
-      ->excludes("--check");
-  app.add_flag("--accept-data-loss", arguments.accept_data_loss,
-               "Like --recover-catalog, but also accept an empty data directory, and delete queues "
-               "that the copy lacks")
-      ->needs("--id")
-      ->excludes("--check");
-  app.set_version_flag("--version", "segue-node " SEGUE_VERSION);
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    if (error.get_exit_code() == 0) return app.exit(error);
-    print_error(std::string(error.what()) + "; see --help");
-    return kExitUsage;
-  }
+  const std::optional<int> code = segue::parse_server_options(
+      "segue-node",
+      "a node of a Segue cluster. Holds shards: queues, their messages, and a copy of the catalog.",
+      kFooter,
+      {
+          {"-c,--config", &arguments.config, "FILE", "The cluster's YAML file"},
+          {"-i,--id", &arguments.id, "ID", "This node's id in the configuration"},
+          {"--log-level", &arguments.log_level, "LEVEL",
+           "trace, debug, info, warn, error or off; overrides logging.level"},
+          {"--definitions", &arguments.definitions, "FILE",
+           "A definitions file to apply in addition to the configured ones; repeatable"},
+          {"--check", &arguments.check, "",
+           "Validate the configuration and its definitions files, then exit"},
+          {"--check-data", &arguments.check_data, "DIR",
+           "Check a stopped node's data directory, or each one directly under DIR, then exit. "
+           "Read-only; needs no configuration"},
+          {"--repair", &arguments.repair, "",
+           "With --check-data: repair the directory so that the node can start. Replaced files are "
+           "kept in a subdirectory"},
+          {"--dry-run", &arguments.dry_run, "",
+           "With --repair: print the planned repairs without changing anything"},
+          {"--back-up", &arguments.back_up, "DIR",
+           "Copy a stopped node's data directory to --to, with a manifest, then exit"},
+          {"--restore", &arguments.restore, "BACKUP",
+           "Restore a backup into the data directory --to, then exit"},
+          {"--to", &arguments.to, "DIR",
+           "Destination of --back-up or --restore; must be new or empty"},
+          {"--json", &arguments.json, "", "With --check-data, --back-up, --restore: print JSON"},
+          {"--recover-catalog", &arguments.recover_catalog, "",
+           "Replace this stopped node's lost or outdated catalog with a running node's copy, then "
+           "exit"},
+          {"--accept-data-loss", &arguments.accept_data_loss, "",
+           "Like --recover-catalog, but also accept an empty data directory, and delete queues "
+           "that the copy lacks"},
+      },
+      argc, argv);
+  if (code) return code;
   return check(arguments);
 }
 

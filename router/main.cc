@@ -1,6 +1,3 @@
-#include <fmt/core.h>
-
-#include <CLI/CLI.hpp>
 #include <cstdio>
 #include <optional>
 #include <string>
@@ -13,6 +10,7 @@
 #include "common/process/logging.h"
 #include "common/process/memory_trim.h"
 #include "common/process/program_error.h"
+#include "common/process/server_options.h"
 #include "common/protocol/protobuf_setup.h"
 #include "router/base/memory_shares.h"
 #include "router/router_process.h"
@@ -51,26 +49,21 @@ void print_error(const std::string& text) {
 
 /// Parses the command line. Returns an exit code after --help, --version or a usage error.
 std::optional<int> parse(int argc, char** argv, ServerArguments& arguments) {
-  CLI::App app(
-      "segue-router: a router of a Segue cluster. Accepts client connections and forwards messages "
-      "and requests to the nodes.");
-  app.footer(kFooter);
-  app.add_option("-c,--config", arguments.config, "The cluster's YAML file")
-      ->required()
-      ->type_name("FILE");
-  app.add_option("-i,--id", arguments.id, "This router's id in the YAML file")->type_name("ID");
-  app.add_option("--log-level", arguments.log_level,
-                 "trace, debug, info, warn, error or off; overrides logging.level")
-      ->type_name("LEVEL");
-  app.add_flag("--check", arguments.check, "Validate the configuration, print any errors and exit");
-  app.set_version_flag("--version", "segue-router " SEGUE_VERSION);
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    if (error.get_exit_code() == 0) return app.exit(error);
-    print_error(fmt::format("{}; see --help", error.what()));
-    return kUsage;
-  }
+  const std::optional<int> code = segue::parse_server_options(
+      "segue-router",
+      "a router of a Segue cluster. Accepts client connections and forwards messages and requests "
+      "to the nodes.",
+      kFooter,
+      {
+          {"-c,--config", &arguments.config, "FILE", "The cluster's YAML file"},
+          {"-i,--id", &arguments.id, "ID", "This router's id in the YAML file"},
+          {"--log-level", &arguments.log_level, "LEVEL",
+           "trace, debug, info, warn, error or off; overrides logging.level"},
+          {"--check", &arguments.check, "",
+           "Validate the configuration, print any errors and exit"},
+      },
+      argc, argv);
+  if (code) return code;
   if (const Status valid = segue::check_server_arguments(arguments); !valid) {
     print_error(valid.message());
     return kUsage;

@@ -24,6 +24,8 @@ static void resolve_auto_memory(std::vector<Server>& servers) {
 }
 
 Status check_server_arguments(const ServerArguments& arguments) {
+  if (arguments.config.empty())
+    return Status(Code::kInvalidConfig, "--config is required; see --help");
   if (arguments.id.empty() && !arguments.check) {
     return Status(Code::kInvalidConfig,
                   "--id is required: specify this server's id from the configuration file");

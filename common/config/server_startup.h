@@ -19,7 +19,7 @@ struct ServerArguments {
   bool check = false;     // validate the configuration and exit
 };
 
-/// Returns a usage error if --id is missing or --log-level is invalid.
+/// Returns a usage error if --config or --id is missing, or --log-level is invalid.
 Status check_server_arguments(const ServerArguments& arguments);
 
 /// Loads the configuration file and the keys that this role needs. Fails if a listener is
