@@ -47,7 +47,7 @@ function(segue_tests name)
 endfunction()
 
 segue_tests(common LIBRARIES segue_http)
-segue_tests(storage LIBRARIES segue_storage OPTIMIZE)
+segue_tests(storage LIBRARIES segue_embedded_queue OPTIMIZE)
 segue_tests(node LIBRARIES segue_node_core)
 segue_tests(router LIBRARIES segue_router_core)
 segue_tests(simulation LIBRARIES segue_node_core segue_router_core OPTIMIZE)
@@ -73,7 +73,7 @@ set_tests_properties(operations/test_replication PROPERTIES COST 90)
 # CI runs only the "smoke" selection under the sanitizers. `./dev soak` runs the rest.
 if(SEGUE_SANITIZE MATCHES "thread")
   # Code that shares data between threads.
-  segue_tests(smoke LIBRARIES segue_storage segue_client
+  segue_tests(smoke LIBRARIES segue_embedded_queue segue_client
     SOURCES client/publisher_test.cc client/consumer_test.cc client/connection_test.cc client/wakeup_test.cc
             storage/background_thread_test.cc storage/file_releaser_test.cc storage/wal_writer_test.cc
             storage/segment_prefetcher_test.cc storage/file_disk_data_center_test.cc storage/segmented_queue_test.cc

@@ -1,5 +1,5 @@
-# segue_install(COMPONENT TARGET) makes `cmake --install <build> --component COMPONENT` install the
-# library, its public headers and the files for find_package(Segue).
+# segue_install(COMPONENT TARGET...) makes `cmake --install <build> --component COMPONENT` install the
+# libraries, their public headers and the files for find_package(Segue).
 include(CMakePackageConfigHelpers)
 set(SEGUE_PACKAGE_DIR lib/cmake/Segue)
 configure_package_config_file(${CMAKE_SOURCE_DIR}/scripts/cmake/SegueConfig.cmake.in
@@ -20,8 +20,8 @@ function(segue_install_common)
           DESTINATION ${SEGUE_PACKAGE_DIR} COMPONENT common)
 endfunction()
 
-function(segue_install component target)
-  install(TARGETS ${target} EXPORT Segue_${component} ARCHIVE DESTINATION lib
+function(segue_install component)
+  install(TARGETS ${ARGN} EXPORT Segue_${component} ARCHIVE DESTINATION lib
           COMPONENT ${component})
   install(DIRECTORY include/segue DESTINATION include COMPONENT ${component}
           FILES_MATCHING PATTERN "*.h")
