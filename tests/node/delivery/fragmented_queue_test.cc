@@ -298,6 +298,52 @@ TEST_F(FragmentedQueue, RetryBackoffEndsIncrementally) {
   EXPECT_EQ(drain(), odd_ones());
 }
 
+TEST_F(FragmentedQueue, PurgeEndsRetryBackoffsIncrementally) {
+  constexpr std::uint64_t kCount = 2 * kHalf;
+  for (const bool restarted : {false, true}) {
+    const std::uint64_t queue = restarted ? 2 : 1;
+    declare(queue);
+    publish(numbered(kCount), {queue});
+    subscribe(queue, queue);
+    run_until_idle();
+    ASSERT_EQ(take(queue).size(), kCount);
+    // Neighbours get different retry times, so each message has its own backoff.
+    v1::PeerSettle requeues;
+    requeues.set_consumer(queue);
+    for (std::uint64_t number = 1; number <= kCount; ++number) {
+      v1::SettledTags& tags = *requeues.add_settled();
+      tags.mutable_tags()->set_first(number);
+      tags.mutable_tags()->set_last(number);
+      tags.set_outcome(v1::OUTCOME_REQUEUE);
+      tags.set_delay_ms(60'000 + number % 2 * 1000);
+    }
+    center->on_settle(kRouter, requeues);
+    run_until_idle();
+    unsubscribe(queue, true);
+    publish({"ready"}, {queue});
+    run_until_idle();
+    if (restarted) reopen();
+    ASSERT_EQ(status(queue).delayed(), kCount);
+
+    v1::QueueRequest message;
+    message.set_queue_id(queue);
+    message.set_request_id(++last_request);
+    message.mutable_purge();
+    center->on_queue_request(kRouter, message);
+    run_iteration();
+    EXPECT_TRUE(center->has_pending_work());
+    EXPECT_GE(status(queue).bytes(), kCount - 2 * kChunk);
+    // The backoffs elapse during the purge, which must not make their messages ready.
+    clock.advance(std::chrono::minutes(2));
+    run_iteration();
+    EXPECT_EQ(status(queue).ready() + status(queue).delayed(), 0u);
+    EXPECT_EQ(reply_of(message.request_id()).reply.purged(), kCount + 1);
+    EXPECT_EQ(status(queue).bytes(), 0u);
+    reopen();
+    EXPECT_EQ(status(queue).ready() + status(queue).delayed(), 0u);
+  }
+}
+
 TEST_F(FragmentedQueue, RequeuesGetsIncrementallyAcrossQueues) {
   for (const std::uint64_t queue : {1, 2}) {
     declare(queue);
