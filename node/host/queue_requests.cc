@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <limits>
 #include <memory>
 #include <string>
 #include <utility>
@@ -185,7 +184,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
 struct QueueRequests::Purge {
   struct LaneRanges {
     QueueId id;
-    RangeSet leaving;
+    LaneMessages::Purged leaving;
     NumberRange awaited{};  // must leave the memory before the purge continues
     std::uint64_t room = kPurgedPerCommit;
   };
@@ -200,14 +199,11 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, Queue& queue) {
   const auto purge = std::make_shared<Purge>(Purge{peer, queue.messages.id(), {}});
   std::uint64_t purged = 0;
   queue.each_lane([&](Lane& lane) {
-    // Make messages in retry backoff ready, so that they are purged too.
-    std::size_t all = std::numeric_limits<std::size_t>::max();
-    lane.messages.end_backoff(std::numeric_limits<std::int64_t>::max(), all);
-    LaneMessages::ReadyRanges taken = lane.messages.take_all_ready();
+    LaneMessages::Purged taken = lane.messages.take_all();
     lane.messages.stats().settled += taken.count;
     purged += taken.count;
-    purge->logged = purge->logged || (lane.messages.durable() && !taken.ranges.empty());
-    purge->lanes.push_back({lane.messages.id(), std::move(taken.ranges)});
+    purge->logged = purge->logged || (lane.messages.durable() && !taken.empty());
+    purge->lanes.push_back({lane.messages.id(), std::move(taken)});
   });
   shards_.of(queue).settler.count_dropped(queue, DiscardReason::kPurged, purged);
   purge->reply.set_request_id(request_id);
@@ -223,7 +219,9 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
       if (budget == 0) return false;
       const MessageWindow& window = lane->messages.window();
       if (tasks_.may_wait() && window.find_in_memory(part.awaited)) return false;
-      NumberRange range = part.leaving.front();
+      // Backoffs go first and one by one, because replicas erase those that a removal spans.
+      NumberRange range;
+      if (!part.leaving.backoff.find_from(0, &range)) range = part.leaving.ready.front();
       if (const auto run =
               window.messages().first_run(Sequence{range.first}, Sequence{range.last})) {
         range.last = std::min(range.last, run->first.value + part.room - 1);
@@ -234,7 +232,8 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
           budget = 1;
         }
       }
-      part.leaving.remove(range);
+      part.leaving.backoff.erase(range);
+      part.leaving.ready.remove(range);
       shards_.of(*lane).settler.remove(*lane, range, RemovalReason::kPurged);
     }
   }

@@ -471,17 +471,20 @@ std::vector<NumberRange> LaneMessages::end_backoff(std::int64_t now_ms, std::siz
 
 // ---- Taking ready messages without delivering them
 
-LaneMessages::ReadyRanges LaneMessages::take_all_ready() {
-  ReadyRanges taken;
-  taken.count = ready_;
+LaneMessages::Purged LaneMessages::take_all() {
+  Purged taken;
+  taken.count = ready_ + in_backoff();
   restore_positions({1, cursor_.value});
-  if (sets_.allocated()) taken.ranges = std::exchange(sets_.edit().requeued, {});
+  if (sets_.allocated()) {
+    taken.ready = std::exchange(sets_.edit().requeued, {});
+    taken.backoff = std::exchange(sets_.edit().backoff, {});
+  }
   if (ready_ > 0 && cursor_ < window_.end()) {
-    taken.ranges.add({cursor_.value, window_.end().value - 1});
+    taken.ready.add({cursor_.value, window_.end().value - 1});
     NumberRange unavailable;
     for (std::uint64_t at = cursor_.value; find_unavailable(at, &unavailable);
          at = unavailable.last + 1) {
-      taken.ranges.remove({std::max(unavailable.first, at), unavailable.last});
+      taken.ready.remove({std::max(unavailable.first, at), unavailable.last});
     }
   }
   cursor_ = window_.end();

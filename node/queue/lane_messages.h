@@ -175,13 +175,17 @@ class LaneMessages {
 
   // ---- Taking ready messages without delivering them. The caller must then settle them.
 
-  struct ReadyRanges {
+  struct Purged {
     /// The sequence numbers of the ready messages. A range may also span messages that are already
-    /// settled, so use `count` for the number of messages.
-    RangeSet ranges;
+    /// settled or in `backoff`, so use `count` for the number of messages.
+    RangeSet ready;
+    RetrySchedule backoff;
     std::uint64_t count = 0;
+
+    bool empty() const { return ready.empty() && backoff.empty(); }
   };
-  ReadyRanges take_all_ready();
+  /// Takes all messages that are ready or in retry backoff, without visiting the backoffs.
+  Purged take_all();
   /// Returns the first range of ready messages, even if they are only on disk. Moves the cursor
   /// past the unavailable messages before them, so that the next call need not skip those again.
   std::optional<NumberRange> seek_head(const storage::MessageStore& disk);
