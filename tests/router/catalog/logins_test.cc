@@ -157,6 +157,54 @@ TEST_F(Logins, RecreatingAUserEndsItsSessions) {
   }
 }
 
+TEST_F(Logins, APermissionChangeRechecksConsumersInSteps) {
+  constexpr std::size_t kConsumers = 5000;
+  const auto allow_reading = [&](const std::string& pattern) {
+    v1::PermissionDefinition& permission = *next_entry().add_changes()->mutable_permission_set();
+    permission.set_vhost("/");
+    permission.set_user("bob");
+    permission.set_read(pattern);
+    feed();
+  };
+  begin();
+  create_queue("kept", 0);
+  create_queue("revoked", 0);
+  make_user("ann", true);
+  make_user("bob", false);
+  allow_reading(".*");
+  TestClient bob(*router, clients, "c1");
+  log_in(bob, "bob");
+  ASSERT_TRUE(bob.next().has_hello_ok());
+  for (std::uint64_t consumer = 1; consumer <= kConsumers + 1; ++consumer) {
+    v1::Request request;
+    request.mutable_consume()->set_queue(consumer == 1 ? "kept" : "revoked");
+    request.mutable_consume()->set_consumer(consumer);
+    bob.request(consumer, std::move(request));
+    v1::NodeFrame frame;
+    v1::ConsumerEvent& event = *frame.mutable_consumer_events()->add_events();
+    event.set_consumer(n1.commands().at(0).consumer());
+    event.mutable_subscribed();
+    from_node("n1", frame);
+    ASSERT_TRUE(bob.next_reply().has_consume_ok());
+  }
+
+  // The second change arrives during the checks for the first, and must cover the same consumers.
+  allow_reading("^(?!other)");
+  allow_reading("^(?!revoked)");
+  std::size_t cancelled = 0;
+  for (int iteration = 0; iteration < 100; ++iteration) {
+    const std::size_t before = cancelled;
+    for (; !bob.quiet(); ++cancelled) {
+      ASSERT_EQ(bob.next().consumer_cancelled().reason().code(), number(Code::kAccessRefused));
+    }
+    ASSERT_LE(cancelled - before, kConsumers / 2);
+    if (!router->has_pending_work()) break;
+    router->end_iteration();
+  }
+  EXPECT_EQ(cancelled, kConsumers);
+  EXPECT_FALSE(router->has_pending_work());
+}
+
 TEST_F(Logins, FailedLoginsTakeNoSessionSlotOrProducerId) {
   LimitsConfig limits;
   limits.max_sessions = 2;
