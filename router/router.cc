@@ -140,13 +140,16 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     delivery.on_queue_deleted(queue);
   }
   void on_vhost_closed() override { core.on_vhost_closed(); }
-  void on_users_changed() override { core.on_users_changed(); }
+  void on_users_changed() override {
+    core.on_users_changed();
+    delivery.on_users_changed();
+  }
   void on_user_deleted(const std::string& name) override { core.on_user_deleted(name); }
   void on_members_changed() override { members_listener(); }
   void on_catalog_replaced() override {
     members_listener();
     core.on_vhost_closed();
-    core.on_users_changed();
+    on_users_changed();
     exclusive.on_catalog_replaced();
     delivery.on_catalog_replaced();
   }
@@ -431,11 +434,12 @@ void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident
 }
 
 bool Router::has_pending_work() const {
-  return !components_->publish.scheduler().idle() ||
+  return !components_->publish.scheduler().idle() || components_->delivery.has_pending_work() ||
          std::ranges::any_of(components_->protocols, &WireProtocol::has_pending_work);
 }
 
 void Router::end_iteration() {
+  components_->delivery.recheck_access();
   components_->publish.scheduler().run();
   for (WireProtocol* protocol : components_->protocols) protocol->begin_iteration();
   // A failed send marks its node as down, which can queue more output for clients and other nodes.

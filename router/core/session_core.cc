@@ -331,7 +331,6 @@ void SessionCore::recheck_access() {
           Code::kConnectionForced,
           fmt::format("user {} was replaced; log in again", in_quotes(session.user())));
     }
-    paths_.delivery.recheck_access(session);
     const Status status = check_vhost_access(users, session.user(), session.identity().vhost);
     if (status) return session.revocation().reset();
     if (session.revocation()) return;

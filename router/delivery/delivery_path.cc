@@ -7,6 +7,7 @@
 
 #include "common/base/utf8.h"
 #include "common/protocol/reply_queue.h"
+#include "common/routing/routing_budget.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -21,6 +22,8 @@ constexpr std::size_t kMaxUnsettledGets = 65536;
 constexpr std::size_t kMaxSettleConfirms = 65536;
 constexpr std::size_t kMaxTagBytes = 255;
 constexpr std::size_t kMaxListedArgumentBytes = 1024;
+// The cost of checking and cancelling one reader, without the pattern, in units of RoutingBudget.
+constexpr std::uint64_t kRecheckWork = 500;
 // The longest wait of a Cancel request for the catalog leader to delete an auto-delete queue.
 constexpr Duration kAutoDeleteTimeout = std::chrono::seconds(5);
 
@@ -398,27 +401,38 @@ void DeliveryPath::end_session(Session& session) {
   sessions_consumers_.erase(session.id());
 }
 
-void DeliveryPath::recheck_access(Session& session) {
-  const SessionConsumers* state = consumers_of(session);
-  if (state == nullptr) return;
-  const auto check = [&](QueueId id) {
-    const v1::QueueDefinition* queue = catalog_.state().find_queue(id);
-    if (queue == nullptr) return Status::ok();
-    return check_read_access(catalog_.state().users(), session.user(), *queue);
-  };
-  for (auto next = state->by_number.begin(); next != state->by_number.end();) {
-    // Advance first, because ended() erases the entry.
-    const Consumer& consumer = *find((next++)->second);
-    const Status allowed = check(consumer.queue);
-    if (allowed || consumer.direct_reply) continue;
-    unsubscribe(*consumer.route, consumer.id, true);
-    ended(consumer.id, make_error(allowed, catalog_.queue_name(consumer.queue)));
+void DeliveryPath::recheck_access() {
+  // Finish one pass before the next, so that frequent changes cannot starve any reader.
+  if (unchecked_.empty() && std::exchange(users_changed_, false)) {
+    for (const auto& [id, consumer] : consumers_) {
+      if (!consumer->direct_reply) unchecked_.push_back({consumer->session, consumer->queue, id});
+    }
+    for (const auto& [session, state] : sessions_consumers_) {
+      if (state.gets.unsettled() == 0 && state.gets.pending_requests.empty()) continue;
+      for (const auto& [queue, subscription] : state.gets.subscriptions()) {
+        unchecked_.push_back({session, queue, std::nullopt});
+      }
+    }
   }
-  if (state->gets.unsettled() == 0 && state->gets.pending_requests.empty()) return;
+  const Users& users = catalog_.state().users();
+  for (RoutingBudget budget; !unchecked_.empty() && !budget.exhausted(); unchecked_.pop_front()) {
+    const std::int64_t before = users.work();
+    recheck_access(unchecked_.front());
+    budget.spend(kRecheckWork + static_cast<std::uint64_t>(users.work() - before));
+  }
+}
+
+void DeliveryPath::recheck_access(const Reader& reader) {
+  Session* const session = sessions_.find(reader.session);
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(reader.queue);
+  if (session == nullptr || queue == nullptr) return;
+  const Status allowed = check_read_access(catalog_.state().users(), session->user(), *queue);
+  if (allowed) return;
   // The protocol has no frame that withdraws a message fetched with Get.
-  for (const auto& [queue, subscription] : state->gets.subscriptions()) {
-    const Status allowed = check(queue);
-    if (!allowed) return session.close(allowed);
+  if (!reader.consumer) return session->close(allowed);
+  if (const Consumer* consumer = find(*reader.consumer)) {
+    unsubscribe(*consumer->route, consumer->id, true);
+    ended(consumer->id, make_error(allowed, catalog_.queue_name(reader.queue)));
   }
 }
 

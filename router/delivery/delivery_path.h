@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -49,9 +50,15 @@ class DeliveryPath {
   void on_settle(Session& session, const v1::Settle& settle);
   void on_received(Session& session, const v1::Received& received);
   void end_session(Session& session);
-  /// Takes back the messages of queues that the session's user may no longer read. Cancels
-  /// consumers of those queues, and closes a session that may hold such messages from Get requests.
-  void recheck_access(Session& session);
+
+  // ---- permission changes
+
+  void on_users_changed() { users_changed_ = true; }
+  /// Takes back the messages of queues that a session's user may no longer read. Cancels consumers
+  /// of those queues, and closes a session that may hold such messages from Get requests. Call once
+  /// per loop iteration: each call does a limited amount of work.
+  void recheck_access();
+  bool has_pending_work() const { return users_changed_ || !unchecked_.empty(); }
 
   // ---- node events
 
@@ -100,6 +107,14 @@ class DeliveryPath {
     std::map<std::uint64_t, std::uint64_t> stale_tags;
   };
 
+  /// A session's use of a queue, whose read permission must be checked again.
+  struct Reader {
+    SessionId session;
+    QueueId queue;
+    std::optional<ConsumerId> consumer;  // nullopt for Get requests
+  };
+
+  void recheck_access(const Reader& reader);
   Consumer* find(ConsumerId id);
   Consumer* find(const Session& session, std::uint64_t number);
   SessionConsumers* consumers_of(const Session& session);
@@ -152,6 +167,8 @@ class DeliveryPath {
   std::unordered_map<SessionId, SessionConsumers> sessions_consumers_;
   /// The session and queue of each subscription that tracks gets, if the session reports timeouts.
   std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_gets_;
+  bool users_changed_ = false;  // since `unchecked_` was last filled
+  std::deque<Reader> unchecked_;
   v1::RawDeliverFrame deliver_frame_;  // reused to avoid allocations
 };
 
