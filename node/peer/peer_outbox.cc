@@ -4,45 +4,41 @@
 #include <utility>
 
 namespace segue::node {
-namespace {
 
-void move_bodies(std::vector<SharedBytes> from, std::vector<SharedBytes>& to) {
-  to.insert(to.end(), std::make_move_iterator(from.begin()), std::make_move_iterator(from.end()));
+void PeerOutbox::Batch::add_bodies(std::vector<SharedBytes> added, std::size_t bytes) {
+  bodies.insert(bodies.end(), std::make_move_iterator(added.begin()),
+                std::make_move_iterator(added.end()));
+  body_bytes += bytes;
 }
 
-}  // namespace
-
 void PeerOutbox::add(v1::ShardConfirm confirm) {
-  *confirms_.add_confirms() = std::move(confirm);
-  if (confirms_.confirms_size() >= kFrameItems) flush_confirms();
+  *confirms_.frame.mutable_confirms()->add_confirms() = std::move(confirm);
+  if (confirms_.count_item()) flush(confirms_);
 }
 
 void PeerOutbox::add(v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) {
-  delivery_bytes_ += delivery.body_bytes();
-  *deliveries_.add_deliveries() = std::move(delivery);
-  move_bodies(std::move(bodies), delivery_bodies_);
-  if (delivery_bytes_ >= kFrameBodyBytes || deliveries_.deliveries_size() >= kFrameItems) {
-    flush_events();  // the subscribe confirmation must precede the first delivery
-    flush_deliveries();
-  }
+  deliveries_.add_bodies(std::move(bodies), delivery.body_bytes());
+  *deliveries_.frame.mutable_deliveries()->add_deliveries() = std::move(delivery);
+  if (!deliveries_.count_item()) return;
+  flush(events_);  // the subscribe confirmation must precede the first delivery
+  flush(deliveries_);
 }
 
 void PeerOutbox::add(v1::ConsumerEvent event) {
-  *events_.add_events() = std::move(event);
-  if (events_.events_size() >= kFrameItems) flush_events();
+  *events_.frame.mutable_consumer_events()->add_events() = std::move(event);
+  if (events_.count_item()) flush(events_);
 }
 
 void PeerOutbox::add(v1::QueueReply reply, std::vector<SharedBytes> bodies) {
-  reply_bytes_ += reply.delivery().body_bytes();
-  *queue_replies_.add_replies() = std::move(reply);
-  move_bodies(std::move(bodies), reply_bodies_);
-  if (reply_bytes_ >= kFrameBodyBytes || queue_replies_.replies_size() >= kFrameItems) {
-    flush();  // routers rely on a reply arriving after all earlier output
-  }
+  queue_replies_.add_bodies(std::move(bodies), reply.delivery().body_bytes());
+  *queue_replies_.frame.mutable_queue_replies()->add_replies() = std::move(reply);
+  // Routers rely on a reply arriving after all earlier output.
+  if (queue_replies_.count_item()) flush();
 }
 
 void PeerOutbox::add(v1::CatalogReply reply) {
-  *catalog_replies_.add_replies() = std::move(reply);
+  *catalog_replies_.frame.mutable_catalog_replies()->add_replies() = std::move(reply);
+  ++catalog_replies_.items;
 }
 
 void PeerOutbox::add(v1::CatalogFeed feed) {
@@ -52,58 +48,19 @@ void PeerOutbox::add(v1::CatalogFeed feed) {
 }
 
 void PeerOutbox::flush() {
-  flush_catalog_replies();
-  flush_confirms();
-  flush_events();
-  flush_deliveries();
-  flush_queue_replies();
+  flush(catalog_replies_);
+  flush(confirms_);
+  flush(events_);
+  flush(deliveries_);
+  flush(queue_replies_);
 }
 
-// To avoid a copy, the flush functions attach each protobuf message to `frame_` by pointer. They
-// detach it after sending, so that `frame_` does not free it.
-
-void PeerOutbox::flush_catalog_replies() {
-  if (catalog_replies_.replies_size() == 0) return;
-  frame_.set_allocated_catalog_replies(&catalog_replies_);
-  send_(frame_, {});
-  (void)frame_.release_catalog_replies();
-  catalog_replies_.Clear();
-}
-
-void PeerOutbox::flush_confirms() {
-  if (confirms_.confirms_size() == 0) return;
-  frame_.set_allocated_confirms(&confirms_);
-  send_(frame_, {});
-  (void)frame_.release_confirms();
-  confirms_.Clear();
-}
-
-void PeerOutbox::flush_events() {
-  if (events_.events_size() == 0) return;
-  frame_.set_allocated_consumer_events(&events_);
-  send_(frame_, {});
-  (void)frame_.release_consumer_events();
-  events_.Clear();
-}
-
-void PeerOutbox::flush_deliveries() {
-  if (deliveries_.deliveries_size() == 0) return;
-  frame_.set_allocated_deliveries(&deliveries_);
-  send_(frame_, delivery_bodies_);
-  (void)frame_.release_deliveries();
-  deliveries_.Clear();
-  delivery_bodies_.clear();
-  delivery_bytes_ = 0;
-}
-
-void PeerOutbox::flush_queue_replies() {
-  if (queue_replies_.replies_size() == 0) return;
-  frame_.set_allocated_queue_replies(&queue_replies_);
-  send_(frame_, reply_bodies_);
-  (void)frame_.release_queue_replies();
-  queue_replies_.Clear();
-  reply_bodies_.clear();
-  reply_bytes_ = 0;
+void PeerOutbox::flush(Batch& batch) {
+  if (std::exchange(batch.items, 0) == 0) return;
+  send_(batch.frame, batch.bodies);
+  batch.list->Clear();  // unlike clearing the frame, this keeps the items' memory
+  batch.bodies.clear();
+  batch.body_bytes = 0;
 }
 
 }  // namespace segue::node

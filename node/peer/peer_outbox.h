@@ -21,6 +21,8 @@ class PeerOutbox {
   static constexpr int kFrameItems = 16'384;
 
   explicit PeerOutbox(Send send) : send_(std::move(send)) {}
+  PeerOutbox(const PeerOutbox&) = delete;
+  PeerOutbox& operator=(const PeerOutbox&) = delete;
 
   void add(v1::ShardConfirm confirm);
   void add(v1::NodeDelivery delivery, std::vector<SharedBytes> bodies);
@@ -35,23 +37,31 @@ class PeerOutbox {
   void flush();
 
  private:
-  void flush_catalog_replies();
-  void flush_confirms();
-  void flush_events();
-  void flush_deliveries();
-  void flush_queue_replies();
+  /// The buffered output of one kind.
+  struct Batch {
+    /// `body` is the NodeFrame function that creates the frame's list of items.
+    template <typename List>
+    explicit Batch(List* (v1::NodeFrame::*body)()) : list((frame.*body)()) {}
+
+    /// Counts an item that was added to `frame`. Returns true if the frame is full.
+    bool count_item() { return ++items >= kFrameItems || body_bytes >= kFrameBodyBytes; }
+    void add_bodies(std::vector<SharedBytes> added, std::size_t bytes);
+
+    v1::NodeFrame frame;
+    google::protobuf::MessageLite* list;
+    int items = 0;
+    std::vector<SharedBytes> bodies;
+    std::size_t body_bytes = 0;
+  };
+
+  void flush(Batch& batch);
 
   Send send_;
-  v1::NodeFrame frame_;
-  v1::CatalogReplies catalog_replies_;
-  v1::ShardConfirms confirms_;
-  v1::ConsumerEvents events_;
-  v1::NodeDeliveries deliveries_;
-  std::vector<SharedBytes> delivery_bodies_;
-  std::size_t delivery_bytes_ = 0;
-  v1::QueueReplies queue_replies_;
-  std::vector<SharedBytes> reply_bodies_;
-  std::size_t reply_bytes_ = 0;
+  Batch catalog_replies_{&v1::NodeFrame::mutable_catalog_replies};
+  Batch confirms_{&v1::NodeFrame::mutable_confirms};
+  Batch events_{&v1::NodeFrame::mutable_consumer_events};
+  Batch deliveries_{&v1::NodeFrame::mutable_deliveries};
+  Batch queue_replies_{&v1::NodeFrame::mutable_queue_replies};
 };
 
 }  // namespace segue::node
