@@ -50,4 +50,15 @@ class RangeSet {
   std::uint64_t count_ = 0;
 };
 
+/// Appends `ranges`, a container of NumberRange or a RangeSet::Map, to a repeated v1::Range field.
+template <typename Ranges, typename Field>
+void write_ranges(const Ranges& ranges, Field* out) {
+  out->Reserve(out->size() + static_cast<int>(ranges.size()));
+  for (const auto& [first, last] : ranges) {
+    auto& range = *out->Add();
+    range.set_first(first);
+    range.set_last(last);
+  }
+}
+
 }  // namespace segue

@@ -193,11 +193,7 @@ void MessageGroups::move_to(v1::MovedGroups& moved) {
     moved.add_sequences(sequence);
     moved.add_keys(tracked.group->key);
   }
-  for (const auto& [first, last] : ungrouped_.ranges()) {
-    v1::Range& range = *moved.add_ungrouped();
-    range.set_first(first);
-    range.set_last(last);
-  }
+  write_ranges(ungrouped_.ranges(), moved.mutable_ungrouped());
   on_removed({1, UINT64_MAX - 1});
   runnable_.clear();
 }

@@ -157,11 +157,7 @@ void ProducerDedupe::save(const Entries& entries, v1::ShardState& state) {
     producer.set_session(entry.applied_session);
     producer.set_settled_below(entry.settled_below);
     producer.set_last_time_ms(entry.last_time_ms);
-    for (const auto& [first, last] : entry.enqueued.ranges()) {
-      v1::Range& range = *producer.add_enqueued();
-      range.set_first(first);
-      range.set_last(last);
-    }
+    write_ranges(entry.enqueued.ranges(), producer.mutable_enqueued());
     for (const auto& [seq, queue] : entry.refusals) {
       if (!entry.enqueued.contains(seq)) continue;  // the publish has not committed
       v1::PartialRefusal& refusal = *producer.add_refusals();

@@ -20,16 +20,6 @@ Status bad_command(const std::string& text) {
 }
 
 template <typename Ranges>
-void write_ranges(const std::vector<NumberRange>& ranges, Ranges* out) {
-  out->Reserve(static_cast<int>(ranges.size()));
-  for (const NumberRange& range : ranges) {
-    v1::Range& to = *out->Add();
-    to.set_first(range.first);
-    to.set_last(range.last);
-  }
-}
-
-template <typename Ranges>
 Status read_ranges(const Ranges& from, std::vector<NumberRange>* ranges) {
   ranges->reserve(static_cast<std::size_t>(from.size()));
   for (const v1::Range& range : from) {

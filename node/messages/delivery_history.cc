@@ -46,11 +46,7 @@ void DeliveryHistory::restore(const v1::QueueState& state) {
 
 void DeliveryHistory::hand_over(v1::LaneHandover& saved) const {
   saved.set_redelivered_through(recovered_mark_.value);
-  for (const auto& [first, last] : counts_->released.ranges()) {
-    v1::Range& range = *saved.add_released();
-    range.set_first(first);
-    range.set_last(last);
-  }
+  write_ranges(counts_->released.ranges(), saved.mutable_released());
 }
 
 void DeliveryHistory::resume(const v1::LaneHandover& saved) {

@@ -213,11 +213,7 @@ void LaneMessages::hand_over(v1::LaneHandover& saved) {
   saved.set_cursor(cursor_.value);
   saved.set_unacked(unacked_);
   restore_positions({1, cursor_.value});
-  for (const auto& [first, last] : sets_->requeued.ranges()) {
-    v1::Range& range = *saved.add_requeued();
-    range.set_first(first);
-    range.set_last(last);
-  }
+  write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
   save_backoff(sets_->backoff, *saved.mutable_resting());
   history_.hand_over(saved);
 
