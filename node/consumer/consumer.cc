@@ -108,6 +108,7 @@ void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t s
 void Consumer::on_queue_deleted() {
   stop();
   queue_gone_ = true;
+  unacked_ = Unacked();
   // Stop counting this consumer's in-flight deliveries for flow control. The router has dropped the
   // consumer, so it will never confirm receiving them.
   release(window_.bytes());

@@ -85,11 +85,4 @@ std::vector<Unacked::Numbered> Unacked::find(NumberRange numbers, std::size_t li
   return found;
 }
 
-void Unacked::take_all(std::vector<Run>& taken) {
-  for (const auto& [number, run] : runs_) taken.push_back(run);
-  runs_.clear();
-  count_ = 0;
-  bytes_ = 0;
-}
-
 }  // namespace segue::node

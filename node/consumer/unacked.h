@@ -43,7 +43,6 @@ class Unacked {
   std::uint64_t take(NumberRange numbers, std::vector<Run>& taken) {
     return take(numbers, taken, Limit());
   }
-  void take_all(std::vector<Run>& taken);
 
   /// Consecutive deliveries from one queue.
   struct Numbered {

@@ -403,8 +403,6 @@ void Subscriptions::end_consumers_of(Queue& queue) {
   queue.readers->end_line();
   for (const auto& [key, consumer] : queue.readers->consumers) {
     Peer& peer = peer_of(key.first);
-    std::vector<Unacked::Run> lost_with_the_queue;
-    consumer->unacked().take_all(lost_with_the_queue);
     consumer->on_queue_deleted();
     refuse(key.first, key.second, queue.display_name(),
            Status(Code::kNotFound, "queue " + queue.display_name() + " was deleted"));

@@ -563,10 +563,6 @@ std::optional<NumberRange> LaneMessages::take_head(std::uint64_t max_count,
   return head;
 }
 
-void LaneMessages::take_expired(const MessageRun& run) {
-  take_ready(run);
-}
-
 std::vector<NumberRange> LaneMessages::take_expired(const std::vector<NumberRange>& found) {
   std::vector<NumberRange> taken;
   if (found.empty()) return taken;

@@ -198,7 +198,7 @@ class LaneMessages {
   /// expired, unsettled messages. Those that are not ready, such as unacknowledged ones, are
   /// skipped.
   std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
-  void take_expired(const MessageRun& run);
+  void take_expired(const MessageRun& run) { take_ready(run); }
   /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
   /// on the sub-queue that holds delayed messages.
   void take_delayed(const std::vector<NumberRange>& ranges);

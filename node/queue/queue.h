@@ -115,33 +115,20 @@ struct Queue : Lane {
     for (const Lane* lane : lanes) visit(*lane);
     visit(*this);
   }
-  std::uint64_t ready() const {
-    std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.messages.ready(); });
-    return sum;
-  }
+  std::uint64_t ready() const { return total_of<&LaneMessages::ready>(); }
   /// Returns the number of messages that are delayed or in retry backoff.
   std::uint64_t delayed() const {
-    std::uint64_t sum = delay_lane != nullptr ? delay_lane->messages.ready() : 0;
-    each_lane([&](const Lane& lane) { sum += lane.messages.in_backoff(); });
-    return sum;
+    return total_of<&LaneMessages::in_backoff>() +
+           (delay_lane != nullptr ? delay_lane->messages.ready() : 0);
   }
-  std::uint64_t unacked() const {
-    std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.messages.unacked(); });
-    return sum;
-  }
+  std::uint64_t unacked() const { return total_of<&LaneMessages::unacked>(); }
   /// Returns the number of dead letters waiting to be forwarded.
   std::uint64_t dead() const {
     std::uint64_t sum = 0;
     each_lane([&](const Lane& lane) { sum += lane.messages.dead().count(); });
     return sum;
   }
-  std::uint64_t ready_bytes() const {
-    std::uint64_t sum = 0;
-    each_lane([&](const Lane& lane) { sum += lane.messages.ready_bytes(); });
-    return sum;
-  }
+  std::uint64_t ready_bytes() const { return total_of<&LaneMessages::ready_bytes>(); }
   /// Returns how long the oldest ready message of any priority has been in the queue, or 0 if none
   /// is ready. A message whose arrival time is unknown counts from `unknown_arrival_ms`.
   std::uint64_t head_age_ms(const storage::MessageStore& disk, std::int64_t unknown_arrival_ms,
@@ -164,6 +151,12 @@ struct Queue : Lane {
 
  private:
   Turn next_priority_turn();
+  template <std::uint64_t (LaneMessages::*kCount)() const>
+  std::uint64_t total_of() const {
+    std::uint64_t sum = 0;
+    each_lane([&](const Lane& lane) { sum += (lane.messages.*kCount)(); });
+    return sum;
+  }
 };
 
 }  // namespace segue::node
