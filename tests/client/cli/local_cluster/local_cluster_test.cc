@@ -282,8 +282,8 @@ TEST(ClusterPlan, GeneratesValidConfiguration) {
         parse_cluster_config(*yaml, "cluster.yaml", process_environment());
     ASSERT_TRUE(config.is_ok()) << config.status().message();
     EXPECT_EQ(config->nodes.size(), 3u);
-    EXPECT_EQ(config->nodes()[2].endpoint, "ipc://" + directory.path() + "/n3.sock");
-    EXPECT_EQ(config->nodes()[2].data_dir, directory.path() + "/n3");
+    EXPECT_EQ(config->nodes[2].endpoint, "ipc://" + directory.path() + "/n3.sock");
+    EXPECT_EQ(config->nodes[2].data_dir, directory.path() + "/n3");
     EXPECT_EQ(config->durability.sync, durability == std::string("sync"));
   }
 }
@@ -295,7 +295,7 @@ TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   const Result<ClusterConfig> config =
       parse_cluster_config(*yaml, "cluster.yaml", process_environment());
   ASSERT_TRUE(config.is_ok()) << config.status().message();
-  EXPECT_TRUE(config->nodes()[0].endpoint.starts_with("tcp://127.0.0.1:"));
+  EXPECT_TRUE(config->nodes[0].endpoint.starts_with("tcp://127.0.0.1:"));
   EXPECT_EQ(config->storage.data_dir, deep);
   EXPECT_FALSE(config->security.cluster_key_files.empty());
 }
