@@ -2,16 +2,15 @@
 
 #include <algorithm>
 #include <future>
-#include <iterator>
 #include <memory>
 #include <utility>
 
 #include "client/admin_calls.h"
 #include "client/connection_core.h"
+#include "client/protocol_call.h"
 #include "client/wire/convert.h"
 #include "common/base/utf8.h"
 #include "common/catalog/password.h"
-#include "common/catalog/user_tags.h"
 #include "common/protocol/message_batch.h"
 #include "common/rules/queue_arguments.h"
 
@@ -23,6 +22,20 @@ DeclaredQueue declared(const v1::Reply& reply) {
   const v1::QueueDeclareOk& wire = reply.queue_declare_ok();
   return {wire.name(), wire.ready(),   wire.consumers(), wire.shard(),
           wire.node(), wire.created(), wire.updated()};
+}
+
+/// Runs `list` with a session and a visitor, and returns the objects that it visits.
+template <typename Item, typename List>
+Result<std::vector<Item>> collect_all(Admin& admin, List list) {
+  std::vector<Item> all;
+  const auto add = [&](const auto& wire) {
+    all.push_back(from_wire(wire));
+    return segue::Status();
+  };
+  const Status listed =
+      run_listing(admin, [&](RequestSender& sender) { return list(sender, add); });
+  if (!listed) return listed.error();
+  return all;
 }
 
 }  // namespace
@@ -52,15 +65,11 @@ Result<DeclaredQueue> Admin::declare_queue(const std::string& name, const QueueO
   return wait<DeclaredQueue>(core_, [&] { return declare_queue_async(name, options); });
 }
 
-std::future<Result<DeclaredQueue>> Admin::find_queue_async(const std::string& name) {
+Result<DeclaredQueue> Admin::find_queue(const std::string& name) {
   v1::Request request;
   request.mutable_queue_declare()->set_name(name);
   request.mutable_queue_declare()->set_passive(true);
-  return send_request<DeclaredQueue>(core_, std::move(request), declared);
-}
-
-Result<DeclaredQueue> Admin::find_queue(const std::string& name) {
-  return wait<DeclaredQueue>(core_, [&] { return find_queue_async(name); });
+  return fetch<DeclaredQueue>(*this, std::move(request), declared);
 }
 
 std::future<Result<std::optional<std::uint64_t>>> Admin::delete_queue_async(
@@ -82,16 +91,12 @@ Result<std::optional<std::uint64_t>> Admin::delete_queue(const std::string& name
                                             [&] { return delete_queue_async(name, options); });
 }
 
-std::future<Result<std::uint64_t>> Admin::purge_queue_async(const std::string& name) {
+Result<std::uint64_t> Admin::purge_queue(const std::string& name) {
   v1::Request request;
   request.mutable_queue_purge()->set_name(name);
-  return send_request<std::uint64_t>(core_, std::move(request), [](const v1::Reply& reply) {
+  return fetch<std::uint64_t>(*this, std::move(request), [](const v1::Reply& reply) {
     return reply.queue_purge_ok().messages();
   });
-}
-
-Result<std::uint64_t> Admin::purge_queue(const std::string& name) {
-  return wait<std::uint64_t>(core_, [&] { return purge_queue_async(name); });
 }
 
 std::future<Result<QueueDescription>> Admin::queue_status_async(const std::string& name) {
@@ -189,59 +194,27 @@ Result<Admin::QueuePage> Admin::list_queues(const ListOptions& options) {
 }
 
 Result<std::vector<QueueDescription>> Admin::list_all_queues(bool names_only) {
-  return all_pages(*this, &Admin::list_queues, &QueuePage::queues,
-                   {.after = {}, .limit = 0, .names_only = names_only});
-}
-
-Result<Admin::ExchangePage> Admin::list_exchanges(const ListOptions& options) {
-  v1::Request request;
-  request.mutable_list_exchanges()->set_after(options.after);
-  request.mutable_list_exchanges()->set_limit(options.limit);
-  return fetch<ExchangePage>(*this, std::move(request), [](const v1::Reply& reply) {
-    ExchangePage page;
-    for (const auto& exchange : reply.list_exchanges_ok().exchanges()) {
-      page.exchanges.push_back(from_wire(exchange));
-    }
-    page.more = reply.list_exchanges_ok().more();
-    return page;
+  v1::ListQueues filter;
+  filter.set_names_only(names_only);
+  return collect_all<QueueDescription>(*this, [&](RequestSender& sender, const auto& add) {
+    return each_queue(sender, filter, add);
   });
 }
 
 Result<std::vector<ExchangeDescription>> Admin::list_all_exchanges() {
-  return all_pages(*this, &Admin::list_exchanges, &ExchangePage::exchanges);
-}
-
-Result<Admin::BindingPage> Admin::list_bindings(const ListBindingsOptions& options) {
-  v1::Request request;
-  v1::ListBindings* list = request.mutable_list_bindings();
-  list->set_exchange(options.exchange);
-  list->set_queue(options.queue);
-  list->set_to_exchange(options.to_exchange);
-  list->set_after_number(options.after_number);
-  list->set_limit(options.limit);
-  return fetch<BindingPage>(*this, std::move(request), [](const v1::Reply& reply) {
-    BindingPage page;
-    for (const auto& binding : reply.list_bindings_ok().bindings()) {
-      page.bindings.push_back(from_wire(binding));
-    }
-    page.more = reply.list_bindings_ok().more();
-    return page;
+  return collect_all<ExchangeDescription>(*this, [&](RequestSender& sender, const auto& add) {
+    return each_exchange(sender, {}, add);
   });
 }
 
 Result<std::vector<BindingDescription>> Admin::list_all_bindings(const std::string& exchange,
                                                                  const std::string& queue) {
-  std::vector<BindingDescription> all;
-  ListBindingsOptions options;
-  options.exchange = exchange;
-  options.queue = queue;
-  while (true) {
-    Result<BindingPage> page = list_bindings(options);
-    if (!page) return page.error();
-    std::move(page->bindings.begin(), page->bindings.end(), std::back_inserter(all));
-    if (!page->more || page->bindings.empty()) return all;
-    options.after_number = all.back().number;
-  }
+  v1::ListBindings filter;
+  filter.set_exchange(exchange);
+  filter.set_queue(queue);
+  return collect_all<BindingDescription>(*this, [&](RequestSender& sender, const auto& add) {
+    return each_binding(sender, filter, add);
+  });
 }
 
 // ---- browsing
@@ -353,50 +326,13 @@ Status Admin::delete_policy(const std::string& name, bool is_operator) {
   return fetch(*this, std::move(request));
 }
 
-Result<Admin::PolicyPage> Admin::list_policies(const ListOptions& options) {
-  v1::Request request;
-  request.mutable_list_policies()->set_after(options.after);
-  request.mutable_list_policies()->set_limit(options.limit);
-  request.mutable_list_policies()->set_is_operator(options.operator_policies);
-  return fetch<PolicyPage>(*this, std::move(request), [options](const v1::Reply& reply) {
-    PolicyPage page;
-    for (const auto& policy : reply.list_policies_ok().policies()) {
-      // An older router answers a request for operator policies
-      // with the ordinary ones.
-      if (policy.is_operator() != options.operator_policies) continue;
-      page.policies.push_back(from_wire(policy));
-    }
-    page.more = reply.list_policies_ok().more();
-    return page;
+Result<std::vector<PolicyDescription>> Admin::list_all_policies(bool is_operator) {
+  return collect_all<PolicyDescription>(*this, [&](RequestSender& sender, const auto& add) {
+    return each_policy(sender, is_operator, {}, add);
   });
 }
 
-Result<std::vector<PolicyDescription>> Admin::list_all_policies(bool is_operator) {
-  return all_pages(*this, &Admin::list_policies, &PolicyPage::policies,
-                   {.after = {}, .operator_policies = is_operator});
-}
-
 // ---- users and permissions
-
-namespace {
-
-UserDescription describe(const v1::UserDescription& wire) {
-  UserDescription user;
-  user.name = wire.definition().name();
-  user.password_hash = wire.definition().password_hash();
-  user.administrator = wire.definition().administrator();
-  user.tags = user_tags(wire.definition());
-  if (wire.definition().has_max_connections())
-    user.max_connections = wire.definition().max_connections();
-  if (wire.definition().has_max_channels()) user.max_channels = wire.definition().max_channels();
-  for (const v1::PermissionDefinition& permission : wire.permissions()) {
-    user.permissions[permission.vhost()] = {permission.configure(), permission.write(),
-                                            permission.read()};
-  }
-  return user;
-}
-
-}  // namespace
 
 Status Admin::set_user(const std::string& name, const UserOptions& options) {
   if (!options.password.empty()) {
@@ -446,47 +382,12 @@ Status Admin::delete_permission(const std::string& user, const std::string& vhos
   return fetch(*this, std::move(request));
 }
 
-Result<Admin::UserPage> Admin::list_users(const ListOptions& options) {
-  v1::Request request;
-  request.mutable_list_users()->set_after(options.after);
-  request.mutable_list_users()->set_limit(options.limit);
-  return fetch<UserPage>(*this, std::move(request), [](const v1::Reply& reply) {
-    UserPage page;
-    for (const auto& user : reply.list_users_ok().users()) page.users.push_back(describe(user));
-    page.more = reply.list_users_ok().more();
-    return page;
-  });
-}
-
 Result<std::vector<UserDescription>> Admin::list_all_users() {
-  return all_pages(*this, &Admin::list_users, &UserPage::users);
+  return collect_all<UserDescription>(
+      *this, [&](RequestSender& sender, const auto& add) { return each_user(sender, {}, add); });
 }
 
 // ---- virtual hosts
-
-namespace {
-
-VhostDescription describe(const v1::VhostDescription& wire) {
-  const v1::VhostDefinition& limits = wire.definition();
-  VhostDescription vhost;
-  vhost.name = limits.name();
-  if (limits.has_max_queues()) vhost.max_queues = limits.max_queues();
-  if (limits.has_max_sessions()) vhost.max_sessions = limits.max_sessions();
-  if (limits.has_max_bytes()) vhost.max_bytes = limits.max_bytes();
-  if (limits.has_max_exchanges()) vhost.max_exchanges = limits.max_exchanges();
-  if (limits.has_max_bindings()) vhost.max_bindings = limits.max_bindings();
-  vhost.queues = wire.queues();
-  vhost.exchanges = wire.exchanges();
-  vhost.bindings = wire.bindings();
-  vhost.stored_bytes = wire.stored_bytes();
-  vhost.sessions = wire.sessions();
-  vhost.bytes = wire.bytes();
-  vhost.closing = limits.closing();
-  vhost.default_queue_type = default_queue_type(limits);
-  return vhost;
-}
-
-}  // namespace
 
 Status Admin::declare_vhost(const std::string& name, const VhostOptions& options) {
   v1::Request request;
@@ -510,22 +411,17 @@ Status Admin::delete_vhost(const std::string& name) {
   return fetch(*this, std::move(request));
 }
 
-Result<Admin::VhostPage> Admin::list_vhosts(const ListOptions& options) {
-  v1::Request request;
-  request.mutable_list_vhosts()->set_after(options.after);
-  request.mutable_list_vhosts()->set_limit(options.limit);
-  return fetch<VhostPage>(*this, std::move(request), [](const v1::Reply& reply) {
-    VhostPage page;
-    for (const auto& vhost : reply.list_vhosts_ok().vhosts()) {
-      page.vhosts.push_back(describe(vhost));
-    }
-    page.more = reply.list_vhosts_ok().more();
-    return page;
-  });
-}
-
 Result<std::vector<VhostDescription>> Admin::list_all_vhosts() {
-  return all_pages(*this, &Admin::list_vhosts, &VhostPage::vhosts);
+  // each_vhost() would omit the sizes, and the virtual hosts that are being deleted.
+  v1::Request request;
+  v1::ListVhosts& list = *request.mutable_list_vhosts();
+  for (std::vector<VhostDescription> all;; list.set_after(all.back().name)) {
+    const Result<v1::Reply> reply = call(*this, request);
+    if (!reply) return reply.error();
+    const v1::ListVhostsOk& page = reply->list_vhosts_ok();
+    for (const v1::VhostDescription& vhost : page.vhosts()) all.push_back(from_wire(vhost));
+    if (!page.more() || page.vhosts().empty()) return all;
+  }
 }
 
 }  // namespace segue::client

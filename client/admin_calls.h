@@ -2,11 +2,9 @@
 
 #include <functional>
 #include <future>
-#include <iterator>
 #include <memory>
 #include <type_traits>
 #include <utility>
-#include <vector>
 
 #include "client/connection_core.h"
 #include "segue/admin.h"
@@ -76,8 +74,8 @@ inline std::future<Status> send_request(ConnectionCore& core, v1::Request reques
   return send_request<void>(core, std::move(request), nullptr);
 }
 
-/// Runs `call`, which returns a future, and waits for its result. Fails on
-/// the I/O thread, which would deadlock waiting for a reply that only that thread can read.
+/// Runs `call`, which returns a future, and waits for its result. Fails on the I/O thread, which
+/// would deadlock waiting for a reply that only that thread can read.
 template <typename T, typename Call>
 Result<T> wait(ConnectionCore& core, Call call) {
   if (core.on_io_thread()) {
@@ -94,23 +92,6 @@ template <typename T = void, typename Convert = std::nullptr_t>
 Result<T> fetch(Admin& admin, v1::Request request, Convert convert = nullptr) {
   ConnectionCore& core = ConnectionCore::of(admin);
   return wait<T>(core, [&] { return send_request<T>(core, std::move(request), convert); });
-}
-
-/// Fetches every page of a list that is paged by name, and concatenates the pages' `items`.
-template <typename Page, typename Item>
-Result<std::vector<Item>> all_pages(Admin& admin,
-                                    Result<Page> (Admin::*list)(const Admin::ListOptions&),
-                                    std::vector<Item> Page::*items,
-                                    Admin::ListOptions options = {}) {
-  std::vector<Item> all;
-  while (true) {
-    Result<Page> page = (admin.*list)(options);
-    if (!page) return page.error();
-    std::vector<Item>& found = (*page).*items;
-    std::move(found.begin(), found.end(), std::back_inserter(all));
-    if (!page->more || found.empty()) return all;
-    options.after = all.back().name;
-  }
 }
 
 }  // namespace segue::client

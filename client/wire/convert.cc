@@ -8,6 +8,8 @@
 
 #include "client/wire/header_writer.h"
 #include "common/base/utf8.h"
+#include "common/catalog/user_tags.h"
+#include "common/rules/queue_arguments.h"
 
 namespace segue::client {
 
@@ -191,7 +193,6 @@ QueueDescription from_wire(const v1::QueueDescription& wire) {
   queue.exclusive = wire.exclusive();
   queue.auto_delete = wire.auto_delete();
   queue.arguments = from_wire(wire.arguments());
-  queue.implied_arguments = from_wire(wire.implied_arguments());
   queue.available = wire.available();
   queue.ready = wire.ready();
   queue.unacked = wire.unacked();
@@ -249,6 +250,42 @@ BindingDescription from_wire(const v1::BindingDescription& wire) {
           wire.number(),
           from_wire(wire.arguments()),
           wire.to_exchange()};
+}
+
+UserDescription from_wire(const v1::UserDescription& wire) {
+  UserDescription user;
+  user.name = wire.definition().name();
+  user.password_hash = wire.definition().password_hash();
+  user.administrator = wire.definition().administrator();
+  user.tags = user_tags(wire.definition());
+  if (wire.definition().has_max_connections())
+    user.max_connections = wire.definition().max_connections();
+  if (wire.definition().has_max_channels()) user.max_channels = wire.definition().max_channels();
+  for (const v1::PermissionDefinition& permission : wire.permissions()) {
+    user.permissions[permission.vhost()] = {permission.configure(), permission.write(),
+                                            permission.read()};
+  }
+  return user;
+}
+
+VhostDescription from_wire(const v1::VhostDescription& wire) {
+  const v1::VhostDefinition& limits = wire.definition();
+  VhostDescription vhost;
+  vhost.name = limits.name();
+  if (limits.has_max_queues()) vhost.max_queues = limits.max_queues();
+  if (limits.has_max_sessions()) vhost.max_sessions = limits.max_sessions();
+  if (limits.has_max_bytes()) vhost.max_bytes = limits.max_bytes();
+  if (limits.has_max_exchanges()) vhost.max_exchanges = limits.max_exchanges();
+  if (limits.has_max_bindings()) vhost.max_bindings = limits.max_bindings();
+  vhost.queues = wire.queues();
+  vhost.exchanges = wire.exchanges();
+  vhost.bindings = wire.bindings();
+  vhost.stored_bytes = wire.stored_bytes();
+  vhost.sessions = wire.sessions();
+  vhost.bytes = wire.bytes();
+  vhost.closing = limits.closing();
+  vhost.default_queue_type = default_queue_type(limits);
+  return vhost;
 }
 
 Status check_text(const google::protobuf::Message& message) {

@@ -79,8 +79,8 @@ TEST_F(Administering, SendsEveryOperation) {
   EXPECT_TRUE(admin.unbind({.exchange = "e", .queue = "q", .routing_key = "k"}));
   EXPECT_TRUE(admin.delete_exchange("e", true));
   EXPECT_TRUE(admin.list_queues({}));
-  EXPECT_TRUE(admin.list_exchanges({}));
-  EXPECT_TRUE(admin.list_bindings({}));
+  EXPECT_TRUE(admin.list_all_exchanges());
+  EXPECT_TRUE(admin.list_all_bindings());
   EXPECT_TRUE(cluster_status(admin));
   const auto requests = one_.requests();
   ASSERT_EQ(requests.size(), 13u);
@@ -158,7 +158,9 @@ TEST_F(Administering, ResendsOnlyIdempotentRequestsAfterAReconnect) {
   one_.edit([](auto& behaviour) { behaviour.answer_requests = false; });
   Connection connection = open();
   auto declared = connection.admin().declare_queue_async("q");
-  auto purged = connection.admin().purge_queue_async("q");
+  v1::Request purge;
+  purge.mutable_queue_purge()->set_name("q");
+  auto purged = call_async(connection.admin(), purge);
   auto unnamed = connection.admin().declare_queue_async("");
   ASSERT_TRUE(one_.wait_until([&] { return one_.requests().size() == 3; }));
   one_.edit([](auto& behaviour) { behaviour.answer_requests = true; });

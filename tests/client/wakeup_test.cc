@@ -76,7 +76,7 @@ TEST_F(ClientWakeup, PublishesRequestsAndAcksNeverWaitForATimer) {
   Consumer consumer = *connection.subscribe("q");
   for (std::uint64_t i = 1; i <= 300; ++i) {
     ASSERT_TRUE(completes(connection.publisher().publish_confirmed(message_)));
-    ASSERT_TRUE(completes(connection.admin().find_queue_async("q")));
+    ASSERT_TRUE(completes(connection.admin().declare_queue_async("q")));
     one_.deliver(1, i, {"x"});
     const auto start = std::chrono::steady_clock::now();
     consumer.next(kLong)->ack();

@@ -37,25 +37,6 @@ client::Connection* VhostSessions::in(const std::string& vhost, int& exit_code) 
   return &others_.emplace(vhost, std::move(*opened)).first->second;
 }
 
-client::Status run_listing(client::Connection& connection,
-                           const std::function<Status(RequestSender&)>& list) {
-  // A Status cannot express every error of the client library, so the original is kept.
-  struct Adapter final : RequestSender {
-    Result<v1::Reply> request(const v1::Request& request) override {
-      auto reply = client::call(*admin, request);
-      if (reply) return std::move(*reply);
-      outcome = reply.error();
-      return Status(Code::kInternalError, reply.error().text);
-    }
-    client::Admin* admin = nullptr;
-    client::Status outcome;
-  } session;
-  session.admin = &connection.admin();
-  const Status listed = list(session);
-  SEGUE_CHECK(listed.is_ok() == session.outcome.is_ok());
-  return session.outcome;
-}
-
 client::Status add_definitions(client::Connection& connection, const std::string& vhost,
                                Definitions& to,
                                const std::function<void(const std::string&)>& skipped_queue) {
@@ -95,7 +76,7 @@ client::Status add_definitions(client::Connection& connection, const std::string
     return Status();
   };
   visit.skipped_queue = skipped_queue;
-  return run_listing(connection,
+  return run_listing(connection.admin(),
                      [&](RequestSender& session) { return export_vhost(session, visit); });
 }
 
@@ -104,7 +85,7 @@ client::Status add_vhosts(client::Connection& connection, Definitions& to) {
     to.vhosts[vhost.definition().name()] = vhost.definition();
     return Status();
   };
-  return run_listing(connection,
+  return run_listing(connection.admin(),
                      [&](RequestSender& session) { return each_vhost(session, {}, add); });
 }
 
@@ -116,7 +97,7 @@ client::Status add_users(client::Connection& connection, Definitions& to) {
     }
     return Status();
   };
-  return run_listing(connection,
+  return run_listing(connection.admin(),
                      [&](RequestSender& session) { return each_user(session, {}, add); });
 }
 

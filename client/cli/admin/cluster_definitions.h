@@ -7,7 +7,6 @@
 
 #include "client/cli/connection/session.h"
 #include "common/definitions/definitions.h"
-#include "common/protocol/listing.h"
 
 namespace segue::cli {
 
@@ -33,11 +32,6 @@ class VhostSessions {
   std::string home_;
   std::map<std::string, client::Connection> others_;
 };
-
-/// Runs `list`, which uses the functions of common/protocol/listing.h, on `connection`. Returns the
-/// error of the request that failed, if any.
-client::Status run_listing(client::Connection& connection,
-                           const std::function<Status(RequestSender&)>& list);
 
 /// Adds the objects of the connection's virtual host to `to`. See export_vhost().
 client::Status add_definitions(client::Connection& connection, const std::string& vhost,

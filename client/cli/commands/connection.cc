@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "client/cli/admin/cluster_definitions.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/every_router_command.h"
 #include "client/cli/terminal/exit_codes.h"
@@ -50,8 +49,9 @@ class ConnectionList final : public EveryRouterCommand {
         json_ ? add_object(router.id, session) : add_row(router.id, session);
         return Status();
       };
-      const client::Status listed = run_listing(
-          router.connection, [&](RequestSender& sender) { return each_session(sender, {}, add); });
+      const client::Status listed =
+          run_listing(router.connection.admin(),
+                      [&](RequestSender& sender) { return each_session(sender, {}, add); });
       if (!listed)
         exit_code = report(console, "list the connections of " + router.id, listed.error());
     }
@@ -161,9 +161,9 @@ class ConsumerList final : public EveryRouterCommand {
         json_ ? add_object(router.id, consumer) : add_row(router.id, consumer);
         return Status();
       };
-      const client::Status listed = run_listing(router.connection, [&](RequestSender& sender) {
-        return each_consumer(sender, queue_, add);
-      });
+      const client::Status listed =
+          run_listing(router.connection.admin(),
+                      [&](RequestSender& sender) { return each_consumer(sender, queue_, add); });
       if (!listed)
         exit_code = report(console, "list the consumers of " + router.id, listed.error());
     }

@@ -52,8 +52,7 @@ class DefinitionsExport final : public SessionCommand {
         return report(console, "list the users", users.error());
       }
       if (!users) console.note("segue: users were not exported: only administrators can list them");
-    } else if (const auto users = connection.admin().list_users({.after = {}, .limit = 1});
-               !users || !users->users.empty()) {
+    } else if (const auto users = connection.admin().list_all_users(); !users || !users->empty()) {
       console.note("segue: users were not exported; use --all-vhosts to include them");
     }
     for (const std::string& vhost : vhosts) {
@@ -203,8 +202,8 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
       write_report(console, *document, outcome, left_out);
     }
     if (!dry_run_ && !wanted.users.empty() && before->users.empty()) {
-      const auto users = connection.admin().list_users({.after = {}, .limit = 1});
-      if (users && !users->users.empty()) {
+      const auto users = connection.admin().list_all_users();
+      if (users && !users->empty()) {
         console.note("segue: the cluster now has users, so all clients must log in");
       }
     }

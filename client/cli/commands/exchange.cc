@@ -1,11 +1,11 @@
 #include <fmt/core.h>
 
-#include "client/cli/admin/cluster_definitions.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
 #include "client/cli/messages/field_values.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/protocol_call.h"
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/policies.h"
 #include "common/routing/exchange_router.h"
@@ -109,7 +109,7 @@ class ExchangeList final : public SessionCommand {
       return kExitOk;
     }
     Policies policies;
-    const auto listed = run_listing(connection, [&](RequestSender& session) {
+    const auto listed = run_listing(connection.admin(), [&](RequestSender& session) {
       return each_policy(session, false, {}, [&](v1::PolicyDefinition policy) {
         // `Policies` is keyed by virtual host. All listed policies belong to the same one, so
         // kDefaultVhost serves as a placeholder key, here and in alternate_of().

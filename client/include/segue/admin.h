@@ -89,7 +89,6 @@ class Admin {
                                                          const QueueOptions& options = {});
   /// Looks up a queue without creating it (a passive declare). Returns NOT_FOUND if it is missing.
   Result<DeclaredQueue> find_queue(const std::string& name);
-  std::future<Result<DeclaredQueue>> find_queue_async(const std::string& name);
 
   struct DeleteQueueOptions {
     bool if_unused = false;
@@ -105,7 +104,6 @@ class Admin {
 
   /// Removes all ready messages from a queue. Returns the number removed.
   Result<std::uint64_t> purge_queue(const std::string& name);
-  std::future<Result<std::uint64_t>> purge_queue_async(const std::string& name);
 
   /// Returns a queue's settings and counters.
   Result<QueueDescription> queue_status(const std::string& name);
@@ -125,7 +123,8 @@ class Admin {
   std::future<Status> bind_async(const Binding& binding);
   Status unbind(const Binding& binding);
 
-  /// Lists are paged in name order. While `more` is true, pass the last name as ListOptions::after.
+  /// Queues are paged in name order. While `more` is true, pass the last name as
+  /// ListOptions::after.
   struct QueuePage {
     std::vector<QueueDescription> queues;
     bool more = false;
@@ -137,35 +136,12 @@ class Admin {
     std::uint32_t limit = 0;
     /// Omits queue statistics such as message counts, so that no node has to be queried.
     bool names_only = false;
-    /// Makes list_policies() return operator policies instead of ordinary ones.
-    bool operator_policies = false;
   };
   Result<QueuePage> list_queues(const ListOptions& options);
-  /// Fetches all pages and concatenates them, as do the other list_all functions.
+  /// Fetches all pages of the list and concatenates them, as do the other list_all functions.
   Result<std::vector<QueueDescription>> list_all_queues(bool names_only = false);
-
-  struct ExchangePage {
-    std::vector<ExchangeDescription> exchanges;
-    bool more = false;
-  };
-  Result<ExchangePage> list_exchanges(const ListOptions& options);
   Result<std::vector<ExchangeDescription>> list_all_exchanges();
-
-  struct BindingPage {
-    std::vector<BindingDescription> bindings;
-    bool more = false;
-  };
-  struct ListBindingsOptions {
-    /// Filters by source exchange and by destination queue. An empty name matches all.
-    std::string exchange;
-    std::string queue;
-    /// Continues after the binding with this BindingDescription::number.
-    std::uint64_t after_number = 0;
-    std::uint32_t limit = 0;
-    /// If set, lists only bindings whose destination is this exchange.
-    std::string to_exchange{};
-  };
-  Result<BindingPage> list_bindings(const ListBindingsOptions& options);
+  /// Filters by source exchange and by destination queue. An empty name matches all.
   Result<std::vector<BindingDescription>> list_all_bindings(const std::string& exchange = {},
                                                             const std::string& queue = {});
 
@@ -173,11 +149,6 @@ class Admin {
   /// exchanges.
   Status set_policy(const PolicyDescription& policy);
   Status delete_policy(const std::string& name, bool is_operator = false);
-  struct PolicyPage {
-    std::vector<PolicyDescription> policies;
-    bool more = false;
-  };
-  Result<PolicyPage> list_policies(const ListOptions& options);
   Result<std::vector<PolicyDescription>> list_all_policies(bool is_operator = false);
 
   /// Creates a virtual host. May be called from a session in any virtual host.
@@ -186,11 +157,6 @@ class Admin {
   /// sessions are closed first, so call this from another virtual host. If the call times out, the
   /// broker still continues the deletion.
   Status delete_vhost(const std::string& name);
-  struct VhostPage {
-    std::vector<VhostDescription> vhosts;
-    bool more = false;
-  };
-  Result<VhostPage> list_vhosts(const ListOptions& options);
   Result<std::vector<VhostDescription>> list_all_vhosts();
 
   /// Creates or updates a user. Only a hash of the password is sent. Once a user exists, new
@@ -204,11 +170,6 @@ class Admin {
                         const std::string& vhost = {});
   /// Revokes a user's access to `vhost`.
   Status delete_permission(const std::string& user, const std::string& vhost = {});
-  struct UserPage {
-    std::vector<UserDescription> users;
-    bool more = false;
-  };
-  Result<UserPage> list_users(const ListOptions& options);
   Result<std::vector<UserDescription>> list_all_users();
 
   struct BrowsePage {
@@ -240,7 +201,6 @@ class Admin {
     std::uint64_t first = 0;
     std::uint64_t last = 0;
   };
-  using PlaceRange [[deprecated("use PositionRange")]] = PositionRange;
   /// Permanently removes the messages at `positions` that are still delayed. Returns the number
   /// removed, once the removal is durable.
   Result<std::uint64_t> cancel_delayed(const std::string& queue,

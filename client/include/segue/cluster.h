@@ -85,9 +85,6 @@ struct QueueDescription {
   Traffic traffic{};
   /// How long the message at the head of the queue has been waiting, or 0 if none is ready.
   std::chrono::milliseconds head_age{0};
-  /// The arguments that an export must add, because a new queue would get other defaults. Valid
-  /// even if `available` is false.
-  Table implied_arguments{};
   /// One entry for each reason that has occurred since the queue's node began to serve it.
   std::vector<DiscardCount> discards{};
 };
@@ -152,7 +149,7 @@ struct VhostDescription {
 /// Options for Admin::set_user(). Fields left unset keep an existing user's values.
 struct UserOptions {
   std::string password{};
-  /// An alternative to `password`: a hash from Admin::list_users() or a definitions file.
+  /// An alternative to `password`: a hash from Admin::list_all_users() or a definitions file.
   std::string password_hash{};
   /// Grants full access to every virtual host. The first user must be an administrator.
   std::optional<bool> administrator{};
@@ -197,7 +194,7 @@ struct BindingDescription {
   std::string exchange;
   std::string queue;
   std::string routing_key;
-  /// The binding's position in the list, used for paging.
+  /// The binding's position in the list.
   std::uint64_t number = 0;
   Table arguments{};
   /// The destination of an exchange-to-exchange binding. Empty for a binding to a queue.
