@@ -35,6 +35,12 @@ struct CommandEntry {
   std::function<std::unique_ptr<Command>()> make;
 };
 
+/// Creates a command of type T, for CommandEntry::make.
+template <typename T>
+std::unique_ptr<Command> make_command() {
+  return std::make_unique<T>();
+}
+
 /// Returns all commands, in the order in which --help lists them.
 const std::vector<CommandEntry>& command_table();
 

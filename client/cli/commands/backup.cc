@@ -339,14 +339,13 @@ class RestoreCommand final : public Command {
 
 }  // namespace
 
-CommandEntry backup_command() {
-  return {"backup", "back up a cluster or a node, online or offline", kBackupHelp,
-          [] { return std::make_unique<BackupCommand>(); }};
-}
-
-CommandEntry restore_command() {
-  return {"restore", "restore a cluster or a node from a backup", kRestoreHelp,
-          [] { return std::make_unique<RestoreCommand>(); }};
+std::vector<CommandEntry> backup_commands() {
+  return {
+      {"backup", "back up a cluster or a node, online or offline", kBackupHelp,
+       make_command<BackupCommand>},
+      {"restore", "restore a cluster or a node from a backup", kRestoreHelp,
+       make_command<RestoreCommand>},
+  };
 }
 
 }  // namespace segue::cli

@@ -115,8 +115,7 @@ class BenchCommand final : public Command {
 }  // namespace
 
 CommandEntry bench_command() {
-  return {"bench", "measure throughput and latency", kBenchDescription,
-          [] { return std::make_unique<BenchCommand>(); }};
+  return {"bench", "measure throughput and latency", kBenchDescription, make_command<BenchCommand>};
 }
 
 }  // namespace segue::cli

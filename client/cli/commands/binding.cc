@@ -147,23 +147,19 @@ class BindingList final : public SessionCommand {
 
 }  // namespace
 
-CommandEntry binding_create_command() {
-  return {"binding create", "bind a queue, or an exchange, to an exchange", kCreateHelp,
-          [] { return std::make_unique<BindingCreate>(); }};
-}
-
-CommandEntry binding_list_command() {
-  return {"binding list", "list the bindings",
-          "Examples:\n  segue binding list\n  segue binding list --exchange amq.topic --json\n",
-          [] { return std::make_unique<BindingList>(); }};
-}
-
-CommandEntry binding_delete_command() {
-  return {"binding delete", "delete a binding",
-          "Deleting an unknown binding succeeds and prints a notice.\n\n"
-          "Example:\n"
-          "  segue binding delete amq.topic orders --key 'order.*.created'\n",
-          [] { return std::make_unique<BindingDelete>(); }};
+std::vector<CommandEntry> binding_commands() {
+  return {
+      {"binding create", "bind a queue, or an exchange, to an exchange", kCreateHelp,
+       make_command<BindingCreate>},
+      {"binding list", "list the bindings",
+       "Examples:\n  segue binding list\n  segue binding list --exchange amq.topic --json\n",
+       make_command<BindingList>},
+      {"binding delete", "delete a binding",
+       "Deleting an unknown binding succeeds and prints a notice.\n\n"
+       "Example:\n"
+       "  segue binding delete amq.topic orders --key 'order.*.created'\n",
+       make_command<BindingDelete>},
+  };
 }
 
 }  // namespace segue::cli

@@ -122,8 +122,7 @@ class BrowseCommand final : public SessionCommand {
 
 CommandEntry browse_command() {
   return {"browse", "show a queue's messages without consuming them",
-          fmt::format("{}\n{}", kBrowseDescription, kFilterHelp),
-          [] { return std::make_unique<BrowseCommand>(); }};
+          fmt::format("{}\n{}", kBrowseDescription, kFilterHelp), make_command<BrowseCommand>};
 }
 
 }  // namespace segue::cli

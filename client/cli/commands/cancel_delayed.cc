@@ -102,7 +102,7 @@ CommandEntry cancel_delayed_command() {
           "Examples:\n"
           "  segue queue cancel-delayed reminders 17 20..25\n"
           "  segue queue cancel-delayed reminders --all\n",
-          [] { return std::make_unique<CancelDelayed>(); }};
+          make_command<CancelDelayed>};
 }
 
 }  // namespace segue::cli

@@ -66,7 +66,7 @@ class CheckCommand final : public Command {
 
 CommandEntry check_command() {
   return {"check", "verify a node's data directory, offline", kCheckDescription,
-          [] { return std::make_unique<CheckCommand>(); }};
+          make_command<CheckCommand>};
 }
 
 }  // namespace segue::cli

@@ -102,7 +102,7 @@ CommandEntry cluster_apply_command() {
           "Examples:\n"
           "  segue cluster apply cluster.yaml --plan\n"
           "  segue cluster apply cluster.yaml --wait\n",
-          [] { return std::make_unique<ClusterApply>(); }};
+          make_command<ClusterApply>};
 }
 
 }  // namespace segue::cli

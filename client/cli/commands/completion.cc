@@ -39,7 +39,7 @@ CommandEntry completion_command() {
   return {"completion", "print a completion script for a shell",
           "Examples:\n  source <(segue completion bash)\n"
           "  segue completion fish > ~/.config/fish/completions/segue.fish\n",
-          [] { return std::make_unique<CompletionCommand>(); }};
+          make_command<CompletionCommand>};
 }
 
 }  // namespace segue::cli

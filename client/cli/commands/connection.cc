@@ -214,33 +214,29 @@ constexpr const char* kAboutConnections =
 
 }  // namespace
 
-CommandEntry connection_list_command() {
-  return {"connection list", "list client connections",
-          std::string(kAboutConnections) +
-              "Examples:\n"
-              "  segue connection list\n"
-              "  segue connection list --router broker1:5680,broker2:5680 --json\n",
-          [] { return std::make_unique<ConnectionList>(); }};
-}
-
-CommandEntry connection_close_command() {
-  return {"connection close", "close a client connection",
-          "Requeues the connection's unacknowledged messages and deletes its exclusive queues. "
-          "Most clients reconnect immediately; to keep one out, change its password or revoke its "
-          "permissions. The connection's router must be one of the configured routers.\n\n"
-          "Example:\n"
-          "  segue connection close r1/17 --reason 'stuck consumer'\n",
-          [] { return std::make_unique<ConnectionClose>(); }};
-}
-
-CommandEntry consumer_list_command() {
-  return {"consumer list", "list consumers",
-          std::string("Lists the consumers in all virtual hosts, or those of one queue.\n\n") +
-              kAboutConnections +
-              "Examples:\n"
-              "  segue consumer list\n"
-              "  segue consumer list orders --json\n",
-          [] { return std::make_unique<ConsumerList>(); }};
+std::vector<CommandEntry> connection_commands() {
+  return {
+      {"connection list", "list client connections",
+       std::string(kAboutConnections) +
+           "Examples:\n"
+           "  segue connection list\n"
+           "  segue connection list --router broker1:5680,broker2:5680 --json\n",
+       make_command<ConnectionList>},
+      {"connection close", "close a client connection",
+       "Requeues the connection's unacknowledged messages and deletes its exclusive queues. "
+       "Most clients reconnect immediately; to keep one out, change its password or revoke its "
+       "permissions. The connection's router must be one of the configured routers.\n\n"
+       "Example:\n"
+       "  segue connection close r1/17 --reason 'stuck consumer'\n",
+       make_command<ConnectionClose>},
+      {"consumer list", "list consumers",
+       std::string("Lists the consumers in all virtual hosts, or those of one queue.\n\n") +
+           kAboutConnections +
+           "Examples:\n"
+           "  segue consumer list\n"
+           "  segue consumer list orders --json\n",
+       make_command<ConsumerList>},
+  };
 }
 
 }  // namespace segue::cli

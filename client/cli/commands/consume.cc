@@ -273,7 +273,7 @@ class ConsumeCommand final : public SessionCommand {
 
 CommandEntry consume_command() {
   return {"consume", "consume messages and write them to standard output", kConsumeDescription,
-          [] { return std::make_unique<ConsumeCommand>(); }};
+          make_command<ConsumeCommand>};
 }
 
 }  // namespace segue::cli

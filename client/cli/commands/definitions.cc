@@ -324,49 +324,44 @@ class DefinitionsDiff final : public DefinitionsFileCommand {
 
 }  // namespace
 
-CommandEntry definitions_export_command() {
-  return {"definitions export", "export exchanges, queues, bindings and policies",
-          std::string(kDocument) +
-              "\nExample:\n  segue definitions export > definitions.json\n"
-              "  segue definitions export --format yaml > definitions.yaml\n"
-              "  segue definitions export --all-vhosts > definitions.json\n",
-          [] { return std::make_unique<DefinitionsExport>(); }};
-}
-
-CommandEntry definitions_import_command() {
-  return {"definitions import", "create the objects in a definitions file",
-          std::string(kDocument) +
-              "\n"
-              "Virtual hosts are created first. Objects without a virtual host go to the one "
-              "selected by --vhost. Importing is idempotent and never deletes anything. An "
-              "existing object with different settings is refused unless --update is given; the "
-              "import reports it and continues. To import a file at every cluster start, use the "
-              "`definitions` configuration key.\n\n"
-              "RabbitMQ exports (`rabbitmqctl export_definitions` or the management UI) are also "
-              "accepted. The command lists the objects it adapts or skips. It imports all virtual "
-              "hosts and users, unless --from-vhost or --vhost selects one virtual host.\n\n"
-              "Exits with 1 if anything was refused or left out, and with 64 if the file is "
-              "invalid.\n\n"
-              "Examples:\n"
-              "  segue definitions import definitions.json\n"
-              "  segue definitions import --dry-run < definitions.json\n"
-              "  segue definitions import --wait 60s definitions.yaml\n"
-              "  segue definitions import rabbit.json\n"
-              "  segue definitions import rabbit.json --from-vhost shop --vhost shop\n",
-          [] { return std::make_unique<DefinitionsImportCommand>(); }};
-}
-
-CommandEntry definitions_diff_command() {
-  return {"definitions diff", "compare a definitions file with the cluster",
-          std::string(kDocument) +
-              "\n"
-              "`+` marks objects only in the file, `-` objects only in the cluster, and `~` "
-              "objects that differ. Compares the virtual hosts named in the file, or the current "
-              "one if it names none.\n\n"
-              "Exit codes: 0 no differences, 1 differences found, 64 invalid file.\n\n"
-              "Example:\n"
-              "  segue definitions diff definitions.json\n",
-          [] { return std::make_unique<DefinitionsDiff>(); }};
+std::vector<CommandEntry> definitions_commands() {
+  return {
+      {"definitions export", "export exchanges, queues, bindings and policies",
+       std::string(kDocument) + "\nExample:\n  segue definitions export > definitions.json\n"
+                                "  segue definitions export --format yaml > definitions.yaml\n"
+                                "  segue definitions export --all-vhosts > definitions.json\n",
+       make_command<DefinitionsExport>},
+      {"definitions import", "create the objects in a definitions file",
+       std::string(kDocument) +
+           "\n"
+           "Virtual hosts are created first. Objects without a virtual host go to the one "
+           "selected by --vhost. Importing is idempotent and never deletes anything. An "
+           "existing object with different settings is refused unless --update is given; the "
+           "import reports it and continues. To import a file at every cluster start, use the "
+           "`definitions` configuration key.\n\n"
+           "RabbitMQ exports (`rabbitmqctl export_definitions` or the management UI) are also "
+           "accepted. The command lists the objects it adapts or skips. It imports all virtual "
+           "hosts and users, unless --from-vhost or --vhost selects one virtual host.\n\n"
+           "Exits with 1 if anything was refused or left out, and with 64 if the file is "
+           "invalid.\n\n"
+           "Examples:\n"
+           "  segue definitions import definitions.json\n"
+           "  segue definitions import --dry-run < definitions.json\n"
+           "  segue definitions import --wait 60s definitions.yaml\n"
+           "  segue definitions import rabbit.json\n"
+           "  segue definitions import rabbit.json --from-vhost shop --vhost shop\n",
+       make_command<DefinitionsImportCommand>},
+      {"definitions diff", "compare a definitions file with the cluster",
+       std::string(kDocument) +
+           "\n"
+           "`+` marks objects only in the file, `-` objects only in the cluster, and `~` "
+           "objects that differ. Compares the virtual hosts named in the file, or the current "
+           "one if it names none.\n\n"
+           "Exit codes: 0 no differences, 1 differences found, 64 invalid file.\n\n"
+           "Example:\n"
+           "  segue definitions diff definitions.json\n",
+       make_command<DefinitionsDiff>},
+  };
 }
 
 }  // namespace segue::cli

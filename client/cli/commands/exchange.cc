@@ -193,41 +193,37 @@ class ExchangeDelete final : public SessionCommand {
 
 }  // namespace
 
-CommandEntry exchange_declare_command() {
+std::vector<CommandEntry> exchange_commands() {
   return {
-      "exchange declare", "create an exchange",
-      "The type determines which bindings match a message:\n"
-      "  direct             the binding key equals the routing key\n"
-      "  fanout             every binding matches\n"
-      "  topic              the binding key is a pattern: `*` is one word, `#` is zero or more\n"
-      "  headers            the binding arguments match the message headers\n"
-      "  x-consistent-hash  a hash of the routing key picks one queue; binding keys are weights.\n"
-      "                     Set hash-header or hash-property to hash another value.\n\n"
-      "Declaring an existing exchange succeeds if the settings match. Otherwise it fails and lists "
-      "the differences.\n\n"
-      "Examples:\n"
-      "  segue exchange declare events --type topic\n"
-      "  segue exchange declare logs --type fanout --auto-delete\n"
-      "  segue exchange declare orders --type direct --alternate unrouted\n"
-      "  segue exchange declare work --type x-consistent-hash --argument hash-header=customer\n",
-      [] { return std::make_unique<ExchangeDeclare>(); }};
-}
-
-CommandEntry exchange_list_command() {
-  return {"exchange list", "list the exchanges",
-          "ALTERNATE shows the effective alternate exchange and whether an argument or a policy "
-          "set it.\n\n"
-          "Example:\n"
-          "  segue exchange list --json\n",
-          [] { return std::make_unique<ExchangeList>(); }};
-}
-
-CommandEntry exchange_delete_command() {
-  return {"exchange delete", "delete an exchange and its bindings",
-          "Deleting an unknown exchange succeeds and prints a notice.\n\n"
-          "Example:\n"
-          "  segue exchange delete events --if-unused\n",
-          [] { return std::make_unique<ExchangeDelete>(); }};
+      {"exchange declare", "create an exchange",
+       "The type determines which bindings match a message:\n"
+       "  direct             the binding key equals the routing key\n"
+       "  fanout             every binding matches\n"
+       "  topic              the binding key is a pattern: `*` is one word, `#` is zero or more\n"
+       "  headers            the binding arguments match the message headers\n"
+       "  x-consistent-hash  a hash of the routing key picks one queue; binding keys are weights.\n"
+       "                     Set hash-header or hash-property to hash another value.\n\n"
+       "Declaring an existing exchange succeeds if the settings match. Otherwise it fails and "
+       "lists "
+       "the differences.\n\n"
+       "Examples:\n"
+       "  segue exchange declare events --type topic\n"
+       "  segue exchange declare logs --type fanout --auto-delete\n"
+       "  segue exchange declare orders --type direct --alternate unrouted\n"
+       "  segue exchange declare work --type x-consistent-hash --argument hash-header=customer\n",
+       make_command<ExchangeDeclare>},
+      {"exchange list", "list the exchanges",
+       "ALTERNATE shows the effective alternate exchange and whether an argument or a policy "
+       "set it.\n\n"
+       "Example:\n"
+       "  segue exchange list --json\n",
+       make_command<ExchangeList>},
+      {"exchange delete", "delete an exchange and its bindings",
+       "Deleting an unknown exchange succeeds and prints a notice.\n\n"
+       "Example:\n"
+       "  segue exchange delete events --if-unused\n",
+       make_command<ExchangeDelete>},
+  };
 }
 
 }  // namespace segue::cli

@@ -277,8 +277,7 @@ class ExportCommand final : public SessionCommand {
 
 CommandEntry export_command() {
   return {"export", "export a queue's messages to a file or pipe",
-          fmt::format("{}\n{}", kExportDescription, kFilterHelp),
-          [] { return std::make_unique<ExportCommand>(); }};
+          fmt::format("{}\n{}", kExportDescription, kFilterHelp), make_command<ExportCommand>};
 }
 
 }  // namespace segue::cli

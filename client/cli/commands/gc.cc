@@ -177,24 +177,17 @@ CommandEntry entry(const char* path, const char* summary, const char* help, Garb
 
 }  // namespace
 
-CommandEntry gc_status_command() {
-  return entry("gc status", "show garbage collection statistics", kStatusHelp,
-               v1::CollectGarbage::ACTION_STATUS, "get the garbage collection status");
-}
-
-CommandEntry gc_run_command() {
-  return entry("gc run", "collect garbage now", kRunHelp, v1::CollectGarbage::ACTION_RUN,
-               "start garbage collection");
-}
-
-CommandEntry gc_pause_command() {
-  return entry("gc pause", "pause garbage collection", kPauseHelp, v1::CollectGarbage::ACTION_PAUSE,
-               "pause garbage collection");
-}
-
-CommandEntry gc_resume_command() {
-  return entry("gc resume", "resume garbage collection", kResumeHelp,
-               v1::CollectGarbage::ACTION_RESUME, "resume garbage collection");
+std::vector<CommandEntry> gc_commands() {
+  return {
+      entry("gc status", "show garbage collection statistics", kStatusHelp,
+            v1::CollectGarbage::ACTION_STATUS, "get the garbage collection status"),
+      entry("gc run", "collect garbage now", kRunHelp, v1::CollectGarbage::ACTION_RUN,
+            "start garbage collection"),
+      entry("gc pause", "pause garbage collection", kPauseHelp, v1::CollectGarbage::ACTION_PAUSE,
+            "pause garbage collection"),
+      entry("gc resume", "resume garbage collection", kResumeHelp,
+            v1::CollectGarbage::ACTION_RESUME, "resume garbage collection"),
+  };
 }
 
 }  // namespace segue::cli

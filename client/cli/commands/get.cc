@@ -96,8 +96,7 @@ class GetCommand final : public SessionCommand {
 }  // namespace
 
 CommandEntry get_command() {
-  return {"get", "fetch one message", kGetDescription,
-          [] { return std::make_unique<GetCommand>(); }};
+  return {"get", "fetch one message", kGetDescription, make_command<GetCommand>};
 }
 
 }  // namespace segue::cli

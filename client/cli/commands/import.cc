@@ -236,7 +236,7 @@ class ImportCommand final : public SessionCommand {
 
 CommandEntry import_command() {
   return {"import", "publish messages written by `segue export`", kImportDescription,
-          [] { return std::make_unique<ImportCommand>(); }};
+          make_command<ImportCommand>};
 }
 
 }  // namespace segue::cli

@@ -40,7 +40,7 @@ class KeygenCommand final : public Command {
 
 CommandEntry keygen_command() {
   return {"keygen", "generate a key pair for encrypted connections", kKeygenDescription,
-          [] { return std::make_unique<KeygenCommand>(); }};
+          make_command<KeygenCommand>};
 }
 
 }  // namespace segue::cli

@@ -194,8 +194,7 @@ class MoveCommand final : public SessionCommand {
 
 CommandEntry move_command() {
   return {"move", "move or copy messages, or redrive dead letters",
-          fmt::format("{}\n{}", kMoveDescription, kFilterHelp),
-          [] { return std::make_unique<MoveCommand>(); }};
+          fmt::format("{}\n{}", kMoveDescription, kFilterHelp), make_command<MoveCommand>};
 }
 
 }  // namespace segue::cli

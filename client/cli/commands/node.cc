@@ -102,47 +102,39 @@ class NodeList final : public SessionCommand {
 
 }  // namespace
 
-CommandEntry node_add_command() {
+std::vector<CommandEntry> node_commands() {
   return {
-      "node add", "add a node to the running cluster",
-      "Start the node first, with a configuration file that lists it, or use --wait. A node "
-      "with another cluster's key or data is refused. The new node has no shards until you run "
-      "`segue rebalance --apply`, but a replicated cluster gives it follower replicas at once.\n\n"
-      "Example:\n"
-      "  segue node add n4 tcp://10.0.0.4:7411 --wait\n",
-      [] { return std::make_unique<NodeAdd>(); }};
-}
-
-CommandEntry node_list_command() {
-  return {"node list", "list the nodes with their shard counts and sizes",
-          "STATE is active, draining or drained. A drained node can be removed.\n\n"
-          "Example:\n"
-          "  segue node list --json\n",
-          [] { return std::make_unique<NodeList>(); }};
-}
-
-CommandEntry node_drain_command() {
-  return {
-      "node drain", "move all shards off a node",
-      "The node receives no new shards. If it is the catalog leader, another node takes over. Name "
-      "all nodes that will leave in one command, so that no shard moves twice. The drain "
-      "continues if this command or any process is restarted.\n\n"
-      "In a replicated cluster the node may be down, and the drain ends when it has no replicas. "
-      "At least replication.factor nodes must stay active.\n\n"
-      "Examples:\n"
-      "  segue node drain n1 --wait && segue node remove n1\n"
-      "  segue node drain n1 --cancel\n",
-      [] { return std::make_unique<NodeDrain>(); }};
-}
-
-CommandEntry node_remove_command() {
-  return {"node remove", "remove a drained node from the cluster",
-          "Refuses a node that owns shards, has replicas or leads the catalog. The removed node "
-          "exits. Its data directory can then be deleted, except for a file `quarantine`, which "
-          "holds damaged messages. The command warns of that file.\n\n"
-          "Example:\n"
-          "  segue node remove n1\n",
-          [] { return std::make_unique<NodeRemove>(); }};
+      {"node add", "add a node to the running cluster",
+       "Start the node first, with a configuration file that lists it, or use --wait. A node "
+       "with another cluster's key or data is refused. The new node has no shards until you run "
+       "`segue rebalance --apply`, but a replicated cluster gives it follower replicas at once.\n\n"
+       "Example:\n"
+       "  segue node add n4 tcp://10.0.0.4:7411 --wait\n",
+       make_command<NodeAdd>},
+      {"node list", "list the nodes with their shard counts and sizes",
+       "STATE is active, draining or drained. A drained node can be removed.\n\n"
+       "Example:\n"
+       "  segue node list --json\n",
+       make_command<NodeList>},
+      {"node drain", "move all shards off a node",
+       "The node receives no new shards. If it is the catalog leader, another node takes over. "
+       "Name "
+       "all nodes that will leave in one command, so that no shard moves twice. The drain "
+       "continues if this command or any process is restarted.\n\n"
+       "In a replicated cluster the node may be down, and the drain ends when it has no replicas. "
+       "At least replication.factor nodes must stay active.\n\n"
+       "Examples:\n"
+       "  segue node drain n1 --wait && segue node remove n1\n"
+       "  segue node drain n1 --cancel\n",
+       make_command<NodeDrain>},
+      {"node remove", "remove a drained node from the cluster",
+       "Refuses a node that owns shards, has replicas or leads the catalog. The removed node "
+       "exits. Its data directory can then be deleted, except for a file `quarantine`, which "
+       "holds damaged messages. The command warns of that file.\n\n"
+       "Example:\n"
+       "  segue node remove n1\n",
+       make_command<NodeRemove>},
+  };
 }
 
 }  // namespace segue::cli

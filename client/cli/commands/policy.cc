@@ -201,23 +201,19 @@ class PolicyList final : public SessionCommand {
 
 }  // namespace
 
-CommandEntry policy_set_command() {
-  return {"policy set", "apply settings to queues or exchanges that match a pattern", kSetHelp,
-          [] { return std::make_unique<PolicySet>(); }};
-}
-
-CommandEntry policy_delete_command() {
-  return {"policy delete", "delete a policy",
-          "The policy's settings stop applying immediately. Deleting an unknown policy succeeds "
-          "and prints \"absent\".\n\n"
-          "Example:\n"
-          "  segue policy delete short\n",
-          [] { return std::make_unique<PolicyDelete>(); }};
-}
-
-CommandEntry policy_list_command() {
-  return {"policy list", "list the policies", "Example:\n  segue policy list --json\n",
-          [] { return std::make_unique<PolicyList>(); }};
+std::vector<CommandEntry> policy_commands() {
+  return {
+      {"policy set", "apply settings to queues or exchanges that match a pattern", kSetHelp,
+       make_command<PolicySet>},
+      {"policy list", "list the policies", "Example:\n  segue policy list --json\n",
+       make_command<PolicyList>},
+      {"policy delete", "delete a policy",
+       "The policy's settings stop applying immediately. Deleting an unknown policy succeeds "
+       "and prints \"absent\".\n\n"
+       "Example:\n"
+       "  segue policy delete short\n",
+       make_command<PolicyDelete>},
+  };
 }
 
 }  // namespace segue::cli

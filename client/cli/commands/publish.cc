@@ -296,7 +296,7 @@ class PublishCommand final : public SessionCommand {
 
 CommandEntry publish_command() {
   return {"publish", "publish a message, the lines of a file, or NDJSON", kPublishDescription,
-          [] { return std::make_unique<PublishCommand>(); }};
+          make_command<PublishCommand>};
 }
 
 }  // namespace segue::cli

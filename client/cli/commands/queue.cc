@@ -391,37 +391,28 @@ class Purge final : public SessionCommand {
 
 }  // namespace
 
-CommandEntry queue_declare_command() {
-  return {"queue declare", "create a queue", kDeclareHelp,
-          [] { return std::make_unique<QueueDeclare>(); }};
-}
-
-CommandEntry queue_list_command() {
-  return {"queue list", "list the queues with their counts",
-          "LEAVING counts dead letters still being forwarded to their exchange. Counts are shown "
-          "as ? if the queue's node is down.\n\n"
-          "--names escapes unprintable bytes as \\xNN and a backslash as \\\\. Decode a name with "
-          "`printf %b`.\n\n"
-          "Examples:\n"
-          "  segue queue list\n"
-          "  segue queue list bench- --names\n"
-          "  segue queue list --json | jq 'map(.ready) | add'\n",
-          [] { return std::make_unique<QueueList>(); }};
-}
-
-CommandEntry queue_show_command() {
-  return {"queue show", "show a queue's settings and counters",
-          "Example:\n  segue queue show orders --json\n",
-          [] { return std::make_unique<QueueShow>(); }};
-}
-
-CommandEntry queue_delete_command() {
-  return {"queue delete", "delete queues and their messages",
-          "Deleting an unknown queue succeeds and prints a notice.\n\n"
-          "Examples:\n"
-          "  segue queue delete orders\n"
-          "  segue queue delete old-1 old-2 --if-empty\n",
-          [] { return std::make_unique<QueueDelete>(); }};
+std::vector<CommandEntry> queue_commands() {
+  return {
+      {"queue declare", "create a queue", kDeclareHelp, make_command<QueueDeclare>},
+      {"queue list", "list the queues with their counts",
+       "LEAVING counts dead letters still being forwarded to their exchange. Counts are shown "
+       "as ? if the queue's node is down.\n\n"
+       "--names escapes unprintable bytes as \\xNN and a backslash as \\\\. Decode a name with "
+       "`printf %b`.\n\n"
+       "Examples:\n"
+       "  segue queue list\n"
+       "  segue queue list bench- --names\n"
+       "  segue queue list --json | jq 'map(.ready) | add'\n",
+       make_command<QueueList>},
+      {"queue show", "show a queue's settings and counters",
+       "Example:\n  segue queue show orders --json\n", make_command<QueueShow>},
+      {"queue delete", "delete queues and their messages",
+       "Deleting an unknown queue succeeds and prints a notice.\n\n"
+       "Examples:\n"
+       "  segue queue delete orders\n"
+       "  segue queue delete old-1 old-2 --if-empty\n",
+       make_command<QueueDelete>},
+  };
 }
 
 CommandEntry purge_command(std::string path) {
@@ -431,7 +422,7 @@ CommandEntry purge_command(std::string path) {
           "Messages that are delivered but unacknowledged are kept.\n\n"
           "Example:\n"
           "  segue purge orders\n",
-          [] { return std::make_unique<Purge>(); }};
+          make_command<Purge>};
 }
 
 }  // namespace segue::cli

@@ -179,7 +179,7 @@ CommandEntry force_leader_command() {
           "Waits up to 60 s until the shard is served.\n\n"
           "Example:\n"
           "  segue shard force-leader 7 n2\n",
-          [] { return std::make_unique<ForceLeader>(); }};
+          make_command<ForceLeader>};
 }
 
 CommandEntry cluster_recover_command() {
@@ -192,7 +192,7 @@ CommandEntry cluster_recover_command() {
           "Examples:\n"
           "  segue cluster recover\n"
           "  segue cluster recover --lost n3\n",
-          [] { return std::make_unique<ClusterRecover>(); }};
+          make_command<ClusterRecover>};
 }
 
 }  // namespace segue::cli

@@ -93,7 +93,7 @@ class RequestCommand final : public SessionCommand {
 
 CommandEntry request_command() {
   return {"request", "send a request and wait for the reply", kRequestDescription,
-          [] { return std::make_unique<RequestCommand>(); }};
+          make_command<RequestCommand>};
 }
 
 }  // namespace segue::cli

@@ -51,7 +51,7 @@ class SegmentsCommand final : public SessionCommand {
 
 CommandEntry segments_command() {
   return {"segments", "show a queue's segment files and their garbage", kSegmentsDescription,
-          [] { return std::make_unique<SegmentsCommand>(); }};
+          make_command<SegmentsCommand>};
 }
 
 }  // namespace segue::cli

@@ -104,30 +104,28 @@ class Rebalance final : public ChangeCommand {
 
 }  // namespace
 
-CommandEntry shard_list_command() {
+std::vector<CommandEntry> shard_commands() {
   return {
-      "shard list", "list the shards with their nodes, sizes and moves",
-      "SIZE is the approximate amount that a move would copy. MOVE shows the progress of a "
-      "move, or why the last one failed. `segue queue show` names a queue's shard.\n\n"
-      "In a replicated cluster, HOME is the preferred leader, and IN SYNC lists the replicas that "
-      "have every confirmed message. LAG counts the log entries that the slowest replica lacks. A "
-      "DEGRADED shard is served with fewer in-sync replicas than replication.factor.\n\n"
-      "Example:\n"
-      "  segue shard list --json\n",
-      [] { return std::make_unique<ShardList>(); }};
-}
-
-CommandEntry shard_move_command() {
-  return {"shard move", "move a shard to another node",
-          "The shard stays in service while it is copied, and pauses briefly at the end. The move "
-          "continues if this command or any process is restarted. Repeating the command with a "
-          "different "
-          "node or rate restarts the copy. For a replicated shard, NODE becomes the home and the "
-          "leader, and nothing is copied if it already has a replica.\n\n"
-          "Examples:\n"
-          "  segue shard move 7 n2 --wait --rate 100MiB\n"
-          "  segue shard move 7 --cancel\n",
-          [] { return std::make_unique<ShardMove>(); }};
+      {"shard list", "list the shards with their nodes, sizes and moves",
+       "SIZE is the approximate amount that a move would copy. MOVE shows the progress of a "
+       "move, or why the last one failed. `segue queue show` names a queue's shard.\n\n"
+       "In a replicated cluster, HOME is the preferred leader, and IN SYNC lists the replicas that "
+       "have every confirmed message. LAG counts the log entries that the slowest replica lacks. A "
+       "DEGRADED shard is served with fewer in-sync replicas than replication.factor.\n\n"
+       "Example:\n"
+       "  segue shard list --json\n",
+       make_command<ShardList>},
+      {"shard move", "move a shard to another node",
+       "The shard stays in service while it is copied, and pauses briefly at the end. The move "
+       "continues if this command or any process is restarted. Repeating the command with a "
+       "different "
+       "node or rate restarts the copy. For a replicated shard, NODE becomes the home and the "
+       "leader, and nothing is copied if it already has a replica.\n\n"
+       "Examples:\n"
+       "  segue shard move 7 n2 --wait --rate 100MiB\n"
+       "  segue shard move 7 --cancel\n",
+       make_command<ShardMove>},
+  };
 }
 
 CommandEntry rebalance_command() {
@@ -138,7 +136,7 @@ CommandEntry rebalance_command() {
           "Examples:\n"
           "  segue rebalance --plan\n"
           "  segue rebalance --apply --wait\n",
-          [] { return std::make_unique<Rebalance>(); }};
+          make_command<Rebalance>};
 }
 
 }  // namespace segue::cli

@@ -78,7 +78,7 @@ class StatusCommand final : public SessionCommand {
 
 CommandEntry status_command() {
   return {"status", "show the cluster: routers, nodes, shards", kStatusDescription,
-          [] { return std::make_unique<StatusCommand>(); }};
+          make_command<StatusCommand>};
 }
 
 }  // namespace segue::cli

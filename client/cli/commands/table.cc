@@ -2,75 +2,41 @@
 
 namespace segue::cli {
 
-const std::vector<CommandEntry>& command_table() {
-  static const std::vector<CommandEntry> table = {
-      up_command(),
-      status_command(),
-      top_command(),
-      connection_list_command(),
-      connection_close_command(),
-      consumer_list_command(),
-      queue_declare_command(),
-      queue_list_command(),
-      queue_show_command(),
-      queue_delete_command(),
-      purge_command("queue purge"),
-      cancel_delayed_command(),
-      exchange_declare_command(),
-      exchange_list_command(),
-      exchange_delete_command(),
-      binding_create_command(),
-      binding_list_command(),
-      binding_delete_command(),
-      policy_set_command(),
-      policy_list_command(),
-      policy_delete_command(),
-      vhost_create_command(),
-      vhost_list_command(),
-      vhost_show_command(),
-      vhost_delete_command(),
-      user_create_command(),
-      user_list_command("user list"),
-      user_change_command(),
-      user_delete_command(),
-      user_hash_command(),
-      permission_set_command(),
-      user_list_command("permission list"),
-      permission_delete_command(),
-      keygen_command(),
-      publish_command(),
-      consume_command(),
-      get_command(),
-      request_command(),
-      browse_command(),
-      move_command(),
-      purge_command("purge"),
-      export_command(),
-      import_command(),
-      definitions_export_command(),
-      definitions_import_command(),
-      definitions_diff_command(),
-      node_add_command(),
-      node_list_command(),
-      node_drain_command(),
-      node_remove_command(),
-      shard_list_command(),
-      shard_move_command(),
-      force_leader_command(),
-      rebalance_command(),
-      cluster_apply_command(),
-      cluster_recover_command(),
-      segments_command(),
-      gc_status_command(),
-      gc_run_command(),
-      gc_pause_command(),
-      gc_resume_command(),
-      bench_command(),
-      check_command(),
-      backup_command(),
-      restore_command(),
-      completion_command(),
+namespace {
+
+std::vector<CommandEntry> all_commands() {
+  const std::vector<CommandEntry> groups[] = {
+      {up_command(), status_command(), top_command()},
+      connection_commands(),
+      queue_commands(),
+      {purge_command("queue purge"), cancel_delayed_command()},
+      exchange_commands(),
+      binding_commands(),
+      policy_commands(),
+      vhost_commands(),
+      user_commands(),
+      {keygen_command(), publish_command(), consume_command(), get_command(), request_command()},
+      {browse_command(), move_command(), purge_command("purge"), export_command(),
+       import_command()},
+      definitions_commands(),
+      node_commands(),
+      shard_commands(),
+      {force_leader_command(), rebalance_command(), cluster_apply_command(),
+       cluster_recover_command(), segments_command()},
+      gc_commands(),
+      {bench_command(), check_command()},
+      backup_commands(),
+      {completion_command()},
   };
+  std::vector<CommandEntry> all;
+  for (const auto& group : groups) all.insert(all.end(), group.begin(), group.end());
+  return all;
+}
+
+}  // namespace
+
+const std::vector<CommandEntry>& command_table() {
+  static const std::vector<CommandEntry> table = all_commands();
   return table;
 }
 

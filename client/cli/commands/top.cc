@@ -129,7 +129,7 @@ class TopCommand final : public SessionCommand {
 
 CommandEntry top_command() {
   return {"top", "watch the nodes and the busiest queues", kTopDescription,
-          [] { return std::make_unique<TopCommand>(); }};
+          make_command<TopCommand>};
 }
 
 }  // namespace segue::cli

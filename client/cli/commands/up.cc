@@ -566,8 +566,7 @@ class UpCommand final : public Command {
 }  // namespace
 
 CommandEntry up_command() {
-  return {"up", "run a local cluster in the foreground", kUpDescription,
-          [] { return std::make_unique<UpCommand>(); }};
+  return {"up", "run a local cluster in the foreground", kUpDescription, make_command<UpCommand>};
 }
 
 }  // namespace segue::cli

@@ -380,74 +380,64 @@ constexpr const char* kAboutUsers =
     "(--user, --password-file) and is limited by its permissions. Administrators have full access, "
     "and only they can manage users. Passwords are stored as hashes.\n";
 
-}  // namespace
-
-CommandEntry user_create_command() {
-  return {"user create", "create a user",
-          std::string(kAboutUsers) +
-              "\n"
-              "The first user must be an administrator. Without --set-password, a password is "
-              "generated and printed.\n\n"
-              "Examples:\n"
-              "  segue user create admin --administrator\n"
-              "  segue user create shop --set-password shop.txt\n",
-          [] { return std::make_unique<UserCreate>(); }};
-}
-
-CommandEntry user_change_command() {
-  return {"user change", "change a user's password, administrator status or limits",
-          "The user's existing connections stay open.\n\n"
-          "Examples:\n"
-          "  segue user change shop --new-password\n"
-          "  segue user change ann --administrator yes\n"
-          "  segue user change shop --max-connections 100 --max-channels none\n",
-          [] { return std::make_unique<UserChange>(); }};
-}
-
+/// Returns the entry for "user list" or its alias "permission list".
 CommandEntry user_list_command(std::string path) {
   return {std::move(path), "list users and their permissions",
           "Prints one row of permission patterns per user and virtual host.\n\n"
           "Example:\n"
           "  segue user list --json\n",
-          [] { return std::make_unique<UserList>(); }};
+          make_command<UserList>};
 }
 
-CommandEntry user_delete_command() {
-  return {"user delete", "delete a user and its permissions",
-          "Closes the user's connections immediately. Deleting an unknown user succeeds and prints "
-          "\"absent\". Deleting the last user disables authentication, unless "
-          "security.require_login is set.\n\n"
-          "Example:\n"
-          "  segue user delete shop\n",
-          [] { return std::make_unique<UserDelete>(); }};
-}
+}  // namespace
 
-CommandEntry user_hash_command() {
-  return {"user hash", "hash a password for a definitions file",
-          "Runs locally. The hash is salted, so it differs on every run.\n\n"
-          "Example:\n"
-          "  segue user hash < password.txt\n",
-          [] { return std::make_unique<UserHash>(); }};
-}
-
-CommandEntry permission_set_command() {
-  return {"permission set", "set a user's permissions in a virtual host",
-          "Replaces the user's permissions in the virtual host. Each pattern is a regular "
-          "expression that can match anywhere in a name; anchor it with ^ and $. An omitted "
-          "pattern matches nothing. The default exchange is matched as amq.default. See "
-          "docs/how-to/manage-users.md.\n\n"
-          "Examples:\n"
-          "  segue permission set shop --configure '' --write '^orders$' --read '^receipts$'\n"
-          "  segue permission set ann --vhost test --configure . --write . --read .\n",
-          [] { return std::make_unique<PermissionSet>(); }};
-}
-
-CommandEntry permission_delete_command() {
-  return {"permission delete", "revoke a user's access to a virtual host",
-          "Closes the user's connections to the virtual host immediately.\n\n"
-          "Example:\n"
-          "  segue permission delete ann --vhost test\n",
-          [] { return std::make_unique<PermissionDelete>(); }};
+std::vector<CommandEntry> user_commands() {
+  return {
+      {"user create", "create a user",
+       std::string(kAboutUsers) +
+           "\n"
+           "The first user must be an administrator. Without --set-password, a password is "
+           "generated and printed.\n\n"
+           "Examples:\n"
+           "  segue user create admin --administrator\n"
+           "  segue user create shop --set-password shop.txt\n",
+       make_command<UserCreate>},
+      user_list_command("user list"),
+      {"user change", "change a user's password, administrator status or limits",
+       "The user's existing connections stay open.\n\n"
+       "Examples:\n"
+       "  segue user change shop --new-password\n"
+       "  segue user change ann --administrator yes\n"
+       "  segue user change shop --max-connections 100 --max-channels none\n",
+       make_command<UserChange>},
+      {"user delete", "delete a user and its permissions",
+       "Closes the user's connections immediately. Deleting an unknown user succeeds and prints "
+       "\"absent\". Deleting the last user disables authentication, unless "
+       "security.require_login is set.\n\n"
+       "Example:\n"
+       "  segue user delete shop\n",
+       make_command<UserDelete>},
+      {"user hash", "hash a password for a definitions file",
+       "Runs locally. The hash is salted, so it differs on every run.\n\n"
+       "Example:\n"
+       "  segue user hash < password.txt\n",
+       make_command<UserHash>},
+      {"permission set", "set a user's permissions in a virtual host",
+       "Replaces the user's permissions in the virtual host. Each pattern is a regular "
+       "expression that can match anywhere in a name; anchor it with ^ and $. An omitted "
+       "pattern matches nothing. The default exchange is matched as amq.default. See "
+       "docs/how-to/manage-users.md.\n\n"
+       "Examples:\n"
+       "  segue permission set shop --configure '' --write '^orders$' --read '^receipts$'\n"
+       "  segue permission set ann --vhost test --configure . --write . --read .\n",
+       make_command<PermissionSet>},
+      user_list_command("permission list"),
+      {"permission delete", "revoke a user's access to a virtual host",
+       "Closes the user's connections to the virtual host immediately.\n\n"
+       "Example:\n"
+       "  segue permission delete ann --vhost test\n",
+       make_command<PermissionDelete>},
+  };
 }
 
 }  // namespace segue::cli

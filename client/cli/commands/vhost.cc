@@ -217,45 +217,37 @@ class VhostList final : public VhostCommand {
 
 }  // namespace
 
-CommandEntry vhost_create_command() {
-  return {"vhost create", "create a virtual host (a separate namespace)",
-          "Creating an existing virtual host with the same limits changes nothing. Other commands "
-          "select a virtual host with --vhost, SEGUE_VHOST or the configuration file. The default "
-          "is '/', which always exists. The vhost commands themselves ignore --vhost.\n\n"
-          "Examples:\n"
-          "  segue vhost create shop --max-queues 1000 --max-bytes 1GiB\n"
-          "  segue vhost create shop --update --max-queues 2000\n"
-          "  segue queue declare orders --vhost shop\n",
-          [] { return std::make_unique<VhostCreate>(); }};
-}
-
-CommandEntry vhost_delete_command() {
+std::vector<CommandEntry> vhost_commands() {
   return {
-      "vhost delete", "delete a virtual host and its contents",
-      "Closes the virtual host's connections immediately, then deletes its queues, messages, "
-      "exchanges, bindings and policies. Deletion continues even if this command or a node is "
-      "interrupted. Until it completes, `segue vhost list` shows the state \"closing\" and the "
-      "name cannot be reused. Deleting an unknown virtual host succeeds and prints \"absent\".\n\n"
-      "Example:\n"
-      "  segue vhost delete shop\n",
-      [] { return std::make_unique<VhostDelete>(); }};
-}
-
-CommandEntry vhost_show_command() {
-  return {"vhost show", "show a virtual host's usage and limits",
-          "'-' means unlimited. To list the queues, use `segue queue list --vhost NAME`.\n\n"
-          "Example:\n"
-          "  segue vhost show shop\n",
-          [] { return std::make_unique<VhostShow>(); }};
-}
-
-CommandEntry vhost_list_command() {
-  return {"vhost list", "list the virtual hosts",
-          "STATE is \"closing\" while a virtual host is being deleted. SESSIONS counts only the "
-          "connected router's sessions.\n\n"
-          "Example:\n"
-          "  segue vhost list --json\n",
-          [] { return std::make_unique<VhostList>(); }};
+      {"vhost create", "create a virtual host (a separate namespace)",
+       "Creating an existing virtual host with the same limits changes nothing. Other commands "
+       "select a virtual host with --vhost, SEGUE_VHOST or the configuration file. The default "
+       "is '/', which always exists. The vhost commands themselves ignore --vhost.\n\n"
+       "Examples:\n"
+       "  segue vhost create shop --max-queues 1000 --max-bytes 1GiB\n"
+       "  segue vhost create shop --update --max-queues 2000\n"
+       "  segue queue declare orders --vhost shop\n",
+       make_command<VhostCreate>},
+      {"vhost list", "list the virtual hosts",
+       "STATE is \"closing\" while a virtual host is being deleted. SESSIONS counts only the "
+       "connected router's sessions.\n\n"
+       "Example:\n"
+       "  segue vhost list --json\n",
+       make_command<VhostList>},
+      {"vhost show", "show a virtual host's usage and limits",
+       "'-' means unlimited. To list the queues, use `segue queue list --vhost NAME`.\n\n"
+       "Example:\n"
+       "  segue vhost show shop\n",
+       make_command<VhostShow>},
+      {"vhost delete", "delete a virtual host and its contents",
+       "Closes the virtual host's connections immediately, then deletes its queues, messages, "
+       "exchanges, bindings and policies. Deletion continues even if this command or a node is "
+       "interrupted. Until it completes, `segue vhost list` shows the state \"closing\" and the "
+       "name cannot be reused. Deleting an unknown virtual host succeeds and prints \"absent\".\n\n"
+       "Example:\n"
+       "  segue vhost delete shop\n",
+       make_command<VhostDelete>},
+  };
 }
 
 }  // namespace segue::cli
