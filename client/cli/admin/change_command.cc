@@ -52,7 +52,7 @@ void ChangeCommand::declare_move_options(OptionTable& options, std::string cance
                 "moves.bytes_per_second)"},
                0, 1ull << 40);
   options.flag(cancel_, {"cancel", 0, "", std::move(cancel_help)});
-  options.flag(json_, {"json", 0, "", "print JSON"});
+  declare_json(options);
 }
 
 Status ChangeCommand::check(const OptionTable& /*options*/) {

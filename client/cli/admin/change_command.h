@@ -31,7 +31,6 @@ class ChangeCommand : public SessionCommand {
   bool plan_ = false;
   bool wait_ = false;
   bool cancel_ = false;
-  bool json_ = false;
   /// Makes --wait remove the drained nodes at the end.
   bool remove_drained_ = false;
 

@@ -9,15 +9,20 @@
 #include "client/cli/args/help.h"
 #include "client/cli/args/parser.h"
 #include "client/cli/terminal/exit_codes.h"
+#include "common/base/utf8.h"
 #include "common/text/suggestion.h"
 
 namespace segue::cli {
 
+int fail(Console& console, const std::string& message, int exit_code) {
+  console.note("segue: " + message);
+  return exit_code;
+}
+
 int output_failed(Console& console) {
   if (console.output_error() == EPIPE) return kExitOutputClosed;
-  console.note("segue: cannot write to standard output: " +
-               std::generic_category().message(console.output_error()));
-  return kExitInputOutput;
+  const std::string reason = std::generic_category().message(console.output_error());
+  return fail(console, "cannot write to standard output: " + reason, kExitInputOutput);
 }
 
 namespace {
@@ -87,7 +92,7 @@ int print(Console& console, const std::string& text) {
 int unknown_command(Console& console, const std::vector<CommandEntry>& table,
                     const std::string& given) {
   if (given.starts_with('-')) {
-    return fail_usage(console, "unknown global option " + quote_argument(given),
+    return fail_usage(console, "unknown global option " + in_quotes(given),
                       "other options follow the command; `segue help` lists the global options");
   }
   std::vector<std::string_view> names;
@@ -97,7 +102,7 @@ int unknown_command(Console& console, const std::vector<CommandEntry>& table,
   }
   const auto nearest = closest_match(given, names);
   return fail_usage(
-      console, "unknown command " + quote_argument(given),
+      console, "unknown command " + in_quotes(given),
       nearest ? "did you mean: segue " + std::string(*nearest) : "`segue help` lists the commands");
 }
 

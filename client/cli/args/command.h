@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "client/cli/args/options.h"
@@ -22,6 +23,14 @@ class Command {
   virtual Status check(const OptionTable& /*options*/) { return Status::ok(); }
   /// Runs the command, prints any errors and returns an exit code from exit_codes.h.
   virtual int run(Console& console) = 0;
+
+ protected:
+  /// Adds the option --json, which sets `json_`.
+  void declare_json(OptionTable& options, std::string help = "print JSON") {
+    options.flag(json_, {"json", 0, "", std::move(help)});
+  }
+
+  bool json_ = false;
 };
 
 /// A row of the command table.
@@ -51,6 +60,9 @@ int run_command(std::span<const std::string> arguments, Console& console,
 
 /// Parses `arguments`, runs `entry` and returns its exit code.
 int run_entry(const CommandEntry& entry, std::span<const std::string> arguments, Console& console);
+
+/// Prints "segue: <message>" to standard error and returns `exit_code`.
+int fail(Console& console, const std::string& message, int exit_code);
 
 /// Reports a failed write to standard output and returns the exit code. Prints nothing for a broken
 /// pipe.

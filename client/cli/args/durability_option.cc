@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include "common/base/utf8.h"
 #include "common/config/config_values.h"
 
 namespace segue::cli {
@@ -17,7 +18,7 @@ Result<client::Value> parse_durability(std::string_view text) {
   const auto interval = parse_duration(fmt::format("{}{}", text, parse_count(text) ? "ms" : ""));
   const std::int64_t ms = interval ? interval->count() : 0;
   if (ms >= 1 && ms <= kMaxSyncIntervalMs) return client::Value(ms);
-  return usage_error("expected sync or an interval from 1ms to 60s, got " + quote_argument(text));
+  return usage_error("expected sync or an interval from 1ms to 60s, got " + in_quotes(text));
 }
 
 }  // namespace segue::cli

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <utility>
 
+#include "common/base/utf8.h"
 #include "common/config/config_values.h"
 
 namespace segue::cli {
@@ -18,8 +19,7 @@ Result<std::uint64_t> parse_bounded_size(std::string_view text, std::uint64_t mi
                                          std::uint64_t max) {
   Result<std::uint64_t> bytes = parse_size(text);
   if (!bytes || (*bytes >= min && *bytes <= max)) return bytes;
-  return usage_error(
-      fmt::format("expected {} to {} bytes, got {}", min, max, quote_argument(text)));
+  return usage_error(fmt::format("expected {} to {} bytes, got {}", min, max, in_quotes(text)));
 }
 
 template <typename Target, typename Parse>
@@ -38,17 +38,12 @@ Status usage_error(std::string message) {
   return {Code::kInvalidConfig, std::move(message)};
 }
 
-std::string quote_argument(std::string_view text) {
-  constexpr std::size_t kMaxShown = 80;
-  return fmt::format("'{}{}'", text.substr(0, kMaxShown), text.size() > kMaxShown ? "..." : "");
-}
-
 Result<std::uint64_t> parse_number(std::string_view text, std::uint64_t min, std::uint64_t max) {
   std::uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error != std::errc() || end != text.data() + text.size() || number < min || number > max) {
     return usage_error(
-        fmt::format("expected an integer from {} to {}, got {}", min, max, quote_argument(text)));
+        fmt::format("expected an integer from {} to {}, got {}", min, max, in_quotes(text)));
   }
   return number;
 }
@@ -98,6 +93,14 @@ void OptionTable::number(std::optional<std::uint64_t>& target, Option option, st
   custom(std::move(option), bounded_setter(target, parse_number, min, max));
 }
 
+void OptionTable::number(std::int32_t& target, Option option) {
+  custom(std::move(option), [&target](std::string_view text) {
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), target);
+    if (error == std::errc() && end == text.data() + text.size()) return Status::ok();
+    return usage_error("expected a 32-bit integer, got " + in_quotes(text));
+  });
+}
+
 void OptionTable::size(std::uint64_t& target, Option option, std::uint64_t min, std::uint64_t max) {
   custom(std::move(option), bounded_setter(target, parse_bounded_size, min, max));
 }
@@ -115,7 +118,7 @@ void OptionTable::duration(std::chrono::milliseconds& target, Option option) {
         parse_duration(std::string(value) + (bare ? "s" : ""));
     if (!duration) return duration.status();
     if (*duration > kMaxDuration) {
-      return usage_error(fmt::format("expected at most ten years, got {}", quote_argument(value)));
+      return usage_error(fmt::format("expected at most ten years, got {}", in_quotes(value)));
     }
     target = *duration;
     return Status::ok();
@@ -127,7 +130,7 @@ void OptionTable::choice(std::string& target, Option option, std::vector<std::st
     if (std::find(words.begin(), words.end(), value) == words.end()) {
       std::string all;
       for (const std::string& word : words) all += (all.empty() ? "" : ", ") + word;
-      return usage_error(fmt::format("expected one of {}, got {}", all, quote_argument(value)));
+      return usage_error(fmt::format("expected one of {}, got {}", all, in_quotes(value)));
     }
     target = value;
     return Status::ok();
@@ -145,6 +148,10 @@ void OptionTable::offer(std::string_view name, Names names) {
 
 void OptionTable::repeatable(std::string_view name) {
   find(name)->repeatable = true;
+}
+
+void OptionTable::exclusive(std::string_view name, std::string other) {
+  find(name)->excludes = std::move(other);
 }
 
 void OptionTable::alias(std::string_view name, std::string other) {

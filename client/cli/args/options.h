@@ -52,6 +52,7 @@ class OptionTable {
     std::vector<std::string> words{};
     Names names = Names::kNone;
     std::string alias{};
+    std::string excludes{};
   };
   struct PositionalEntry : Positional {
     std::function<void(std::string)> setter;
@@ -67,6 +68,7 @@ class OptionTable {
   void number(std::uint64_t& target, Option option, std::uint64_t min, std::uint64_t max);
   void number(std::optional<std::uint64_t>& target, Option option, std::uint64_t min,
               std::uint64_t max);
+  void number(std::int32_t& target, Option option);
   /// Adds a size option, such as 16KiB or 1MB. A plain number means bytes.
   void size(std::uint64_t& target, Option option, std::uint64_t min, std::uint64_t max);
   void size(std::optional<std::uint64_t>& target, Option option, std::uint64_t min,
@@ -82,6 +84,8 @@ class OptionTable {
   void offer(std::string_view name, Names names);
   /// Allows the option to be given more than once.
   void repeatable(std::string_view name);
+  /// Makes it a usage error to give both options.
+  void exclusive(std::string_view name, std::string other);
   /// Adds an alternative option name that --help does not show.
   void alias(std::string_view name, std::string other);
   /// Adds a positional argument. A vector receives all remaining arguments.
@@ -107,9 +111,6 @@ class OptionTable {
 
 /// Returns an INVALID_CONFIG status, which a command reports as a usage error.
 Status usage_error(std::string message);
-
-/// Quotes `text` for an error message, truncating it if it is long.
-std::string quote_argument(std::string_view text);
 
 /// Parses a decimal integer in the range [min, max].
 Result<std::uint64_t> parse_number(std::string_view text, std::uint64_t min, std::uint64_t max);

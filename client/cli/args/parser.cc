@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 
+#include "common/base/utf8.h"
 #include "common/text/suggestion.h"
 
 namespace segue::cli {
@@ -28,7 +29,7 @@ Status unknown_option(const OptionTable& table, const std::string& argument) {
   const std::string name = argument.substr(0, argument.starts_with("--") ? argument.find('=') : 2);
   std::vector<std::string_view> names;
   for (const auto& entry : table.options()) names.push_back(entry.name);
-  std::string message = "unknown option " + quote_argument(name);
+  std::string message = "unknown option " + in_quotes(name);
   if (const auto nearest = closest_match(name.substr(2), names); nearest && name.size() > 2) {
     message += fmt::format("; did you mean --{}?", *nearest);
   }
@@ -62,7 +63,7 @@ Status store_positionals(OptionTable& table, const CLI::results_t& values) {
     }
   }
   if (next == values.end()) return Status::ok();
-  return usage_error("unexpected argument " + quote_argument(unescape_argument(*next)));
+  return usage_error("unexpected argument " + in_quotes(unescape_argument(*next)));
 }
 
 }  // namespace
@@ -106,7 +107,13 @@ Status parse_arguments(OptionTable& table, std::span<const std::string> argument
   for (auto& entry : table.options()) {
     SEGUE_RETURN_IF_ERROR(store_option(entry, app.get_option("--" + entry.name)->results()));
   }
-  return store_positionals(table, positionals->results());
+  SEGUE_RETURN_IF_ERROR(store_positionals(table, positionals->results()));
+  for (const auto& entry : table.options()) {
+    if (!entry.given || !table.given(entry.excludes)) continue;
+    return usage_error(
+        fmt::format("--{} and --{} are mutually exclusive", entry.name, entry.excludes));
+  }
+  return Status::ok();
 }
 
 }  // namespace segue::cli

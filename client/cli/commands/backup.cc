@@ -112,7 +112,7 @@ class BackupCommand final : public SessionCommand {
     options.flag(status_, {"status", 0, "", "show each node's current or latest backup"});
     options.flag(cancel_, {"cancel", 0, "", "cancel running backups"});
     options.text(node_, {"node", 0, "ID", "limit --online, --status or --cancel to this node"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -314,7 +314,6 @@ class BackupCommand final : public SessionCommand {
   bool online_ = false;
   bool status_ = false;
   bool cancel_ = false;
-  bool json_ = false;
 };
 
 class RestoreCommand final : public Command {
@@ -322,7 +321,7 @@ class RestoreCommand final : public Command {
   void declare(OptionTable& options) override {
     options.positional(backup_, {"BACKUP", "the backup of a cluster or of one node"});
     options.positional(directory_, {"DATA_DIR", "the data directory to create"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   int run(Console& console) override {
@@ -334,7 +333,6 @@ class RestoreCommand final : public Command {
  private:
   std::string backup_;
   std::string directory_;
-  bool json_ = false;
 };
 
 }  // namespace

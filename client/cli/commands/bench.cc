@@ -53,6 +53,7 @@ class BenchCommand final : public Command {
     options.number(load_.count,
                    {"count", 'n', "N", "publish N messages instead of running for a fixed time"}, 1,
                    UINT64_MAX);
+    options.exclusive("count", "seconds");
     options.custom({"durability", 0, kDurabilityValue,
                     "sync, or a sync interval such as 50ms (default: the cluster setting)"},
                    [this](std::string_view value) {
@@ -65,16 +66,13 @@ class BenchCommand final : public Command {
     options.flag(load_.transient, {"transient", 0, "", "use in-memory queues"});
     options.flag(load_.drain,
                  {"drain", 0, "", "start consuming only after publishing has finished"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
     session_.declare(options);
   }
 
   Status check(const OptionTable& options) override {
     if (load_.drain && load_.consumers == 0) load_.consumers = 1;
     if (options.given("timeout")) load_.connection.request_timeout = session_.timeout;
-    if (load_.count && options.given("seconds")) {
-      return usage_error("--count and --seconds are mutually exclusive");
-    }
     if (load_.duration.count() == 0) {
       return usage_error(
           "option --seconds: expected a positive duration, e.g. 500ms or 10s, got 0");
@@ -109,7 +107,6 @@ class BenchCommand final : public Command {
  private:
   LoadOptions load_;
   SessionOptions session_;
-  bool json_ = false;
 };
 
 }  // namespace

@@ -108,7 +108,7 @@ class BindingList final : public SessionCommand {
     options.text(queue_, {"queue", 'q', "NAME", "list only bindings to this queue"});
     options.offer("exchange", OptionTable::Names::kExchanges);
     options.offer("queue", OptionTable::Names::kQueues);
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -142,7 +142,6 @@ class BindingList final : public SessionCommand {
  private:
   std::string exchange_;
   std::string queue_;
-  bool json_ = false;
 };
 
 }  // namespace

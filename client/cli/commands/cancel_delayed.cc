@@ -56,7 +56,7 @@ class CancelDelayed final : public SessionCommand {
     options.positional(texts_, {"POSITION", "a message position, or a range FIRST..LAST", false,
                                 OptionTable::Names::kNone});
     options.flag(all_, {"all", 0, "", "remove all delayed messages"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   std::string queue() const override { return name_; }
@@ -90,7 +90,6 @@ class CancelDelayed final : public SessionCommand {
   std::vector<std::string> texts_;
   std::vector<PositionRange> positions_;
   bool all_ = false;
-  bool json_ = false;
 };
 
 }  // namespace

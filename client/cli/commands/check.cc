@@ -38,7 +38,7 @@ class CheckCommand final : public Command {
     options.positional(directory_, {"DATA_DIR", "the data directory", true});
     options.flag(repair_, {"repair", 0, "", "repair damage that prevents the node from starting"});
     options.flag(dry_run_, {"dry-run", 0, "", "show the repairs without making them"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   Status check(const OptionTable& /*options*/) override {
@@ -59,7 +59,6 @@ class CheckCommand final : public Command {
   std::string directory_;
   bool repair_ = false;
   bool dry_run_ = false;
-  bool json_ = false;
 };
 
 }  // namespace

@@ -22,10 +22,9 @@ class ClusterApply final : public ChangeCommand {
 
   int run(Console& console) override {
     Result<ClusterConfig> loaded = load_cluster_config(path_, process_environment());
-    if (!loaded) {
-      console.note("segue: " + loaded.status().message());
-      return loaded.status().code() == Code::kIoError ? kExitInputOutput : kExitUsage;
-    }
+    if (!loaded)
+      return fail(console, loaded.status().message(),
+                  loaded.status().code() == Code::kIoError ? kExitInputOutput : kExitUsage);
     config_ = std::move(*loaded);
     return ChangeCommand::run(console);
   }

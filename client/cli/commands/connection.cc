@@ -14,6 +14,7 @@
 #include "client/cli/terminal/table_output.h"
 #include "client/protocol_call.h"
 #include "common/base/clock.h"
+#include "common/base/utf8.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
@@ -38,7 +39,7 @@ void write_client(JsonWriter& json, const std::string& router,
 class ConnectionList final : public EveryRouterCommand {
  protected:
   void declare_options(OptionTable& options) override {
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, std::vector<Router>& routers, int exit_code) override {
@@ -80,7 +81,6 @@ class ConnectionList final : public EveryRouterCommand {
   }
 
   static constexpr auto kRight = Table::Align::kRight;
-  bool json_ = false;
   JsonWriter array_;
   Table table_{{{"ID"},
                 {"USER"},
@@ -102,7 +102,7 @@ class ConnectionClose final : public EveryRouterCommand {
         parse_number(id_.substr(slash + 1), 1, std::numeric_limits<std::uint64_t>::max());
     if (slash == 0 || !session) {
       return usage_error(fmt::format("{} is not an id from `segue connection list`, such as r1/17",
-                                     quote_argument(id_)));
+                                     in_quotes(id_)));
     }
     if (slash != std::string::npos) router_ = id_.substr(0, slash);
     session_ = *session;
@@ -114,7 +114,7 @@ class ConnectionClose final : public EveryRouterCommand {
     options.positional(
         id_, {"ID", "the connection's id, such as r1/17; without r1/, the first router is used"});
     options.text(reason_, {"reason", 0, "TEXT", "an explanation for the client, up to 200 bytes"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, std::vector<Router>& routers, int connect_code) override {
@@ -143,7 +143,6 @@ class ConnectionClose final : public EveryRouterCommand {
   std::string router_;
   std::uint64_t session_ = 0;
   std::string reason_;
-  bool json_ = false;
 };
 
 class ConsumerList final : public EveryRouterCommand {
@@ -151,7 +150,7 @@ class ConsumerList final : public EveryRouterCommand {
   void declare_options(OptionTable& options) override {
     options.positional(queue_, {"QUEUE", "list only the consumers of this queue", false,
                                 OptionTable::Names::kQueues});
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, std::vector<Router>& routers, int exit_code) override {
@@ -195,7 +194,6 @@ class ConsumerList final : public EveryRouterCommand {
 
   static constexpr auto kRight = Table::Align::kRight;
   std::string queue_;
-  bool json_ = false;
   JsonWriter array_;
   Table table_{{{"QUEUE"},
                 {"VHOST"},

@@ -1,7 +1,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdint>
 #include <deque>
@@ -42,15 +41,6 @@ constexpr const char* kConsumeDescription =
 class ConsumeCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
-    if (ack_ && no_ack_) {
-      return usage_error("--ack and --no-ack are mutually exclusive");
-    }
-    if (raw_ && ndjson_) {
-      return usage_error("--raw and --ndjson are mutually exclusive");
-    }
-    if (follow_ && until_empty_) {
-      return usage_error("--follow and --until-empty are mutually exclusive");
-    }
     idle_given_ = options.given("idle");
     if (options.given("consumer-timeout")) {
       if (consumer_timeout_.count() == 0) {
@@ -70,23 +60,25 @@ class ConsumeCommand final : public SessionCommand {
                      {"idle", 0, "TIME", "stop if no message arrives for this long, e.g. 30s"});
     options.flag(follow_,
                  {"follow", 'f', "", "wait for new messages when the queue is empty (default)"});
+    options.exclusive("follow", "until-empty");
     options.flag(ack_, {"ack", 0, "", "acknowledge each message after writing it (default)"});
     options.flag(no_ack_, {"no-ack", 0, "",
                            "acknowledge automatically on delivery; faster, but messages can be "
                            "lost if this command crashes"});
+    options.exclusive("ack", "no-ack");
     options.number(prefetch_,
                    {"prefetch", 'p', "N", "maximum unacknowledged messages (default: 5000)"}, 1,
                    1'000'000);
     options.flag(exclusive_, {"exclusive", 0, "",
                               "consume exclusively; fails if the queue has another consumer"});
-    options.custom(
-        {"priority", 0, "N", "consumer priority; higher priorities are served first (default: 0)"},
-        [this](std::string_view text) { return set_priority(text); });
+    options.number(
+        priority_,
+        {"priority", 0, "N", "consumer priority; higher priorities are served first (default: 0)"});
     options.duration(consumer_timeout_, {"consumer-timeout", 0, "TIME",
                                          "requeue messages not acknowledged within this time, e.g. "
                                          "30s (default: the queue's setting)"});
-    options.flag(raw_, {"raw", 0, "", "write bodies without trailing newlines"});
-    options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON for each message"});
+    output_.declare(options, "write bodies without trailing newlines",
+                    "write a line of JSON for each message");
   }
 
   std::string timeout_help() const override {
@@ -116,12 +108,6 @@ class ConsumeCommand final : public SessionCommand {
   }
 
  private:
-  Status set_priority(std::string_view text) {
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), priority_);
-    if (error == std::errc() && end == text.data() + text.size()) return Status::ok();
-    return usage_error(fmt::format("expected a 32-bit integer, got '{}'", text.substr(0, 40)));
-  }
-
   // Returns true if the subscription uses auto-ack. --count overrides --no-ack, because limiting
   // deliveries needs manual acks. The exception is amq.reply-to, which supports only auto-ack.
   bool no_ack() const { return no_ack_ && (!count_ || is_reply_queue(queue_)); }
@@ -173,11 +159,8 @@ class ConsumeCommand final : public SessionCommand {
   }
 
   bool write(Console& console, const client::Deliveries& batch) {
-    const OutputForm form = ndjson_ ? OutputForm::kNdjson
-                            : raw_  ? OutputForm::kRaw
-                                    : OutputForm::kLines;
     for (const client::Delivery delivery : batch) {
-      if (!console.write(message_text(form, queue_, delivery))) return false;
+      if (!console.write(output_.text(queue_, delivery))) return false;
     }
     return console.flush();
   }
@@ -258,8 +241,7 @@ class ConsumeCommand final : public SessionCommand {
   std::int32_t priority_ = 0;
   std::chrono::milliseconds consumer_timeout_{0};
   client::Table arguments_;
-  bool raw_ = false;
-  bool ndjson_ = false;
+  MessageOutput output_;
   std::vector<client::Delivery> held_;
   std::deque<std::pair<std::size_t, std::future<client::Status>>> acks_;
   std::uint64_t unsettled_ = 0;

@@ -85,11 +85,8 @@ class DefinitionsFileCommand : public SessionCommand {
                                "for a RabbitMQ export: read only this virtual host, and no users"});
     options.flag(all_vhosts_, {"all-vhosts", 0, "",
                                "for a RabbitMQ export: read everything, even if --vhost is set"});
-    options.flag(json_, {"json", 0, "", "report as JSON"});
-  }
-  static Status check_document(const OptionTable& options) {
-    if (!options.given("from-vhost") || !options.given("all-vhosts")) return Status::ok();
-    return usage_error("--from-vhost and --all-vhosts are mutually exclusive");
+    options.exclusive("from-vhost", "all-vhosts");
+    declare_json(options, "report as JSON");
   }
   /// Reads the file. On failure, prints the error, sets `exit_code` and returns nullopt.
   std::optional<ReadDefinitions> read(Console& console, const std::string& home, int& exit_code) {
@@ -120,10 +117,6 @@ class DefinitionsFileCommand : public SessionCommand {
     }
     return std::move(*read);
   }
-  static int fail(Console& console, const std::string& message, int code) {
-    console.note("segue: " + message);
-    return code;
-  }
   /// Prints the objects of a RabbitMQ export that were adapted or skipped. Returns the number
   /// skipped.
   std::size_t print_notes(Console& console, const ReadDefinitions& read) const {
@@ -136,7 +129,6 @@ class DefinitionsFileCommand : public SessionCommand {
     }
     return left_out;
   }
-  bool json() const { return json_; }
   static void write_notes(JsonWriter& json, const ReadDefinitions& read) {
     json.key("notes").begin_array();
     for (const DefinitionNote& note : read.notes) {
@@ -159,7 +151,6 @@ class DefinitionsFileCommand : public SessionCommand {
   std::string path_;
   std::string from_vhost_;
   bool all_vhosts_ = false;
-  bool json_ = false;
 };
 
 class DefinitionsImportCommand final : public DefinitionsFileCommand {
@@ -175,9 +166,9 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     options.duration(wait_, {"wait", 'w', "TIME",
                              "wait this long for the cluster to start, e.g. 60s (default: 0s)"});
   }
-  Status check(const OptionTable& options) override {
+  Status check(const OptionTable& /*options*/) override {
     session_options_.timeout = std::max(session_options_.timeout, wait_);
-    return check_document(options);
+    return Status::ok();
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -191,7 +182,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     const auto before = current_definitions(console, sessions, wanted, exit_code);
     if (!before) return exit_code;
     const auto print_refusal = [&](const std::string& object, const std::string& why) {
-      if (!json()) console.write(fmt::format("refused   {}: {}\n", object, printable(why)));
+      if (!json_) console.write(fmt::format("refused   {}: {}\n", object, printable(why)));
     };
     const ImportOutcome outcome =
         import_definitions(console, sessions, wanted, *before, {update_, dry_run_, print_refusal});
@@ -233,7 +224,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
       std::erase(differences.missing, object);
       std::erase(differences.different, object);
     }
-    if (json()) {
+    if (json_) {
       JsonWriter json;
       json.begin_object().field("dry_run", true);
       write_lines(json, "missing", differences.missing);
@@ -262,7 +253,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
   }
   void write_report(Console& console, const ReadDefinitions& document, const ImportOutcome& outcome,
                     std::size_t left_out) const {
-    if (!json()) {
+    if (!json_) {
       console.write(fmt::format(
           "{} created, {} changed, {} equal, {} refused, {} left out{}\n", grouped(outcome.created),
           grouped(outcome.changed), grouped(outcome.equal), grouped(outcome.refusals.size()),
@@ -291,7 +282,6 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
 class DefinitionsDiff final : public DefinitionsFileCommand {
  protected:
   void declare_options(OptionTable& options) override { declare_document(options); }
-  Status check(const OptionTable& options) override { return check_document(options); }
 
   int run_with(Console& console, client::Connection& connection) override {
     int exit_code = kExitOk;
@@ -304,7 +294,7 @@ class DefinitionsDiff final : public DefinitionsFileCommand {
     if (!current) return exit_code;
     const DefinitionDifferences differences =
         compare_definitions(wanted, *current, sessions.home());
-    if (json()) {
+    if (json_) {
       JsonWriter json;
       json.begin_object();
       write_lines(json, "missing", differences.missing);

@@ -92,11 +92,8 @@ class ExchangeList final : public SessionCommand {
   void declare_options(OptionTable& options) override {
     options.flag(names_,
                  {"names", 0, "", "print only names, one per line, omitting the default exchange"});
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
-  }
-  Status check(const OptionTable& options) override {
-    if (!options.given("names") || !options.given("json")) return Status::ok();
-    return usage_error("--names and --json are mutually exclusive");
+    declare_json(options, "print a JSON array");
+    options.exclusive("names", "json");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -163,7 +160,6 @@ class ExchangeList final : public SessionCommand {
 
  private:
   bool names_ = false;
-  bool json_ = false;
 };
 
 class ExchangeDelete final : public SessionCommand {

@@ -51,9 +51,6 @@ constexpr std::chrono::milliseconds kExportSlice{200};
 class ExportCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
-    if (remove_ && !filters_.empty()) {
-      return usage_error("--remove and --filter are mutually exclusive");
-    }
     for (const std::string& expression : filters_) {
       SEGUE_RETURN_IF_ERROR(filter_.add(expression));
     }
@@ -66,6 +63,7 @@ class ExportCommand final : public SessionCommand {
     options.flag(remove_, {"remove", 0, "", "remove exported messages from the queue"});
     options.number(count_, {"count", 'n', "N", "export at most N messages"}, 0, UINT64_MAX);
     options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});
+    options.exclusive("remove", "filter");
   }
   std::string queue() const override { return queue_; }
 

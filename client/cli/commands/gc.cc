@@ -74,7 +74,7 @@ class GcCommand final : public SessionCommand {
     if (action_ == v1::CollectGarbage::ACTION_RUN) {
       options.flag(wait_, {"wait", 'w', "", "wait until collection has finished"});
     }
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
   std::string queue() const override { return name_; }
 
@@ -166,7 +166,6 @@ class GcCommand final : public SessionCommand {
   const std::string verb_;
   std::string name_;
   bool wait_ = false;
-  bool json_ = false;
 };
 
 CommandEntry entry(const char* path, const char* summary, const char* help, GarbageAction action,

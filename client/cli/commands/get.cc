@@ -21,9 +21,6 @@ constexpr const char* kGetDescription =
 class GetCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
-    if (raw_ && ndjson_) {
-      return usage_error("--raw and --ndjson are mutually exclusive");
-    }
     if (int{requeue_} + int{reject_} + int{no_ack_} > 1) {
       return usage_error("--no-ack, --requeue and --reject are mutually exclusive");
     }
@@ -39,8 +36,7 @@ class GetCommand final : public SessionCommand {
          "acknowledge automatically on delivery; the message is lost if this command crashes"});
     options.flag(requeue_, {"requeue", 0, "", "return the message to its position in the queue"});
     options.flag(reject_, {"reject", 0, "", "reject the message without requeuing it"});
-    options.flag(raw_, {"raw", 0, "", "write the body without a trailing newline"});
-    options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON"});
+    output_.declare(options);
   }
 
   std::string queue() const override { return queue_; }
@@ -54,10 +50,7 @@ class GetCommand final : public SessionCommand {
       return kExitNothing;
     }
     const client::Delivery& delivery = **got;
-    console.write(message_text(ndjson_ ? OutputForm::kNdjson
-                               : raw_  ? OutputForm::kRaw
-                                       : OutputForm::kLines,
-                               queue_, delivery));
+    console.write(output_.text(queue_, delivery));
     if (!console.flush()) return output_failed(console);
     if (no_ack_) return kExitOk;
     if (requeue_) {
@@ -89,8 +82,7 @@ class GetCommand final : public SessionCommand {
   bool no_ack_ = false;
   bool requeue_ = false;
   bool reject_ = false;
-  bool raw_ = false;
-  bool ndjson_ = false;
+  MessageOutput output_;
 };
 
 }  // namespace

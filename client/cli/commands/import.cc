@@ -110,12 +110,6 @@ class ImportCommand final : public SessionCommand {
   }
 
  private:
-  static int fail(Console& console, const std::string& text, int code) {
-    console.end_progress();
-    console.note("segue: " + text);
-    return code;
-  }
-
   int read(Console& console, client::Connection& connection, InputFile& input, PublishFeed& feed) {
     ExportParser parser;
     std::string bytes;

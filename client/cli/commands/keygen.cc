@@ -24,10 +24,8 @@ class KeygenCommand final : public Command {
     options.positional(path_, {"FILE", "the secret key file to create"});
   }
   int run(Console& console) override {
-    if (const Status created = create_key_files(path_); !created) {
-      console.note("segue: " + created.message());
-      return kExitInputOutput;
-    }
+    if (const Status created = create_key_files(path_); !created)
+      return fail(console, created.message(), kExitInputOutput);
     console.write(fmt::format("secret key: {0}\npublic key: {0}.pub\n", path_));
     return kExitOk;
   }

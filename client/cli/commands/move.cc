@@ -92,7 +92,7 @@ class MoveCommand final : public SessionCommand {
                  {"dry-run", 0, "", "print the counts per destination without moving anything"});
     options.flag(keep_, {"keep-headers", 0, "", "keep the dead-letter headers"});
     options.flag(strip_, {"strip-headers", 0, "", "remove the dead-letter headers"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
   std::string queue() const override { return options_.source; }
 
@@ -187,7 +187,6 @@ class MoveCommand final : public SessionCommand {
   std::string back_to_ = "last";
   bool keep_ = false;
   bool strip_ = false;
-  bool json_ = false;
 };
 
 }  // namespace

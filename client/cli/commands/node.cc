@@ -30,7 +30,7 @@ class NodeAdd final : public ChangeCommand {
     options.positional(endpoint_,
                        {"ENDPOINT", "the address that routers and other nodes connect to"});
     options.flag(wait_, {"wait", 'w', "", "if the node is not running yet, wait for it"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
@@ -71,7 +71,7 @@ class NodeRemove final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(ids_, {"NODE", "the nodes to remove"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
@@ -85,9 +85,7 @@ class NodeRemove final : public ChangeCommand {
 
 class NodeList final : public SessionCommand {
  protected:
-  void declare_options(OptionTable& options) override {
-    options.flag(json_, {"json", 0, "", "print JSON"});
-  }
+  void declare_options(OptionTable& options) override { declare_json(options); }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto cluster = shard_status(connection.admin());
@@ -95,9 +93,6 @@ class NodeList final : public SessionCommand {
     console.write(json_ ? nodes_json(*cluster) : nodes_text(*cluster));
     return kExitOk;
   }
-
- private:
-  bool json_ = false;
 };
 
 }  // namespace
@@ -118,8 +113,7 @@ std::vector<CommandEntry> node_commands() {
        make_command<NodeList>},
       {"node drain", "move all shards off a node",
        "The node receives no new shards. If it is the catalog leader, another node takes over. "
-       "Name "
-       "all nodes that will leave in one command, so that no shard moves twice. The drain "
+       "Name all nodes that will leave in one command, so that no shard moves twice. The drain "
        "continues if this command or any process is restarted.\n\n"
        "In a replicated cluster the node may be down, and the drain ends when it has no replicas. "
        "At least replication.factor nodes must stay active.\n\n"

@@ -1,7 +1,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -86,8 +85,8 @@ class PolicySet final : public SessionCommand {
                        {"KEY=VALUE", "a setting; VALUE is an integer or a string", false});
     options.text(policy_.pattern,
                  {"pattern", 0, "RE", "a regular expression that selects names (required)"});
-    options.custom({"priority", 0, "N", "the highest matching policy applies (default: 0)"},
-                   [this](std::string_view text) { return set_priority(text); });
+    options.number(policy_.priority,
+                   {"priority", 0, "N", "the highest matching policy applies (default: 0)"});
     options.choice(
         policy_.apply_to,
         {"apply-to", 0, "WHAT",
@@ -98,7 +97,7 @@ class PolicySet final : public SessionCommand {
     options.flag(policy_.is_operator, {"operator", 0, "", "set an operator policy"});
     options.custom({"definition", 0, "JSON", "the settings as a JSON object"},
                    [this](std::string_view text) { return set_definition(text); });
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -118,12 +117,6 @@ class PolicySet final : public SessionCommand {
   }
 
  private:
-  Status set_priority(std::string_view text) {
-    const auto [end, error] =
-        std::from_chars(text.data(), text.data() + text.size(), policy_.priority);
-    if (error == std::errc() && end == text.data() + text.size()) return Status::ok();
-    return usage_error(fmt::format("expected a 32-bit integer, got {}", in_quotes(text)));
-  }
   Status set_definition(std::string_view text) {
     const Result<JsonValue> json = parse_json(text);
     if (!json) return usage_error(json.status().message());
@@ -135,7 +128,6 @@ class PolicySet final : public SessionCommand {
 
   client::PolicyDescription policy_;
   std::vector<std::string> assignments_;
-  bool json_ = false;
 };
 
 class PolicyDelete final : public SessionCommand {
@@ -143,7 +135,7 @@ class PolicyDelete final : public SessionCommand {
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the policy's name"});
     options.flag(is_operator_, {"operator", 0, "", "delete an operator policy"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -156,7 +148,6 @@ class PolicyDelete final : public SessionCommand {
   }
 
  private:
-  bool json_ = false;
   bool is_operator_ = false;
   std::string name_;
 };
@@ -165,7 +156,7 @@ class PolicyList final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.flag(is_operator_, {"operator", 0, "", "list the operator policies"});
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -195,7 +186,6 @@ class PolicyList final : public SessionCommand {
   }
 
  private:
-  bool json_ = false;
   bool is_operator_ = false;
 };
 

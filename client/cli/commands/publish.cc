@@ -155,7 +155,7 @@ class PublishCommand final : public SessionCommand {
                                               lines_    ? "messages (one per line)"
                                               : ndjson_ ? "messages (one per line, as JSON)"
                                                         : "the message's body");
-    if (!input) return fail_input(console, input.status());
+    if (!input) return fail(console, input.status().message(), kExitInputOutput);
     std::size_t limit = std::size_t{16} << 20;
     if (const auto server = connection.server()) {
       limit = static_cast<std::size_t>(server->max_message_bytes);
@@ -169,7 +169,7 @@ class PublishCommand final : public SessionCommand {
     std::string block;
     do {
       const Status read = input->read(block);
-      if (!read.is_ok()) return fail_input(console, read);
+      if (!read.is_ok()) return fail(console, read.message(), kExitInputOutput);
       if (console.stop_requested()) return kExitInterrupted;
       if (block.empty()) lines.finish();
       lines.add(block);
@@ -225,7 +225,7 @@ class PublishCommand final : public SessionCommand {
     std::string block;
     do {
       const Status read = input.read(block);
-      if (!read.is_ok()) return fail_input(console, read);
+      if (!read.is_ok()) return fail(console, read.message(), kExitInputOutput);
       if (console.stop_requested()) return kExitInterrupted;
       body += block;
       if (body.size() > limit) {
@@ -236,11 +236,6 @@ class PublishCommand final : public SessionCommand {
       }
     } while (!block.empty());
     return publish_one(console, feed, body);
-  }
-
-  static int fail_input(Console& console, const Status& status) {
-    console.note("segue: " + status.message());
-    return kExitInputOutput;
   }
 
   static int report_unconfirmed(Console& console, const PublishFeed::Counts& counts) {

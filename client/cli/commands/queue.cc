@@ -152,7 +152,7 @@ class QueueDeclare final : public SessionCommand {
     options.repeatable("argument");
     options.flag(update_,
                  {"update", 0, "", "replace the updatable arguments of an existing queue"});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -187,7 +187,6 @@ class QueueDeclare final : public SessionCommand {
   bool exclusive_ = false;
   bool auto_delete_ = false;
   bool update_ = false;
-  bool json_ = false;
 };
 
 class QueueList final : public SessionCommand {
@@ -197,7 +196,7 @@ class QueueList final : public SessionCommand {
                        {"PREFIX", "list only queues whose names start with PREFIX", false});
     options.flag(names_,
                  {"names", 0, "", "print only names, one per line, without querying the nodes"});
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -269,14 +268,13 @@ class QueueList final : public SessionCommand {
 
   std::string prefix_;
   bool names_ = false;
-  bool json_ = false;
 };
 
 class QueueShow final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the queue's name", true, OptionTable::Names::kQueues});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -323,7 +321,6 @@ class QueueShow final : public SessionCommand {
 
  private:
   std::string name_;
-  bool json_ = false;
 };
 
 class QueueDelete final : public SessionCommand {
@@ -364,7 +361,7 @@ class Purge final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
 
   std::string queue() const override { return name_; }
@@ -386,7 +383,6 @@ class Purge final : public SessionCommand {
 
  private:
   std::string name_;
-  bool json_ = false;
 };
 
 }  // namespace

@@ -28,9 +28,6 @@ class RequestCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
     message_.header.properties.expiration = options.given("expiration") ? expiration_ : wait_;
-    if (raw_ && ndjson_) {
-      return usage_error("--raw and --ndjson are mutually exclusive");
-    }
     return Status::ok();
   }
 
@@ -51,8 +48,7 @@ class RequestCommand final : public SessionCommand {
     options.duration(wait_, {"wait", 'w', "TIME", "how long to wait for the reply (default: 30s)"});
     options.duration(expiration_, {"expiration", 0, "TIME",
                                    "the request's time to live (default: the value of --wait)"});
-    options.flag(raw_, {"raw", 0, "", "write the body without a trailing newline"});
-    options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON"});
+    output_.declare(options);
   }
   std::string queue() const override { return queue_; }
   std::string timeout_help() const override { return "to connect (see --wait for the reply)"; }
@@ -73,10 +69,7 @@ class RequestCommand final : public SessionCommand {
     }
     const auto delivery = reply.get();
     if (!delivery) return report(console, what, delivery.error());
-    console.write(message_text(ndjson_ ? OutputForm::kNdjson
-                               : raw_  ? OutputForm::kRaw
-                                       : OutputForm::kLines,
-                               queue_, *delivery));
+    console.write(output_.text(queue_, *delivery));
     return console.flush() ? static_cast<int>(kExitOk) : output_failed(console);
   }
 
@@ -85,8 +78,7 @@ class RequestCommand final : public SessionCommand {
   client::Message message_;
   std::chrono::milliseconds wait_{std::chrono::seconds(30)};
   std::chrono::milliseconds expiration_{0};
-  bool raw_ = false;
-  bool ndjson_ = false;
+  MessageOutput output_;
 };
 
 }  // namespace

@@ -30,7 +30,7 @@ class SegmentsCommand final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.flag(json_, {"json", 0, "", "print JSON"});
+    declare_json(options);
   }
   std::string queue() const override { return name_; }
 
@@ -44,7 +44,6 @@ class SegmentsCommand final : public SessionCommand {
 
  private:
   std::string name_;
-  bool json_ = false;
 };
 
 }  // namespace

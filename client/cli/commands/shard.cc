@@ -18,9 +18,7 @@ namespace {
 
 class ShardList final : public SessionCommand {
  protected:
-  void declare_options(OptionTable& options) override {
-    options.flag(json_, {"json", 0, "", "print JSON"});
-  }
+  void declare_options(OptionTable& options) override { declare_json(options); }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto cluster = shard_status(connection.admin());
@@ -31,9 +29,6 @@ class ShardList final : public SessionCommand {
     }
     return kExitOk;
   }
-
- private:
-  bool json_ = false;
 };
 
 class ShardMove final : public ChangeCommand {

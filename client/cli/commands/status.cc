@@ -34,7 +34,7 @@ constexpr const char* kStatusDescription =
 class StatusCommand final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
-    options.flag(json_, {"json", 0, "", "print JSON of the whole cluster, shards included"});
+    declare_json(options, "print JSON of the whole cluster, shards included");
     options.text(member_, {"member", 'm', "ID", "check only this router or node"});
     options.flag(shards_, {"shards", 0, "", "list the shards too"});
   }
@@ -61,16 +61,12 @@ class StatusCommand final : public SessionCommand {
 
   int report_member(Console& console, const v1::ClusterStatusOk& cluster) const {
     const MemberHealth health = member_health(cluster, *member_);
-    if (!health.known) {
-      console.note("segue: " + health.text);
-      return kExitUsage;
-    }
+    if (!health.known) return fail(console, health.text, kExitUsage);
     console.write(json_ ? cluster_json(cluster) : health.text + "\n");
     return health.up ? kExitOk : kExitRefused;
   }
 
   std::optional<std::string> member_;
-  bool json_ = false;
   bool shards_ = false;
 };
 

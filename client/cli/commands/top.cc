@@ -51,7 +51,7 @@ class TopCommand final : public SessionCommand {
     options.duration(interval_,
                      {"interval", 0, "TIME", "the time between refreshes (default: 2s)"});
     options.number(count_, {"count", 'n', "N", "stop after N snapshots"}, 1, kAny);
-    options.flag(json_, {"json", 0, "", "print one line of JSON per snapshot"});
+    declare_json(options, "print one line of JSON per snapshot");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -122,7 +122,6 @@ class TopCommand final : public SessionCommand {
   std::optional<std::uint64_t> limit_;
   std::chrono::milliseconds interval_{std::chrono::seconds(2)};
   std::optional<std::uint64_t> count_;
-  bool json_ = false;
 };
 
 }  // namespace

@@ -62,7 +62,7 @@ class UserCommand : public SessionCommand {
                   {"max-connections", 0, "N|none", "maximum number of connections per router"});
     declare_limit(options, settings_.max_channels,
                   {"max-channels", 0, "N|none", "maximum number of AMQP channels per router"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
   /// Reads --set-password. On failure, prints the error and returns nullopt.
   std::optional<std::string> read_new_password(Console& console) const {
@@ -121,7 +121,6 @@ class UserCommand : public SessionCommand {
   std::string name_;
   std::string password_from_;
   client::UserOptions settings_;  // only the limits
-  bool json_ = false;
 };
 
 class UserCreate final : public UserCommand {
@@ -217,7 +216,7 @@ class UserDelete final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the user's name"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -237,13 +236,12 @@ class UserDelete final : public SessionCommand {
 
  private:
   std::string name_;
-  bool json_ = false;
 };
 
 class UserList final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -288,8 +286,6 @@ class UserList final : public SessionCommand {
     }
     console.write(json.end_array().take() + "\n");
   }
-
-  bool json_ = false;
 };
 
 class UserHash final : public Command {
@@ -301,10 +297,7 @@ class UserHash final : public Command {
   }
   int run(Console& console) override {
     const auto password = read_password(console, path_.empty() ? "-" : path_);
-    if (!password) {
-      console.note("segue: " + password.status().message());
-      return kExitInputOutput;
-    }
+    if (!password) return fail(console, password.status().message(), kExitInputOutput);
     console.write(hash_password(*password) + "\n");
     return kExitOk;
   }
@@ -332,7 +325,7 @@ class PermissionSet final : public SessionCommand {
     options.text(permission_.read,
                  {"read", 0, "RE",
                   "allow consuming from matching queues and binding to matching exchanges"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -346,14 +339,13 @@ class PermissionSet final : public SessionCommand {
  private:
   std::string user_;
   client::Permission permission_;
-  bool json_ = false;
 };
 
 class PermissionDelete final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(user_, {"USER", "the user's name"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -372,7 +364,6 @@ class PermissionDelete final : public SessionCommand {
 
  private:
   std::string user_;
-  bool json_ = false;
 };
 
 constexpr const char* kAboutUsers =

@@ -62,7 +62,7 @@ class VhostCreate final : public VhostCommand {
     options.flag(settings_.update,
                  {"update", 0, "",
                   "replace the limits of an existing virtual host; omitted limits are removed"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -85,7 +85,6 @@ class VhostCreate final : public VhostCommand {
   }
 
  private:
-  bool json_ = false;
   std::string name_;
   client::VhostOptions settings_;
 };
@@ -94,7 +93,7 @@ class VhostDelete final : public VhostCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the virtual host's name"});
-    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
+    declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -109,7 +108,6 @@ class VhostDelete final : public VhostCommand {
   }
 
  private:
-  bool json_ = false;
   std::string name_;
 };
 
@@ -136,7 +134,7 @@ class VhostShow final : public VhostCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the virtual host's name"});
-    options.flag(json_, {"json", 0, "", "print a JSON object"});
+    declare_json(options, "print a JSON object");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -174,13 +172,12 @@ class VhostShow final : public VhostCommand {
 
  private:
   std::string name_;
-  bool json_ = false;
 };
 
 class VhostList final : public VhostCommand {
  protected:
   void declare_options(OptionTable& options) override {
-    options.flag(json_, {"json", 0, "", "print a JSON array"});
+    declare_json(options, "print a JSON array");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -210,9 +207,6 @@ class VhostList final : public VhostCommand {
     console.write(table.text());
     return kExitOk;
   }
-
- private:
-  bool json_ = false;
 };
 
 }  // namespace

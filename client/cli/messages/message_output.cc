@@ -1,41 +1,37 @@
 #include "client/cli/messages/message_output.h"
 
+#include <utility>
+
 #include "client/cli/messages/lines.h"
 #include "client/cli/messages/ndjson.h"
 
 namespace segue::cli {
 
+namespace {
+
 bool has_no_newline(const client::Properties& properties) {
   const auto header = properties.headers.find(std::string(kNoNewlineHeader));
-  if (header == properties.headers.end()) return false;
-  const auto* flag = header->second.as<bool>();
-  return flag != nullptr && *flag;
+  return header != properties.headers.end() && header->second == client::Value(true);
 }
 
-std::string line_text(const client::Delivery& delivery) {
-  std::string text(delivery.body());
-  if (!has_no_newline(delivery.properties())) text += '\n';
-  return text;
+}  // namespace
+
+void MessageOutput::declare(OptionTable& options, std::string raw_help, std::string ndjson_help) {
+  options.flag(raw_, {"raw", 0, "", std::move(raw_help)});
+  options.flag(ndjson_, {"ndjson", 0, "", std::move(ndjson_help)});
+  options.exclusive("raw", "ndjson");
 }
 
-std::string ndjson_text(const std::string& queue, const client::Delivery& delivery) {
-  return message_line(queue,
-                      {delivery.exchange(), delivery.routing_key(), delivery.body(),
-                       delivery.redelivered(), delivery.delivery_count()},
-                      delivery.properties());
-}
-
-std::string message_text(OutputForm form, const std::string& queue,
-                         const client::Delivery& delivery) {
-  switch (form) {
-    case OutputForm::kRaw:
-      return std::string(delivery.body());
-    case OutputForm::kNdjson:
-      return ndjson_text(queue, delivery);
-    case OutputForm::kLines:
-      break;
+std::string MessageOutput::text(const std::string& queue, const client::Delivery& delivery) const {
+  if (ndjson_) {
+    return message_line(queue,
+                        {delivery.exchange(), delivery.routing_key(), delivery.body(),
+                         delivery.redelivered(), delivery.delivery_count()},
+                        delivery.properties());
   }
-  return line_text(delivery);
+  std::string body(delivery.body());
+  if (!raw_ && !has_no_newline(delivery.properties())) body += '\n';
+  return body;
 }
 
 }  // namespace segue::cli

@@ -2,27 +2,25 @@
 
 #include <string>
 
+#include "client/cli/args/options.h"
 #include "segue/delivery.h"
 
 namespace segue::cli {
 
-/// Returns true if the message came from an input line that did not end in a newline. `publish
-/// --lines` records this in a header.
-bool has_no_newline(const client::Properties& properties);
+/// The output format of `consume`, `get` and `request`.
+class MessageOutput {
+ public:
+  /// Adds the options --raw and --ndjson, with these help texts.
+  void declare(OptionTable& options,
+               std::string raw_help = "write the body without a trailing newline",
+               std::string ndjson_help = "write a line of JSON");
+  /// Formats a delivery from `queue`. By default that is the body and a newline. The newline is
+  /// omitted if `publish --lines` recorded that the input line had none. See ndjson.h for --ndjson.
+  std::string text(const std::string& queue, const client::Delivery& delivery) const;
 
-/// Returns the body plus a newline. Omits the newline if has_no_newline() is true.
-std::string line_text(const client::Delivery& delivery);
-
-/// The output format of `consume` and `get`.
-enum class OutputForm {
-  kLines,   // the body and a newline; see line_text()
-  kRaw,     // the body and nothing else
-  kNdjson,  // one line of JSON per message; see ndjson_text()
+ private:
+  bool raw_ = false;
+  bool ndjson_ = false;
 };
-std::string message_text(OutputForm form, const std::string& queue,
-                         const client::Delivery& delivery);
-
-/// Formats a delivery from `queue` as one line of JSON. See ndjson.h.
-std::string ndjson_text(const std::string& queue, const client::Delivery& delivery);
 
 }  // namespace segue::cli
