@@ -121,9 +121,7 @@ void write_users(const Definitions& definitions, Lines& lines) {
     json.field("password_hash", user.password_hash()).field("administrator", user.administrator());
     // Older versions reject `tags`, so it is omitted unless it adds something.
     if (const auto tags = user_tags(user); tags.size() > (user.administrator() ? 1U : 0U)) {
-      json.key("tags").begin_array();
-      for (const std::string& tag : tags) json.value(tag);
-      json.end_array();
+      json.array_field("tags", tags);
     }
     lines.limits(kUserLimits, user);
     lines.end();

@@ -41,6 +41,12 @@ class JsonWriter {
   JsonWriter& field(std::string_view name, const T& content) {
     return key(name).value(content);
   }
+  template <typename Range>
+  JsonWriter& array_field(std::string_view name, const Range& items) {
+    key(name).begin_array();
+    for (const auto& item : items) value(item);
+    return end_array();
+  }
 
   /// Returns the output and resets the writer.
   std::string take();

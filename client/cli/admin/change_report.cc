@@ -33,13 +33,6 @@ std::string moves_text(const std::vector<v1::PlannedMove>& moves) {
       seconds > 0 ? ", in about " + human_duration(seconds * 1000) : "", table.text());
 }
 
-template <typename Ids>
-void write_id_list(JsonWriter& json, std::string_view key, const Ids& ids) {
-  json.key(key).begin_array();
-  for (const auto& id : ids) json.value(id);
-  json.end_array();
-}
-
 }  // namespace
 
 std::string change_text(const v1::ClusterChange& change,
@@ -92,10 +85,10 @@ std::string change_json(const v1::ClusterChange& change, const std::vector<v1::P
   json.begin_object().field("state", state).key("added").begin_array();
   for (const v1::NodeMember& node : change.add()) json.value(node.id());
   json.end_array();
-  write_id_list(json, "draining", change.drain());
-  write_id_list(json, "removed", change.remove());
-  write_id_list(json, "cancelled_drains", change.cancel_drain());
-  write_id_list(json, "cancelled_moves", change.cancel_move());
+  json.array_field("draining", change.drain());
+  json.array_field("removed", change.remove());
+  json.array_field("cancelled_drains", change.cancel_drain());
+  json.array_field("cancelled_moves", change.cancel_move());
   json.key("moves").begin_array();
   for (const v1::PlannedMove& move : moves) {
     json.begin_object().field("shard", move.shard()).field("source", move.source());

@@ -291,9 +291,8 @@ void write_nodes(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
 }
 
 void write_replication(JsonWriter& json, const v1::ShardDescription& shard) {
-  json.field("home", home_of(shard)).key("in_sync").begin_array();
-  for (const std::string& node : in_sync_nodes(shard)) json.value(node);
-  json.end_array().key("replicas").begin_array();
+  json.field("home", home_of(shard)).array_field("in_sync", in_sync_nodes(shard));
+  json.key("replicas").begin_array();
   for (const v1::ReplicaSet::Replica& replica : newest_replica_set(shard).replicas()) {
     const v1::ReplicaReport::Follower& follower = follower_report(shard, replica.node());
     json.begin_object().field("node", replica.node()).field("in_sync", replica.in_sync());

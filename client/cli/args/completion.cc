@@ -1,6 +1,6 @@
 #include "client/cli/args/completion.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <map>
 
@@ -46,23 +46,18 @@ std::string option_words(const CommandSyntax& command) {
   return words;
 }
 
-std::string separated(const std::vector<std::string>& words) {
-  std::string out;
-  for (const std::string& word : words) out += (out.empty() ? "" : " ") + word;
-  return out;
-}
-
 // Returns the bash code that completes a value, or "" if there are no suggestions.
 std::string bash_offer(OptionTable::Names names, const std::vector<std::string>& words) {
   if (names == OptionTable::Names::kQueues) return "_segue_queues \"$current\"";
   if (names == OptionTable::Names::kExchanges) return "_segue_exchanges \"$current\"";
   if (words.empty()) return {};
-  return fmt::format("mapfile -t COMPREPLY < <(compgen -W '{}' -- \"$current\")", separated(words));
+  return fmt::format("mapfile -t COMPREPLY < <(compgen -W '{}' -- \"$current\")",
+                     fmt::join(words, " "));
 }
 
 // Returns the suggestions for a value, in the form that fish's `complete -a` expects.
 std::string fish_offer(OptionTable::Names names, const std::vector<std::string>& words) {
-  if (names == OptionTable::Names::kNone) return separated(words);
+  if (names == OptionTable::Names::kNone) return fmt::to_string(fmt::join(words, " "));
   return fmt::format("{}{} list --names --timeout 1s 2>/dev/null)", "(segue ",
                      names == OptionTable::Names::kQueues ? "queue" : "exchange");
 }

@@ -1,6 +1,6 @@
 #include "client/cli/args/options.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
@@ -128,9 +128,8 @@ void OptionTable::duration(std::chrono::milliseconds& target, Option option) {
 void OptionTable::choice(std::string& target, Option option, std::vector<std::string> words) {
   custom(std::move(option), [&target, words](std::string_view value) {
     if (std::find(words.begin(), words.end(), value) == words.end()) {
-      std::string all;
-      for (const std::string& word : words) all += (all.empty() ? "" : ", ") + word;
-      return usage_error(fmt::format("expected one of {}, got {}", all, in_quotes(value)));
+      return usage_error(
+          fmt::format("expected one of {}, got {}", fmt::join(words, ", "), in_quotes(value)));
     }
     target = value;
     return Status::ok();

@@ -56,9 +56,8 @@ class BindingChange : public SessionCommand {
   }
 
   std::string name() const {
-    JsonWriter arguments;
-    if (!binding_.arguments.empty()) write_table(arguments, binding_.arguments);
-    const std::string with = binding_.arguments.empty() ? "" : " and arguments " + arguments.take();
+    const std::string with =
+        binding_.arguments.empty() ? "" : " and arguments " + table_json(binding_.arguments);
     return fmt::format("'{}' to {} with key '{}'{}", binding_.exchange,
                        binding_.to_exchange.empty()
                            ? fmt::format("'{}'", binding_.queue)
@@ -120,8 +119,9 @@ class BindingList final : public SessionCommand {
       for (const client::BindingDescription& binding : *bindings) {
         json.begin_object().field("exchange", binding.exchange).field("queue", binding.queue);
         if (!binding.to_exchange.empty()) json.field("to_exchange", binding.to_exchange);
-        json.field("routing_key", binding.routing_key).key("arguments");
-        write_table(json, binding.arguments);
+        json.field("routing_key", binding.routing_key)
+            .key("arguments")
+            .raw(table_json(binding.arguments));
         json.end_object();
       }
       console.write(json.end_array().take() + "\n");
@@ -129,11 +129,9 @@ class BindingList final : public SessionCommand {
     }
     Table table({{"EXCHANGE"}, {"KEY"}, {"TO"}, {"ARGUMENTS"}});
     for (const client::BindingDescription& binding : *bindings) {
-      JsonWriter json;
-      if (!binding.arguments.empty()) write_table(json, binding.arguments);
       table.add({binding.exchange, binding.routing_key,
                  binding.to_exchange.empty() ? binding.queue : "exchange " + binding.to_exchange,
-                 json.take()});
+                 binding.arguments.empty() ? "" : table_json(binding.arguments)});
     }
     console.write(table.text());
     return kExitOk;

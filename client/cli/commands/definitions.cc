@@ -137,12 +137,6 @@ class DefinitionsFileCommand : public SessionCommand {
     }
     json.end_array();
   }
-  static void write_lines(JsonWriter& json, const char* name,
-                          const std::vector<std::string>& lines) {
-    json.key(name).begin_array();
-    for (const std::string& line : lines) json.value(line);
-    json.end_array();
-  }
   static void print_lines(Console& console, char mark, const std::vector<std::string>& lines) {
     for (const std::string& line : lines) console.write(fmt::format("{} {}\n", mark, line));
   }
@@ -227,8 +221,8 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     if (json_) {
       JsonWriter json;
       json.begin_object().field("dry_run", true);
-      write_lines(json, "missing", differences.missing);
-      write_lines(json, "different", differences.different);
+      json.array_field("missing", differences.missing);
+      json.array_field("different", differences.different);
       json.field("equal", std::uint64_t{outcome.equal});
       json.field("left_out", std::uint64_t{left_out});
       write_refusals(json, outcome);
@@ -297,9 +291,9 @@ class DefinitionsDiff final : public DefinitionsFileCommand {
     if (json_) {
       JsonWriter json;
       json.begin_object();
-      write_lines(json, "missing", differences.missing);
-      write_lines(json, "surplus", differences.surplus);
-      write_lines(json, "different", differences.different);
+      json.array_field("missing", differences.missing);
+      json.array_field("surplus", differences.surplus);
+      json.array_field("different", differences.different);
       write_notes(json, *document);
       console.write(json.end_object().take() + "\n");
       return differences.none() ? kExitOk : kExitRefused;

@@ -123,8 +123,7 @@ class ExchangeList final : public SessionCommand {
         json.begin_object().field("name", exchange.name).field("type", exchange.type);
         json.field("durable", exchange.durable).field("auto_delete", exchange.auto_delete);
         json.field("internal", exchange.internal).field("bindings", exchange.bindings);
-        json.key("arguments");
-        write_table(json, exchange.arguments);
+        json.key("arguments").raw(table_json(exchange.arguments));
         json.key("effective").begin_array();
         if (const Alternate alternate = alternate_of(exchange, policies); !alternate.name.empty()) {
           json.begin_object().field("name", kAlternateExchange).field("value", alternate.name);
@@ -146,13 +145,11 @@ class ExchangeList final : public SessionCommand {
       if (exchange.auto_delete) kind += ", auto-delete";
       if (exchange.internal) kind += ", internal";
       const Alternate alternate = alternate_of(exchange, policies);
-      JsonWriter json;
-      if (!exchange.arguments.empty()) write_table(json, exchange.arguments);
       table.add(
           {exchange.name.empty() ? "(default)" : exchange.name, exchange.type,
            grouped(exchange.bindings), kind,
            alternate.name.empty() ? "" : fmt::format("{} ({})", alternate.name, alternate.origin),
-           json.take()});
+           exchange.arguments.empty() ? "" : table_json(exchange.arguments)});
     }
     console.write(table.text());
     return kExitOk;

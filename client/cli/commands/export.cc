@@ -12,6 +12,7 @@
 
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
+#include "client/cli/messages/browse_reader.h"
 #include "client/cli/messages/drained.h"
 #include "client/cli/messages/message_filter.h"
 #include "client/cli/terminal/exit_codes.h"
@@ -153,32 +154,23 @@ class ExportCommand final : public SessionCommand {
 
   // Exports the messages without consuming them, so the queue is unchanged. Returns an exit code.
   int copy(Console& console, client::Connection& connection) {
-    std::uint64_t after = 0;
+    BrowseReader reader(connection.admin(), queue_, 0);
     std::uint64_t written = 0;
     std::uint64_t scanned = 0;
-    bool more = true;
-    while (more && written < limit_ && scanned < initial_count_) {
+    while (written < limit_ && scanned < initial_count_) {
       if (console.stop_requested()) return kExitInterrupted;
-      auto page = connection.admin().browse(queue_, after, kExportBlock);
-      if (!page) {
-        console.end_progress();
-        return report(console, fmt::format("export '{}'", queue_), page.error());
-      }
-      for (const client::Message& message : page->messages) {
+      const auto page = reader.next();
+      if (!page) return report(console, fmt::format("export '{}'", queue_), page.error());
+      if (page->empty()) break;
+      for (const BrowseReader::Entry& entry : *page) {
         if (written == limit_ || scanned++ == initial_count_) break;
-        if (!filter_.matches(message.header)) continue;
-        if (add(message.header, message.body)) {
-          ++written;
-        } else {
-          ++skipped_;
-        }
+        if (!filter_.matches(entry.message.header)) continue;
+        ++(add(entry.message.header, entry.message.body) ? written : skipped_);
       }
       if (!write_block(console)) return output_failed(console);
-      skipped_ += page->corrupt;
-      more = page->more && page->through > after;
-      after = page->through;
       show_progress(console);
     }
+    skipped_ += reader.corrupt();
     return kExitOk;
   }
 

@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "client/cli/admin/policy_json.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
 #include "client/cli/messages/field_values.h"
@@ -165,7 +164,12 @@ class PolicyList final : public SessionCommand {
     if (json_) {
       JsonWriter json;
       json.begin_array();
-      for (const client::PolicyDescription& policy : *policies) write_policy(json, policy);
+      for (const client::PolicyDescription& policy : *policies) {
+        json.begin_object().field("name", policy.name).field("pattern", policy.pattern);
+        json.field("apply_to", policy.apply_to).field("priority", policy.priority);
+        json.field("inherit", policy.inherit).key("definition").raw(table_json(policy.definition));
+        json.end_object();
+      }
       console.write(json.end_array().take() + "\n");
       return kExitOk;
     }
@@ -176,10 +180,8 @@ class PolicyList final : public SessionCommand {
                  {"INHERITS"},
                  {"DEFINITION"}});
     for (const client::PolicyDescription& policy : *policies) {
-      JsonWriter definition;
-      write_table(definition, policy.definition);
       table.add({policy.name, policy.pattern, policy.apply_to, std::to_string(policy.priority),
-                 policy.inherit ? "yes" : "no", definition.take()});
+                 policy.inherit ? "yes" : "no", table_json(policy.definition)});
     }
     console.write(table.text());
     return kExitOk;

@@ -1,4 +1,4 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <chrono>
 #include <set>
@@ -35,8 +35,7 @@ void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
   json.begin_object().field("name", queue.name).field("id", queue.id);
   json.field("shard", queue.shard).field("node", queue.node).field("durable", queue.durable);
   json.field("exclusive", queue.exclusive).field("auto_delete", queue.auto_delete);
-  json.key("arguments");
-  write_table(json, queue.arguments);
+  json.key("arguments").raw(table_json(queue.arguments));
   json.field("available", queue.available);
   if (queue.available) {
     json.field("ready", queue.ready).field("unacked", queue.unacked);
@@ -55,8 +54,7 @@ void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
     json.field("groups", queue.groups);
     json.key("effective").begin_array();
     for (const client::EffectiveSetting& setting : queue.effective) {
-      json.begin_object().field("name", setting.name).key("value");
-      write_value(json, setting.value);
+      json.begin_object().field("name", setting.name).key("value").raw(value_json(setting.value));
       json.field("origin", setting.origin).end_object();
     }
     json.end_array();
@@ -93,10 +91,8 @@ std::string kind_of(const client::QueueDescription& queue) {
 std::string effective_settings(const client::QueueDescription& queue, const char* separator) {
   std::string text;
   for (const client::EffectiveSetting& setting : queue.effective) {
-    JsonWriter value;
-    write_value(value, setting.value);
-    text += fmt::format("{}{} {} ({})", text.empty() ? "" : separator, setting.name, value.take(),
-                        setting.origin);
+    text += fmt::format("{}{} {} ({})", text.empty() ? "" : separator, setting.name,
+                        value_json(setting.value), setting.origin);
   }
   return text;
 }
@@ -111,9 +107,7 @@ std::string policies_of(const client::QueueDescription& queue) {
     else if (setting.origin.find(kPolicy) != std::string::npos)
       names.insert(setting.origin);
   }
-  std::string text;
-  for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
-  return text;
+  return fmt::to_string(fmt::join(names, ", "));
 }
 
 class QueueDeclare final : public SessionCommand {
@@ -280,16 +274,15 @@ class QueueShow final : public SessionCommand {
   int run_with(Console& console, client::Connection& connection) override {
     const auto queue = connection.admin().queue_status(name_);
     if (!queue) return report(console, fmt::format("show queue '{}'", name_), queue.error());
-    JsonWriter json;
     if (json_) {
+      JsonWriter json;
       write_queue(json, *queue);
       console.write(json.take() + "\n");
       return kExitOk;
     }
-    write_table(json, queue->arguments);
     Table table({{"queue"}, {printable(queue->name)}});
     table.add({"kind", kind_of(*queue)});
-    table.add({"arguments", queue->arguments.empty() ? "none" : json.take()});
+    table.add({"arguments", queue->arguments.empty() ? "none" : table_json(queue->arguments)});
     if (queue->available) {
       table.add({"effective",
                  queue->effective.empty() ? "no arguments" : effective_settings(*queue, ", ")});

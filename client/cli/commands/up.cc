@@ -1,5 +1,5 @@
 #include <fcntl.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -249,9 +249,7 @@ class UpCommand final : public Command {
       if (path.filename() == node.id) path = path.parent_path();
       all.insert(path.lexically_normal().string());
     }
-    std::string text;
-    for (const std::string& directory : all) text += (text.empty() ? "" : ", ") + directory;
-    return text;
+    return fmt::to_string(fmt::join(all, ", "));
   }
 
   // Creates and locks the data directory. Without --config, also generates cluster.yaml.
@@ -431,10 +429,8 @@ class UpCommand final : public Command {
   static void report_idle_nodes(Console& console, const v1::ClusterStatusOk& status) {
     const std::vector<std::string> idle = nodes_without_shards(status);
     if (idle.empty()) return;
-    std::string names;
-    for (const std::string& id : idle) names += (names.empty() ? "" : ", ") + id;
-    console.note(fmt::format("segue: note: {}{} no shards; see `segue rebalance --plan`", names,
-                             idle.size() == 1 ? " holds" : " hold"));
+    console.note(fmt::format("segue: note: {}{} no shards; see `segue rebalance --plan`",
+                             fmt::join(idle, ", "), idle.size() == 1 ? " holds" : " hold"));
   }
 
   // Returns the URL of a process's HTTP listener, or "". Only the log has the port if it was 0.

@@ -275,9 +275,7 @@ class UserList final : public SessionCommand {
       json.begin_object().field("name", user.name).field("administrator", user.administrator);
       if (user.max_connections) json.field("max_connections", *user.max_connections);
       if (user.max_channels) json.field("max_channels", *user.max_channels);
-      json.key("tags").begin_array();
-      for (const std::string& tag : user.tags) json.value(tag);
-      json.end_array().key("permissions").begin_array();
+      json.array_field("tags", user.tags).key("permissions").begin_array();
       for (const auto& [vhost, permission] : user.permissions) {
         json.begin_object().field("vhost", vhost).field("configure", permission.configure);
         json.field("write", permission.write).field("read", permission.read).end_object();

@@ -1,10 +1,13 @@
 #include "client/cli/connection/session.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
+#include <condition_variable>
+#include <mutex>
+#include <thread>
+
 #include "client/cli/connection/endpoint.h"
-#include "client/cli/connection/stall_reporter.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/input_file.h"
 #include "client/cli/terminal/table_output.h"
@@ -19,18 +22,13 @@ using std::chrono::steady_clock;
 // The client waits this much longer than --timeout for a reply, to let the router's own timeout
 // error arrive first. The router's error is more useful, because it names the failed node.
 constexpr std::chrono::milliseconds kTimeoutMargin{2000};
+constexpr std::chrono::milliseconds kStallPollInterval{100};
 
 Result<std::string> checked_password(const std::string& source, std::string line) {
   const Status valid = check_password(line);
   if (valid) return line;
   return Status(Code::kInvalidConfig,
                 fmt::format("{}: invalid password: the first line {}", source, valid.message()));
-}
-
-std::string joined(const std::vector<std::string>& words) {
-  std::string out;
-  for (const std::string& word : words) out += (out.empty() ? "" : ", ") + word;
-  return out;
 }
 
 int exit_code_of(client::ErrorCode code) {
@@ -73,6 +71,20 @@ std::string_view hint_of(const client::Error& error) {
     default:
       return {};
   }
+}
+
+// Starts a thread that prints the notices of `stalls`, which explain why a command is waiting. The
+// command's own thread cannot, because it may be blocked. A stop prints the remaining notices.
+std::jthread print_stalls(Console& console, StallTracker& stalls) {
+  return std::jthread([&console, &stalls](const std::stop_token& stop) {
+    std::mutex mutex;  // guards nothing, but only a condition variable can wait for `stop`
+    std::unique_lock lock(mutex);
+    std::condition_variable_any timer;
+    for (bool last = false; !last;) {
+      last = timer.wait_for(lock, stop, kStallPollInterval, [&] { return stop.stop_requested(); });
+      for (const std::string& line : stalls.take(steady_clock::now())) console.note(line);
+    }
+  });
 }
 
 }  // namespace
@@ -133,7 +145,7 @@ void track_stalls(client::ConnectionOptions& options, StallTracker& stalls) {
 }
 
 std::string connecting_to(const Endpoint& endpoint) {
-  return fmt::format("connect to {} (from {})", joined(endpoint.routers), endpoint.source);
+  return fmt::format("connect to {} (from {})", fmt::join(endpoint.routers, ", "), endpoint.source);
 }
 
 client::Error shorten_connect_error(client::Error error, StallTracker& stalls) {
@@ -211,8 +223,8 @@ std::optional<client::Connection> open_session(Console& console, const SessionOp
   if (connection) return std::move(connection).value();
   const client::Error error = shorten_connect_error(connection.error(), stalls);
   if (error.code == client::ErrorCode::kNotFound) {
-    console.note(fmt::format("segue: cannot use the cluster at {}: {}", joined(endpoint->routers),
-                             printable(error.text)));
+    console.note(fmt::format("segue: cannot use the cluster at {}: {}",
+                             fmt::join(endpoint->routers, ", "), printable(error.text)));
     console.note("  `segue vhost list --vhost /` lists the virtual hosts");
     exit_code = kExitRefused;
     return std::nullopt;
@@ -235,7 +247,7 @@ void SessionCommand::declare(OptionTable& options) {
 int SessionCommand::run(Console& console) {
   int exit_code = kExitOk;
   stalls_.set_queue(queue());
-  std::optional<StallReporter> reporter(std::in_place, console, stalls_);
+  std::optional<std::jthread> reporter = print_stalls(console, stalls_);
   std::optional<client::Connection> connection =
       open_session(console, session_options_, exit_code, connection_options(), stalls_);
   if (!connection) return exit_code;

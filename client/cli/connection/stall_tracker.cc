@@ -1,6 +1,6 @@
 #include "client/cli/connection/stall_tracker.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -39,12 +39,11 @@ void StallTracker::on_attempt_failed(const std::string& router, const std::strin
   const std::lock_guard lock(mutex_);
   failed_[router] = why;
   if (failed_.size() < routers_.size()) return;
-  std::string all;
-  for (const std::string& one : routers_) all += (all.empty() ? "" : ", ") + one;
   // Report the outage once, even if the reason changes between attempts.
   if (router_.waiting.empty()) {
     begin(router_,
-          fmt::format("no router answers at {} ({}), trying again", printable(all), printable(why)),
+          fmt::format("no router answers at {} ({}), trying again",
+                      printable(fmt::to_string(fmt::join(routers_, ", "))), printable(why)),
           now);
   }
 }

@@ -137,10 +137,7 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   const Result<std::string> entries = node_entries(plan.data_dir, ids, plan.metrics_port);
   if (!entries) return entries.status();
   std::string out = kGeneratedHeader;
-  if (plan.durability == "sync")
-    out += "durability: sync\n";
-  else
-    out += fmt::format("durability:\n  interval_ms: {}\n", plan.durability);
+  out += "durability: sync\n";
   if (!fits_sockets(plan.data_dir)) out += "security:\n  cluster_key_file: cluster.key\n";
   out += fmt::format("storage:\n  data_dir: {}\n", yaml_quoted(plan.data_dir));
   if (!plan.etcd_url.empty()) {

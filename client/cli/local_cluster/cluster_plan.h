@@ -17,8 +17,7 @@ struct ClusterPlan {
   std::string data_dir;  // must be an absolute path
   std::uint32_t nodes = 3;
   std::string router_endpoint;
-  std::string durability = "sync";  // "sync", or the fsync interval in milliseconds
-  std::string http_listen = {};     // the console's address, or empty for none
+  std::string http_listen = {};  // the console's address, or empty for none
   std::string amqp_listen = {};
   /// If set, the router serves metrics on this loopback port, and node nK on this port plus K. Any
   /// free port replaces 0 and ports that are in use.

@@ -31,16 +31,16 @@ client::Value typed(std::string_view text) {
 
 }  // namespace
 
-void write_value(JsonWriter& json, const client::Value& value) {
+std::string value_json(const client::Value& value) {
   v1::FieldValue field;
   client::to_wire(value, &field);
-  write_field(json, field);
+  return json_of(field);
 }
 
-void write_table(JsonWriter& json, const client::Table& table) {
+std::string table_json(const client::Table& table) {
   FieldMap fields;
   client::to_wire(table, &fields);
-  write_fields(json, fields);
+  return json_of(fields);
 }
 
 Result<client::Table> table_of(const JsonValue& json) {

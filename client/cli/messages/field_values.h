@@ -11,9 +11,9 @@
 
 namespace segue::cli {
 
-/// Write header and argument values as JSON. See common/protocol/field_json.h for the encoding.
-void write_value(JsonWriter& json, const client::Value& value);
-void write_table(JsonWriter& json, const client::Table& table);
+/// Return header and argument values as JSON. See common/protocol/field_json.h for the encoding.
+std::string value_json(const client::Value& value);
+std::string table_json(const client::Table& table);
 
 /// Converts JSON to header and argument values. An error names the invalid member.
 Result<client::Table> table_of(const JsonValue& json);

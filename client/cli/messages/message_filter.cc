@@ -45,9 +45,7 @@ std::string text_of(std::string_view field, std::string_view exchange, std::stri
 // Formats a header value the way a user would type it.
 std::string text_of(const client::Value& value) {
   if (const auto* text = value.as<std::string>()) return *text;
-  JsonWriter json;
-  write_value(json, value);
-  return json.take();
+  return value_json(value);
 }
 
 }  // namespace

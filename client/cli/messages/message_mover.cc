@@ -45,8 +45,6 @@ std::string destination_name(const client::MessageHeader& header) {
 MessageMover::MessageMover(Console& console, client::Connection& connection, const Options& options)
     : console_(console), connection_(connection), options_(options) {}
 
-MessageMover::~MessageMover() = default;
-
 client::Status MessageMover::run() {
   const auto status = connection_.admin().queue_status(options_.source);
   if (!status) return status.error();
@@ -85,8 +83,7 @@ client::Status MessageMover::move() {
   if (!consumer) return consumer.error();
   client::Status status;
   bool drained = false;
-  while (!console_.stop_requested() && scanned_ < limit_ && matches_more() && !drained &&
-         !failure_ && status) {
+  while (!console_.stop_requested() && scanned_ < limit_ && matches_more() && !drained && status) {
     status = wait_for_next(*consumer, drained);
   }
   // Unsubscribe before requeuing the skipped messages in `held_`, or this consumer would receive
@@ -95,9 +92,7 @@ client::Status MessageMover::move() {
   while (in_flight_ > 0 && !console_.stop_again()) settle_outcomes(kSlice);
   take_acks(true);
   held_.release();
-  if (!status) return status;
-  if (failure_) return *failure_;
-  return {};
+  return status;
 }
 
 client::Status MessageMover::wait_for_next(client::Consumer& consumer, bool& drained) {
@@ -151,9 +146,8 @@ void MessageMover::take(const client::Deliveries& deliveries, client::Consumer& 
     const client::Delivery delivery = deliveries[i];
     ++scanned_;
     ++counts_.scanned;
-    if (!matches_more() || failure_ ||
-        !options_.filter.matches(delivery.exchange(), delivery.routing_key(),
-                                 delivery.properties())) {
+    if (!matches_more() || !options_.filter.matches(delivery.exchange(), delivery.routing_key(),
+                                                    delivery.properties())) {
       batch->dispositions[i] = Disposition::kLeft;
       --batch->open;
       continue;

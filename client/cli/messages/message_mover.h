@@ -64,7 +64,6 @@ class MessageMover {
 
   /// All arguments must outlive the mover.
   MessageMover(Console& console, client::Connection& connection, const Options& options);
-  ~MessageMover();
   MessageMover(const MessageMover&) = delete;
   MessageMover& operator=(const MessageMover&) = delete;
 
@@ -140,7 +139,6 @@ class MessageMover {
   std::map<std::string, Capacity> capacities_;  // keyed by destination queue name
   client::HeldDeliveries held_;
   std::deque<std::pair<std::uint64_t, std::future<client::Status>>> acks_;
-  std::optional<client::Error> failure_;
 };
 
 }  // namespace segue::cli

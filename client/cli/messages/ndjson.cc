@@ -146,8 +146,7 @@ void write_properties(JsonWriter& json, const client::Properties& properties, De
     if (!(properties.*text.member).empty()) json.field(text.name, properties.*text.member);
   }
   if (!properties.headers.empty()) {
-    json.key("headers");
-    write_table(json, properties.headers);
+    json.key("headers").raw(table_json(properties.headers));
   }
   if (properties.delivery_mode != 0) json.field("delivery_mode", properties.delivery_mode);
   if (properties.priority != 0) json.field("priority", properties.priority);

@@ -1,6 +1,6 @@
 #include "client/cli/messages/publish_feed.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "client/cli/terminal/table_output.h"
 
@@ -38,13 +38,9 @@ void PublishFeed::on_confirm(const client::ConfirmEvent& event) {
   counts_.unroutable += total(event.unroutable);
   for (const client::Rejection& rejection : event.rejected) {
     counts_.rejected += rejection.seqs.count();
-    if (counts_.any_reason) continue;
-    counts_.any_reason = true;
-    counts_.code = rejection.error.code;
+    if (!counts_.reason.empty()) continue;
     counts_.reason = rejection.error.to_string();
-    for (const std::string& queue : rejection.queues) {
-      counts_.queues += (counts_.queues.empty() ? "" : ", ") + queue;
-    }
+    counts_.queues = fmt::to_string(fmt::join(rejection.queues, ", "));
   }
 }
 

@@ -37,8 +37,6 @@ class PublishFeed {
     /// Details of the first rejection.
     std::string reason;
     std::string queues;
-    client::ErrorCode code = client::ErrorCode::kInternalError;
-    bool any_reason = false;
 
     std::uint64_t open() const { return published - confirmed - rejected; }
   };

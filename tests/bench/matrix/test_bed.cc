@@ -27,7 +27,7 @@ Result<std::unique_ptr<TestBed>> TestBed::start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage) {
   std::unique_ptr<TestBed> bed(new TestBed(directory));
-  Result<std::string> yaml = cli::cluster_yaml({directory, 1, bed->router_, "sync"});
+  Result<std::string> yaml = cli::cluster_yaml({directory, 1, bed->router_});
   if (!yaml) return yaml.status();
   SEGUE_RETURN_IF_ERROR(cli::create_cluster_key(directory));
   // The generated `storage` section ends where the routers begin.

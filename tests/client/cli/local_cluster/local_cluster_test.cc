@@ -274,23 +274,20 @@ TEST(ChildProcess, ReportsCpuTime) {
 
 TEST(ClusterPlan, GeneratesValidConfiguration) {
   const TempDir directory;
-  for (const char* durability : {"sync", "50"}) {
-    const Result<std::string> yaml =
-        cluster_yaml({directory.path(), 3, "tcp://127.0.0.1:5680", durability});
-    ASSERT_TRUE(yaml.is_ok());
-    const Result<ClusterConfig> config =
-        parse_cluster_config(*yaml, "cluster.yaml", process_environment());
-    ASSERT_TRUE(config.is_ok()) << config.status().message();
-    EXPECT_EQ(config->nodes.size(), 3u);
-    EXPECT_EQ(config->nodes[2].endpoint, "ipc://" + directory.path() + "/n3.sock");
-    EXPECT_EQ(config->nodes[2].data_dir, directory.path() + "/n3");
-    EXPECT_EQ(config->durability.sync, durability == std::string("sync"));
-  }
+  const Result<std::string> yaml = cluster_yaml({directory.path(), 3, "tcp://127.0.0.1:5680"});
+  ASSERT_TRUE(yaml.is_ok());
+  const Result<ClusterConfig> config =
+      parse_cluster_config(*yaml, "cluster.yaml", process_environment());
+  ASSERT_TRUE(config.is_ok()) << config.status().message();
+  EXPECT_EQ(config->nodes.size(), 3u);
+  EXPECT_EQ(config->nodes[2].endpoint, "ipc://" + directory.path() + "/n3.sock");
+  EXPECT_EQ(config->nodes[2].data_dir, directory.path() + "/n3");
+  EXPECT_TRUE(config->durability.sync);
 }
 
 TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   const std::string deep = "/" + std::string(120, 'x') + "/$HOME \"q\"";
-  const Result<std::string> yaml = cluster_yaml({deep, 2, "tcp://127.0.0.1:5680", "sync"});
+  const Result<std::string> yaml = cluster_yaml({deep, 2, "tcp://127.0.0.1:5680"});
   ASSERT_TRUE(yaml.is_ok());
   const Result<ClusterConfig> config =
       parse_cluster_config(*yaml, "cluster.yaml", process_environment());
@@ -312,8 +309,8 @@ TEST(ClusterPlan, FindsTheNodesThatHaveRunAndWereNotRemoved) {
 TEST(ClusterPlan, GrowsWithoutReusingARemovedId) {
   const TempDir directory;
   EXPECT_EQ(grow_cluster_yaml(directory.path(), 2).status().code(), Code::kPreconditionFailed);
-  const std::string path = directory.write(
-      "cluster.yaml", *cluster_yaml({directory.path(), 2, "tcp://127.0.0.1:5680", "sync"}));
+  const std::string path =
+      directory.write("cluster.yaml", *cluster_yaml({directory.path(), 2, "tcp://127.0.0.1:5680"}));
   directory.write("n1.removed", "");
   EXPECT_EQ(*grow_cluster_yaml(directory.path(), 3), (std::vector<std::string>{"n3", "n4"}));
   EXPECT_TRUE(grow_cluster_yaml(directory.path(), 3)->empty());
