@@ -7,7 +7,7 @@
 
 #include "client/admin_calls.h"
 #include "client/connection_core.h"
-#include "client/protocol_call.h"
+#include "client/operator_calls.h"
 #include "client/wire/convert.h"
 #include "common/base/utf8.h"
 #include "common/catalog/password.h"
@@ -255,17 +255,13 @@ Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& b
   return page;
 }
 
-v1::Request browse_request(const std::string& queue, std::uint64_t after, std::uint64_t max_bytes,
-                           bool delayed) {
+Result<Admin::BrowsePage> browse_page(ConnectionCore& core, const std::string& queue,
+                                      std::uint64_t after, std::uint64_t max_bytes, bool delayed) {
   v1::Request request;
   request.mutable_browse()->set_queue(queue);
   request.mutable_browse()->set_after(after);
   request.mutable_browse()->set_max_bytes(max_bytes);
   request.mutable_browse()->set_delayed(delayed);
-  return request;
-}
-
-Result<Admin::BrowsePage> browse_page(ConnectionCore& core, v1::Request request) {
   return wait<Admin::BrowsePage>(core, [&] {
     auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
     core.request(std::move(request), true, core.admin_timeout(),
@@ -281,12 +277,12 @@ Result<Admin::BrowsePage> browse_page(ConnectionCore& core, v1::Request request)
 
 Result<Admin::BrowsePage> Admin::browse(const std::string& queue, std::uint64_t after,
                                         std::uint64_t max_bytes) {
-  return browse_page(core_, browse_request(queue, after, max_bytes, false));
+  return browse_page(core_, queue, after, max_bytes, false);
 }
 
 Result<Admin::BrowsePage> Admin::browse_delayed(const std::string& queue, std::uint64_t after,
                                                 std::uint64_t max_bytes) {
-  return browse_page(core_, browse_request(queue, after, max_bytes, true));
+  return browse_page(core_, queue, after, max_bytes, true);
 }
 
 Result<std::uint64_t> Admin::cancel_delayed(const std::string& queue,

@@ -41,6 +41,7 @@ class JsonWriter {
   JsonWriter& field(std::string_view name, const T& content) {
     return key(name).value(content);
   }
+  /// Writes a member whose value is an array of `items`.
   template <typename Range>
   JsonWriter& array_field(std::string_view name, const Range& items) {
     key(name).begin_array();

@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "client/operator_calls.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
-#include "client/protocol_call.h"
 
 namespace segue {
 namespace {

@@ -3,7 +3,7 @@
 #include <set>
 #include <utility>
 
-#include "client/protocol_call.h"
+#include "client/operator_calls.h"
 #include "common/definitions/definitions_export.h"
 
 namespace segue::cli {

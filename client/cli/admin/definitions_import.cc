@@ -5,7 +5,7 @@
 #include <future>
 #include <set>
 
-#include "client/protocol_call.h"
+#include "client/operator_calls.h"
 #include "common/definitions/import_plan.h"
 #include "common/rules/catalog_rules.h"
 #include "common/rules/queue_arguments.h"

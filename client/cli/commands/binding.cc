@@ -119,10 +119,8 @@ class BindingList final : public SessionCommand {
       for (const client::BindingDescription& binding : *bindings) {
         json.begin_object().field("exchange", binding.exchange).field("queue", binding.queue);
         if (!binding.to_exchange.empty()) json.field("to_exchange", binding.to_exchange);
-        json.field("routing_key", binding.routing_key)
-            .key("arguments")
-            .raw(table_json(binding.arguments));
-        json.end_object();
+        json.field("routing_key", binding.routing_key);
+        json.key("arguments").raw(table_json(binding.arguments)).end_object();
       }
       console.write(json.end_array().take() + "\n");
       return kExitOk;

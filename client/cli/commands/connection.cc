@@ -12,7 +12,7 @@
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/outcome.h"
 #include "client/cli/terminal/table_output.h"
-#include "client/protocol_call.h"
+#include "client/operator_calls.h"
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
 #include "common/text/json_output.h"

@@ -5,7 +5,7 @@
 #include "client/cli/messages/field_values.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
-#include "client/protocol_call.h"
+#include "client/operator_calls.h"
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/policies.h"
 #include "common/routing/exchange_router.h"

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cli/messages/browse_reader.h"
 #include "client/cli/messages/drained.h"
 #include "client/cli/terminal/table_output.h"
 #include "client/wire/convert.h"
@@ -18,7 +19,6 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr std::uint64_t kMoveWindow = 2000;
-constexpr std::uint64_t kPageBytes = 1 << 20;
 constexpr milliseconds kSlice{100};
 
 std::string queue_full_message(const std::string& destination) {
@@ -313,23 +313,19 @@ void MessageMover::take_acks(bool all) {
 }
 
 client::Status MessageMover::copy() {
-  std::uint64_t after = 0;
-  bool more = true;
+  BrowseReader reader(connection_.admin(), options_.source, 0);
   client::Status status;
-  while (more && counts_.scanned < limit_ && matches_more() && status &&
-         !console_.stop_requested()) {
-    const auto page = connection_.admin().browse(options_.source, after, kPageBytes);
-    if (!page) {
-      status = page.error();
-      break;
-    }
+  while (counts_.scanned < limit_ && matches_more() && !console_.stop_requested()) {
+    const auto page = reader.next();
+    if (!page) status = page.error();
+    if (!page || page->empty()) break;
     auto batch = std::make_shared<Batch>();
-    batch->dispositions.resize(page->messages.size(), Disposition::kOpen);
+    batch->dispositions.resize(page->size(), Disposition::kOpen);
     // Copied messages are not consumed, so finish() must not acknowledge them. The extra 1 keeps
     // `open` above zero, so that finish() is never called.
-    batch->open = page->messages.size() + 1;
-    for (std::size_t i = 0; i < page->messages.size(); ++i) {
-      const client::Message& message = page->messages[i];
+    batch->open = page->size() + 1;
+    for (std::size_t i = 0; i < page->size(); ++i) {
+      const client::Message& message = (*page)[i].message;
       if (counts_.scanned == limit_ || !matches_more() || console_.stop_requested()) break;
       ++counts_.scanned;
       if (!options_.filter.matches(message.header)) continue;
@@ -352,11 +348,9 @@ client::Status MessageMover::copy() {
         ++counts_.without_origin;
       }
     }
-    counts_.unreadable += page->corrupt;
-    more = page->more && page->through > after;
-    after = page->through;
     show_progress();
   }
+  counts_.unreadable = reader.corrupt();
   while (in_flight_ > 0 && !console_.stop_again()) settle_outcomes(kSlice);
   return status;
 }
