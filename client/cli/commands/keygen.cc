@@ -1,6 +1,5 @@
 #include <fmt/core.h>
 
-#include <memory>
 #include <string>
 
 #include "client/cli/commands/commands.h"

@@ -1,7 +1,6 @@
 #include <fmt/core.h>
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 

@@ -1,7 +1,5 @@
 #include <fmt/core.h>
 
-#include <algorithm>
-#include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -13,8 +11,8 @@
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/outcome.h"
 #include "client/cli/terminal/table_output.h"
+#include "common/base/utf8.h"
 #include "common/catalog/policies.h"
-#include "common/config/config_problems.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {

@@ -1,7 +1,6 @@
 #include <fmt/core.h>
 
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <utility>
 

@@ -1,6 +1,5 @@
 #include <chrono>
 #include <optional>
-#include <utility>
 
 #include "client/cli/admin/cluster_report.h"
 #include "client/cli/commands/commands.h"

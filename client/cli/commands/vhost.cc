@@ -1,6 +1,5 @@
 #include <fmt/core.h>
 
-#include <memory>
 #include <optional>
 #include <string>
 

@@ -9,7 +9,6 @@
 
 #include "client/cli/messages/field_values.h"
 #include "client/cli/terminal/table_output.h"
-#include "common/text/json_output.h"
 
 namespace segue::cli {
 
