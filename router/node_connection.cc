@@ -38,8 +38,8 @@ void NodeConnection::on_up(const v1::PeerHelloOk& hello) {
   router_.on_node_up(link_.node_id(), hello);
 }
 
-void NodeConnection::on_down(const Status& reason) {
-  router_.on_node_down(link_.node_id(), reason.message());
+void NodeConnection::on_down(const Status& /*reason*/) {
+  router_.on_node_down(link_.node_id(), link_.why_down());
 }
 
 void NodeConnection::on_frame(v1::NodeFrame& frame, SharedBytes bodies) {

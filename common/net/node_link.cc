@@ -20,12 +20,6 @@ google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
   return options;
 }
 
-Status closed_by_node(const std::string& node, const v1::Close& close) {
-  return Status(code_from_number(close.code()),
-                fmt::format("node {} ended the link: {}", node,
-                            close.text().empty() ? std::string("no reason given") : close.text()));
-}
-
 }  // namespace
 
 NodeLink::NodeLink(Options options, LinkTransport& transport, Events& events, Random& random,
@@ -54,11 +48,7 @@ bool NodeLink::poll(TimePoint now, std::size_t max_frames) {
     ++frames;
     on_message(message, now);
   }
-  if (!broken.empty() && frames < max_frames) {
-    reset(Status(Code::kShardUnavailable,
-                 fmt::format("node {} at {} {}", options_.node_id, options_.endpoint, broken)),
-          now);
-  }
+  if (!broken.empty() && frames < max_frames) lose_connection(broken, transport_.cause(), now);
   on_timers(now);
   return frames == max_frames;
 }
@@ -96,17 +86,16 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
   auto* frame = google::protobuf::Arena::CreateMessage<v1::NodeFrame>(&arena_);
   if (message.malformed ||
       !frame->ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
-    reset(Status(Code::kFrameError,
-                 fmt::format("node {} sent a frame of {} bytes that cannot be read",
-                             options_.node_id, message.header.size())),
-          now);
-    return;
+    return fail(Code::kFrameError,
+                fmt::format("sent a frame of {} bytes that cannot be read", message.header.size()),
+                now);
   }
   if (frame->has_close() && frame->link().epoch() == link_->epoch()) {
     // Accept a Close frame without checking its sequence number: a node that has restarted no
     // longer knows which number is expected.
-    reset(closed_by_node(options_.node_id, frame->close()), now);
-    return;
+    const std::string& text = frame->close().text();
+    return fail(code_from_number(frame->close().code()),
+                "ended the link: " + (text.empty() ? "no reason given" : text), now);
   }
   switch (link_->on_frame(frame->link().epoch(), frame->link().sequence(), now)) {
     case Link::Verdict::kOtherEpoch:
@@ -121,9 +110,7 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
   }
   link_->on_acknowledged(frame->link().acknowledged(), now);
   if (frame->has_hello_ok() != (state_ == State::kHello)) {
-    reset(Status(Code::kFrameError,
-                 fmt::format("node {} violated the handshake protocol", options_.node_id)),
-          now);
+    fail(Code::kFrameError, "violated the handshake protocol", now);
   } else if (frame->has_hello_ok()) {
     on_hello_ok(frame->hello_ok(), now);
   } else if (!frame->has_heartbeat()) {
@@ -154,9 +141,7 @@ void NodeLink::on_timers(TimePoint now) {
   if (state_ != State::kHello && state_ != State::kUp) return;
   link_->watch_bytes(now, [&] { return transport_.received_bytes(); });
   if (link_->expired(now)) {
-    reset(Status(Code::kShardUnavailable,
-                 fmt::format("node {} at {} does not answer", options_.node_id, options_.endpoint)),
-          now);
+    lose_connection("does not answer", "", now);
   } else if (state_ == State::kUp && link_->heartbeat_due(now)) {
     v1::PeerFrame frame;
     frame.mutable_heartbeat();
@@ -173,16 +158,26 @@ bool NodeLink::transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bo
   frame.mutable_link()->set_epoch(link_->epoch());
   frame.mutable_link()->set_sequence(link_->stamp(now));
   if (transport_.send(frame.SerializeAsString(), bodies)) return true;
-  const std::string broken = transport_.broken();
-  const std::string why =
-      fmt::format("node {}{}", options_.node_id,
-                  broken.empty() ? " is not reading: the send queue is full"
-                                 : fmt::format(" at {} {}", options_.endpoint, broken));
-  reset(Status(Code::kShardUnavailable, why), now);
+  if (const std::string broken = transport_.broken(); !broken.empty()) {
+    lose_connection(broken, transport_.cause(), now);
+  } else {
+    fail(Code::kShardUnavailable, "is not reading: the send queue is full", now);
+  }
   return false;
 }
 
-void NodeLink::reset(const Status& reason, TimePoint now) {
+void NodeLink::fail(Code code, const std::string& event, TimePoint now) {
+  go_down(Status(code, fmt::format("node {} {}", options_.node_id, event)), "it " + event, now);
+}
+
+void NodeLink::lose_connection(const std::string& event, const std::string& cause, TimePoint now) {
+  const std::string text =
+      fmt::format("node {} at {} {}", options_.node_id, options_.endpoint, event);
+  go_down(Status(Code::kShardUnavailable, text),
+          fmt::format("{} ({})", cause.empty() ? "it " + event : cause, options_.endpoint), now);
+}
+
+void NodeLink::go_down(const Status& reason, const std::string& why, TimePoint now) {
   if (state_ != State::kHello && state_ != State::kUp) return;
   const bool was_up = state_ == State::kUp;
   handshake_failed_ = transport_.handshake_failed();
@@ -197,6 +192,7 @@ void NodeLink::reset(const Status& reason, TimePoint now) {
     log_.warn("link_down", {{"node", options_.node_id}, {"up_before", was_up}, {"reason", reason}});
   }
   last_error_ = reason;
+  why_down_ = why;
   if (was_up) events_.on_down(reason);
 }
 
@@ -247,14 +243,18 @@ bool ZmqLinkTransport::receive(WireMessage& message) {
 
 std::string ZmqLinkTransport::broken() {
   const ZmqSocket::Failure failure = connection_.failure();
-  if (!connection_.local_error().empty()) {
-    return "cannot be reached: " + connection_.local_error();
-  }
+  if (!connection_.local_error().empty()) return "cannot be reached: " + cause();
   if (failure == ZmqSocket::Failure::kHandshake) {
     return "failed the handshake; if this persists, compare security.cluster_key_file on both "
            "sides";
   }
-  return failure == ZmqSocket::Failure::kLost ? "is gone: the connection ended" : "";
+  return failure == ZmqSocket::Failure::kLost ? "is gone: " + cause() : "";
+}
+
+std::string ZmqLinkTransport::cause() {
+  const bool lost = connection_.failure() == ZmqSocket::Failure::kLost;
+  return lost && connection_.local_error().empty() ? "the connection ended"
+                                                   : connection_.local_error();
 }
 
 }  // namespace segue

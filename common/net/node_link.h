@@ -36,6 +36,8 @@ class LinkTransport {
   /// Returns why the connection failed, such as "cannot be reached: ...", or "" if it has not.
   /// Messages that arrived before a failure can still be received.
   virtual std::string broken() = 0;
+  /// Returns the part of broken() that can stand alone, such as "the connection ended", or "".
+  virtual std::string cause() { return {}; }
   /// Returns true if the connection broke during the handshake, which suggests a wrong key.
   virtual bool handshake_failed() { return false; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
@@ -92,6 +94,8 @@ class NodeLink {
   const std::string& endpoint() const { return options_.endpoint; }
   /// Returns the reason why the link is down. OK while it is up and before the first failure.
   const Status& last_error() const { return last_error_; }
+  /// Describes the last failure for a sentence that has already named the node.
+  const std::string& why_down() const { return why_down_; }
   /// Returns true if the last failure was in the handshake, which suggests a wrong key.
   bool handshake_failed() const { return handshake_failed_; }
 
@@ -109,7 +113,7 @@ class NodeLink {
   }
 
   /// Drops the connection, for example after a protocol error, and schedules a reconnect.
-  void reset(const Status& reason, TimePoint now);
+  void reset(const Status& reason, TimePoint now) { go_down(reason, reason.message(), now); }
   /// Sends Close and shuts the link down permanently. Does not call on_down().
   void close(TimePoint now);
 
@@ -121,6 +125,10 @@ class NodeLink {
   void on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now);
   void on_timers(TimePoint now);
   bool transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies, TimePoint now);
+  /// These reset the link. `event` completes a sentence about the node, such as "does not answer".
+  void fail(Code code, const std::string& event, TimePoint now);
+  void lose_connection(const std::string& event, const std::string& cause, TimePoint now);
+  void go_down(const Status& reason, const std::string& why, TimePoint now);
   Duration next_backoff();
 
   Options options_;
@@ -134,6 +142,7 @@ class NodeLink {
   Duration last_backoff_{};
   TimePoint up_since_{};
   Status last_error_;
+  std::string why_down_;
   bool handshake_failed_ = false;
   std::optional<Link> link_;
   // Backing memory for the arena, reused for each parsed frame.
@@ -153,6 +162,7 @@ class ZmqLinkTransport final : public LinkTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies) override;
   bool receive(WireMessage& message) override;
   std::string broken() override;
+  std::string cause() override;
   bool handshake_failed() override {
     return connection_.failure() == ZmqSocket::Failure::kHandshake;
   }

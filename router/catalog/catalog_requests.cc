@@ -134,8 +134,7 @@ void CatalogRequests::abandon_former_leader(const Node& leader) {
   if (!pending.overdue_at) pending.overdue_at = time_.now + kFormerLeaderWait;
   if (time_.now < *pending.overdue_at) return;
   pending.sent_to->channel->reset(Status(
-      Code::kCatalogUnavailable, "node " + pending.sent_to->id +
-                                     " does not answer, and has lost the catalog to another node"));
+      Code::kCatalogUnavailable, "it does not answer, and has lost the catalog to another node"));
 }
 
 void CatalogRequests::on_tick() {

@@ -139,7 +139,7 @@ void NodeRequests::on_node_down(Node& node) {
   }
   for (const auto& [id, callback] : lost) {
     fail(id, callback, Code::kShardUnavailable,
-         fmt::format("node {} disconnected before it replied: {}{}", node.id, node.why_down(),
+         fmt::format("node {} disconnected before it replied: {}{}", node.id, node.down_reason,
                      kMayHaveRun));
   }
 }

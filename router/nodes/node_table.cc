@@ -31,21 +31,8 @@ bool Node::measure_clock_skew(std::int64_t wall_ms) {
   return skewed_reports == kReportsToProveSkew;
 }
 
-std::string Node::why_down() const {
-  std::string_view rest = down_reason;
-  const auto drop = [&rest](std::string_view prefix) {
-    const bool matches = rest.starts_with(prefix);
-    if (matches) rest.remove_prefix(prefix.size());
-    return matches;
-  };
-  if (!drop("node " + id + " ")) return down_reason;
-  const std::string suffix = drop("at " + endpoint + " ") ? " (" + endpoint + ")" : "";
-  const bool reason = drop("is gone: ") || drop("cannot be reached: ");
-  return (reason ? "" : "it ") + std::string(rest) + suffix;
-}
-
 std::string Node::unreachable() const {
-  return fmt::format("node {} is not reachable: {}", id, why_down());
+  return fmt::format("node {} is not reachable: {}", id, down_reason);
 }
 
 Node& NodeTable::add(std::string id, std::string endpoint, NodeChannel& channel) {

@@ -19,7 +19,7 @@ struct Node {
   std::string endpoint;
   NodeChannel* channel = nullptr;
   bool up = false;
-  /// The link's last error while the node is down.
+  /// Why the node is down. Messages put it after the node's name, so it does not repeat that name.
   std::string down_reason = "not connected yet";
   /// The arrival time of the node's last frame. Initially the router's start time.
   TimePoint last_frame_at{};
@@ -36,8 +36,6 @@ struct Node {
   bool measure_clock_skew(std::int64_t wall_ms);
   /// Returns a message such as "node n3 is not reachable: <reason> (tcp://n3:7101)".
   std::string unreachable() const;
-  /// Returns `down_reason` without the leading node name.
-  std::string why_down() const;
 };
 
 /// Owns the state of all nodes. Node pointers stay valid for the table's lifetime. Not

@@ -153,10 +153,9 @@ void ShardRoutes::on_tick() {
   for (const auto& [shard, route] : routes_) {
     if (route.phase != ShardRoute::Phase::kLeaving || !route.can_fail_over()) continue;
     if (time_.now < route.left_at + kFormerLeaderWait) continue;
-    route.node->channel->reset(
-        Status(Code::kShardUnavailable,
-               fmt::format("node {} does not answer, and has lost shard {} to another node",
-                           route.node_id, shard.value)));
+    route.node->channel->reset(Status(
+        Code::kShardUnavailable,
+        fmt::format("it does not answer, and has lost shard {} to another node", shard.value)));
   }
 }
 

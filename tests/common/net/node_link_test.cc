@@ -23,6 +23,7 @@ class FakeTransport final : public LinkTransport {
   bool gone = false;
 
   std::string broken() override { return gone ? "is gone: the connection ended" : ""; }
+  std::string cause() override { return gone ? "the connection ended" : ""; }
   Status open() override {
     ++opened;
     gone = false;
@@ -179,6 +180,7 @@ TEST_F(NodeLinkTest, AcceptsCloseWithAnySequenceNumber) {
   put(close);
   link_.poll(clock_.now());
   EXPECT_EQ(downs_.size(), 1u);
+  EXPECT_EQ(link_.why_down(), "it ended the link: no reason given");
   clock_.advance(milliseconds(100));
   link_.poll(clock_.now());
   put_hello_ok(6);
@@ -208,6 +210,7 @@ TEST_F(NodeLinkTest, GoesDownAfterTwoSilentHeartbeatIntervals) {
   clock_.advance(seconds(1));
   link_.poll(clock_.now());
   EXPECT_EQ(downs_.size(), 1u);
+  EXPECT_EQ(link_.why_down(), "it does not answer (ipc://n1)");
 }
 
 TEST_F(NodeLinkTest, DrainsFramesBeforeReportingADisconnect) {
@@ -225,6 +228,7 @@ TEST_F(NodeLinkTest, DrainsFramesBeforeReportingADisconnect) {
   EXPECT_EQ(frames_.size(), 3u);
   ASSERT_EQ(downs_.size(), 1u);
   EXPECT_NE(downs_[0].message().find("node n1 at ipc://n1 is gone"), std::string::npos);
+  EXPECT_EQ(link_.why_down(), "the connection ended (ipc://n1)");
   clock_.advance(milliseconds(100));
   link_.poll(clock_.now());
   EXPECT_EQ(transport_.opened, 2);
