@@ -107,15 +107,13 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         queues(lookup, node_requests, delivery),
         lists(lookup, node_requests, usage, sessions),
-        garbage(lookup, nodes, node_requests),
-        backups(nodes, node_requests),
         report(self_of(config, router_id, start.now), catalog, leaders, catalog_leader, nodes,
                publish.shards(), sessions, time),
-        placement(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
-                  topology, report),
+        cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
+                topology, report),
         connections(catalog, sessions, delivery),
-        requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions, topology,
-                 queues, lists, garbage, backups, placement, connections, report, audit),
+        requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
+                 {topology, queues, delivery, lists, cluster, connections}, audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
                       audit),
@@ -214,12 +212,10 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   DeliveryPath delivery;
   MemoryGovernor memory;
   TopologyRequests topology;
-  QueueRequestsPath queues;
+  QueueRequests queues;
   ListRequests lists;
-  GarbageRequests garbage;
-  BackupRequests backups;
   ClusterReport report;
-  PlacementRequests placement;
+  ClusterRequests cluster;
   SessionRequests connections;
   RequestPath requests;
   ExclusiveQueues exclusive;

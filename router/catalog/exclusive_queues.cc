@@ -10,9 +10,8 @@ constexpr std::size_t kMaxDeletionsPerTick = 2000;
 }  // namespace
 
 bool ExclusiveQueues::is_orphan(const v1::QueueDefinition& queue) const {
-  return queue.exclusive() && queue.owner().router_id() == lookup_.router_id() &&
-         queue.owner().router_incarnation() == lookup_.incarnation() &&
-         !sessions_.contains(SessionId(queue.owner().session_id()));
+  const std::optional<SessionId> owner = lookup_.local_owner(queue);
+  return owner && !sessions_.contains(*owner);
 }
 
 void ExclusiveQueues::on_session_ended(SessionId session) {
@@ -53,11 +52,7 @@ void ExclusiveQueues::request_deletion(QueueId id, PendingDeletion& deletion) {
                                       {"reason", "the session that owned it ended"}});
   }
   deletion.in_flight = true;
-  v1::CatalogOperation operation;
-  operation.mutable_delete_queue()->set_vhost(queue->vhost());
-  operation.mutable_delete_queue()->set_name(queue->name());
-  operation.mutable_delete_queue()->set_id(queue->id());
-  leader_.send(std::move(operation), [this, id](v1::CatalogOutcome& outcome) {
+  leader_.send(deletion_of(*queue), [this, id](v1::CatalogOutcome& outcome) {
     const auto found = deletions_.find(id);
     if (found == deletions_.end()) return;
     if (outcome.has_error()) {

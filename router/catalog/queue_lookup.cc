@@ -7,20 +7,29 @@
 
 namespace segue::router {
 
-Result<const v1::QueueDefinition*> QueueLookup::usable(const RequestContext& context,
-                                                       const std::string& name) const {
+Result<const v1::QueueDefinition*> QueueLookup::find(const RequestContext& context,
+                                                     const std::string& name) const {
   const v1::QueueDefinition* queue = catalog_.state().find_queue(context.vhost(), name);
   if (queue == nullptr) return catalog_.not_found(no_such_object("queue", name));
-  if (queue->exclusive()) {
-    const v1::SessionOwner& queue_owner = queue->owner();
-    if (queue_owner.router_id() != router_id_ || queue_owner.router_incarnation() != incarnation_ ||
-        queue_owner.session_id() != context.session().value) {
-      const std::string object = "queue " + in_quotes(name);
-      return with_cause(Status(Code::kResourceLocked, object + " is exclusive to another session"),
-                        Cause::EXCLUSIVE_QUEUE, {object});
-    }
-  }
   return queue;
+}
+
+Result<const v1::QueueDefinition*> QueueLookup::usable(const RequestContext& context,
+                                                       const std::string& name) const {
+  SEGUE_ASSIGN_OR_RETURN(queue, find(context, name));
+  if (!queue->exclusive() || local_owner(*queue) == context.session()) return queue;
+  const std::string object = "queue " + in_quotes(name);
+  return with_cause(Status(Code::kResourceLocked, object + " is exclusive to another session"),
+                    Cause::EXCLUSIVE_QUEUE, {object});
+}
+
+std::optional<SessionId> QueueLookup::local_owner(const v1::QueueDefinition& queue) const {
+  const v1::SessionOwner& session = queue.owner();
+  if (!queue.exclusive() || session.router_id() != router_id_ ||
+      session.router_incarnation() != incarnation_) {
+    return std::nullopt;
+  }
+  return SessionId(session.session_id());
 }
 
 v1::SessionOwner QueueLookup::owner(SessionId session) const {
@@ -48,31 +57,23 @@ v1::QueueDescription QueueLookup::describe(const v1::QueueDefinition& queue) con
   return description;
 }
 
-void QueueLookup::add_counts(const v1::QueueDescription& counts, v1::QueueDescription& to) {
+void QueueLookup::add_counts(v1::QueueDescription& counts, v1::QueueDescription& to) {
+  // The node reports these too, but the catalog is the authority on them.
+  counts.clear_name();
+  counts.clear_id();
+  counts.clear_shard();
+  counts.clear_durable();
+  counts.clear_auto_delete();
+  to.MergeFrom(counts);
   to.set_available(true);
-  to.set_ready(counts.ready());
-  to.set_unacked(counts.unacked());
-  to.set_consumers(counts.consumers());
-  to.set_bytes(counts.bytes());
-  to.set_disk_bytes(counts.disk_bytes());
-  to.set_memory_bytes(counts.memory_bytes());
-  to.set_enqueued_total(counts.enqueued_total());
-  to.set_delivered_total(counts.delivered_total());
-  to.set_settled_total(counts.settled_total());
-  to.set_dead_lettering(counts.dead_lettering());
-  to.set_dead_letter_dropped(counts.dead_letter_dropped());
-  to.set_expired_total(counts.expired_total());
-  to.set_dropped_total(counts.dropped_total());
-  to.set_deduplicated_total(counts.deduplicated_total());
-  to.set_dedupe_entries(counts.dedupe_entries());
-  to.set_dedupe_bytes(counts.dedupe_bytes());
-  to.set_groups(counts.groups());
-  *to.mutable_effective() = counts.effective();
-  if (counts.has_policies()) *to.mutable_policies() = counts.policies();
-  to.set_delayed(counts.delayed());
-  *to.mutable_traffic() = counts.traffic();
-  to.set_head_age_ms(counts.head_age_ms());
-  *to.mutable_discards() = counts.discards();
+}
+
+v1::CatalogOperation deletion_of(const v1::QueueDefinition& queue) {
+  v1::CatalogOperation operation;
+  operation.mutable_delete_queue()->set_vhost(queue.vhost());
+  operation.mutable_delete_queue()->set_name(queue.name());
+  operation.mutable_delete_queue()->set_id(queue.id());
+  return operation;
 }
 
 }  // namespace segue::router

@@ -1,6 +1,7 @@
 #pragma once
 
-#include <string_view>
+#include <optional>
+#include <string>
 
 #include "common/base/status.h"
 #include "router/catalog/catalog_view.h"
@@ -21,10 +22,14 @@ class QueueLookup {
         catalog_(catalog),
         leaders_(leaders) {}
 
-  /// Returns the queue. Fails with NOT_FOUND if it does not exist, or RESOURCE_LOCKED if it is
-  /// exclusive to another session.
+  /// Returns the queue. Fails with NOT_FOUND if it does not exist.
+  Result<const v1::QueueDefinition*> find(const RequestContext& context,
+                                          const std::string& name) const;
+  /// Also fails with RESOURCE_LOCKED if the queue is exclusive to another session.
   Result<const v1::QueueDefinition*> usable(const RequestContext& context,
                                             const std::string& name) const;
+  /// Returns the session of this router process to which the queue is exclusive, if any.
+  std::optional<SessionId> local_owner(const v1::QueueDefinition& queue) const;
   /// Returns the cluster-wide identity of `session`, as stored in the catalog.
   v1::SessionOwner owner(SessionId session) const;
   std::string node_id(const v1::QueueDefinition& queue) const {
@@ -32,12 +37,11 @@ class QueueLookup {
   }
   /// Returns the queue's description from the catalog, without message counts.
   v1::QueueDescription describe(const v1::QueueDefinition& queue) const;
-  /// Copies the counters reported by a node into `to`.
-  static void add_counts(const v1::QueueDescription& counts, v1::QueueDescription& to);
+  /// Copies the counters reported by a node into `to`. Modifies `counts`.
+  static void add_counts(v1::QueueDescription& counts, v1::QueueDescription& to);
 
   const CatalogView& catalog() const { return catalog_; }
   const std::string& router_id() const { return router_id_; }
-  std::uint64_t incarnation() const { return incarnation_; }
 
  private:
   std::string router_id_;
@@ -45,5 +49,8 @@ class QueueLookup {
   const CatalogView& catalog_;
   const ShardLeaders& leaders_;
 };
+
+/// Returns the operation that deletes this queue, but not a later one with the same name.
+v1::CatalogOperation deletion_of(const v1::QueueDefinition& queue);
 
 }  // namespace segue::router

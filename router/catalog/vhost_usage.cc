@@ -19,18 +19,16 @@ v1::QueueRequest make_usage_query(const std::vector<std::string>& vhosts) {
   return query;
 }
 
-/// Returns the bytes of the virtual host at `position` in the request.
-VhostUsage::Bytes reported_bytes(const v1::VhostBytesOk& reported, std::size_t position) {
-  const int i = static_cast<int>(position);
-  const std::uint64_t overhead =
-      i < reported.overhead_bytes_size() ? reported.overhead_bytes(i) : 0;
-  return {reported.bytes(i), reported.bytes(i) + overhead};
-}
-
-/// Returns how many of `vhosts` have a byte count in the node's reply.
-std::size_t reported_count(const std::vector<std::string>& vhosts,
-                           const v1::VhostBytesOk& reported) {
-  return std::min(vhosts.size(), static_cast<std::size_t>(reported.bytes_size()));
+/// Returns the bytes in a node's reply to a query for `count` virtual hosts, in the query's order.
+std::vector<VhostUsage::Bytes> reported_bytes(const v1::QueueReply& reply, std::size_t count) {
+  const v1::VhostBytesOk& reported = reply.vhost_bytes();
+  std::vector<VhostUsage::Bytes> bytes;
+  for (int i = 0; i < reported.bytes_size() && bytes.size() < count; ++i) {
+    const std::uint64_t overhead =
+        i < reported.overhead_bytes_size() ? reported.overhead_bytes(i) : 0;
+    bytes.push_back({reported.bytes(i), reported.bytes(i) + overhead});
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -62,12 +60,11 @@ void VhostUsage::poll(Node& node, const std::shared_ptr<const std::vector<std::s
     const std::uint64_t limit = catalog_.state().find_vhost(vhost)->max_bytes();
     query.mutable_vhost_bytes()->add_allowed_bytes(limit - std::min(limit, elsewhere));
   }
-  requests_.send(&node, node.id, std::move(query), {}, {},
+  requests_.send(node, std::move(query),
                  [this, vhosts, id = node.id](v1::QueueReply& reply, const SharedBytes&) {
-                   const v1::VhostBytesOk& reported = reply.vhost_bytes();
-                   for (std::size_t i = 0; i < reported_count(*vhosts, reported); ++i) {
-                     record((*vhosts)[i], id, reported_bytes(reported, i).stored);
-                   }
+                   const std::vector<Bytes> bytes = reported_bytes(reply, vhosts->size());
+                   for (std::size_t i = 0; i < bytes.size(); ++i)
+                     record((*vhosts)[i], id, bytes[i].stored);
                  });
 }
 
@@ -93,34 +90,19 @@ void VhostUsage::record(const std::string& vhost, const std::string& node, std::
 void VhostUsage::measure(const std::vector<std::string>& vhosts,
                          std::function<void(const std::vector<Bytes>& bytes)> callback) {
   if (vhosts.empty()) return callback({});
-  struct Sums {
-    std::vector<std::string> vhosts;
-    std::size_t pending = 1;
-    std::vector<Bytes> bytes;
-    std::function<void(const std::vector<Bytes>&)> callback;
+  const auto add_up = [count = vhosts.size(),
+                       done = std::move(callback)](NodeRequests::Replies& replies) {
+    std::vector<Bytes> sums(count);
+    for (const auto& [node, reply] : replies) {
+      const std::vector<Bytes> bytes = reported_bytes(reply, count);
+      for (std::size_t i = 0; i < bytes.size(); ++i) {
+        sums[i].bodies += bytes[i].bodies;
+        sums[i].stored += bytes[i].stored;
+      }
+    }
+    done(sums);
   };
-  auto sums = std::make_shared<Sums>();
-  sums->vhosts = vhosts;
-  sums->bytes.resize(vhosts.size());
-  sums->callback = std::move(callback);
-  const auto finish_one = [sums] {
-    if (--sums->pending == 0) sums->callback(sums->bytes);
-  };
-  const v1::QueueRequest query = make_usage_query(vhosts);
-  for (const auto& [id, node] : nodes_.all()) {
-    ++sums->pending;
-    requests_.send(node.get(), id, query, {}, {},
-                   [sums, finish_one](v1::QueueReply& reply, const SharedBytes&) {
-                     const v1::VhostBytesOk& reported = reply.vhost_bytes();
-                     for (std::size_t i = 0; i < reported_count(sums->vhosts, reported); ++i) {
-                       const Bytes bytes = reported_bytes(reported, i);
-                       sums->bytes[i].bodies += bytes.bodies;
-                       sums->bytes[i].stored += bytes.stored;
-                     }
-                     finish_one();
-                   });
-  }
-  finish_one();
+  requests_.send_to_all(nodes_, make_usage_query(vhosts), add_up);
 }
 
 }  // namespace segue::router

@@ -1,13 +1,14 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
+#include <memory>
 #include <string>
 
 #include "common/base/clock.h"
 #include "common/base/range_set.h"
 #include "router/base/ids.h"
 #include "router/nodes/shard_routes.h"
+#include "router/session/request_context.h"
 #include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
 
@@ -22,8 +23,6 @@ struct Consumer {
     kCancelling,  // Unsubscribe was sent; in-flight deliveries may still arrive
     kCancelled,   // no more deliveries arrive, but earlier ones can still be settled
   };
-  /// Receives an error, or null on success.
-  using Callback = std::function<void(const v1::Error*)>;
 
   ConsumerId id;  // identifies the consumer to nodes
   SessionId session;
@@ -45,11 +44,10 @@ struct Consumer {
   /// The node's numbers for the deliveries that the client has acked, rejected or requeued. Using a
   /// set makes a repeated ack count only once.
   RangeSet settled;
-  /// Reports the success or failure of the client's Consume request. Empty once it has been called.
-  Callback on_subscribed;
-  TimePoint deadline{};  // for the reply to Consume or Cancel
-  /// Replies to the client's Cancel request once the subscription has ended.
-  Callback on_cancelled;
+  /// The client's Consume and Cancel requests. Each is null unless it awaits its reply.
+  std::unique_ptr<RequestContext> consume_request;
+  std::unique_ptr<RequestContext> cancel_request;
+  TimePoint deadline{};  // for that reply
 
   std::uint64_t last_tag() const { return base + delivered; }
   /// Resets the subscription after the connection to the node fails. The node redelivers the

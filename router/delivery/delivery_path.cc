@@ -112,6 +112,13 @@ Consumer* DeliveryPath::find(const Session& session, std::uint64_t number) {
   return found == state->by_number.end() ? nullptr : find(found->second);
 }
 
+Consumer* DeliveryPath::find_active(const Session& session, std::uint64_t number) {
+  Consumer* consumer = find(session, number);
+  const bool ending = consumer != nullptr && (consumer->state == Consumer::State::kCancelling ||
+                                              consumer->state == Consumer::State::kCancelled);
+  return ending ? nullptr : consumer;
+}
+
 std::size_t DeliveryPath::consumer_count(const Session& session) const {
   const auto found = sessions_consumers_.find(session.id());
   return found == sessions_consumers_.end() ? 0 : found->second.by_number.size();
@@ -163,23 +170,15 @@ Status DeliveryPath::check_new(Session& session, std::uint64_t number) {
   return Status::ok();
 }
 
-void DeliveryPath::consume(Session& session, const v1::Consume& consume,
-                           const v1::QueueDefinition& queue, Callback callback) {
-  const Status allowed = check_new(session, consume.consumer());
-  if (!allowed) {
-    const v1::Error error = make_error(allowed, queue.name());
-    return callback(&error);
-  }
+void DeliveryPath::consume(const RequestContext& context, Session& session,
+                           const v1::Consume& consume, const v1::QueueDefinition& queue) {
   v1::Subscribe subscription;
-  if (const Status status = read_arguments(consume, session.dialect(), subscription); !status) {
-    const v1::Error error = make_error(status, queue.name());
-    return callback(&error);
-  }
+  Status status = check_new(session, consume.consumer());
+  if (status) status = read_arguments(consume, session.dialect(), subscription);
+  if (!status) return context.fail(status, queue.name());
   const ShardRoute& route = routes_.of(queue);
-  if (route.node == nullptr) {
-    const v1::Error error = make_error(Code::kShardUnavailable, queue.name(), route.problem());
-    return callback(&error);
-  }
+  if (route.node == nullptr)
+    return context.fail(Code::kShardUnavailable, queue.name(), route.problem());
   auto consumer = std::make_unique<Consumer>();
   consumer->id = ConsumerId(next_id_++);
   consumer->session = session.id();
@@ -199,7 +198,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   subscription.set_counts_headers(session.dialect().repeats_headers);
   subscription.set_pauses_on_timeout(session.dialect().reports_timeouts);
   consumer->subscribe = std::move(subscription);
-  consumer->on_subscribed = std::move(callback);
+  consumer->consume_request = std::make_unique<RequestContext>(context);
   consumer->deadline = time_.now + subscribe_timeout_;
   SessionConsumers& state = sessions_consumers_[session.id()];
   state.by_number[consumer->number] = consumer->id;
@@ -239,25 +238,21 @@ void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId consumer, boo
   routes_.send(route, std::move(command));
 }
 
-void DeliveryPath::cancel(Session& session, const v1::Cancel& cancel, Callback callback) {
-  const std::uint64_t number = cancel.consumer();
-  Consumer* consumer = find(session, number);
-  if (consumer == nullptr || consumer->state == Consumer::State::kCancelling ||
-      consumer->state == Consumer::State::kCancelled) {
-    const v1::Error error = make_error(
-        Code::kNotFound, "", fmt::format("the session has no consumer {} to cancel", number));
-    return callback(&error);
+void DeliveryPath::cancel(const RequestContext& context, Session& session,
+                          const v1::Cancel& cancel) {
+  Consumer* consumer = find_active(session, cancel.consumer());
+  if (consumer == nullptr) {
+    return context.fail(Code::kNotFound, "",
+                        fmt::format("the session has no consumer {} to cancel", cancel.consumer()));
   }
-  if (consumer->on_subscribed) {
-    // The Consume request is still pending, so fail it.
-    const v1::Error error = make_error(Code::kNotFound, "", "the consumer was cancelled");
-    std::exchange(consumer->on_subscribed, nullptr)(&error);
+  if (const auto pending = std::move(consumer->consume_request)) {
+    pending->fail(Code::kNotFound, "", "the consumer was cancelled");
   }
   if (consumer->state == Consumer::State::kWaiting) {
     remove_cancelled(*consumer);
-    return callback(nullptr);
+    return context.done();
   }
-  consumer->on_cancelled = std::move(callback);
+  consumer->cancel_request = std::make_unique<RequestContext>(context);
   consumer->state = Consumer::State::kCancelling;
   consumer->deadline = TimePoint::max();
   v1::ConsumerCommand command;
@@ -296,9 +291,9 @@ void DeliveryPath::cancelled(ConsumerId id) {
   Consumer* consumer = find(id);
   if (consumer == nullptr || consumer->state != Consumer::State::kCancelling) return;
   consumer->state = Consumer::State::kCancelled;
-  const Callback callback = std::move(consumer->on_cancelled);
+  const auto request = std::move(consumer->cancel_request);
   remove_if_done(*consumer);
-  callback(nullptr);
+  request->done();
 }
 
 void DeliveryPath::remove_if_done(Consumer& consumer) {
@@ -337,8 +332,8 @@ void DeliveryPath::remove(ConsumerId id) {
 void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   Consumer* consumer = find(id);
   if (consumer == nullptr) return;
-  const Callback on_subscribed = std::move(consumer->on_subscribed);
-  const Callback on_cancelled = std::move(consumer->on_cancelled);
+  const auto consume_request = std::move(consumer->consume_request);
+  const auto cancel_request = std::move(consumer->cancel_request);
   const SessionId session_id = consumer->session;
   const bool was_active = consumer->state != Consumer::State::kCancelled;
   v1::RouterFrame frame;
@@ -346,22 +341,20 @@ void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   *frame.mutable_consumer_cancelled()->mutable_reason() = reason;
   confirms_.on_consumer_gone(id);
   remove(id);
-  if (on_subscribed) {
-    on_subscribed(&reason);
-  } else if (on_cancelled) {
-    on_cancelled(nullptr);
+  if (consume_request) {
+    consume_request->fail(reason);
+  } else if (cancel_request) {
+    cancel_request->done();
   } else if (Session* session = sessions_.find(session_id); session != nullptr && was_active) {
     session->send(frame);
   }
 }
 
-void DeliveryPath::qos(Session& session, const v1::Qos& qos, const Callback& callback) {
-  Consumer* consumer = find(session, qos.consumer());
-  if (consumer == nullptr || consumer->state == Consumer::State::kCancelling ||
-      consumer->state == Consumer::State::kCancelled) {
-    const v1::Error error = make_error(
-        Code::kNotFound, "", fmt::format("the session has no consumer {}", qos.consumer()));
-    return callback(&error);
+void DeliveryPath::qos(const RequestContext& context, Session& session, const v1::Qos& qos) {
+  Consumer* consumer = find_active(session, qos.consumer());
+  if (consumer == nullptr) {
+    return context.fail(Code::kNotFound, "",
+                        fmt::format("the session has no consumer {}", qos.consumer()));
   }
   consumer->subscribe.set_prefetch_count(qos.prefetch_count());
   consumer->subscribe.set_prefetch_bytes(qos.prefetch_bytes());
@@ -374,9 +367,9 @@ void DeliveryPath::qos(Session& session, const v1::Qos& qos, const Callback& cal
     command.mutable_set_prefetch()->set_paused(qos.paused());
     routes_.send(*consumer->route, std::move(command));
     if (qos.paused())
-      return after_deliveries(*consumer, [callback](const v1::QueueReply&) { callback(nullptr); });
+      return after_deliveries(*consumer, [context](const v1::QueueReply&) { context.done(); });
   }
-  callback(nullptr);
+  context.done();
 }
 
 void DeliveryPath::end_session(Session& session) {
@@ -459,7 +452,7 @@ void DeliveryPath::on_tick() {
   for (const auto& [id, consumer] : consumers_) {
     if (consumer->deadline > time_.now) continue;
     if (consumer->state == Consumer::State::kCancelling) cancelling.push_back(id);
-    if (!consumer->on_subscribed) continue;
+    if (!consumer->consume_request) continue;
     if (!consumer->route->node->channel->congested()) expired.push_back(id);
   }
   for (const ConsumerId id : cancelling) cancelled(id);
@@ -505,7 +498,7 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
 
 void DeliveryPath::deliver(Consumer& consumer, v1::NodeDelivery& delivery,
                            const SharedBytes& bodies) {
-  if (consumer.on_subscribed) subscribed(consumer);
+  if (consumer.consume_request) subscribed(consumer);
   v1::RawDeliver& deliver = *deliver_frame_.mutable_deliver();
   deliver.set_consumer(consumer.number);
   deliver.set_first_tag(consumer.base + delivery.first_number());
@@ -517,7 +510,10 @@ void DeliveryPath::deliver(Consumer& consumer, v1::NodeDelivery& delivery,
 
 void DeliveryPath::subscribed(Consumer& consumer) {
   consumer.subscribe.set_subscribed_ms(time_.wall_ms);
-  std::exchange(consumer.on_subscribed, nullptr)(nullptr);
+  v1::Reply reply;
+  reply.mutable_consume_ok()->set_consumer(consumer.number);
+  reply.mutable_consume_ok()->set_queue(catalog_.queue_name(consumer.queue));
+  std::exchange(consumer.consume_request, nullptr)->reply(std::move(reply));
 }
 
 void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& events) {
@@ -539,7 +535,7 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
     }
     if (event.has_cancelled()) {
       ended(consumer->id, event.cancelled());
-    } else if (event.has_subscribed() && consumer->on_subscribed) {
+    } else if (event.has_subscribed() && consumer->consume_request) {
       subscribed(*consumer);
     }
   }
@@ -613,9 +609,9 @@ void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
   // disconnect.
   for (const ConsumerId id : done) remove_cancelled(*find(id));
   for (const ConsumerId id : cancelling) {
-    const Callback callback = std::move(find(id)->on_cancelled);
+    const auto request = std::move(find(id)->cancel_request);
     remove_cancelled(*find(id));
-    callback(nullptr);
+    request->done();
   }
   for (auto& [session, state] : sessions_consumers_) state.gets.on_lost(lost);
 }
@@ -725,17 +721,14 @@ void DeliveryPath::on_received(Session& session, const v1::Received& received) {
 
 // ---- Get requests
 
-void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool no_ack,
-                       GetCallback callback) {
-  v1::GetOk empty;
+void DeliveryPath::get(const RequestContext& context, Session& session,
+                       const v1::QueueDefinition& queue, bool no_ack) {
   GetDeliveries& gets = sessions_consumers_[session.id()].gets;
   const ShardRoute& route = routes_.of(queue);
   if (gets.unsettled() >= kMaxUnsettledGets) {
-    const v1::Error error =
-        make_error(Code::kResourceError, queue.name(),
-                   fmt::format("{} messages fetched with Get are unsettled; settle some first",
-                               gets.unsettled()));
-    return callback(&error, empty, {});
+    return context.fail(Code::kResourceError, queue.name(),
+                        fmt::format("{} messages fetched with Get are unsettled; settle some first",
+                                    gets.unsettled()));
   }
   const QueueId id(queue.id());
   v1::QueueRequest request;
@@ -755,35 +748,32 @@ void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool 
   options.idempotent = !no_ack;
   const std::uint64_t number =
       requests_.send(route, std::move(request), catalog_.required_index_for(id), options,
-                     [this, session_id = session.id(), id, no_ack, callback = std::move(callback)](
-                         v1::QueueReply& reply, const SharedBytes& body) {
-                       on_get_reply(session_id, id, no_ack, reply, body, callback);
+                     [this, context, id, no_ack](v1::QueueReply& reply, const SharedBytes& body) {
+                       on_get_reply(context, id, no_ack, reply, body);
                      });
   // send() returns 0 if the request failed immediately.
   if (number != 0) gets.pending_requests.insert(number);
 }
 
-void DeliveryPath::on_get_reply(SessionId session, QueueId queue, bool no_ack,
-                                v1::QueueReply& reply, const SharedBytes& body,
-                                const GetCallback& callback) {
-  v1::GetOk result;
-  const auto state = sessions_consumers_.find(session);
+void DeliveryPath::on_get_reply(const RequestContext& context, QueueId queue, bool no_ack,
+                                v1::QueueReply& reply, const SharedBytes& body) {
+  const auto state = sessions_consumers_.find(context.session());
   if (state == sessions_consumers_.end()) return;
-  state->second.gets.pending_requests.erase(reply.request_id());
-  if (reply.has_error()) return callback(&reply.error(), result, {});
+  GetDeliveries& gets = state->second.gets;
+  gets.pending_requests.erase(reply.request_id());
+  if (reply.has_error()) return context.fail(reply.error());
+  v1::Reply answer;
+  v1::GetOk& result = *answer.mutable_get_ok();
   result.set_remaining(reply.remaining());
-  if (reply.has_delivery()) {
-    result.set_found(true);
-    if (!result.mutable_batch()->ParseFromString(reply.delivery().batch())) {
-      const v1::Error error = make_error(Code::kInternalError, "", "cannot parse the node's reply");
-      return callback(&error, result, {});
-    }
-    GetDeliveries& gets = state->second.gets;
-    if (!no_ack) {
-      result.set_tag(gets.delivered(*gets.find(queue), queue, reply.delivery().first_number()));
-    }
+  if (!reply.has_delivery()) return context.reply(std::move(answer));
+  result.set_found(true);
+  if (!result.mutable_batch()->ParseFromString(reply.delivery().batch())) {
+    return context.fail(Code::kInternalError, "", "cannot parse the node's reply");
   }
-  callback(nullptr, result, body);
+  if (!no_ack) {
+    result.set_tag(gets.delivered(*gets.find(queue), queue, reply.delivery().first_number()));
+  }
+  context.reply(std::move(answer), &body);
 }
 
 }  // namespace segue::router

@@ -29,10 +29,6 @@ namespace segue::router {
 /// reconnecting to their node. Not thread-safe.
 class DeliveryPath {
  public:
-  using Callback = Consumer::Callback;
-  using GetCallback =
-      std::function<void(const v1::Error* error, v1::GetOk& result, SharedBytes body)>;
-
   DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout, CatalogView& catalog,
                ShardRoutes& routes, SessionTable& sessions, NodeRequests& requests,
                const LoopTime& time, Logger& log);
@@ -41,12 +37,13 @@ class DeliveryPath {
 
   // ---- client events; the caller has checked that the queue exists and is accessible
 
-  void consume(Session& session, const v1::Consume& consume, const v1::QueueDefinition& queue,
-               Callback callback);
+  void consume(const RequestContext& context, Session& session, const v1::Consume& consume,
+               const v1::QueueDefinition& queue);
   /// If the consumer was the last one of an auto-delete queue, replies once the queue is deleted.
-  void cancel(Session& session, const v1::Cancel& cancel, Callback callback);
-  void qos(Session& session, const v1::Qos& qos, const Callback& callback);
-  void get(Session& session, const v1::QueueDefinition& queue, bool no_ack, GetCallback callback);
+  void cancel(const RequestContext& context, Session& session, const v1::Cancel& cancel);
+  void qos(const RequestContext& context, Session& session, const v1::Qos& qos);
+  void get(const RequestContext& context, Session& session, const v1::QueueDefinition& queue,
+           bool no_ack);
   void on_settle(Session& session, const v1::Settle& settle);
   void on_received(Session& session, const v1::Received& received);
   void end_session(Session& session);
@@ -117,6 +114,8 @@ class DeliveryPath {
   void recheck_access(const Reader& reader);
   Consumer* find(ConsumerId id);
   Consumer* find(const Session& session, std::uint64_t number);
+  /// Returns null also for a consumer that is cancelled or being cancelled.
+  Consumer* find_active(const Session& session, std::uint64_t number);
   SessionConsumers* consumers_of(const Session& session);
   Status check_new(Session& session, std::uint64_t number);
   std::uint64_t next_window_bytes(const Session& session);
@@ -130,7 +129,7 @@ class DeliveryPath {
   void deliver(Consumer& consumer, v1::NodeDelivery& delivery, const SharedBytes& bodies);
   void after_deliveries(const Consumer& consumer, std::function<void(const v1::QueueReply&)> done);
   void on_unsubscribed(ConsumerId id, const v1::QueueReply& status);
-  /// Tells an AMQP session, which closes the delivery's channel.
+  /// Tells a session whose dialect reports timeouts. AMQP then closes the delivery's channel.
   void on_timed_out(ConsumerId id, const v1::TimedOut& event);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
@@ -149,8 +148,8 @@ class DeliveryPath {
   void send_settle_error(SessionId session_id, const v1::Error& error);
   void finish_settle(const SettleConfirms::JoinPtr& join, bool invalid);
   bool may_confirm(Session& session, const v1::Settle& settle);
-  void on_get_reply(SessionId session, QueueId queue, bool no_ack, v1::QueueReply& reply,
-                    const SharedBytes& body, const GetCallback& callback);
+  void on_get_reply(const RequestContext& context, QueueId queue, bool no_ack,
+                    v1::QueueReply& reply, const SharedBytes& body);
 
   LimitsConfig limits_;
   const Duration subscribe_timeout_;

@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -20,41 +21,49 @@ constexpr const char* kMayHaveRun = "; the request may have been executed";
 
 }  // namespace
 
-void NodeRequests::fail(std::uint64_t id, const Callback& callback, Code code, std::string text) {
+void NodeRequests::fail(std::uint64_t id, const Callback& callback, std::string text) {
   v1::QueueReply reply;
   reply.set_request_id(id);
-  *reply.mutable_error() = make_error(code, "", std::move(text));
+  *reply.mutable_error() = make_error(Code::kShardUnavailable, "", std::move(text));
   callback(reply, {});
 }
 
-std::uint64_t NodeRequests::send(Node* node, const std::string& node_id, v1::QueueRequest request,
-                                 CatalogIndex required_index, Options options, Callback callback) {
-  return add(node_id,
-             {node, nullptr, std::move(request), required_index, options, std::move(callback)});
+void NodeRequests::send(Node& node, v1::QueueRequest request, Callback callback) {
+  add({&node, nullptr, std::move(request), {}, {}, std::move(callback)});
+}
+
+void NodeRequests::send_to_all(NodeTable& nodes, const v1::QueueRequest& request,
+                               std::function<void(Replies&)> done) {
+  const auto replies = std::make_shared<Replies>();
+  if (nodes.all().empty()) return done(*replies);
+  const auto finish = std::make_shared<decltype(done)>(std::move(done));
+  for (const auto& [id, node] : nodes.all()) {
+    send(*node, request,
+         [replies, finish, name = id, count = nodes.all().size()](v1::QueueReply& reply,
+                                                                  const SharedBytes&) {
+           (*replies)[name] = std::move(reply);
+           if (replies->size() == count) (*finish)(*replies);
+         });
+  }
 }
 
 std::uint64_t NodeRequests::send(const ShardRoute& route, v1::QueueRequest request,
                                  CatalogIndex required_index, Options options, Callback callback) {
   request.set_shard(route.shard.value);
-  return add(route.node_id, {route.node, &route, std::move(request), required_index, options,
-                             std::move(callback)});
+  return add(
+      {route.node, &route, std::move(request), required_index, options, std::move(callback)});
 }
 
 std::uint64_t NodeRequests::send(const v1::QueueDefinition& queue, v1::QueueRequest request,
                                  CatalogIndex required_index, Options options, Callback callback) {
+  request.set_queue_id(queue.id());
   return send(routes_.of(queue), std::move(request), required_index, options, std::move(callback));
 }
 
-std::uint64_t NodeRequests::add(const std::string& node_id, Pending pending) {
-  const Node* node = pending.node;
-  if (node == nullptr) {
-    fail(0, pending.callback, Code::kShardUnavailable,
-         fmt::format("node {} is not known to this router", in_quotes(node_id)));
-    return 0;
-  }
-  if (!node->up && !pending.options.wait_for_node && !awaits_route(pending)) {
-    fail(0, pending.callback, Code::kShardUnavailable,
-         pending.route != nullptr ? pending.route->problem() : node->unreachable());
+std::uint64_t NodeRequests::add(Pending pending) {
+  if (pending.node == nullptr ||
+      (!pending.node->up && !pending.options.wait_for_node && !awaits_route(pending))) {
+    fail(0, pending.callback, pending.problem());
     return 0;
   }
   const std::uint64_t id = next_id_++;
@@ -115,7 +124,7 @@ void NodeRequests::on_route_switched(const ShardRoute& route) {
   }
   for (const auto& [id, callback] : lost) pending_.erase(id);
   for (const auto& [id, callback] : lost) {
-    fail(id, callback, Code::kShardUnavailable,
+    fail(id, callback,
          fmt::format("the leader of shard {} was replaced before it replied{}", route.shard.value,
                      kMayHaveRun));
   }
@@ -138,7 +147,7 @@ void NodeRequests::on_node_down(Node& node) {
     }
   }
   for (const auto& [id, callback] : lost) {
-    fail(id, callback, Code::kShardUnavailable,
+    fail(id, callback,
          fmt::format("node {} disconnected before it replied: {}{}", node.id, node.down_reason,
                      kMayHaveRun));
   }
@@ -176,14 +185,13 @@ void NodeRequests::on_tick() {
       continue;
     }
     const std::string& node = pending.node->id;
-    expired.push_back({at->first, std::move(pending.callback),
-                       pending.sent ? fmt::format("node {} did not reply in time", node)
-                       : pending.route != nullptr ? pending.route->problem()
-                                                  : pending.node->unreachable()});
+    expired.push_back(
+        {at->first, std::move(pending.callback),
+         pending.sent ? fmt::format("node {} did not reply in time", node) : pending.problem()});
     at = pending_.erase(at);
   }
   for (Expired& request : expired) {
-    fail(request.id, request.callback, Code::kShardUnavailable, std::move(request.text));
+    fail(request.id, request.callback, std::move(request.text));
   }
 }
 

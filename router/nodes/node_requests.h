@@ -23,6 +23,7 @@ class NodeRequests {
   /// Receives the reply and may move from it. `reply.error` is set on failure. `bodies` holds the
   /// message bodies of `reply.delivery`.
   using Callback = std::function<void(v1::QueueReply& reply, SharedBytes bodies)>;
+  using Replies = std::map<std::string, v1::QueueReply>;  // by node id
   struct Options {
     /// If the node is down, wait for it until the timeout instead of failing immediately.
     bool wait_for_node = false;
@@ -37,16 +38,18 @@ class NodeRequests {
   NodeRequests(Duration timeout, ShardRoutes& routes, const LoopTime& time)
       : timeout_(timeout), routes_(routes), time_(time) {}
 
-  /// Sends `request` and returns an id that can be passed to forget(). On an immediate failure,
-  /// runs `callback` with the error and returns 0. Pass a null `node` if `node_id` is not a
-  /// member of the cluster; the request then fails.
-  std::uint64_t send(Node* node, const std::string& node_id, v1::QueueRequest request,
-                     CatalogIndex required_index, Options options, Callback callback);
   /// Sends a request about a queue to the leader of its shard. The request follows a moving shard.
+  /// Returns an id for forget(). On an immediate failure, runs `callback` and returns 0.
   std::uint64_t send(const ShardRoute& route, v1::QueueRequest request, CatalogIndex required_index,
                      Options options, Callback callback);
+  /// Also sets the request's queue id.
   std::uint64_t send(const v1::QueueDefinition& queue, v1::QueueRequest request,
                      CatalogIndex required_index, Options options, Callback callback);
+  /// Sends a request about an entire node. Fails immediately if the node is down.
+  void send(Node& node, v1::QueueRequest request, Callback callback);
+  /// Sends such a request to every node, and calls `done` once each has replied or failed.
+  void send_to_all(NodeTable& nodes, const v1::QueueRequest& request,
+                   std::function<void(Replies&)> done);
   /// Abandons a request without running its callback. Does nothing if it has already completed.
   void forget(std::uint64_t id) { pending_.erase(id); }
   /// Runs the callbacks for `replies`. Returns FRAME_ERROR if the frame is invalid, in which case
@@ -69,15 +72,20 @@ class NodeRequests {
     Callback callback;
     TimePoint deadline{};
     bool sent = false;
+
+    /// Returns why the request cannot be sent.
+    std::string problem() const {
+      return route != nullptr ? route->problem() : node->unreachable();
+    }
   };
 
-  std::uint64_t add(const std::string& node_id, Pending pending);
+  std::uint64_t add(Pending pending);
   static void send_if_possible(Pending& pending);
   /// Returns true if a request without `wait_for_node` should still wait for its route.
   bool awaits_route(const Pending& pending) const;
   bool has_expired(const Pending& pending) const;
   void on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies);
-  void fail(std::uint64_t id, const Callback& callback, Code code, std::string text);
+  void fail(std::uint64_t id, const Callback& callback, std::string text);
 
   const Duration timeout_;
   ShardRoutes& routes_;

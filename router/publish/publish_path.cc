@@ -613,7 +613,8 @@ void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
                  fmt::format("no queue is bound to exchange {} for routing key {}",
                              in_quotes(returned.header().exchange()),
                              in_quotes(returned.header().routing_key())));
-  incoming.session.send(frame, {incoming.batch->body_run(message, 1)}, true);
+  const std::vector<SharedBytes> body{incoming.batch->body_run(message, 1)};
+  incoming.session.send(frame, &body);
 }
 
 void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,

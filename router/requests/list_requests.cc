@@ -148,14 +148,15 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
     });
     return;
   }
-  auto found = candidate_queues(lookup_.catalog().state(), context.vhost(), request, position);
+  const CatalogState& state = lookup_.catalog().state();
+  auto found = candidate_queues(state, context.vhost(), request, position);
   auto page = std::make_shared<PendingPage>(PendingPage{context, {}, 0});
   const auto shown = [&](const v1::QueueDefinition& queue) {
     return (!request.names().empty() || queue.name() > request.after()) &&
            shows_queue(context, queue.name());
   };
-  page->list.set_more(fill_page(
-      lookup_.catalog().state().users(), found, request.limit(), shown, [&](const auto& queue) {
+  page->list.set_more(
+      fill_page(state.users(), found, request.limit(), shown, [&](const auto& queue) {
         return listed_bytes(*page->list.add_queues() = lookup_.describe(queue));
       }));
   if (page->list.more() && page->list.queues().empty()) {
@@ -185,12 +186,12 @@ void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
     const QueueId id(page->list.queues(i).id());
     const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(id);
     v1::QueueRequest query;
-    query.set_queue_id(id.value);
     query.mutable_status();
     nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(id), {},
                 [this, page, i](v1::QueueReply& node_reply, const SharedBytes&) {
                   if (!node_reply.has_error()) {
-                    QueueLookup::add_counts(node_reply.queue(), *page->list.mutable_queues(i));
+                    QueueLookup::add_counts(*node_reply.mutable_queue(),
+                                            *page->list.mutable_queues(i));
                   }
                   finish_one(page);
                 });
@@ -216,18 +217,17 @@ void ListRequests::exchanges(const RequestContext& context, const v1::ListExchan
   };
   v1::Reply reply;
   v1::ListExchangesOk& list = *reply.mutable_list_exchanges_ok();
-  list.set_more(fill_page(
-      lookup_.catalog().state().users(), found, request.limit(), shown, [&](const auto& exchange) {
-        v1::ExchangeDescription& description = *list.add_exchanges();
-        description.set_name(exchange.name());
-        description.set_type(exchange.type());
-        description.set_durable(exchange.durable());
-        description.set_auto_delete(exchange.auto_delete());
-        description.set_internal(exchange.internal());
-        description.set_bindings(state.bindings_from(exchange.vhost(), exchange.name()).size());
-        *description.mutable_arguments() = exchange.arguments();
-        return listed_bytes(description);
-      }));
+  list.set_more(fill_page(state.users(), found, request.limit(), shown, [&](const auto& exchange) {
+    v1::ExchangeDescription& description = *list.add_exchanges();
+    description.set_name(exchange.name());
+    description.set_type(exchange.type());
+    description.set_durable(exchange.durable());
+    description.set_auto_delete(exchange.auto_delete());
+    description.set_internal(exchange.internal());
+    description.set_bindings(state.bindings_from(exchange.vhost(), exchange.name()).size());
+    *description.mutable_arguments() = exchange.arguments();
+    return listed_bytes(description);
+  }));
   if (!list.more() || !list.exchanges().empty()) return context.reply(std::move(reply));
   v1::ListExchanges rest = request;
   rest.set_after(found.back()->name());
@@ -235,7 +235,8 @@ void ListRequests::exchanges(const RequestContext& context, const v1::ListExchan
 }
 
 void ListRequests::bindings(const RequestContext& context, const v1::ListBindings& request) {
-  auto found = candidate_bindings(lookup_.catalog().state(), context.vhost(), request);
+  const CatalogState& state = lookup_.catalog().state();
+  auto found = candidate_bindings(state, context.vhost(), request);
   const Visibility visible = visibility(context);
   const auto shown = [&](const v1::BindingDefinition& binding) {
     return (request.exchange().empty() || binding.exchange() == request.exchange()) &&
@@ -246,17 +247,16 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
   };
   v1::Reply reply;
   v1::ListBindingsOk& list = *reply.mutable_list_bindings_ok();
-  list.set_more(fill_page(lookup_.catalog().state().users(), found, request.limit(), shown,
-                          [&](const auto& binding) {
-                            v1::BindingDescription& description = *list.add_bindings();
-                            description.set_exchange(binding.exchange());
-                            description.set_queue(binding.queue());
-                            description.set_to_exchange(binding.to_exchange());
-                            description.set_routing_key(binding.routing_key());
-                            description.set_number(binding.number());
-                            *description.mutable_arguments() = binding.arguments();
-                            return listed_bytes(description);
-                          }));
+  list.set_more(fill_page(state.users(), found, request.limit(), shown, [&](const auto& binding) {
+    v1::BindingDescription& description = *list.add_bindings();
+    description.set_exchange(binding.exchange());
+    description.set_queue(binding.queue());
+    description.set_to_exchange(binding.to_exchange());
+    description.set_routing_key(binding.routing_key());
+    description.set_number(binding.number());
+    *description.mutable_arguments() = binding.arguments();
+    return listed_bytes(description);
+  }));
   if (!list.more() || !list.bindings().empty()) return context.reply(std::move(reply));
   v1::ListBindings rest = request;
   rest.set_after_number(found.back()->number());
@@ -267,15 +267,16 @@ void ListRequests::policies(const RequestContext& context, const v1::ListPolicie
   v1::Reply reply;
   v1::ListPoliciesOk& list = *reply.mutable_list_policies_ok();
   if (!visibility(context).policies()) return context.reply(std::move(reply));
-  const Policies& policies = lookup_.catalog().state().policies();
+  const CatalogState& state = lookup_.catalog().state();
+  const Policies& policies = state.policies();
   auto found =
       request.has_name()
           ? listed(policies.find(context.vhost(), request.name(), request.is_operator()))
           : policies.list(context.vhost(), request.after(), kSearchStep, request.is_operator());
   const auto all = [](const auto&) { return true; };
-  list.set_more(fill_page(
-      lookup_.catalog().state().users(), found, request.limit(), all,
-      [&](const auto& policy) { return (*list.add_policies() = policy).ByteSizeLong(); }));
+  list.set_more(fill_page(state.users(), found, request.limit(), all, [&](const auto& policy) {
+    return (*list.add_policies() = policy).ByteSizeLong();
+  }));
   context.reply(std::move(reply));
 }
 
@@ -288,18 +289,17 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
   };
   auto list = std::make_shared<v1::ListVhostsOk>();
   std::vector<std::string> names;
-  list->set_more(fill_page(lookup_.catalog().state().users(), found, request.limit(), shown,
-                           [&](const auto& vhost) {
-                             v1::VhostDescription& description = *list->add_vhosts();
-                             *description.mutable_definition() = vhost;
-                             const VhostObjects& objects = state.objects_in(vhost.name());
-                             description.set_queues(objects.queues);
-                             description.set_exchanges(objects.exchanges);
-                             description.set_bindings(objects.bindings.size());
-                             description.set_sessions(sessions_.size(vhost.name()));
-                             names.push_back(vhost.name());
-                             return description.ByteSizeLong();
-                           }));
+  list->set_more(fill_page(state.users(), found, request.limit(), shown, [&](const auto& vhost) {
+    v1::VhostDescription& description = *list->add_vhosts();
+    *description.mutable_definition() = vhost;
+    const VhostObjects& objects = state.objects_in(vhost.name());
+    description.set_queues(objects.queues);
+    description.set_exchanges(objects.exchanges);
+    description.set_bindings(objects.bindings.size());
+    description.set_sessions(sessions_.size(vhost.name()));
+    names.push_back(vhost.name());
+    return description.ByteSizeLong();
+  }));
   if (list->more() && names.empty()) {
     v1::ListVhosts rest = request;
     rest.set_after(found.back()->name());
@@ -326,15 +326,14 @@ void ListRequests::users(const RequestContext& context, const v1::ListUsers& req
   const auto all = [](const auto&) { return true; };
   v1::Reply reply;
   v1::ListUsersOk& list = *reply.mutable_list_users_ok();
-  list.set_more(fill_page(
-      lookup_.catalog().state().users(), found, request.limit(), all, [&](const auto& user) {
-        v1::UserDescription& description = *list.add_users();
-        *description.mutable_definition() = user;
-        for (const v1::PermissionDefinition* permission : users.permissions_of(user.name())) {
-          *description.add_permissions() = *permission;
-        }
-        return description.ByteSizeLong();
-      }));
+  list.set_more(fill_page(users, found, request.limit(), all, [&](const auto& user) {
+    v1::UserDescription& description = *list.add_users();
+    *description.mutable_definition() = user;
+    for (const v1::PermissionDefinition* permission : users.permissions_of(user.name())) {
+      *description.add_permissions() = *permission;
+    }
+    return description.ByteSizeLong();
+  }));
   context.reply(std::move(reply));
 }
 

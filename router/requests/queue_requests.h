@@ -7,26 +7,33 @@
 
 namespace segue::router {
 
-/// Handles requests for a single queue. Forwards purge, status, browse and cancel-delayed requests
-/// to the queue's node, and consumer and Get requests to DeliveryPath. Not thread-safe.
-class QueueRequestsPath {
+/// Handles requests for a single queue. Passes Consume and Get to DeliveryPath, and forwards the
+/// others to the queue's node. Not thread-safe.
+class QueueRequests {
  public:
-  QueueRequestsPath(const QueueLookup& lookup, NodeRequests& nodes, DeliveryPath& deliveries)
+  QueueRequests(const QueueLookup& lookup, NodeRequests& nodes, DeliveryPath& deliveries)
       : lookup_(lookup), nodes_(nodes), deliveries_(deliveries) {}
 
   void purge(const RequestContext& context, const v1::QueuePurge& request);
   void status(const RequestContext& context, const v1::QueueStatus& request);
   void browse(const RequestContext& context, const v1::Browse& request);
   void cancel_delayed(const RequestContext& context, const v1::CancelDelayed& request);
+  void segments(const RequestContext& context, const v1::ListSegments& request);
+  void collect_garbage(const RequestContext& context, const v1::CollectGarbage& request);
   /// `name` differs from the request's queue only for direct reply-to.
   void consume(const RequestContext& context, Session& session, const v1::Consume& request,
                const std::string& name);
-  void cancel(const RequestContext& context, Session& session, const v1::Cancel& request);
-  void qos(const RequestContext& context, Session& session, const v1::Qos& request);
   void get(const RequestContext& context, Session& session, const v1::Get& request);
 
  private:
-  const v1::QueueDefinition* usable(const RequestContext& context, const std::string& name) const;
+  /// Fills in the reply to the client from the node's successful answer.
+  using Convert = std::function<void(v1::QueueReply& answer, v1::Reply& reply)>;
+
+  /// Sends `query` to the queue's node, and replies with the converted answer or with its error.
+  void forward(const RequestContext& context, const v1::QueueDefinition& queue,
+               v1::QueueRequest query, NodeRequests::Options options, Convert convert);
+  void send(const v1::QueueDefinition& queue, v1::QueueRequest query, NodeRequests::Options options,
+            NodeRequests::Callback callback);
 
   const QueueLookup& lookup_;
   NodeRequests& nodes_;

@@ -2,22 +2,20 @@
 
 #include <fmt/core.h>
 
-#include "router/base/errors.h"
-
 namespace segue::router {
 
 void ReplyQueues::consume(const RequestContext& context, Session& session, v1::Consume& request) {
   if (!request.no_ack()) {
     return context.fail(
-        make_error(Code::kPreconditionFailed, request.queue(),
-                   fmt::format("direct replies cannot be acknowledged; consume from {} with no_ack",
-                               in_quotes(request.queue()))));
+        Code::kPreconditionFailed, request.queue(),
+        fmt::format("direct replies cannot be acknowledged; consume from {} with no_ack",
+                    in_quotes(request.queue())));
   }
   Session::ReplyQueue& queue = session.reply_queue();
   if (queue.declaring) {
-    return context.fail(make_error(
+    return context.fail(
         Code::kAccessRefused, request.queue(),
-        "the session is already starting a reply consumer; wait for that request to finish"));
+        "the session is already starting a reply consumer; wait for that request to finish");
   }
   // A second consumer on the reply queue would take some of the replies.
   request.set_exclusive(true);
@@ -29,7 +27,7 @@ void ReplyQueues::consume(const RequestContext& context, Session& session, v1::C
   declare.set_auto_delete(per_consumer);
   const RequestContext declare_context(
       context.session(), context.vhost(), context.provisional_login(),
-      [this, context, request](v1::Reply& declared, const SharedBytes&, bool) mutable {
+      [this, context, request](v1::Reply& declared, const SharedBytes*) mutable {
         on_declared(context, request, declared);
       });
   topology_.queue_declare(declare_context, declare);

@@ -12,7 +12,7 @@ namespace segue::router {
 /// channels, each reply consumer gets a queue that ends with it. Not thread-safe.
 class ReplyQueues {
  public:
-  ReplyQueues(TopologyRequests& topology, QueueRequestsPath& queues, SessionTable& sessions)
+  ReplyQueues(TopologyRequests& topology, QueueRequests& queues, SessionTable& sessions)
       : topology_(topology), queues_(queues), sessions_(sessions) {}
 
   void consume(const RequestContext& context, Session& session, v1::Consume& request);
@@ -21,7 +21,7 @@ class ReplyQueues {
   void on_declared(const RequestContext& context, v1::Consume& request, const v1::Reply& declared);
 
   TopologyRequests& topology_;
-  QueueRequestsPath& queues_;
+  QueueRequests& queues_;
   SessionTable& sessions_;
 };
 

@@ -5,11 +5,8 @@
 
 #include "router/audit/audit_log.h"
 #include "router/memory/request_pool.h"
-#include "router/requests/backup_requests.h"
-#include "router/requests/cluster_report.h"
-#include "router/requests/garbage_requests.h"
+#include "router/requests/cluster_requests.h"
 #include "router/requests/list_requests.h"
-#include "router/requests/placement_requests.h"
 #include "router/requests/queue_requests.h"
 #include "router/requests/reply_queues.h"
 #include "router/requests/session_requests.h"
@@ -22,25 +19,24 @@ namespace segue::router {
 /// reply. Limits the number of pending requests per session. Not thread-safe.
 class RequestPath {
  public:
+  struct Handlers {
+    TopologyRequests& topology;
+    QueueRequests& queues;
+    DeliveryPath& delivery;
+    ListRequests& lists;
+    ClusterRequests& cluster;
+    SessionRequests& sessions;
+  };
+
   RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,
-              SessionTable& sessions, TopologyRequests& topology, QueueRequestsPath& queues,
-              ListRequests& lists, GarbageRequests& garbage, BackupRequests& backups,
-              PlacementRequests& placement, SessionRequests& connections,
-              const ClusterReport& cluster, AuditLog& audit)
+              SessionTable& sessions, const Handlers& handlers, AuditLog& audit)
       : max_in_flight_(max_in_flight),
         pool_(pool),
         catalog_(catalog),
         sessions_(sessions),
-        topology_(topology),
-        queues_(queues),
-        lists_(lists),
-        garbage_(garbage),
-        backups_(backups),
-        placement_(placement),
-        connections_(connections),
-        cluster_(cluster),
+        handlers_(handlers),
         audit_(audit),
-        replies_(topology, queues, sessions) {}
+        replies_(handlers.topology, handlers.queues, sessions) {}
 
   void set_max_in_flight(std::uint32_t requests) { max_in_flight_ = requests; }
 
@@ -56,21 +52,14 @@ class RequestPath {
   RequestContext begin(const Session& session, const RequestPool::Reservation& memory,
                        const v1::Request& request, bool allowed);
   void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
-                  const SharedBytes& body, bool with_bodies);
+                  const SharedBytes* body);
   void dispatch(const RequestContext& context, Session& session, v1::Request& request);
 
   std::uint32_t max_in_flight_;
   RequestPool& pool_;
   const CatalogView& catalog_;
   SessionTable& sessions_;
-  TopologyRequests& topology_;
-  QueueRequestsPath& queues_;
-  ListRequests& lists_;
-  GarbageRequests& garbage_;
-  BackupRequests& backups_;
-  PlacementRequests& placement_;
-  SessionRequests& connections_;
-  const ClusterReport& cluster_;
+  const Handlers handlers_;
   AuditLog& audit_;
   ReplyQueues replies_;
   std::unordered_map<SessionId, std::uint32_t> in_flight_;

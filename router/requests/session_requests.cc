@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "common/base/utf8.h"
-#include "router/base/errors.h"
 #include "router/catalog/access.h"
 
 namespace segue::router {
@@ -79,15 +78,14 @@ void SessionRequests::list(const RequestContext& context, const v1::ListSessions
 void SessionRequests::close(const RequestContext& context, const v1::CloseSession& request) {
   Session* const session = sessions_.find(SessionId(request.session()));
   if (!shows(context, session)) {
-    return context.fail(make_error(
+    return context.fail(
         Code::kNotFound, "",
         fmt::format("this router has no connection {}; it has closed, or uses another router",
-                    request.session())));
+                    request.session()));
   }
   if (request.reason().size() > kMaxCloseReasonBytes) {
-    return context.fail(
-        make_error(Code::kPreconditionFailed, "",
-                   fmt::format("the reason is longer than {} bytes", kMaxCloseReasonBytes)));
+    return context.fail(Code::kPreconditionFailed, "",
+                        fmt::format("the reason is longer than {} bytes", kMaxCloseReasonBytes));
   }
   // Reply first, because a session may close itself.
   context.done();

@@ -2,18 +2,21 @@
 
 #include <fmt/core.h>
 
-#include "router/base/errors.h"
+#include "common/base/check.h"
 
 namespace segue::router {
 
 namespace {
 
-v1::CatalogOperation deletion_of(const v1::QueueDefinition& queue) {
-  v1::CatalogOperation operation;
-  operation.mutable_delete_queue()->set_vhost(queue.vhost());
-  operation.mutable_delete_queue()->set_name(queue.name());
-  operation.mutable_delete_queue()->set_id(queue.id());
-  return operation;
+/// Moves the fields of a Bind or Unbind request into `binding`.
+template <typename Request>
+void take_binding(const std::string& vhost, Request& request, v1::BindingDefinition& binding) {
+  binding.set_vhost(vhost);
+  binding.set_exchange(std::move(*request.mutable_exchange()));
+  binding.set_queue(std::move(*request.mutable_queue()));
+  binding.set_to_exchange(std::move(*request.mutable_to_exchange()));
+  binding.set_routing_key(std::move(*request.mutable_routing_key()));
+  binding.mutable_arguments()->swap(*request.mutable_arguments());
 }
 
 }  // namespace
@@ -31,10 +34,10 @@ void TopologyRequests::change(const RequestContext& context, v1::CatalogOperatio
         const CatalogIndex index(outcome.index());
         const auto on_reached = [context, callback, outcome](bool reached) {
           if (reached) return callback(outcome);
-          context.fail(make_error(Code::kTimeout, "",
-                                  fmt::format("the change was applied at catalog index {}, which "
-                                              "this router has not reached yet",
-                                              outcome.index())));
+          context.fail(Code::kTimeout, "",
+                       fmt::format("the change was applied at catalog index {}, which "
+                                   "this router has not reached yet",
+                                   outcome.index()));
         };
         catalog_.when_reached(index, time_.now + view_timeout_, on_reached);
       },
@@ -56,8 +59,8 @@ void TopologyRequests::exchange_declare(const RequestContext& context,
     if (catalog_.state().find_exchange(context.vhost(), request.name()) != nullptr) {
       return context.done();
     }
-    return context.fail(
-        make_error(catalog_.not_found(no_such_object("exchange", request.name())), request.name()));
+    return context.fail(catalog_.not_found(no_such_object("exchange", request.name())),
+                        request.name());
   }
   v1::CatalogOperation operation;
   v1::ExchangeDefinition& exchange = *operation.mutable_declare_exchange()->mutable_exchange();
@@ -73,21 +76,10 @@ void TopologyRequests::exchange_declare(const RequestContext& context,
   change(context, std::move(operation));
 }
 
-void TopologyRequests::exchange_delete(const RequestContext& context,
-                                       const v1::ExchangeDelete& request) {
-  v1::CatalogOperation operation;
-  operation.mutable_delete_exchange()->set_vhost(context.vhost());
-  operation.mutable_delete_exchange()->set_name(request.name());
-  operation.mutable_delete_exchange()->set_if_unused(request.if_unused());
-  change(context, std::move(operation));
-}
-
 void TopologyRequests::queue_declare(const RequestContext& context, v1::QueueDeclare& request) {
   if (request.passive()) {
     const auto queue = lookup_.usable(context, request.name());
-    if (!queue) {
-      return context.fail(make_error(queue.status(), request.name()));
-    }
+    if (!queue) return context.fail(queue.status(), request.name());
     return reply_declared(context, *queue.value(), {}, 0, nullptr);
   }
   v1::CatalogOperation operation;
@@ -134,11 +126,8 @@ void TopologyRequests::reply_declared(const RequestContext& context,
   if (created) return context.reply(std::move(reply));  // a new queue's counts are all zero
 
   v1::QueueRequest request;
-  request.set_queue_id(queue.id());
   request.mutable_status()->set_declared(true);
-  NodeRequests::Options options;
-  options.wait_for_node = true;
-  options.idempotent = true;
+  const NodeRequests::Options options{.wait_for_node = true, .idempotent = true};
   nodes_.send(queue, std::move(request), needed, options,
               [this, context, reply, deletion = deletion_of(queue),
                again = std::move(declare_again)](v1::QueueReply& counts, const SharedBytes&) {
@@ -150,7 +139,7 @@ void TopologyRequests::reply_declared(const RequestContext& context,
                 }
                 if (deleted || counts.deleting()) {
                   const std::string& name = reply.queue_declare_ok().name();
-                  return context.fail(make_error(no_such_object("queue", name), name));
+                  return context.fail(no_such_object("queue", name), name);
                 }
                 if (counts.has_error()) return context.fail(counts.error());
                 v1::Reply full = reply;
@@ -168,24 +157,18 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
     reply.mutable_queue_delete_ok();
     return context.reply(std::move(reply));
   }
-  if (!found) {
-    return context.fail(make_error(found.status(), request.name()));
-  }
+  if (!found) return context.fail(found.status(), request.name());
   const v1::QueueDefinition& queue = *found.value();
   const bool conditional = request.if_unused() || request.if_empty();
   v1::QueueRequest query;
-  query.set_queue_id(queue.id());
   *query.mutable_check_delete() = request;
-  NodeRequests::Options options;
-  options.wait_for_node = conditional;
-  options.idempotent = true;
+  const NodeRequests::Options options{.wait_for_node = conditional, .idempotent = true};
   nodes_.send(queue, std::move(query), catalog_.required_index_for(QueueId(queue.id())), options,
               [this, context, queue, conditional](v1::QueueReply& node_reply, const SharedBytes&) {
                 // An unconditional delete needs the node only for the message count, so it can
                 // proceed while the node is down.
-                const bool node_down = node_reply.has_error() &&
-                                       node_reply.error().code() ==
-                                           static_cast<std::uint32_t>(Code::kShardUnavailable);
+                const bool node_down = node_reply.error().code() ==
+                                       static_cast<std::uint32_t>(Code::kShardUnavailable);
                 if (node_reply.has_error() && (conditional || !node_down)) {
                   return context.fail(node_reply.error());
                 }
@@ -205,85 +188,55 @@ void TopologyRequests::delete_queue(const RequestContext& context, const v1::Que
   });
 }
 
-void TopologyRequests::bind(const RequestContext& context, v1::Bind& request) {
+void TopologyRequests::forward(const RequestContext& context, v1::Request& request) {
+  const std::string& vhost = context.vhost();
   v1::CatalogOperation operation;
-  v1::BindingDefinition& binding = *operation.mutable_bind();
-  binding.set_vhost(context.vhost());
-  binding.set_exchange(std::move(*request.mutable_exchange()));
-  binding.set_queue(std::move(*request.mutable_queue()));
-  binding.set_to_exchange(std::move(*request.mutable_to_exchange()));
-  binding.set_routing_key(std::move(*request.mutable_routing_key()));
-  binding.mutable_arguments()->swap(*request.mutable_arguments());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::unbind(const RequestContext& context, v1::Unbind& request) {
-  v1::CatalogOperation operation;
-  v1::BindingDefinition& binding = *operation.mutable_unbind();
-  binding.set_vhost(context.vhost());
-  binding.set_exchange(std::move(*request.mutable_exchange()));
-  binding.set_queue(std::move(*request.mutable_queue()));
-  binding.set_to_exchange(std::move(*request.mutable_to_exchange()));
-  binding.set_routing_key(std::move(*request.mutable_routing_key()));
-  binding.mutable_arguments()->swap(*request.mutable_arguments());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::set_policy(const RequestContext& context, v1::PolicyDefinition& request) {
-  v1::CatalogOperation operation;
-  operation.mutable_set_policy()->Swap(&request);
-  operation.mutable_set_policy()->set_vhost(context.vhost());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::delete_policy(const RequestContext& context,
-                                     const v1::PolicyDelete& request) {
-  v1::CatalogOperation operation;
-  operation.mutable_delete_policy()->set_vhost(context.vhost());
-  operation.mutable_delete_policy()->set_name(request.name());
-  operation.mutable_delete_policy()->set_is_operator(request.is_operator());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::vhost_declare(const RequestContext& context, v1::VhostDeclare& request) {
-  v1::CatalogOperation operation;
-  operation.mutable_declare_vhost()->mutable_vhost()->Swap(request.mutable_vhost());
-  operation.mutable_declare_vhost()->set_update(request.update());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::vhost_delete(const RequestContext& context, const v1::VhostDelete& request) {
-  v1::CatalogOperation operation;
-  operation.set_delete_vhost(request.name());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::set_user(const RequestContext& context, v1::UserChange& request) {
-  v1::CatalogOperation operation;
-  operation.mutable_set_user()->Swap(&request);
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::delete_user(const RequestContext& context, const v1::UserDelete& request) {
-  v1::CatalogOperation operation;
-  operation.set_delete_user(request.name());
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::set_permission(const RequestContext& context,
-                                      v1::PermissionDefinition& request) {
-  v1::CatalogOperation operation;
-  if (request.vhost().empty()) request.set_vhost(context.vhost());
-  operation.mutable_set_permission()->Swap(&request);
-  change(context, std::move(operation));
-}
-
-void TopologyRequests::delete_permission(const RequestContext& context,
-                                         const v1::PermissionDelete& request) {
-  v1::CatalogOperation operation;
-  v1::PermissionKey& key = *operation.mutable_delete_permission();
-  key.set_vhost(request.vhost().empty() ? context.vhost() : request.vhost());
-  key.set_user(request.user());
+  switch (request.operation_case()) {
+    case v1::Request::kExchangeDelete:
+      operation.mutable_delete_exchange()->set_vhost(vhost);
+      operation.mutable_delete_exchange()->set_name(request.exchange_delete().name());
+      operation.mutable_delete_exchange()->set_if_unused(request.exchange_delete().if_unused());
+      break;
+    case v1::Request::kBind:
+      take_binding(vhost, *request.mutable_bind(), *operation.mutable_bind());
+      break;
+    case v1::Request::kUnbind:
+      take_binding(vhost, *request.mutable_unbind(), *operation.mutable_unbind());
+      break;
+    case v1::Request::kSetPolicy:
+      operation.mutable_set_policy()->Swap(request.mutable_set_policy());
+      operation.mutable_set_policy()->set_vhost(vhost);
+      break;
+    case v1::Request::kDeletePolicy:
+      operation.mutable_delete_policy()->set_vhost(vhost);
+      operation.mutable_delete_policy()->set_name(request.delete_policy().name());
+      operation.mutable_delete_policy()->set_is_operator(request.delete_policy().is_operator());
+      break;
+    case v1::Request::kVhostDeclare:
+      *operation.mutable_declare_vhost()->mutable_vhost() = request.vhost_declare().vhost();
+      operation.mutable_declare_vhost()->set_update(request.vhost_declare().update());
+      break;
+    case v1::Request::kVhostDelete:
+      operation.set_delete_vhost(request.vhost_delete().name());
+      break;
+    case v1::Request::kSetUser:
+      operation.mutable_set_user()->Swap(request.mutable_set_user());
+      break;
+    case v1::Request::kDeleteUser:
+      operation.set_delete_user(request.delete_user().name());
+      break;
+    case v1::Request::kSetPermission:
+      operation.mutable_set_permission()->Swap(request.mutable_set_permission());
+      if (operation.set_permission().vhost().empty())
+        operation.mutable_set_permission()->set_vhost(vhost);
+      break;
+    default: {
+      SEGUE_CHECK(request.has_delete_permission());
+      const v1::PermissionDelete& key = request.delete_permission();
+      operation.mutable_delete_permission()->set_vhost(key.vhost().empty() ? vhost : key.vhost());
+      operation.mutable_delete_permission()->set_user(key.user());
+    }
+  }
   change(context, std::move(operation));
 }
 

@@ -29,19 +29,10 @@ class TopologyRequests {
         time_(time) {}
 
   void exchange_declare(const RequestContext& context, v1::ExchangeDeclare& request);
-  void exchange_delete(const RequestContext& context, const v1::ExchangeDelete& request);
   void queue_declare(const RequestContext& context, v1::QueueDeclare& request);
   void queue_delete(const RequestContext& context, const v1::QueueDelete& request);
-  void bind(const RequestContext& context, v1::Bind& request);
-  void unbind(const RequestContext& context, v1::Unbind& request);
-  void set_policy(const RequestContext& context, v1::PolicyDefinition& request);
-  void delete_policy(const RequestContext& context, const v1::PolicyDelete& request);
-  void vhost_declare(const RequestContext& context, v1::VhostDeclare& request);
-  void vhost_delete(const RequestContext& context, const v1::VhostDelete& request);
-  void set_user(const RequestContext& context, v1::UserChange& request);
-  void delete_user(const RequestContext& context, const v1::UserDelete& request);
-  void set_permission(const RequestContext& context, v1::PermissionDefinition& request);
-  void delete_permission(const RequestContext& context, const v1::PermissionDelete& request);
+  /// Handles the other changes, each of which is one catalog operation. May move from `request`.
+  void forward(const RequestContext& context, v1::Request& request);
 
   using Done = std::function<void(const v1::CatalogOutcome& outcome)>;
 

@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <functional>
 #include <string>
-#include <vector>
 
 #include "common/base/bytes.h"
+#include "router/base/errors.h"
 #include "router/base/ids.h"
 #include "segue/v1/client.pb.h"
 
@@ -15,10 +15,8 @@ namespace segue::router {
 /// The reply is dropped if the session has closed.
 class RequestContext {
  public:
-  /// Sets `reply.request_id` and sends the reply, followed by a body frame if `with_bodies` is
-  /// true.
-  using SendReply =
-      std::function<void(v1::Reply& reply, const SharedBytes& body, bool with_bodies)>;
+  /// Sets `reply.request_id` and sends the reply, followed by a body frame unless `body` is null.
+  using SendReply = std::function<void(v1::Reply& reply, const SharedBytes* body)>;
 
   /// `provisional_login` is true if the client was admitted without authentication while the
   /// router's catalog may have been outdated. The router skips authentication when its catalog
@@ -33,15 +31,17 @@ class RequestContext {
   const std::string& vhost() const { return vhost_; }
   bool provisional_login() const { return provisional_login_; }
 
-  void reply(v1::Reply reply) const { send_reply_(reply, {}, false); }
-  void reply_with_body(v1::Reply reply, const SharedBytes& body) const {
-    send_reply_(reply, body, true);
-  }
+  void reply(v1::Reply reply, const SharedBytes* body = nullptr) const { send_reply_(reply, body); }
   void done() const { reply({}); }
   void fail(const v1::Error& error) const {
     v1::Reply failed;
     *failed.mutable_error() = error;
     reply(std::move(failed));
+  }
+  /// See make_error().
+  void fail(const Status& error, std::string_view entity) const { fail(make_error(error, entity)); }
+  void fail(Code code, std::string_view entity, std::string text) const {
+    fail(make_error(code, entity, std::move(text)));
   }
 
  private:

@@ -14,9 +14,8 @@ void Session::check_sent(bool sent) {
   if (!sent) drop(Status(Code::kConnectionForced, "the client disconnected or stopped reading"));
 }
 
-void Session::send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies,
-                   bool with_bodies) {
-  if (!ended_) check_sent(output_->send(frame, with_bodies ? &bodies : nullptr));
+void Session::send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) {
+  if (!ended_) check_sent(output_->send(frame, body));
 }
 
 void Session::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count) {

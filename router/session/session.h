@@ -119,8 +119,7 @@ class Session {
   Reads& audited_reads() { return audited_reads_; }
 
   /// These send output to the client. They do nothing once the session has ended.
-  void send(v1::RouterFrame& frame) { send(frame, {}, false); }
-  void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
+  void send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body = nullptr);
   void deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count);
   /// Returns the number of messages sent to the session's consumers.
   std::uint64_t delivered() const { return delivered_; }

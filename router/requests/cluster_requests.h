@@ -15,13 +15,13 @@
 
 namespace segue::router {
 
-/// Handles requests about nodes and shard placement. The router only gathers facts from the nodes;
-/// the catalog leader validates and plans each change. Not thread-safe.
-class PlacementRequests {
+/// Handles requests about entire nodes and shard placement. The router only gathers facts from the
+/// nodes; the catalog leader validates and plans each change. Not thread-safe.
+class ClusterRequests {
  public:
-  PlacementRequests(std::uint64_t default_bytes_per_second, const CatalogState& catalog,
-                    NodeTable& nodes, NodeRequests& requests, NodeProbes& probes,
-                    TopologyRequests& topology, const ClusterReport& cluster)
+  ClusterRequests(std::uint64_t default_bytes_per_second, const CatalogState& catalog,
+                  NodeTable& nodes, NodeRequests& requests, NodeProbes& probes,
+                  TopologyRequests& topology, const ClusterReport& cluster)
       : default_bytes_per_second_(default_bytes_per_second),
         catalog_(catalog),
         nodes_(nodes),
@@ -30,15 +30,21 @@ class PlacementRequests {
         topology_(topology),
         cluster_(cluster) {}
 
+  void cluster_status(const RequestContext& context);
   void shard_status(const RequestContext& context);
   void change_cluster(const RequestContext& context, const v1::ClusterChange& change);
-  /// Forwards the request to the node that it names. Needs no catalog leader.
+  /// Forwards the request to all nodes in parallel.
+  void collect_garbage(const RequestContext& context, const v1::CollectGarbage& request);
+  /// These forward the request to the node that it names. They need no catalog leader.
+  void node_backup(const RequestContext& context, const v1::NodeBackup& request);
   void override_placement(const RequestContext& context, const v1::OverridePlacement& request);
 
  private:
   using Reports = google::protobuf::Map<std::string, v1::ShardReports>;
   using SharedChange = std::shared_ptr<const v1::ClusterChange>;
 
+  /// Sends `query` to one node, and replies with its error or with the state of its backup.
+  void forward(const RequestContext& context, const std::string& id, v1::QueueRequest query);
   /// Calls `done` with the reports of the nodes that answered.
   void collect_reports(std::function<void(const Reports&)> done);
   /// Checks the nodes to add, one at a time from position `next`, and then calls submit().

@@ -1,4 +1,4 @@
-#include "router/requests/placement_requests.h"
+#include "router/requests/cluster_requests.h"
 
 #include <fmt/core.h>
 
@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "common/rules/member_rules.h"
-#include "router/base/errors.h"
 
 namespace segue::router {
 
@@ -32,33 +31,25 @@ void add_replica_reports(const google::protobuf::Map<std::string, v1::ShardRepor
 
 }  // namespace
 
-void PlacementRequests::collect_reports(std::function<void(const Reports&)> done) {
-  struct Collection {
-    std::function<void(const Reports&)> callback;
-    std::size_t pending = 1;
+void ClusterRequests::collect_reports(std::function<void(const Reports&)> done) {
+  v1::QueueRequest query;
+  query.mutable_report_shards();
+  requests_.send_to_all(nodes_, query, [finish = std::move(done)](NodeRequests::Replies& replies) {
     Reports reports;
-
-    void finish_one() {
-      if (--pending == 0) callback(reports);
+    for (auto& [node, reply] : replies) {
+      if (!reply.has_error()) reports[node] = std::move(*reply.mutable_shard_reports());
     }
-  };
-  const auto collection = std::make_shared<Collection>();
-  collection->callback = std::move(done);
-  for (const auto& [id, node] : nodes_.all()) {
-    ++collection->pending;
-    v1::QueueRequest query;
-    query.mutable_report_shards();
-    requests_.send(nodes_.find(id), id, std::move(query), {}, {},
-                   [collection, name = id](v1::QueueReply& reply, const SharedBytes&) {
-                     if (!reply.has_error())
-                       collection->reports[name] = std::move(*reply.mutable_shard_reports());
-                     collection->finish_one();
-                   });
-  }
-  collection->finish_one();
+    finish(reports);
+  });
 }
 
-void PlacementRequests::shard_status(const RequestContext& context) {
+void ClusterRequests::cluster_status(const RequestContext& context) {
+  v1::Reply reply;
+  *reply.mutable_cluster_status_ok() = cluster_.report();
+  context.reply(std::move(reply));
+}
+
+void ClusterRequests::shard_status(const RequestContext& context) {
   collect_reports([this, context](const Reports& reports) {
     v1::Reply reply;
     v1::ClusterStatusOk& status = *reply.mutable_cluster_status_ok();
@@ -79,28 +70,57 @@ void PlacementRequests::shard_status(const RequestContext& context) {
   });
 }
 
-void PlacementRequests::override_placement(const RequestContext& context,
-                                           const v1::OverridePlacement& request) {
-  Node* const node = nodes_.find(request.node());
+void ClusterRequests::collect_garbage(const RequestContext& context,
+                                      const v1::CollectGarbage& request) {
+  v1::QueueRequest query;
+  *query.mutable_collect_garbage() = request;
+  requests_.send_to_all(nodes_, query, [context](NodeRequests::Replies& answers) {
+    v1::Reply reply;
+    v1::CollectGarbageOk& all = *reply.mutable_collect_garbage_ok();
+    for (const auto& [node, answer] : answers) {
+      v1::GarbageDescription& entry = *all.add_nodes() = answer.garbage();
+      entry.set_node(node);
+      if (answer.has_error()) *entry.mutable_error() = answer.error();
+    }
+    context.reply(std::move(reply));
+  });
+}
+
+void ClusterRequests::forward(const RequestContext& context, const std::string& id,
+                              v1::QueueRequest query) {
+  Node* const node = nodes_.find(id);
   if (node == nullptr) {
     return context.fail(
-        make_error(Code::kNotFound, request.node(),
-                   fmt::format("node {} is not a member of the cluster; see `segue node list`",
-                               in_quotes(request.node()))));
+        Code::kNotFound, id,
+        fmt::format("node {} is not a member of the cluster; see `segue status`", in_quotes(id)));
   }
-  v1::QueueRequest query;
-  *query.mutable_override_placement() = request;
-  requests_.send(node, node->id, std::move(query), {}, {},
-                 [context](v1::QueueReply& reply, const SharedBytes&) {
-                   reply.has_error() ? context.fail(reply.error()) : context.done();
+  const bool is_backup = query.has_backup();
+  requests_.send(*node, std::move(query),
+                 [context, is_backup](v1::QueueReply& answer, const SharedBytes&) {
+                   if (answer.has_error()) return context.fail(answer.error());
+                   v1::Reply reply;
+                   if (is_backup) *reply.mutable_node_backup_ok() = answer.backup();
+                   context.reply(std::move(reply));
                  });
 }
 
-void PlacementRequests::change_cluster(const RequestContext& context,
-                                       const v1::ClusterChange& change) {
+void ClusterRequests::node_backup(const RequestContext& context, const v1::NodeBackup& request) {
+  v1::QueueRequest query;
+  *query.mutable_backup() = request;
+  forward(context, request.node(), std::move(query));
+}
+
+void ClusterRequests::override_placement(const RequestContext& context,
+                                         const v1::OverridePlacement& request) {
+  v1::QueueRequest query;
+  *query.mutable_override_placement() = request;
+  forward(context, request.node(), std::move(query));
+}
+
+void ClusterRequests::change_cluster(const RequestContext& context,
+                                     const v1::ClusterChange& change) {
   for (const v1::NodeMember& node : change.add()) {
-    if (const Status valid = check_node_address(node); !valid)
-      return context.fail(make_error(valid, ""));
+    if (const Status valid = check_node_address(node); !valid) return context.fail(valid, "");
   }
   const auto shared = std::make_shared<const v1::ClusterChange>(change);
   // A plan may name nodes that do not run yet. An unverified session is refused by submit(), and
@@ -109,18 +129,18 @@ void PlacementRequests::change_cluster(const RequestContext& context,
   probe(context, shared, 0);
 }
 
-void PlacementRequests::probe(const RequestContext& context, const SharedChange& change, int next) {
+void ClusterRequests::probe(const RequestContext& context, const SharedChange& change, int next) {
   while (next < change->add_size() && check_is_member(catalog_.members(), change->add(next).id()))
     ++next;
   if (next == change->add_size()) return submit(context, change);
   probes_.check(change->add(next).id(), change->add(next).endpoint(),
                 [this, context, change, next](const Status& status) {
-                  if (!status) return context.fail(make_error(status, change->add(next).id()));
+                  if (!status) return context.fail(status, change->add(next).id());
                   probe(context, change, next + 1);
                 });
 }
 
-void PlacementRequests::submit(const RequestContext& context, const SharedChange& change) {
+void ClusterRequests::submit(const RequestContext& context, const SharedChange& change) {
   collect_reports([this, context, change](const Reports& reports) {
     v1::CatalogOperation operation;
     v1::ChangeClusterOp& details = *operation.mutable_change_cluster();
