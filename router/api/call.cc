@@ -46,10 +46,6 @@ Result<JsonValue> Call::body() const {
   return std::move(document);
 }
 
-Status not_found(std::string_view kind, std::string_view name) {
-  return {Code::kNotFound, fmt::format("no {} {}", kind, in_quotes(name))};
-}
-
 Result<std::uint64_t> parse_number(std::string_view name, std::string_view text) {
   std::uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);

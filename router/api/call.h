@@ -50,7 +50,7 @@ struct Route {
   std::string_view method;
   std::string_view path;
   Reply (*handler)(Call&);
-  /// True if the handler publishes or reads messages. RouteTable sets it.
+  /// True if the handler publishes or reads messages. find_route() sets it.
   bool has_messages = false;
 };
 using Routes = std::vector<Route>;
@@ -64,8 +64,6 @@ inline http::Response no_content() {
 inline Status bad_request(std::string reason) {
   return {Code::kPreconditionFailed, std::move(reason)};
 }
-/// Returns NOT_FOUND for an object such as `kind` "queue".
-Status not_found(std::string_view kind, std::string_view name);
 
 /// Parses a decimal number. `name` is used in the error.
 Result<std::uint64_t> parse_number(std::string_view name, std::string_view text);

@@ -105,12 +105,8 @@ Status add_nodes(Call& call, const AddRow& add) {
   return {};
 }
 
-Reply list_nodes(Call& call) {
-  return list(call, [&](const AddRow& add) { return add_nodes(call, add); });
-}
-
 Reply get_node(Call& call) {
-  return single(call, not_found("node", call["name"]),
+  return single(call, no_such_object("node", call["name"]),
                 [&](const AddRow& add) { return add_nodes(call, add); });
 }
 
@@ -124,14 +120,12 @@ std::string router_json(const v1::RouterDescription& router) {
   return json.field("mem_limit", router.memory_limit()).end_object().take();
 }
 
-Reply list_routers(Call& call) {
+Status add_routers(Call& call, const AddRow& add) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
-  return list(call, [&](const AddRow& add) {
-    for (const v1::RouterDescription& router : status.routers()) {
-      SEGUE_RETURN_IF_ERROR(add(router.id(), router_json(router)));
-    }
-    return Status();
-  });
+  for (const v1::RouterDescription& router : status.routers()) {
+    SEGUE_RETURN_IF_ERROR(add(router.id(), router_json(router)));
+  }
+  return {};
 }
 
 /// Segue has no feature flags, but tools ask for them.
@@ -159,9 +153,9 @@ Routes cluster_routes() {
           {"GET", "health/checks/local-alarms", check_alarms},
           {"GET", "cluster-name", get_cluster_name},
           {"GET", "feature-flags", list_feature_flags},
-          {"GET", "nodes", list_nodes},
+          {"GET", "nodes", list_of<add_nodes>},
           {"GET", "nodes/{name}", get_node},
-          {"GET", "routers", list_routers}};
+          {"GET", "routers", list_of<add_routers>}};
 }
 
 }  // namespace segue::router::api

@@ -7,7 +7,6 @@
 #include "common/protocol/field_json.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 
 namespace segue::router::api {
 
@@ -128,22 +127,14 @@ Status add_channels(Call& call, const AddRow& add) {
       });
 }
 
-Reply list_connections(Call& call) {
-  return list(call, std::bind_front(add_connections, std::ref(call)));
-}
-
-Reply list_channels(Call& call) {
-  return list(call, std::bind_front(add_channels, std::ref(call)));
-}
-
 Reply get_connection(Call& call) {
-  return single(call, not_found("connection", call["name"]),
+  return single(call, no_such_object("connection", call["name"]),
                 std::bind_front(add_connections, std::ref(call)));
 }
 
 Reply close_connection(Call& call) {
   const Result<std::uint64_t> id = parse_number("name", session_in_path(call));
-  if (!id) return not_found("connection", call["name"]);
+  if (!id) return no_such_object("connection", call["name"]);
   v1::Request request;
   request.mutable_close_session()->set_session(*id);
   request.mutable_close_session()->set_reason(printable(call.request.header("x-reason")));
@@ -168,13 +159,13 @@ Reply list_consumers(Call& call) {
 }  // namespace
 
 Routes connection_routes() {
-  return {{"GET", "connections", list_connections},
-          {"GET", "vhosts/{vhost}/connections", list_connections},
+  return {{"GET", "connections", list_of<add_connections>},
+          {"GET", "vhosts/{vhost}/connections", list_of<add_connections>},
           {"GET", "connections/{name}", get_connection},
           {"DELETE", "connections/{name}", close_connection},
-          {"GET", "connections/{name}/channels", list_channels},
-          {"GET", "channels", list_channels},
-          {"GET", "vhosts/{vhost}/channels", list_channels},
+          {"GET", "connections/{name}/channels", list_of<add_channels>},
+          {"GET", "channels", list_of<add_channels>},
+          {"GET", "vhosts/{vhost}/channels", list_of<add_channels>},
           {"GET", "consumers", list_consumers},
           {"GET", "consumers/{vhost}", list_consumers}};
 }

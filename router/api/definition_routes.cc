@@ -9,7 +9,6 @@
 #include "common/definitions/import_plan.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 
 namespace segue::router::api {
 

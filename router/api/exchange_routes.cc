@@ -2,7 +2,6 @@
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 
 namespace segue::router::api {
 
@@ -33,7 +32,7 @@ Reply list_exchanges(Call& call) {
 
 Reply get_exchange(Call& call) {
   const std::string name = exchange_in_path(call);
-  return single(call, not_found("exchange", name),
+  return single(call, no_such_object("exchange", name),
                 [&](const AddRow& add) { return add_exchanges(call, name, add); });
 }
 
@@ -105,7 +104,7 @@ Reply list_bindings(Call& call) {
 }
 
 Result<Binding> find_binding(Call& call) {
-  Result<Binding> found = not_found("binding with properties key", call["key"]);
+  Result<Binding> found = no_such_object("binding with properties key", call["key"]);
   const auto compare_key = [&](const Binding& binding) {
     if (properties_key(binding) == call["key"]) found = binding;
     return Status();

@@ -54,6 +54,11 @@ using AddRow = std::function<Status(std::string_view name, std::string row)>;
 /// Returns the rows that `fill` adds, as the query parameters ask for them.
 Reply list(Call& call, const std::function<Status(const AddRow&)>& fill);
 
+/// The handler of a route that only lists the rows of `kFill`.
+template <Status (*kFill)(Call&, const AddRow&)>
+Reply list_of(Call& call) {
+  return list(call, [&](const AddRow& add) { return kFill(call, add); });
+}
 /// Returns the first row that `fill` adds, or `missing` if it adds none.
 Reply single(Call& call, const Status& missing, const std::function<Status(const AddRow&)>& fill);
 

@@ -59,7 +59,7 @@ http::Response refuse_login(const http::Request& request, std::string_view reaso
   return response;
 }
 
-http::Response refuse_route(const RouteTable::Match& match) {
+http::Response refuse_route(const RouteMatch& match) {
   if (match.allowed_methods.empty()) {
     return http::error_response(404,
                                 "no such resource; see /api/openapi.yaml, and write the "
@@ -76,7 +76,7 @@ http::Response refuse_route(const RouteTable::Match& match) {
 struct ManagementServer::Job {
   http::Request request;
   Url url;
-  RouteTable::Match match;
+  RouteMatch match;
   http::Respond respond;
   // Set after the login.
   std::shared_ptr<ApiSession> session = {};
@@ -165,7 +165,7 @@ void ManagementServer::handle(http::Request request, const http::Respond& respon
   if (is_cross_origin(request)) {
     return respond(http::error_response(403, "pages of other origins may not use this API"));
   }
-  RouteTable::Match match = routes_.find(request.method, *url);
+  RouteMatch match = find_route(request.method, *url);
   if (match.route == nullptr) return respond(refuse_route(match));
   std::optional<Credentials> credentials = basic_credentials(request);
   if (!credentials) return respond(refuse_login(request, "only Basic authentication is supported"));
@@ -236,7 +236,7 @@ http::Response ManagementServer::run(const Job& job) {
   Call call{job.request, job.body, job.url, job.match.parameters, session, *job.memory};
   if (call.has("vhost")) {
     const Status entered =
-        call["vhost"].empty() ? not_found("virtual host", "") : session.enter(call["vhost"]);
+        call["vhost"].empty() ? no_such_object("virtual host", "") : session.enter(call["vhost"]);
     if (!entered) return response_of(entered);
   }
   Reply reply = job.match.route->handler(call);

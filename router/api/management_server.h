@@ -10,7 +10,7 @@
 #include "common/process/logging.h"
 #include "router/api/api_session.h"
 #include "router/api/request_budget.h"
-#include "router/api/route_table.h"
+#include "router/api/routes.h"
 #include "router/api/worker_pool.h"
 
 namespace segue::router::api {
@@ -55,7 +55,6 @@ class ManagementServer {
   const PostToRouter post_;
   Logger& log_;
   http::Server* server_ = nullptr;
-  const RouteTable routes_;
   const std::shared_ptr<RequestBudget> budget_;
   // Each request holds one reference from its dispatch until its response has been sent.
   const std::shared_ptr<bool> in_progress_ = std::make_shared<bool>();

@@ -2,7 +2,6 @@
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 
 namespace segue::router::api {
 
@@ -23,7 +22,7 @@ Reply list_policies(Call& call) {
 
 template <bool kOperator>
 Reply get_policy(Call& call) {
-  return single(call, not_found(policy_kind(kOperator), call["name"]),
+  return single(call, no_such_object(policy_kind(kOperator), call["name"]),
                 [&](const AddRow& add) { return add_policies(call, kOperator, add); });
 }
 

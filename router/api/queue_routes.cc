@@ -10,7 +10,6 @@
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 #include "router/base/errors.h"
 
 namespace segue::router::api {
@@ -145,7 +144,7 @@ Reply get_queue(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(options, ListOptions::of(call));
   const QueueEntry entry{0, "", call["vhost"], call["queue"]};
   SEGUE_ASSIGN_OR_RETURN(rows, render_queues(call, options, {&entry, 1}));
-  if (rows.empty()) return not_found("queue", entry.name);
+  if (rows.empty()) return no_such_object("queue", entry.name);
   return http::Response{200, std::move(rows.front())};
 }
 

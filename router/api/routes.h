@@ -1,8 +1,22 @@
 #pragma once
 
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "common/protocol/listing.h"
 #include "router/api/call.h"
 
 namespace segue::router::api {
+
+struct RouteMatch {
+  const Route* route = nullptr;  // null if no route has both the path and the method
+  Call::Parameters parameters;
+  std::string allowed_methods;  // those of the routes with the path, separated by commas
+};
+
+/// Finds the operation for a request. Requires that the URL's first segment is "api". Thread-safe.
+RouteMatch find_route(std::string_view method, const Url& url);
 
 // The API's operations, by subject. openapi.yaml describes each of them.
 
@@ -17,10 +31,24 @@ Routes connection_routes();
 Routes cluster_routes();
 Routes storage_routes();
 
+// ---- helpers for their handlers
+
 /// Returns the path's {exchange}. Paths call the default exchange "amq.default".
 inline std::string exchange_in_path(const Call& call) {
   return call["exchange"] == "amq.default" ? "" : call["exchange"];
 }
+
+/// Returns the path parameter {name}, if the route has one.
+inline OnlyName name_in_path(const Call& call) {
+  return call.has("name") ? OnlyName(call["name"]) : std::nullopt;
+}
+
+/// Calls `visit` in the path's virtual host, or else in each one that the user may enter.
+Status in_each_vhost(Call& call, const std::function<Status()>& visit);
+
+/// These return NOT_FOUND unless the user can see the object.
+Status require_queue(ApiSession& session, const std::string& name);
+Status require_exchange(ApiSession& session, const std::string& name);
 
 /// Returns the router's view of the cluster.
 Result<v1::ClusterStatusOk> cluster_status(Call& call);

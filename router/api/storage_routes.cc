@@ -57,7 +57,8 @@ std::string shard_json(const v1::ShardDescription& shard) {
   return json.end_object().end_object().take();
 }
 
-Reply list_shards_if(Call& call, bool only_moving) {
+template <bool kOnlyMoving>
+Reply list_shards(Call& call) {
   v1::Request request;
   // Only an administrator gets the nodes' reports.
   if (call.session.is_administrator()) {
@@ -69,19 +70,11 @@ Reply list_shards_if(Call& call, bool only_moving) {
   SEGUE_RETURN_IF_ERROR(reply.status());
   return list(call, [&](const AddRow& add) {
     for (const v1::ShardDescription& shard : reply->cluster_status_ok().shards()) {
-      if (only_moving && !shard.placement().has_move()) continue;
+      if (kOnlyMoving && !shard.placement().has_move()) continue;
       SEGUE_RETURN_IF_ERROR(add(shard.node(), shard_json(shard)));
     }
     return Status();
   });
-}
-
-Reply list_shards(Call& call) {
-  return list_shards_if(call, false);
-}
-
-Reply list_moves(Call& call) {
-  return list_shards_if(call, true);
 }
 
 /// Converts a shard number. One that does not fit stays invalid.
@@ -165,7 +158,7 @@ std::string garbage_json(const v1::GarbageDescription& gc) {
 /// Performs an action, and returns the state of garbage collection on each node concerned.
 Reply collect_garbage(Call& call, v1::CollectGarbage::Action action) {
   // An empty name would select all queues.
-  if (call.has("queue") && call["queue"].empty()) return not_found("queue", "");
+  if (call.has("queue") && call["queue"].empty()) return no_such_object("queue", "");
   v1::Request request;
   request.mutable_collect_garbage()->set_action(action);
   request.mutable_collect_garbage()->set_queue(call["queue"]);
@@ -196,8 +189,8 @@ Reply post_garbage(Call& call) {
 }  // namespace
 
 Routes storage_routes() {
-  return {{"GET", "shards", list_shards},
-          {"GET", "moves", list_moves},
+  return {{"GET", "shards", list_shards<false>},
+          {"GET", "moves", list_shards<true>},
           {"POST", "moves", post_move},
           {"DELETE", "moves/{shard}", cancel_move},
           {"GET", "queues/{vhost}/{queue}/segments", list_segments},

@@ -7,7 +7,6 @@
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 
 namespace segue::router::api {
 
@@ -17,19 +16,15 @@ constexpr std::size_t kPasswordHashingBytes = 19 << 20;
 
 // ---- users
 
-Status add_users(Call& call, const OnlyName& name, const AddRow& add) {
-  return each_user(call.session, name, [&](const v1::UserDescription& user) {
+Status add_users(Call& call, const AddRow& add) {
+  return each_user(call.session, name_in_path(call), [&](const v1::UserDescription& user) {
     return add(user.definition().name(), user_json(user.definition()));
   });
 }
 
-Reply list_users(Call& call) {
-  return list(call, [&](const AddRow& add) { return add_users(call, {}, add); });
-}
-
 Reply get_user(Call& call) {
-  return single(call, not_found("user", call["name"]),
-                [&](const AddRow& add) { return add_users(call, call["name"], add); });
+  return single(call, no_such_object("user", call["name"]),
+                [&](const AddRow& add) { return add_users(call, add); });
 }
 
 Reply put_user(Call& call) {
@@ -145,7 +140,7 @@ Reply list_permissions(Call& call) {
 }
 
 Reply get_permission(Call& call) {
-  return single(call, not_found("permission for user", call["name"]),
+  return single(call, no_such_object("permission for user", call["name"]),
                 [&](const AddRow& add) { return add_permissions(call, add); });
 }
 
@@ -173,7 +168,7 @@ Reply delete_permission(Call& call) {
 
 Routes user_routes() {
   return {{"GET", "whoami", who_am_i},
-          {"GET", "users", list_users},
+          {"GET", "users", list_of<add_users>},
           {"GET", "users/{name}", get_user},
           {"PUT", "users/{name}", put_user},
           {"DELETE", "users/{name}", delete_user},

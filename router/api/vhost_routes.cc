@@ -3,7 +3,6 @@
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
-#include "router/api/scan.h"
 
 namespace segue::router::api {
 
@@ -15,12 +14,8 @@ Status add_vhosts(Call& call, const AddRow& add) {
   });
 }
 
-Reply list_vhosts(Call& call) {
-  return list(call, [&](const AddRow& add) { return add_vhosts(call, add); });
-}
-
 Reply get_vhost(Call& call) {
-  return single(call, not_found("virtual host", call["name"]),
+  return single(call, no_such_object("virtual host", call["name"]),
                 [&](const AddRow& add) { return add_vhosts(call, add); });
 }
 
@@ -74,7 +69,7 @@ Reply delete_vhost(Call& call) {
 }  // namespace
 
 Routes vhost_routes() {
-  return {{"GET", "vhosts", list_vhosts},
+  return {{"GET", "vhosts", list_of<add_vhosts>},
           {"GET", "vhosts/{name}", get_vhost},
           {"PUT", "vhosts/{name}", put_vhost},
           {"DELETE", "vhosts/{name}", delete_vhost}};

@@ -17,7 +17,7 @@ v1::Error make_error(const Status& status, std::string_view entity) {
   return error;
 }
 
-Status no_such_object(const char* kind, std::string_view name) {
+Status no_such_object(std::string_view kind, std::string_view name) {
   const std::string object = std::string(kind) + " " + in_quotes(name);
   return with_cause(Status(Code::kNotFound, "no " + object), Cause::NO_SUCH_OBJECT, {object});
 }

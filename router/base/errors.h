@@ -13,7 +13,7 @@ v1::Error make_error(Code code, std::string_view entity, std::string text);
 
 v1::Error make_error(const Status& status, std::string_view entity);
 
-/// Returns NOT_FOUND for a "queue" or an "exchange".
-Status no_such_object(const char* kind, std::string_view name);
+/// Returns NOT_FOUND for an object of a `kind` such as "queue".
+Status no_such_object(std::string_view kind, std::string_view name);
 
 }  // namespace segue::router
