@@ -477,8 +477,8 @@ std::string_view Router::why_not_ready() const {
 
 std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
   Components& parts = *components_;
-  return std::make_unique<RouterSnapshot>(parts.publish, parts.delivery, parts.sessions,
-                                          parts.memory, parts.catalog, parts.nodes,
+  return std::make_unique<RouterSnapshot>(parts.lookup.router_id(), parts.publish, parts.delivery,
+                                          parts.sessions, parts.memory, parts.catalog, parts.nodes,
                                           parts.authenticator, parts.report.report());
 }
 

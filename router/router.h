@@ -96,7 +96,6 @@ class Router {
 
   /// Returns why clients should use another router, or an empty string if this one is ready.
   std::string_view why_not_ready() const;
-  /// Copies the metrics. The router must outlive the snapshot's write().
   std::unique_ptr<metrics::Snapshot> snapshot() const;
 
   // ---- for tests and logs

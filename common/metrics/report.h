@@ -32,6 +32,9 @@ class Report {
     return add(static_cast<double>(value), std::move(labels));
   }
   void histogram(std::string_view name, std::string_view help, const Histogram& values);
+  void append(const Report& other) {
+    families_.insert(families_.end(), other.families_.begin(), other.families_.end());
+  }
 
   /// Returns the report in Prometheus's text format.
   std::string text() const;
