@@ -190,8 +190,8 @@ void PublishPath::hold(Session& session, Received received) {
   if (held.empty()) {
     on_waiting(session.id(), kCatalogCarrier, "the router cannot reach the catalog leader");
   }
-  session.ledger()->hold_batch_bytes(received.batch->serialized().size());
-  session.ledger()->hold_overhead(kPendingPublishBytes + received.batch->serialized().size());
+  const std::uint64_t bytes = received.batch->serialized().size();
+  session.ledger()->hold(bytes, kPendingPublishBytes + bytes);
   held.push_back(std::move(received));
 }
 
@@ -201,8 +201,7 @@ void PublishPath::release_held() {
     if (scheduler_.is_waiting(session)) continue;  // later batches must not come first
     for (; !held.empty() && !session.ended() && !awaits_catalog(held.front()); held.pop_front()) {
       const std::uint64_t bytes = held.front().batch->serialized().size();
-      session.ledger()->release_batch_bytes(bytes);
-      session.ledger()->release_overhead(kPendingPublishBytes + bytes);
+      session.ledger()->release(bytes, kPendingPublishBytes + bytes);
       if (held.size() == 1) on_resumed(session.id(), kCatalogCarrier);
       route_batch(session, held.front(), /*released=*/true);
     }
@@ -218,7 +217,7 @@ void PublishPath::route_batch(Session& session, Received received, bool released
 void PublishPath::defer(Incoming incoming) {
   Session& session = incoming.session;
   const std::size_t bytes = incoming.batch->serialized().size();
-  session.ledger()->hold_batch_bytes(bytes);
+  session.ledger()->hold(bytes, 0);
   auto task = [this, bytes, batch = std::move(incoming), held = std::uint64_t{0}]() mutable {
     PublishLedger& ledger = *batch.session.ledger();
     const bool finished = advance(batch);
@@ -227,7 +226,7 @@ void PublishPath::defer(Incoming incoming) {
                     : batch.route_bytes + batch.walk.memory_bytes() +
                           batch.headers.capacity() * sizeof(Header);
     ledger.waiting_bytes += held;
-    if (finished) ledger.release_batch_bytes(bytes);
+    if (finished) ledger.release(bytes, 0);
     return finished;
   };
   scheduler_.defer(session, bytes, std::move(task));
@@ -656,10 +655,9 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
       publish->overhead_bytes +=
           sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
     }
-    ledger->hold_overhead(publish->overhead_bytes);
     publish->split = split;
     publish->positions = std::move(part.positions);
-    ledger->hold_batch_bytes(publish->held_bytes);
+    ledger->hold(publish->held_bytes, publish->overhead_bytes);
     shards_.submit(std::move(publish));
   }
 }
@@ -723,8 +721,7 @@ class PublishPath::Refusals {
 void PublishPath::on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) {
   confirm_times_.observe(time_.now - publish.received_at, publish.count);
   PublishLedger& ledger = *publish.ledger;
-  ledger.release_batch_bytes(publish.held_bytes);
-  ledger.release_overhead(publish.overhead_bytes);
+  ledger.release(publish.held_bytes, publish.overhead_bytes);
   if (ledger.closed()) return;
   const Refusals refusals(*this, confirm);
   if (publish.split != nullptr) {
@@ -755,8 +752,7 @@ void PublishPath::complete_each(const PendingPublish& publish, const Refusals& r
 
 void PublishPath::on_refused(const PendingPublish& publish, const v1::Error& error) {
   PublishLedger& ledger = *publish.ledger;
-  ledger.release_batch_bytes(publish.held_bytes);
-  ledger.release_overhead(publish.overhead_bytes);
+  ledger.release(publish.held_bytes, publish.overhead_bytes);
   if (ledger.closed()) return;
   if (error.code() == static_cast<std::uint32_t>(Code::kStaleEpoch)) {
     if (Session* session = sessions_.find(ledger.options().session)) {

@@ -58,7 +58,8 @@ void PublishLedger::refund(std::uint64_t first_seq, std::uint64_t last_seq, std:
   granted_bytes_ += cost;
 }
 
-void PublishLedger::append(std::vector<SeqRange>& ranges, std::uint64_t first, std::uint64_t last) {
+void PublishLedger::append(std::vector<NumberRange>& ranges, std::uint64_t first,
+                           std::uint64_t last) {
   if (!ranges.empty() && ranges.back().last + 1 == first) {
     ranges.back().last = last;
   } else {
@@ -99,14 +100,16 @@ void PublishLedger::reject(std::uint64_t first_seq, std::uint64_t last_seq, std:
   for (const std::string& queue : queues) rejected.add_queues(queue);
 }
 
-void PublishLedger::write(std::vector<SeqRange>& ranges,
+void PublishLedger::write(std::vector<NumberRange>& ranges,
                           google::protobuf::RepeatedPtrField<v1::Range>& to) {
-  const auto by_first = [](const SeqRange& a, const SeqRange& b) { return a.first < b.first; };
+  const auto by_first = [](const NumberRange& a, const NumberRange& b) {
+    return a.first < b.first;
+  };
   if (!std::is_sorted(ranges.begin(), ranges.end(), by_first)) {
     std::sort(ranges.begin(), ranges.end(), by_first);
   }
   v1::Range* last = nullptr;
-  for (const SeqRange& range : ranges) {
+  for (const NumberRange& range : ranges) {
     if (last != nullptr && last->last() + 1 == range.first) {
       last->set_last(range.last);
       continue;

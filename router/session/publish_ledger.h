@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "router/base/ids.h"
 #include "segue/v1/client.pb.h"
@@ -58,10 +59,17 @@ class PublishLedger {
   void reject(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost,
               const v1::Error& error, const std::vector<std::string>& queues);
 
-  /// Records that an unconfirmed batch uses `bytes` of memory for its metadata. admit() refuses
-  /// batches that would take the total above max_batch_bytes.
-  void hold_batch_bytes(std::uint64_t bytes) { batch_bytes_ += bytes; }
-  void release_batch_bytes(std::uint64_t bytes) { batch_bytes_ -= bytes; }
+  /// Records memory that an unconfirmed batch uses. admit() refuses batches whose metadata would
+  /// take the total `batch_bytes` above max_batch_bytes. `overhead` is all memory beyond the
+  /// batch's credit: headers, targets and fan-out copies.
+  void hold(std::uint64_t batch_bytes, std::uint64_t overhead) {
+    batch_bytes_ += batch_bytes;
+    overhead_held_ += overhead;
+  }
+  void release(std::uint64_t batch_bytes, std::uint64_t overhead) {
+    batch_bytes_ -= batch_bytes;
+    overhead_released_ += overhead;
+  }
 
   bool has_results() const {
     return !confirmed_.empty() || !unroutable_.empty() || !rejected_.empty();
@@ -76,9 +84,6 @@ class PublishLedger {
   std::uint64_t granted_bytes() const { return granted_bytes_; }
   void set_window(std::uint64_t bytes) { options_.window_bytes = bytes; }
 
-  /// Records memory that a publish uses beyond its credit: headers, targets and fan-out copies.
-  void hold_overhead(std::uint64_t bytes) { overhead_held_ += bytes; }
-  void release_overhead(std::uint64_t bytes) { overhead_released_ += bytes; }
   /// Returns the memory used by the unconfirmed publishes.
   std::uint64_t held_bytes() const {
     return options_.credit_bytes + published_bytes_ - granted_bytes_ + overhead_held_ -
@@ -103,14 +108,9 @@ class PublishLedger {
   std::uint64_t waiting_bytes = 0;
 
  private:
-  struct SeqRange {
-    std::uint64_t first;
-    std::uint64_t last;
-  };
-
   void refund(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost);
-  static void append(std::vector<SeqRange>& ranges, std::uint64_t first, std::uint64_t last);
-  static void write(std::vector<SeqRange>& ranges,
+  static void append(std::vector<NumberRange>& ranges, std::uint64_t first, std::uint64_t last);
+  static void write(std::vector<NumberRange>& ranges,
                     google::protobuf::RepeatedPtrField<v1::Range>& to);
 
   Options options_;
@@ -123,8 +123,8 @@ class PublishLedger {
   std::uint64_t overhead_held_ = 0;  // since the session began
   std::uint64_t overhead_released_ = 0;
   bool closed_ = false;
-  std::vector<SeqRange> confirmed_;
-  std::vector<SeqRange> unroutable_;
+  std::vector<NumberRange> confirmed_;
+  std::vector<NumberRange> unroutable_;
   std::vector<v1::Rejected> rejected_;
   v1::Durability durability_ = v1::DURABILITY_UNSPECIFIED;
 };
