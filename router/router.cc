@@ -1,14 +1,12 @@
 #include "router/router.h"
 
 #include <fmt/core.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <thread>
 #include <utility>
 
-#include "common/process/machine.h"
 #include "common/protocol/error_cause.h"
 #include "router/amqp/amqp_server.h"
 #include "router/audit/audit_log.h"
@@ -59,19 +57,6 @@ Authenticator::Options login_options(const ClusterConfig& config, const MemorySh
   return {config.security.require_login, std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks)};
 }
 
-ClusterReport::Self self_of(const ClusterConfig& config, const std::string& router_id,
-                            TimePoint started) {
-  ClusterReport::Self self;
-  self.router_id = router_id;
-  self.routers = config.routers;
-  self.catalog_leader = config.catalog_leader;
-  self.link_heartbeat = config.timeouts.link_heartbeat;
-  self.started = started;
-  self.pid = static_cast<std::uint32_t>(::getpid());
-  self.machine = machine_name();
-  return self;
-}
-
 }  // namespace
 
 /// The router's components, declared in dependency order.
@@ -100,15 +85,14 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
-                catalog, routes, sessions, time, audit, log),
+                catalog, usage, routes, sessions, time, audit, log),
         delivery(config.limits, config.timeouts.request, catalog, routes, sessions, node_requests,
                  time, log),
         memory(shares, sessions, delivery, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         queues(lookup, node_requests, delivery),
         lists(lookup, node_requests, usage, sessions),
-        report(self_of(config, router_id, start.now), catalog, leaders, catalog_leader, nodes,
-               publish.shards(), sessions, time),
+        report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                 topology, report),
         connections(catalog, sessions, delivery),
@@ -127,7 +111,6 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
               fmt::format("amqp-{:x}", incarnation), config.replication.factor > 1, shares},
              core, catalog, time, log) {
     catalog.set_observer(this);
-    publish.set_usage(usage);
   }
 
   void on_queue_created(const v1::QueueDefinition& queue) override {
@@ -367,7 +350,9 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
   components_->memory.on_input(bodies.size());
   switch (frame.body_case()) {
     case v1::NodeFrame::kConfirms:
-      components_->publish.on_confirms(*node, frame.confirms());
+      for (const v1::ShardConfirm& confirm : frame.confirms().confirms()) {
+        components_->publish.shards().on_confirm(*node, confirm);
+      }
       break;
     case v1::NodeFrame::kDeliveries:
       return components_->delivery.on_deliveries(*node, *frame.mutable_deliveries(), bodies);

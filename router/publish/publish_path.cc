@@ -122,13 +122,15 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 }  // namespace
 
 PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes,
-                         Duration shard_timeout, CatalogView& catalog, ShardRoutes& routes,
-                         SessionTable& sessions, const LoopTime& time, AuditLog& audit, Logger& log)
+                         Duration shard_timeout, CatalogView& catalog, const VhostUsage& usage,
+                         ShardRoutes& routes, SessionTable& sessions, const LoopTime& time,
+                         AuditLog& audit, Logger& log)
     : limits_(limits),
       max_fan_out_bytes_(max_fan_out_bytes),
       shard_timeout_ms_(static_cast<std::uint32_t>(
           std::chrono::duration_cast<std::chrono::milliseconds>(shard_timeout).count())),
       catalog_(catalog),
+      usage_(usage),
       sessions_(sessions),
       time_(time),
       audit_(audit),
@@ -368,8 +370,8 @@ std::shared_ptr<const Route> PublishPath::refusal_of(Incoming& incoming,
         CatalogView::maybe_missing("no route through exchange " + in_quotes(header.exchange));
     return unknown;
   }
-  if (usage_ == nullptr || header.route->targets.empty()) return nullptr;
-  return usage_->refusal(incoming.session.identity().vhost);
+  if (header.route->targets.empty()) return nullptr;
+  return usage_.refusal(incoming.session.identity().vhost);
 }
 
 bool PublishPath::apply_delay(Incoming& incoming, Header& header) {
@@ -548,30 +550,29 @@ bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
   const std::uint64_t cost = message_cost(*incoming.batch, message);
   PublishLedger& ledger = *incoming.session.ledger();
   const std::uint32_t size = incoming.batch->body_size(message);
+  const auto reject = [&](const v1::Error& error) { ledger.reject(seq, seq, cost, error, {}); };
   if (size > limits_.max_message_bytes) {
-    ledger.reject(seq, seq, cost,
-                  make_error(Code::kContentTooLarge, header.exchange,
-                             fmt::format("the message has {} bytes; the limit is {}", size,
-                                         limits_.max_message_bytes)),
-                  {});
+    reject(make_error(
+        Code::kContentTooLarge, header.exchange,
+        fmt::format("the message has {} bytes; the limit is {}", size, limits_.max_message_bytes)));
   } else if (header.too_large) {
-    ledger.reject(
-        seq, seq, cost,
-        make_error(
-            Code::kContentTooLarge, header.exchange,
-            fmt::format(
-                "the message's header has more than {} bytes or more than {} extra routing keys, "
-                "or a routing key has more than {} words",
-                incoming.session.identity().max_header_bytes, kMaxExtraRoutingKeys,
-                TopicTrie::kMaxKeyWords)),
-        {});
+    reject(make_error(
+        Code::kContentTooLarge, header.exchange,
+        fmt::format("the message's header has more than {} bytes or more than {} extra routing "
+                    "keys, or a routing key has more than {} words",
+                    incoming.session.identity().max_header_bytes, kMaxExtraRoutingKeys,
+                    TopicTrie::kMaxKeyWords)));
   } else if (!header.route->status.is_ok()) {
-    const Status& status = header.route->status;
-    ledger.reject(seq, seq, cost, make_error(status, header.exchange), {});
+    reject(make_error(header.route->status, header.exchange));
   } else if (header.bad_property) {
-    reject_property(incoming, message);
+    // Parsing cannot fail, because read_headers() has accepted this header.
+    v1::MessageHeader parsed;
+    parse_header(incoming.batch->header(message), parsed);
+    reject(*bad_property(parsed.properties()));
   } else if (header.no_reply_queue) {
-    reject_reply_to(incoming, message);
+    reject(make_error(Code::kPreconditionFailed, "reply_to",
+                      "the message requests a direct reply, but the session has no reply consumer; "
+                      "consume from amq.reply-to first, and again after each reconnect"));
   } else if (header.route->targets.empty()) {
     if (header.mandatory) send_return(incoming, message);
     ledger.confirm_unroutable(seq, cost);
@@ -579,25 +580,6 @@ bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
     return false;
   }
   return true;
-}
-
-void PublishPath::reject_property(Incoming& incoming, std::uint32_t message) {
-  // Parsing cannot fail, because read_headers() has accepted this header.
-  v1::MessageHeader header;
-  parse_header(incoming.batch->header(message), header);
-  const std::uint64_t seq = incoming.received.first_seq + message;
-  incoming.session.ledger()->reject(seq, seq, message_cost(*incoming.batch, message),
-                                    *bad_property(header.properties()), {});
-}
-
-void PublishPath::reject_reply_to(Incoming& incoming, std::uint32_t message) {
-  const std::uint64_t seq = incoming.received.first_seq + message;
-  incoming.session.ledger()->reject(
-      seq, seq, message_cost(*incoming.batch, message),
-      make_error(Code::kPreconditionFailed, "reply_to",
-                 "the message requests a direct reply, but the session has no reply consumer; "
-                 "consume from amq.reply-to first, and again after each reconnect"),
-      {});
 }
 
 void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
@@ -663,10 +645,6 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
 }
 
 // ---- replies from nodes
-
-void PublishPath::on_confirms(Node& node, const v1::ShardConfirms& confirms) {
-  for (const v1::ShardConfirm& confirm : confirms.confirms()) shards_.on_confirm(node, confirm);
-}
 
 /// Records which messages of one published batch were rejected, with the error and the queues.
 class PublishPath::Refusals {

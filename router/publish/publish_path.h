@@ -31,13 +31,11 @@ namespace segue::router {
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
-              CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
-              const LoopTime& time, AuditLog& audit, Logger& log);
+              CatalogView& catalog, const VhostUsage& usage, ShardRoutes& routes,
+              SessionTable& sessions, const LoopTime& time, AuditLog& audit, Logger& log);
 
   void set_limits(const LimitsConfig& limits) { limits_ = limits; }
 
-  /// Enables the size limits of virtual hosts. `usage` must outlive this object.
-  void set_usage(const VhostUsage& usage) { usage_ = &usage; }
   /// Returns the publish flow-control limits for a new session.
   PublishLedger::Options ledger_options(const Session::Identity& identity) const;
 
@@ -50,7 +48,6 @@ class PublishPath final : private InflightPublishes::Listener {
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
   void release_held();
-  void on_confirms(Node& node, const v1::ShardConfirms& confirms);
   RoutingScheduler& scheduler() { return scheduler_; }
   InflightPublishes& shards() { return shards_; }
   const InflightPublishes& shards() const { return shards_; }
@@ -184,8 +181,6 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Prepares to collect the replies of several shards for the messages from `begin` to `end`.
   static void expect_replies(Incoming& incoming, std::uint32_t begin, std::uint32_t end);
   bool complete_locally(Incoming& incoming, std::uint32_t message);
-  static void reject_property(Incoming& incoming, std::uint32_t message);
-  static void reject_reply_to(Incoming& incoming, std::uint32_t message);
   void send_return(Incoming& incoming, std::uint32_t message);
   void submit(Incoming& incoming, std::vector<ShardPart> parts,
               const std::shared_ptr<SplitBatch>& split, bool delayed_copy = false);
@@ -201,6 +196,7 @@ class PublishPath final : private InflightPublishes::Listener {
   const std::uint64_t max_fan_out_bytes_;
   const std::uint32_t shard_timeout_ms_;
   CatalogView& catalog_;
+  const VhostUsage& usage_;
   SessionTable& sessions_;
   const LoopTime& time_;
   AuditLog& audit_;
@@ -208,7 +204,6 @@ class PublishPath final : private InflightPublishes::Listener {
   RoutingScheduler scheduler_;
   Counts counts_;
   metrics::Histogram confirm_times_;
-  const VhostUsage* usage_ = nullptr;
   v1::MessageHeader parsed_header_;  // reused to avoid allocations
   std::vector<std::shared_ptr<PublishLedger>> ledgers_to_flush_;
   std::vector<Notice> notices_;

@@ -1,5 +1,7 @@
 #include "router/requests/cluster_report.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 
@@ -13,9 +15,9 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_version(SEGUE_VERSION);
   status.set_shard_count(catalog_.state().shard_count());
   status.set_catalog_index(catalog_.index().value);
-  status.set_catalog_leader(catalog_leader_.leader_id(self_.catalog_leader));
+  status.set_catalog_leader(catalog_leader_.leader_id(configured_leader_));
   status.set_catalog_available(catalog_leader_.leader() != nullptr && catalog_.complete());
-  status.set_link_heartbeat_ms(static_cast<std::uint32_t>(self_.link_heartbeat.count()));
+  status.set_link_heartbeat_ms(static_cast<std::uint32_t>(link_heartbeat_.count()));
   status.set_queues(catalog_.state().queue_count());
   status.set_exchanges(catalog_.state().exchange_count());
   add_routers(status);
@@ -44,11 +46,11 @@ bool ClusterReport::is_down(const std::string& router) const {
 
 std::vector<RouterConfig> ClusterReport::current_routers() const {
   const auto& endpoints = catalog_.state().routers().endpoints();
-  if (endpoints.empty()) return self_.routers;
+  if (endpoints.empty()) return routers_;
   EndpointMap recorded(endpoints.begin(), endpoints.end());
   std::vector<RouterConfig> routers;
-  for (const RouterConfig& router : self_.routers) {
-    if (recorded.erase(router.id) > 0 || router.id == self_.router_id) routers.push_back(router);
+  for (const RouterConfig& router : routers_) {
+    if (recorded.erase(router.id) > 0 || router.id == router_id_) routers.push_back(router);
   }
   for (const auto& [id, endpoint] : recorded) routers.push_back({id, endpoint, endpoint});
   return routers;
@@ -59,7 +61,7 @@ void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
     v1::RouterDescription& description = *status.add_routers();
     description.set_id(router.id);
     description.set_endpoint(router.endpoint);
-    if (router.id != self_.router_id) {
+    if (router.id != router_id_) {
       description.set_down(is_down(router.id));
       continue;
     }
@@ -67,13 +69,10 @@ void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
     description.set_memory_limit(router.memory_limit);
     description.set_self(true);
     description.set_sessions(static_cast<std::uint32_t>(sessions_.open_count()));
-    std::uint64_t unconfirmed = 0;
-    sessions_.for_each(
-        [&](const Session& session) { unconfirmed += session.ledger()->unconfirmed(); });
-    description.set_unconfirmed(unconfirmed);
-    description.set_uptime_ms(milliseconds_since(self_.started));
-    description.set_pid(self_.pid);
-    description.set_machine(self_.machine);
+    description.set_unconfirmed(publish_.unconfirmed());
+    description.set_uptime_ms(milliseconds_since(started_));
+    description.set_pid(static_cast<std::uint32_t>(::getpid()));
+    description.set_machine(machine_);
   }
 }
 
@@ -129,7 +128,8 @@ void ClusterReport::add_shards(v1::ClusterStatusOk& status) const {
     description.set_available(leaders_.is_available(shard));
     description.set_problem(leaders_.problem(shard));
     description.set_queues(number < queues.size() ? queues[number] : 0);
-    description.set_blocked_reason(shards_.unavailable_reason(shard, nodes_.find(leader.node)));
+    description.set_blocked_reason(
+        publish_.shards().unavailable_reason(shard, nodes_.find(leader.node)));
     if (description.blocked_reason().empty()) description.set_blocked_reason(description.problem());
   }
 }

@@ -7,9 +7,10 @@
 #include <vector>
 
 #include "common/config/config.h"
+#include "common/process/machine.h"
 #include "router/catalog/catalog_view.h"
 #include "router/nodes/catalog_leader_tracker.h"
-#include "router/publish/inflight_publishes.h"
+#include "router/publish/publish_path.h"
 #include "router/session/session_table.h"
 #include "segue/v1/client.pb.h"
 
@@ -18,25 +19,19 @@ namespace segue::router {
 /// Builds the cluster status reply from this router's state. Not thread-safe.
 class ClusterReport {
  public:
-  struct Self {
-    std::string router_id;
-    std::vector<RouterConfig> routers;
-    std::string catalog_leader;
-    std::chrono::milliseconds link_heartbeat{};
-    TimePoint started{};
-    std::uint32_t pid = 0;
-    std::string machine;
-  };
-
-  ClusterReport(Self self, const CatalogView& catalog, const ShardLeaders& leaders,
-                const CatalogLeaderTracker& catalog_leader, NodeTable& nodes,
-                const InflightPublishes& shards, const SessionTable& sessions, const LoopTime& time)
-      : self_(std::move(self)),
+  ClusterReport(const ClusterConfig& config, std::string router_id, const CatalogView& catalog,
+                const ShardLeaders& leaders, const CatalogLeaderTracker& catalog_leader,
+                NodeTable& nodes, const PublishPath& publish, const SessionTable& sessions,
+                const LoopTime& time)
+      : router_id_(std::move(router_id)),
+        routers_(config.routers),
+        configured_leader_(config.catalog_leader),
+        link_heartbeat_(config.timeouts.link_heartbeat),
         catalog_(catalog),
         leaders_(leaders),
         catalog_leader_(catalog_leader),
         nodes_(nodes),
-        shards_(shards),
+        publish_(publish),
         sessions_(sessions),
         time_(time) {}
 
@@ -52,15 +47,20 @@ class ClusterReport {
   void add_nodes(v1::ClusterStatusOk& status) const;
   void add_shards(v1::ClusterStatusOk& status) const;
 
-  Self self_;
+  const std::string router_id_;
+  const std::vector<RouterConfig> routers_;
+  const std::string configured_leader_;
+  const std::chrono::milliseconds link_heartbeat_;
+  const std::string machine_ = machine_name();
   std::uint64_t resident_bytes_ = 0;
   const CatalogView& catalog_;
   const ShardLeaders& leaders_;
   const CatalogLeaderTracker& catalog_leader_;
   NodeTable& nodes_;
-  const InflightPublishes& shards_;
+  const PublishPath& publish_;
   const SessionTable& sessions_;
   const LoopTime& time_;
+  const TimePoint started_ = time_.now;
 };
 
 }  // namespace segue::router

@@ -23,10 +23,6 @@ void Session::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std
   if (!ended_) check_sent(output_->deliver(frame, bodies));
 }
 
-void Session::drop(Status reason) {
-  end(std::move(reason), false);
-}
-
 void Session::end(Status reason, bool notify) {
   if (ended_) {
     if (!notify) notify_client_ = false;

@@ -129,7 +129,7 @@ class Session {
   void close(Code code, std::string text) { close(Status(code, std::move(text))); }
   /// Marks the session as ended without notifying the client, which has disconnected or opened a
   /// new session.
-  void drop(Status reason);
+  void drop(Status reason) { end(std::move(reason), false); }
   /// Records that the broker caused the end of the session, for example by a restart. The end then
   /// counts neither as a failed delivery nor as a consumer leaving an auto-delete queue.
   void set_interrupted() { interrupted_ = true; }
