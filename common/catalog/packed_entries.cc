@@ -12,7 +12,7 @@ namespace {
 
 // An entry of a snapshot ends once memory_of() its changes reaches this size.
 constexpr std::uint64_t kSnapshotEntryMemory = 8 << 20;
-// catalog.db stores arguments on their own, so they may reach Protobuf's default limit of 100.
+// The records of catalog.db are parsed on their own, so they may reach Protobuf's limit of 100.
 constexpr int kPackedNestingLimit = 128;
 
 }  // namespace

@@ -14,10 +14,6 @@ namespace segue::node {
 
 namespace {
 
-// The format version of a snapshot. Lower versions are read in the same way: they only promised
-// that some fields are unset.
-constexpr std::uint32_t kShardStateVersion = 6;
-
 Status bad_state(ShardId shard, const std::string& text) {
   return Status(Code::kCorruption, fmt::format("checkpoint of shard {}: {}", shard.value, text));
 }

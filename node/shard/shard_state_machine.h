@@ -15,6 +15,10 @@
 
 namespace segue::node {
 
+/// The format version of a snapshot. Lower versions are read in the same way: they only promised
+/// that some fields are unset.
+inline constexpr std::uint32_t kShardStateVersion = 6;
+
 /// The part of a shard's state that exists only if it is replicated.
 struct ReplicaState {
   LogPosition position;  // of the last applied entry

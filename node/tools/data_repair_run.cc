@@ -9,6 +9,7 @@
 
 #include "common/process/program_error.h"
 #include "node/log/shard_commands.h"
+#include "node/shard/shard_state_machine.h"
 #include "node/tools/data_check_run.h"
 #include "node/tools/data_repair_text.h"
 #include "node/tools/log_record_decoder.h"
@@ -37,7 +38,7 @@ std::string shard_state(const std::string* before,
                         const std::vector<storage::RepairedQueue>& queues) {
   v1::ShardState state;
   if (before != nullptr && !state.ParseFromString(*before)) state.Clear();
-  state.set_version(2);
+  state.set_version(kShardStateVersion);
   std::map<std::uint64_t, v1::QueueState*> known;
   for (v1::QueueState& queue : *state.mutable_queues()) known[queue.queue_id()] = &queue;
   for (const storage::RepairedQueue& queue : queues) {

@@ -151,7 +151,9 @@ Status BackupTarget::prepare(const std::string& ignored) {
   };
   if (!created_.empty()) {
     const Status status = files_.make_directories(path_);
-    return status ? status : unusable("cannot be created", status);
+    if (status) return {};
+    created_.clear();  // discard() must not remove a directory that was never created
+    return unusable("cannot be created", status);
   }
   const auto names = files_.list(path_);
   if (!names.is_ok()) return unusable("is not a directory", names.status());

@@ -71,7 +71,17 @@ Status NodeRepair::run() {
     return {};
   }
   SEGUE_RETURN_IF_ERROR(log);
-  SEGUE_RETURN_IF_ERROR(repair_catalog());
+  const Status catalog = repair_catalog();
+  if (catalog.code() == Code::kInvalidConfig) {
+    // Stop here, because the other files may also have a format that this program would misread.
+    context_.report_unresolved(
+        context_.path_of("catalog.db"),
+        fmt::format("{}. Unless another Segue version wrote the file, it is corrupt. On a "
+                    "follower, move it away to fetch the catalog again. On the catalog leader: {}",
+                    catalog.message(), kCopyCatalog));
+    return {};
+  }
+  SEGUE_RETURN_IF_ERROR(catalog);
   SEGUE_RETURN_IF_ERROR(repair_shards());
   SEGUE_RETURN_IF_ERROR(repair_log());
   return repair_log_ends();
@@ -109,15 +119,6 @@ Status NodeRepair::repair_catalog() {
         queues_.emplace(*content);
       }
     }
-  }
-  if (damage.is_ok()) return {};
-  if (damage.code() == Code::kInvalidConfig) {
-    context_.report_unresolved(
-        path,
-        fmt::format("{}. Unless another Segue version wrote the file, it is corrupt. On a "
-                    "follower, move it away to fetch the catalog again. On the catalog leader: {}",
-                    damage.message(), kCopyCatalog));
-    return {};
   }
   if (damage.code() != Code::kCorruption) return damage;
   if (leads_catalog()) {
