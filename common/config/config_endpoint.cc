@@ -1,10 +1,10 @@
 #include <arpa/inet.h>
 #include <fmt/core.h>
-#include <charconv>
 #include <string>
 
 #include "common/config/config_problems.h"
 #include "common/config/config_values.h"
+#include "common/text/parse_integer.h"
 
 namespace segue {
 namespace {
@@ -43,10 +43,7 @@ bool is_host_name(std::string_view host) {
 }
 
 bool is_port(std::string_view text) {
-  unsigned port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  return error == std::errc() && end == text.data() + text.size() && text.front() != '0' &&
-         port <= 65535;
+  return parse_integer<std::uint16_t>(text) && text.front() != '0';
 }
 
 Status check_tcp(std::string_view text, EndpointUse use) {

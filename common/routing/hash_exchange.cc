@@ -6,7 +6,6 @@
 #include <fmt/core.h>
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
 #include <optional>
 #include <utility>
@@ -14,6 +13,7 @@
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
 #include "common/routing/routing_budget.h"
+#include "common/text/parse_integer.h"
 
 namespace segue {
 
@@ -31,11 +31,8 @@ constexpr std::array<std::string_view, 3> kProperties = {"message_id", "correlat
 
 std::optional<std::uint32_t> weight_of(std::string_view routing_key) {
   if (routing_key.starts_with('+')) routing_key.remove_prefix(1);
-  std::uint32_t weight = 0;
-  const char* const end = routing_key.data() + routing_key.size();
-  const auto [stopped, error] = std::from_chars(routing_key.data(), end, weight);
-  if (error != std::errc() || stopped != end || weight < 1) return std::nullopt;
-  return weight;
+  const auto weight = parse_integer<std::uint32_t>(routing_key);
+  return weight == 0U ? std::nullopt : weight;
 }
 
 /// Returns the hash ring position for one probe of a key. Each key is probed kProbes times.

@@ -3,9 +3,9 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "common/base/check.h"
+#include "common/text/parse_integer.h"
 
 namespace segue {
 namespace {
@@ -49,11 +49,9 @@ std::optional<IpNetwork> IpNetwork::parse(std::string_view text) {
   network.first_ = *address;
   if (slash == std::string_view::npos) return network;
   const unsigned width = text.find(':') == std::string_view::npos ? 32 : 128;
-  const char* const last = text.data() + text.size();
-  unsigned bits = 0;
-  const auto [end, error] = std::from_chars(text.data() + slash + 1, last, bits);
-  if (error != std::errc() || end != last || bits > width) return std::nullopt;
-  network.prefix_bits_ -= width - bits;
+  const auto bits = parse_integer<unsigned>(text.substr(slash + 1));
+  if (!bits || *bits > width) return std::nullopt;
+  network.prefix_bits_ -= width - *bits;
   return network;
 }
 

@@ -3,12 +3,11 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
-#include <span>
 #include <string_view>
 #include <utility>
 
+#include "common/text/parse_integer.h"
 #include "storage/checkpoint/copy_file.h"
 #include "storage/segment/segment_format.h"
 
@@ -21,19 +20,7 @@ constexpr std::uint64_t kSyncEvery = 8u << 20;
 /// Estimated disk overhead of each file.
 constexpr std::uint64_t kBytesPerFile = 4096;
 
-bool is_shard_name(std::string_view name) {
-  std::uint16_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  return error == std::errc() && end == name.data() + name.size();
-}
-
 }  // namespace
-
-Result<std::vector<std::string>> BackupWalk::list(const std::string& relative_path) const {
-  auto names = files_.list(root_ + "/" + relative_path);
-  if (!names.is_ok() && names.status().code() == Code::kNotFound) return std::vector<std::string>();
-  return names;
-}
 
 Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
   if (!begun_) {
@@ -41,17 +28,17 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
     for (const char* const name : {"log_ends", "quarantine"}) {
       if (files_.exists(root_ + "/" + name)) paths.emplace_back(name);
     }
-    auto shards = list("shards");
+    auto shards = list_if_exists(files_, root_ + "/shards");
     if (!shards.is_ok()) return shards.status();
     for (const std::string& name : *shards) {
-      if (is_shard_name(name)) shards_.push_back("shards/" + name);
+      if (parse_integer<std::uint16_t>(name)) shards_.push_back("shards/" + name);
     }
     return true;
   }
   if (!queues_.empty()) {
     const std::string queue = std::move(queues_.back());
     queues_.pop_back();
-    auto names = list(queue);
+    auto names = list_if_exists(files_, root_ + "/" + queue);
     if (!names.is_ok()) return names.status();
     for (const std::string& name : *names) {
       if (segment_of_file_name(name, ".data") || segment_of_file_name(name, ".index")) {
@@ -66,7 +53,7 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
   if (files_.exists(root_ + "/" + shard + "/copy")) paths.push_back(shard + "/copy");
   if (has_tombstone(files_, root_ + "/" + shard)) return true;
   if (files_.exists(root_ + "/" + shard + "/checkpoint")) paths.push_back(shard + "/checkpoint");
-  auto queues = list(shard + "/queues");
+  auto queues = list_if_exists(files_, root_ + "/" + shard + "/queues");
   if (!queues.is_ok()) return queues.status();
   for (const std::string& name : *queues) {
     if (queue_of_directory_name(name)) queues_.push_back(fmt::format("{}/queues/{}", shard, name));
@@ -85,34 +72,26 @@ Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
       data.substr(data.rfind('/', slash - 1) + 1, slash - data.rfind('/', slash - 1) - 1));
   const std::string index_path = data.substr(0, data.size() - kData.size()) + ".index";
   if (size == 0 || size % kBlock != 0 || !name || !queue || !files.exists(index_path)) return size;
-  auto index = files.open(index_path, OpenMode::kRead);
-  if (!index.is_ok()) return index.status();
-  auto index_size = (*index)->size();
-  if (!index_size.is_ok()) return index_size.status();
-  char head[IndexHeader::kSize];
-  auto read = (*index)->read(0, head, sizeof head);
-  if (!read.is_ok()) return read.status();
-  const auto header = IndexHeader::decode({head, *read});
-  if (!header.is_ok() || *index_size < IndexEntry::file_offset(1, header->timed)) return size;
+  SEGUE_ASSIGN_OR_RETURN(index, files.open(index_path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(index_size, index->size());
+  SEGUE_ASSIGN_OR_RETURN(head, read_bytes(*index, 0, IndexHeader::kSize));
+  const auto header = IndexHeader::decode(head);
+  if (!header.is_ok() || index_size < IndexEntry::file_offset(1, header->timed)) return size;
   const std::size_t entry_bytes = IndexEntry::size(header->timed);
-  const auto last =
-      static_cast<std::uint32_t>((*index_size - IndexHeader::kSize) / entry_bytes - 1);
-  char bytes[MessageRecord::kTimedSize];
-  read = (*index)->read(IndexEntry::file_offset(last, header->timed), bytes, entry_bytes);
-  if (!read.is_ok()) return read.status();
-  const auto entry = *read == entry_bytes ? IndexEntry::decode(bytes, name->first, header->timed)
-                                          : std::optional<IndexEntry>();
+  const auto last = static_cast<std::uint32_t>((index_size - IndexHeader::kSize) / entry_bytes - 1);
+  const std::uint64_t last_at = IndexEntry::file_offset(last, header->timed);
+  SEGUE_ASSIGN_OR_RETURN(last_entry, read_bytes(*index, last_at, entry_bytes));
+  if (last_entry.size() != entry_bytes) return size;
+  const auto entry = IndexEntry::decode(last_entry.data(), name->first, header->timed);
   if (!entry) return size;
-  auto records = files.open(data, OpenMode::kRead);
-  if (!records.is_ok()) return records.status();
-  char foot[SegmentFooter::kSize];
-  read = (*records)->read(size - sizeof foot, foot, sizeof foot);
-  if (!read.is_ok()) return read.status();
-  const auto footer = SegmentFooter::decode({foot, *read});
-  if (footer.is_ok() && footer->records_end == size - sizeof foot) return size;
-  read = (*records)->read(entry->data_offset, bytes, sizeof bytes);
-  if (!read.is_ok()) return read.status();
-  const auto record = MessageRecord::decode({bytes, *read}, *queue);
+  SEGUE_ASSIGN_OR_RETURN(records, files.open(data, OpenMode::kRead));
+  const std::uint64_t footer_at = size - SegmentFooter::kSize;
+  SEGUE_ASSIGN_OR_RETURN(foot, read_bytes(*records, footer_at, SegmentFooter::kSize));
+  const auto footer = SegmentFooter::decode(foot);
+  if (footer.is_ok() && footer->records_end == footer_at) return size;
+  SEGUE_ASSIGN_OR_RETURN(bytes,
+                         read_bytes(*records, entry->data_offset, MessageRecord::kTimedSize));
+  const auto record = MessageRecord::decode(bytes, *queue);
   if (!record) return size;
   return std::min(size, entry->data_offset + record->record_bytes());
 }
@@ -211,7 +190,7 @@ Result<bool> BackupTarget::Copy::step(const BackupSource& source) {
   if (!read.is_ok()) return read.status();
   const std::string_view chunk(buffer.data(), *read);
   if (!chunk.empty()) {
-    SEGUE_RETURN_IF_ERROR(to->write(offset, std::span(&chunk, 1)));
+    SEGUE_RETURN_IF_ERROR(write_bytes(*to, offset, chunk));
     checksum.update(chunk);
     offset += chunk.size();
   }

@@ -90,8 +90,6 @@ class BackupWalk {
   Result<bool> next(std::vector<std::string>& paths);
 
  private:
-  Result<std::vector<std::string>> list(const std::string& relative_path) const;
-
   FileSystem& files_;
   const std::string root_;
   bool begun_ = false;

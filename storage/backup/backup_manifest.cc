@@ -3,14 +3,12 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
-#include <limits>
 #include <optional>
 #include <set>
-#include <span>
 #include <utility>
 
 #include "common/base/checksum.h"
+#include "common/text/parse_integer.h"
 #include "storage/directory/checksummed_text.h"
 
 namespace segue::storage {
@@ -22,14 +20,6 @@ constexpr std::uint64_t kMaxBytes = 1u << 30;
 constexpr std::size_t kMaxPath = 4096;
 constexpr std::size_t kMeasureChunkBytes = 1u << 20;
 constexpr std::string_view kTitle = "segue-backup ";
-
-template <typename Number>
-std::optional<Number> number(std::string_view text, int base = 10) {
-  Number value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
 
 std::optional<std::string_view> take_word(std::string_view& line) {
   const std::size_t end = line.find(' ');
@@ -56,8 +46,8 @@ std::optional<BackupFile> parse_file(std::string_view line) {
   const auto bytes_text = take_word(line);
   if (!checksum_text || !bytes_text || checksum_text->size() != 16 || !is_safe_relative_path(line))
     return {};
-  const auto checksum = number<std::uint64_t>(*checksum_text, 16);
-  const auto bytes = number<std::uint64_t>(*bytes_text);
+  const auto checksum = parse_integer<std::uint64_t>(*checksum_text, 16);
+  const auto bytes = parse_integer<std::uint64_t>(*bytes_text);
   if (!checksum || !bytes) return {};
   return BackupFile{std::string(line), *bytes, *checksum};
 }
@@ -65,11 +55,11 @@ std::optional<BackupFile> parse_file(std::string_view line) {
 std::optional<BackupManifest> parse_lines(std::string_view lines) {
   const auto cluster = take_line(lines, "cluster: ");
   const auto node = take_line(lines, "node: ");
-  const auto shards = number<std::uint32_t>(take_line(lines, "shards: ").value_or(""));
-  const auto taken = number<std::int64_t>(take_line(lines, "taken ms: ").value_or(""));
+  const auto shards = take_number_line<std::uint32_t>(lines, "shards: ");
+  const auto taken = take_number_line<std::int64_t>(lines, "taken ms: ");
   const auto mode = take_line(lines, "mode: ");
-  const auto count = number<std::uint64_t>(take_line(lines, "files: ").value_or(""));
-  const auto bytes = number<std::uint64_t>(take_line(lines, "bytes: ").value_or(""));
+  const auto count = take_number_line<std::uint64_t>(lines, "files: ");
+  const auto bytes = take_number_line<std::uint64_t>(lines, "bytes: ");
   if (!cluster || !node || !shards || !taken || !count || !bytes) return {};
   if (mode != "online" && mode != "offline") return {};
   BackupManifest manifest;
@@ -118,7 +108,7 @@ Result<BackupManifest> parse_backup_manifest(const std::string& path, std::strin
   const auto lines = checked_lines(text);
   if (!lines) return damaged;
   std::string_view rest = *lines;
-  const auto version = number<std::uint32_t>(take_line(rest, kTitle).value_or(""));
+  const auto version = take_number_line<std::uint32_t>(rest, kTitle);
   if (!version || *version == 0) return damaged;
   if (*version > kFormatVersion) {
     return Status(Code::kInvalidConfig,
@@ -151,16 +141,8 @@ Result<BackupFile> measure_backup_file(FileSystem& files, const std::string& dir
 
 Status write_backup_manifest(FileSystem& files, const std::string& directory,
                              const BackupManifest& manifest) {
-  const std::string path = directory + "/" + kBackupManifestName;
-  SEGUE_RETURN_IF_ERROR(files.remove(path + ".new"));
-  auto file = files.open(path + ".new", OpenMode::kReadWrite);
-  if (!file.is_ok()) return file.status();
-  const std::string text = format_backup_manifest(manifest);
-  const std::string_view chunk = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&chunk, 1)));
-  SEGUE_RETURN_IF_ERROR((*file)->sync());
-  SEGUE_RETURN_IF_ERROR(files.rename(path + ".new", path));
-  return files.sync_directory(directory);
+  return replace_file(files, directory + "/" + kBackupManifestName,
+                      format_backup_manifest(manifest));
 }
 
 Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string& directory) {
@@ -188,10 +170,7 @@ Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string
                   fmt::format("{}: is damaged: its {} bytes exceed the manifest limit of {}", path,
                               *size, kMaxBytes));
   }
-  std::string text(*size, '\0');
-  const auto read = (*file)->read(0, text.data(), text.size());
-  if (!read.is_ok()) return read.status();
-  text.resize(*read);
+  SEGUE_ASSIGN_OR_RETURN(text, read_bytes(**file, 0, *size));
   return parse_backup_manifest(path, text);
 }
 

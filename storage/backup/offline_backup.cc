@@ -18,20 +18,12 @@ namespace {
 
 constexpr const char* kNodeLock = "node.lock";
 
-std::string without_slash(std::string path) {
-  while (path.size() > 1 && path.back() == '/') path.pop_back();
-  return path;
-}
-
 /// Lists every file that a node reads at startup, with the `identity` file last.
 Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& directory) {
   std::vector<std::string> paths;
-  if (files.exists(directory + "/wal")) {
-    auto names = files.list(directory + "/wal");
-    if (!names.is_ok()) return names.status();
-    for (const std::string& name : *names) {
-      if (parse_wal_file_name(name)) paths.push_back("wal/" + name);
-    }
+  SEGUE_ASSIGN_OR_RETURN(wal_names, list_if_exists(files, directory + "/wal"));
+  for (const std::string& name : wal_names) {
+    if (parse_wal_file_name(name)) paths.push_back("wal/" + name);
   }
   for (const char* const name : {"catalog.db", "catalog.db-wal"}) {
     if (files.exists(directory + "/" + name)) paths.emplace_back(name);

@@ -25,9 +25,9 @@ constexpr std::uint64_t kFileCost = 16u << 10;
 /// Extra space required in case the catalog grows before it is copied.
 constexpr std::uint64_t kSlack = 1u << 20;
 
-bool is_named_below(const std::string& path, std::string directory) {
-  while (directory.size() > 1 && directory.back() == '/') directory.pop_back();
-  const std::string inside = directory == "/" ? directory : directory + "/";
+bool is_named_below(const std::string& path, const std::string& directory) {
+  std::string inside = without_slash(directory);
+  if (inside != "/") inside += '/';
   return path.starts_with(inside) && path.size() > inside.size() &&
          (path + "/").find("/../") == std::string::npos;
 }
@@ -48,7 +48,7 @@ Status OnlineBackup::begin(BackupOptions options) {
         Code::kPreconditionFailed,
         fmt::format("a backup to {} is already running; wait for it or cancel it", state_.target));
   }
-  while (options.target.size() > 1 && options.target.back() == '/') options.target.pop_back();
+  options.target = without_slash(options.target);
   if (!options.target.starts_with('/')) {
     return Status(
         Code::kPreconditionFailed,

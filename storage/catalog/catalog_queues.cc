@@ -23,11 +23,6 @@ bool CatalogQueues::is_gone(QueueId queue) const {
   return found == queues_.end() ? id <= last_id_ : !found->second.durable;
 }
 
-bool CatalogQueues::is_durable(QueueId queue) const {
-  const auto found = queues_.find(queue_of_lane(queue).value);
-  return found != queues_.end() && found->second.durable;
-}
-
 std::string CatalogQueues::name_of(QueueId queue) const {
   const auto found = queues_.find(queue_of_lane(queue).value);
   return found == queues_.end() ? std::string() : found->second.name;

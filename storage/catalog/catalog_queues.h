@@ -19,8 +19,6 @@ class CatalogQueues {
 
   /// Returns true if the queue is transient or was deleted, so a restart discards its data.
   bool is_gone(QueueId queue) const;
-  /// Returns true if the queue exists and is durable.
-  bool is_durable(QueueId queue) const;
   /// Returns the highest queue id ever assigned.
   QueueId last_id() const { return QueueId{last_id_}; }
   /// Returns the queue's name, or an empty string if the queue is unknown.

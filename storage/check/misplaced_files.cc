@@ -97,9 +97,7 @@ class PlacementCheck {
   void check_wal_file(const std::string& name) {
     if (is_wal_spare_name(name)) return;  // a WAL file awaiting reuse still has its old header
     const std::string path = wal_ + "/" + name;
-    const auto file = files_.open(path, OpenMode::kRead);
-    if (!file.is_ok()) return;
-    const auto bytes = read_bytes(**file, 0, WalFileHeader::kBytes);
+    const auto bytes = read_start(files_, path, WalFileHeader::kBytes);
     if (!bytes.is_ok() || bytes->size() < WalFileHeader::kBytes) return;
     const auto header = WalFileHeader::decode(bytes->data(), path);
     if (!header.is_ok()) return;

@@ -112,11 +112,9 @@ void SegmentCheck::check_index_header() {
                          fmt::format("is truncated: the checkpoint lists {}, which need {} bytes",
                                      counted(listed_.messages, "message"), expected)));
   }
-  std::string bytes(IndexHeader::kSize, '\0');
-  const auto read = index_->read(0, bytes.data(), bytes.size());
-  if (!read.is_ok()) return report_.problem(index_path_, read.status());
-  bytes.resize(*read);
-  const auto header = IndexHeader::decode(bytes);
+  const auto bytes = read_bytes(*index_, 0, IndexHeader::kSize);
+  if (!bytes.is_ok()) return report_.problem(index_path_, bytes.status());
+  const auto header = IndexHeader::decode(*bytes);
   if (!header.is_ok()) {
     report_.add(in_index(0, header.status().message()));
   } else if (*header != IndexHeader{queue_.id, listed_.first, index_timed_}) {

@@ -80,12 +80,9 @@ std::optional<std::uint64_t> node_hash_in_wal(FileSystem& files, const std::stri
   for (const std::string& name : *names) {
     if (!parse_wal_file_name(name)) continue;
     const std::string path = fmt::format("{}/{}", directory, name);
-    auto file = files.open(path, OpenMode::kRead);
-    if (!file.is_ok()) continue;
-    char bytes[WalFileHeader::kBytes];
-    const auto read = (*file)->read(0, bytes, sizeof bytes);
-    if (!read.is_ok() || *read < sizeof bytes) continue;
-    const auto header = WalFileHeader::decode(bytes, path);
+    const auto bytes = read_start(files, path, WalFileHeader::kBytes);
+    if (!bytes.is_ok() || bytes->size() < WalFileHeader::kBytes) continue;
+    const auto header = WalFileHeader::decode(bytes->data(), path);
     if (header.is_ok()) return header->node_hash;
   }
   return {};

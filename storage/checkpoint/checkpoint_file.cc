@@ -202,10 +202,7 @@ Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& pa
   if (!file.is_ok()) return file.status();
   auto size = (*file)->size();
   if (!size.is_ok()) return size.status();
-  std::string bytes(static_cast<std::size_t>(*size), '\0');
-  auto read = (*file)->read(0, bytes.data(), bytes.size());
-  if (!read.is_ok()) return read.status();
-  bytes.resize(*read);
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(**file, 0, *size));
   auto checkpoint = Checkpoint::decode(bytes);
   if (!checkpoint.is_ok()) {
     return Status(checkpoint.status().code(), path + ": " + checkpoint.status().message());

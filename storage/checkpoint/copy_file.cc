@@ -53,13 +53,9 @@ std::string shard_directory(const std::string& root, ShardId shard) {
 Result<std::optional<CopyFile>> read_copy_file(FileSystem& files, const std::string& directory) {
   const std::string path = directory + "/copy";
   if (!files.exists(path)) return std::optional<CopyFile>();
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file) return file.status();
-  const auto text = read_bytes(**file, 0, kMaxCopyFileBytes);
-  if (!text) return text.status();
-  const auto parsed = parse_copy_file(path, *text);
-  if (!parsed) return parsed.status();
-  return std::optional(*parsed);
+  SEGUE_ASSIGN_OR_RETURN(text, read_start(files, path, kMaxCopyFileBytes));
+  SEGUE_ASSIGN_OR_RETURN(parsed, parse_copy_file(path, text));
+  return std::optional(parsed);
 }
 
 bool has_tombstone(FileSystem& files, const std::string& directory) {

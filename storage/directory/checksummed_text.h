@@ -1,9 +1,10 @@
 #pragma once
 
-#include <charconv>
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "common/text/parse_integer.h"
 
 namespace segue::storage {
 
@@ -22,11 +23,7 @@ std::optional<std::string_view> take_line(std::string_view& lines, std::string_v
 /// Like take_line(), but also returns nothing if the value is not a decimal `Number`.
 template <typename Number>
 std::optional<Number> take_number_line(std::string_view& lines, std::string_view label) {
-  const std::string_view text = take_line(lines, label).value_or("");
-  Number value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
+  return parse_integer<Number>(take_line(lines, label).value_or(""));
 }
 
 }  // namespace segue::storage

@@ -66,27 +66,13 @@ Result<Identity> parse_identity(const std::string& path, std::string_view text) 
 }
 
 Result<Identity> read_identity_file(FileSystem& files, const std::string& path) {
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file) return file.status();
-  std::string text(kMaxIdentityBytes, '\0');
-  auto size = (*file)->read(0, text.data(), text.size());
-  if (!size) return size.status();
-  text.resize(*size);
+  SEGUE_ASSIGN_OR_RETURN(text, read_start(files, path, kMaxIdentityBytes));
   return parse_identity(path, text);
 }
 
 /// Replaces the identity file atomically and durably.
 Status write_identity(FileSystem& files, const std::string& directory, const Identity& identity) {
-  const std::string temporary = directory + std::string(kTemporaryName);
-  SEGUE_RETURN_IF_ERROR(files.remove(temporary));
-  auto file = files.open(temporary, OpenMode::kReadWrite);
-  if (!file) return file.status();
-  const std::string text = format_identity(identity);
-  const std::string_view bytes = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
-  SEGUE_RETURN_IF_ERROR((*file)->sync());
-  SEGUE_RETURN_IF_ERROR(files.rename(temporary, directory + std::string(kIdentityName)));
-  return files.sync_directory(directory);
+  return replace_file(files, directory + std::string(kIdentityName), format_identity(identity));
 }
 
 std::string name_of(const Identity& identity) {
@@ -202,7 +188,7 @@ Result<std::unique_ptr<FileLock>> DataDirectory::lock_existing(FileSystem& files
 Result<std::unique_ptr<DataDirectory>> DataDirectory::open(FileSystem& files, std::string path,
                                                            const Identity& expected,
                                                            std::chrono::milliseconds lock_timeout) {
-  while (path.size() > 1 && path.back() == '/') path.pop_back();
+  path = without_slash(std::move(path));
   SEGUE_RETURN_IF_ERROR(check_expected(expected));
   SEGUE_RETURN_IF_ERROR(make_durable(files, path));
   // Check the owner before locking as well as after, to avoid creating a lock file in a directory

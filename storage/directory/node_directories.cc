@@ -3,9 +3,9 @@
 #include <fmt/core.h>
 
 #include <array>
-#include <charconv>
 #include <utility>
 
+#include "common/text/parse_integer.h"
 #include "storage/directory/data_directory.h"
 
 namespace segue::storage {
@@ -50,8 +50,7 @@ Result<std::vector<std::string>> find_node_directories(FileSystem& files,
 
 Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::string& directory) {
   LockedDirectories locked;
-  locked.root = directory;
-  while (locked.root.size() > 1 && locked.root.back() == '/') locked.root.pop_back();
+  locked.root = without_slash(directory);
   auto nodes = find_node_directories(files, locked.root);
   if (!nodes.is_ok()) return nodes.status();
   locked.nodes = std::move(*nodes);
@@ -68,10 +67,9 @@ Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::st
 }
 
 std::optional<ShardId> shard_of_folder_name(std::string_view name) {
-  std::uint16_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc() || std::to_string(number) != name) return {};
-  return ShardId{number};
+  const auto number = parse_integer<std::uint16_t>(name);
+  if (!number || std::to_string(*number) != name) return {};
+  return ShardId{*number};
 }
 
 }  // namespace segue::storage

@@ -59,18 +59,15 @@ Result<bool> GcReserve::fill_some() {
   }
   const std::string zeros(static_cast<std::size_t>(std::min(kReserveChunkBytes, bytes_ - written_)),
                           '\0');
-  const std::string_view chunk = zeros;
-  SEGUE_RETURN_IF_ERROR(file_->write(written_, std::span(&chunk, 1)));
-  written_ += chunk.size();
+  SEGUE_RETURN_IF_ERROR(write_bytes(*file_, written_, zeros));
+  written_ += zeros.size();
   complete_ = written_ == bytes_;
   return !complete_;
 }
 
 bool GcReserve::exists() const {
   if (!context_.files.exists(path_)) return false;
-  const auto file = context_.files.open(path_, OpenMode::kRead);
-  if (!file.is_ok()) return false;
-  const auto size = (*file)->size();
+  const auto size = size_of(context_.files, path_);
   return size.is_ok() && *size == bytes_;
 }
 

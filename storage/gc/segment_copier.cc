@@ -196,9 +196,7 @@ Status SegmentCopier::write_chunk(bool last) {
   const std::size_t tail_bytes = last ? 0 : chunk_.size() - aligned_bytes;
   if (last) chunk_.pad();
   const std::string_view bytes = chunk_.view().substr(0, chunk_.size() - tail_bytes);
-  if (Status written = data_->write(chunk_offset_, std::span(&bytes, 1)); !written.is_ok()) {
-    return written;
-  }
+  SEGUE_RETURN_IF_ERROR(write_bytes(*data_, chunk_offset_, bytes));
   chunk_offset_ += bytes.size();
   std::memmove(chunk_.data(), chunk_.data() + bytes.size(), tail_bytes);
   chunk_.resize(tail_bytes);
@@ -251,8 +249,7 @@ Status SegmentCopier::write_header(Sequence replaced_last) {
   SEGUE_CHECK(*read == input_.size());
   SegmentHeader{plan_.queue->id, segment_->first, segment_->first, replaced_last, timed_}.encode(
       input_.data());
-  const std::string_view bytes = input_.view();
-  return data_->write(0, std::span(&bytes, 1));
+  return write_bytes(*data_, 0, input_.view());
 }
 
 Status SegmentCopier::finish() {

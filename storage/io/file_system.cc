@@ -10,6 +10,11 @@ std::string parent_of(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
+std::string without_slash(std::string path) {
+  while (path.size() > 1 && path.back() == '/') path.pop_back();
+  return path;
+}
+
 Result<std::vector<std::string>> list_if_exists(FileSystem& files, const std::string& path) {
   auto names = files.list(path);
   if (!names.is_ok() && names.status().code() == Code::kNotFound) return std::vector<std::string>();
@@ -22,6 +27,11 @@ Result<std::string> read_bytes(File& file, std::uint64_t offset, std::size_t siz
   if (!read.is_ok()) return read.status();
   bytes.resize(*read);
   return bytes;
+}
+
+Result<std::string> read_start(FileSystem& files, const std::string& path, std::size_t size) {
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(path, OpenMode::kRead));
+  return read_bytes(*file, 0, size);
 }
 
 Status remove_tree(FileSystem& files, const std::string& path) {
@@ -64,6 +74,10 @@ Status replace_file(FileSystem& files, const std::string& path,
     return synced;
   }
   return {};
+}
+
+Status replace_file(FileSystem& files, const std::string& path, std::string_view text) {
+  return replace_file(files, path, std::span(&text, 1), [](const Status&) {});
 }
 
 }  // namespace segue::storage

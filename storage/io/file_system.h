@@ -92,10 +92,17 @@ class FileSystem {
 
 /// Returns the directory that contains `path`, or "." if `path` has no slash.
 std::string parent_of(const std::string& path);
+/// Removes the slashes at the end of `path`, unless it is the root directory.
+std::string without_slash(std::string path);
 /// Like FileSystem::list(), but returns an empty list if the directory does not exist.
 Result<std::vector<std::string>> list_if_exists(FileSystem& files, const std::string& path);
 /// Returns `size` bytes at `offset`, or fewer at the end of the file.
 Result<std::string> read_bytes(File& file, std::uint64_t offset, std::size_t size);
+/// Returns the first `size` bytes of the file at `path`, or all of a shorter file.
+Result<std::string> read_start(FileSystem& files, const std::string& path, std::size_t size);
+inline Status write_bytes(File& file, std::uint64_t offset, std::string_view bytes) {
+  return file.write(offset, std::span(&bytes, 1));
+}
 /// Returns the size of a file in bytes.
 Result<std::uint64_t> size_of(FileSystem& files, const std::string& path);
 /// Removes a file or directory recursively. Succeeds if `path` does not exist.
@@ -105,5 +112,7 @@ Status remove_tree(FileSystem& files, const std::string& path);
 Status replace_file(FileSystem& files, const std::string& path,
                     std::span<const std::string_view> parts,
                     const std::function<void(const Status&)>& fatal);
+/// Like the function above, for a file whose failed sync is an ordinary error.
+Status replace_file(FileSystem& files, const std::string& path, std::string_view text);
 
 }  // namespace segue::storage

@@ -195,9 +195,7 @@ Result<std::shared_ptr<Content>> OverlayFileSystem::copy_up(const std::string& p
   if (const auto known = files_.find(path); known != files_.end()) return known->second;
   auto content = std::make_shared<Content>();
   if (is_in_base(path)) {
-    auto file = base_.open(path, OpenMode::kRead);
-    if (!file.is_ok()) return file.status();
-    auto size = (*file)->size();
+    const auto size = size_of(base_, path);
     if (!size.is_ok()) return size.status();
     content->base = path;
     content->base_size = content->size = *size;

@@ -60,17 +60,10 @@ Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::s
   if (!size.is_ok()) return size.status();
   constexpr std::uint64_t kMinFileBytes = SegmentHeader::kSize + SegmentFooter::kSize;
   if (*size < kMinFileBytes) return damaged(path, fmt::format("is truncated at offset {}", *size));
-  const auto at = [&](std::uint64_t offset, std::size_t bytes) -> Result<std::string> {
-    std::string read(bytes, '\0');
-    auto got = (*data)->read(offset, read.data(), bytes);
-    if (!got.is_ok()) return got.status();
-    read.resize(*got);
-    return read;
-  };
-  auto head = at(0, SegmentHeader::kSize);
+  auto head = read_bytes(**data, 0, SegmentHeader::kSize);
   if (!head.is_ok()) return head.status();
   const std::uint64_t end = *size - SegmentFooter::kSize;
-  auto foot = at(end, SegmentFooter::kSize);
+  auto foot = read_bytes(**data, end, SegmentFooter::kSize);
   if (!foot.is_ok()) return foot.status();
   const auto header = SegmentHeader::decode(*head);
   if (!header.is_ok()) return damaged(path, header.status().message() + " at offset 0");
@@ -175,12 +168,7 @@ Result<std::vector<std::string>> find_hiding_files(SegmentContext& context, Queu
 
 Result<std::optional<HeaderName>> names_another_segment(FileSystem& files, const std::string& path,
                                                         QueueId queue, SegmentName name) {
-  auto data = files.open(path, OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  std::string bytes(SegmentHeader::kSize, '\0');
-  auto read = (*data)->read(0, bytes.data(), bytes.size());
-  if (!read.is_ok()) return read.status();
-  bytes.resize(*read);
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_start(files, path, SegmentHeader::kSize));
   const auto header = SegmentHeader::decode(bytes);
   const bool another = header.is_ok() && (header->queue != queue || header->first != name.first);
   return another ? std::optional(HeaderName{header->queue, header->first}) : std::nullopt;

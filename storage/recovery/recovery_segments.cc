@@ -3,11 +3,11 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <memory>
 #include <optional>
 #include <utility>
 
+#include "common/text/parse_integer.h"
 #include "storage/io/file_system.h"
 #include "storage/recovery/recovery_copies.h"
 #include "storage/recovery/segment_identity.h"
@@ -15,13 +15,6 @@
 namespace segue::storage {
 
 namespace {
-
-std::optional<ShardId> shard_of_directory_name(std::string_view name) {
-  std::uint16_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc() || end != name.data() + name.size()) return {};
-  return ShardId{number};
-}
 
 std::uint64_t records_end(const CheckpointSegment& listed) {
   return listed.data_bytes - (listed.sealed ? SegmentFooter::kSize : 0);
@@ -49,9 +42,9 @@ Result<std::vector<RecoveredShard>> SegmentRecovery::run() {
   auto names = list_if_exists(context_.files, root);
   if (!names.is_ok()) return names.status();
   for (const std::string& name : *names) {
-    const auto shard = shard_of_directory_name(name);
-    if (shard)
-      SEGUE_RETURN_IF_ERROR(recover_shard(*shard, fmt::format("{}/{}", root, name), shards));
+    const auto shard = parse_integer<std::uint16_t>(name);
+    if (!shard) continue;
+    SEGUE_RETURN_IF_ERROR(recover_shard(ShardId{*shard}, fmt::format("{}/{}", root, name), shards));
   }
   return shards;
 }

@@ -3,12 +3,12 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <string_view>
 #include <utility>
 
 #include "common/text/number_format.h"
+#include "common/text/parse_integer.h"
 #include "storage/directory/checksummed_text.h"
 #include "storage/directory/data_directory.h"
 #include "storage/wal/wal_format.h"
@@ -35,25 +35,10 @@ std::string format(const WalMarks& note) {
   return with_checksum(std::move(lines));
 }
 
-/// Consumes a number and the following `terminator` from the front of `text`.
-template <typename Number>
-std::optional<Number> take_number(std::string_view& text, std::string_view terminator) {
-  Number number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc()) return std::nullopt;
-  text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-  if (!text.starts_with(terminator)) return std::nullopt;
-  text.remove_prefix(terminator.size());
-  return number;
-}
-
 Result<WalMarks> parse(const std::string& path, std::string_view text) {
   const Status damaged(Code::kCorruption, path + ": is damaged");
-  const auto lines = checked_lines(text);
-  if (!lines || !lines->starts_with(kMarksTitle)) return damaged;
-  std::string_view rest = *lines;
-  rest.remove_prefix(kMarksTitle.size());
-  const auto version = take_number<std::uint64_t>(rest, "\n");
+  std::string_view rest = checked_lines(text).value_or("");
+  const auto version = take_number_line<std::uint64_t>(rest, kMarksTitle);
   if (!version) return damaged;
   if (*version > kMarksVersion) {
     return Status(Code::kInvalidConfig,
@@ -61,17 +46,17 @@ Result<WalMarks> parse(const std::string& path, std::string_view text) {
                               "{}; use the newer Segue that wrote it",
                               path, *version, kMarksVersion));
   }
-  if (!rest.starts_with(kLastFile)) return damaged;
-  rest.remove_prefix(kLastFile.size());
-  const auto last_file = take_number<std::uint64_t>(rest, "\n");
+  const auto last_file = take_number_line<std::uint64_t>(rest, kLastFile);
   if (!last_file) return damaged;
   WalMarks note;
   note.last_file = *last_file;
   while (rest.starts_with(kShardLine)) {
     rest.remove_prefix(kShardLine.size());
-    const auto shard = take_number<std::uint16_t>(rest, ": ");
-    const auto index = shard ? take_number<std::uint64_t>(rest, "\n") : std::nullopt;
-    if (!index) return damaged;
+    const std::string_view number = rest.substr(0, rest.find(':'));
+    rest.remove_prefix(number.size());
+    const auto shard = parse_integer<std::uint16_t>(number);
+    const auto index = take_number_line<std::uint64_t>(rest, ": ");
+    if (!shard || !index) return damaged;
     note.ends[ShardId{*shard}] = LogIndex{*index};
   }
   if (!rest.empty()) return damaged;
@@ -82,14 +67,9 @@ Result<WalMarks> parse(const std::string& path, std::string_view text) {
 
 Status WalHighWaterMarks::load() {
   if (!files_.exists(path_)) return {};
-  auto file = files_.open(path_, OpenMode::kRead);
-  if (!file) return file.status();
-  std::string text(kMaxMarksBytes, '\0');
-  auto size = (*file)->read(0, text.data(), text.size());
-  if (!size) return size.status();
-  auto note = parse(path_, std::string_view(text).substr(0, *size));
-  if (!note) return note.status();
-  marks_ = std::move(*note);
+  SEGUE_ASSIGN_OR_RETURN(text, read_start(files_, path_, kMaxMarksBytes));
+  SEGUE_ASSIGN_OR_RETURN(marks, parse(path_, text));
+  marks_ = std::move(marks);
   return {};
 }
 
@@ -187,16 +167,7 @@ bool WalHighWaterMarks::note(const WalMarks& now) {
 }
 
 Status WalHighWaterMarks::write(const WalMarks& noted) const {
-  const std::string temporary = path_ + ".new";
-  SEGUE_RETURN_IF_ERROR(files_.remove(temporary));
-  auto file = files_.open(temporary, OpenMode::kReadWrite);
-  if (!file) return file.status();
-  const std::string text = format(noted);
-  const std::string_view bytes = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
-  SEGUE_RETURN_IF_ERROR((*file)->sync());
-  SEGUE_RETURN_IF_ERROR(files_.rename(temporary, path_));
-  return files_.sync_directory(parent_of(path_));
+  return replace_file(files_, path_, format(noted));
 }
 
 }  // namespace segue::storage

@@ -86,8 +86,7 @@ Status RepairContext::keep_copy(const std::string& path, std::uint64_t offset) {
     auto read = (*from)->read(at, chunk.data(), chunk.size());
     if (!read.is_ok()) return read.status();
     if (*read == 0) break;
-    const std::string_view bytes(chunk.data(), *read);
-    SEGUE_RETURN_IF_ERROR((*to)->write(at - offset, std::span(&bytes, 1)));
+    SEGUE_RETURN_IF_ERROR(write_bytes(**to, at - offset, {chunk.data(), *read}));
     at += *read;
   }
   SEGUE_RETURN_IF_ERROR((*to)->sync());

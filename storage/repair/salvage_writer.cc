@@ -31,7 +31,7 @@ class RemainderWriter {
     return write({bytes, sizeof bytes});
   }
   Status write(std::string_view bytes) {
-    SEGUE_RETURN_IF_ERROR(data_->write(written_, std::span(&bytes, 1)));
+    SEGUE_RETURN_IF_ERROR(write_bytes(*data_, written_, bytes));
     written_ += bytes.size();
     return {};
   }

@@ -48,8 +48,7 @@ std::vector<Sequence> Quarantine::set_aside(const std::vector<QuarantineRecord>&
   if (fresh.empty()) return unsaved;
   std::uint64_t size = 0;
   if (context_.files.exists(path_)) {
-    const auto file = context_.files.open(path_, OpenMode::kRead);
-    const auto bytes = file.is_ok() ? (*file)->size() : Result<std::uint64_t>(file.status());
+    const auto bytes = size_of(context_.files, path_);
     size = bytes.is_ok() ? *bytes : max_bytes_;
   }
   std::string bytes;
@@ -98,8 +97,7 @@ Status Quarantine::append(const std::string& bytes) {
   if (!file.is_ok()) return file.status();
   auto size = (*file)->size();
   if (!size.is_ok()) return size.status();
-  const std::string_view view = bytes;
-  SEGUE_RETURN_IF_ERROR((*file)->write(*size, std::span(&view, 1)));
+  SEGUE_RETURN_IF_ERROR(write_bytes(**file, *size, bytes));
   Status synced = (*file)->sync();
   if (synced.is_ok() && *size == 0) synced = context_.files.sync_directory(context_.root);
   // A failed sync is fatal, because there is no way to tell which writes reached the disk.

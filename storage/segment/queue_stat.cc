@@ -12,8 +12,7 @@ Status write_queue_stat(FileSystem& files, const std::string& directory, std::ui
   const std::string text = fmt::format("{}\t{}\n", total, valid);
   auto file = files.open(directory + "/queue_stat", OpenMode::kReadWrite);
   if (!file.is_ok()) return file.status();
-  const std::string_view bytes = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
+  SEGUE_RETURN_IF_ERROR(write_bytes(**file, 0, text));
   return (*file)->truncate(text.size());
 }
 

@@ -2,11 +2,11 @@
 
 #include <fmt/core.h>
 
-#include <charconv>
 #include <cstring>
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
+#include "common/text/parse_integer.h"
 
 namespace segue::storage {
 
@@ -48,14 +48,6 @@ Status check(std::string_view bytes, std::size_t size, std::string_view magic, c
   return Status(Code::kInvalidConfig,
                 fmt::format("{} has format version {}, but this program reads version {}", label,
                             version, newest));
-}
-
-template <typename Number>
-std::optional<Number> parse_number(std::string_view digits) {
-  Number number{};
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-  if (digits.empty() || error != std::errc() || end != digits.data() + digits.size()) return {};
-  return number;
 }
 
 }  // namespace
@@ -213,11 +205,11 @@ std::string segment_file_name(SegmentName segment, std::string_view extension) {
 std::optional<SegmentName> segment_of_file_name(std::string_view name, std::string_view extension) {
   if (name.size() < kNameDigits + extension.size() || !name.ends_with(extension)) return {};
   name.remove_suffix(extension.size());
-  const auto first = parse_number<std::uint64_t>(name.substr(0, kNameDigits));
+  const auto first = parse_integer<std::uint64_t>(name.substr(0, kNameDigits));
   if (!first) return {};
   SegmentName segment(Sequence{*first});
   if (name.size() > kNameDigits) {
-    const auto generation = parse_number<std::uint32_t>(name.substr(kNameDigits + 1));
+    const auto generation = parse_integer<std::uint32_t>(name.substr(kNameDigits + 1));
     if (name[kNameDigits] != '-' || !generation) return {};
     segment.generation = *generation;
   }
@@ -250,11 +242,11 @@ std::optional<QueueId> queue_of_directory_name(std::string_view name) {
   if (dash == std::string_view::npos) return {};
   const std::string_view id = name.substr(dash + 1);
   const std::size_t dot = id.find('.');
-  const auto number = parse_number<std::uint64_t>(id.substr(0, dot));
+  const auto number = parse_integer<std::uint64_t>(id.substr(0, dot));
   if (!number || *number >= kQueueIdLimit) return {};
   if (dot == std::string_view::npos) return QueueId{*number};
   if (id.substr(dot + 1) == "delayed") return delay_lane_id(QueueId{*number});
-  const auto priority = parse_number<std::uint8_t>(id.substr(dot + 1));
+  const auto priority = parse_integer<std::uint8_t>(id.substr(dot + 1));
   if (!priority || *priority == 0) return {};
   return lane_id(QueueId{*number}, *priority);
 }

@@ -37,10 +37,6 @@ std::uint64_t end_of(const IndexEntry& entry) {
   return std::uint64_t{entry.data_offset} + MessageRecord::kSize + entry.body_bytes;
 }
 
-Status write_bytes(File& file, std::uint64_t offset, std::string_view bytes) {
-  return file.write(offset, std::span(&bytes, 1));
-}
-
 /// Decodes `count` entries from `bytes`. `first` is the first entry's position in the index, for
 /// error messages.
 Status decode_entries(const File& index, Sequence segment, bool timed, std::uint32_t first,

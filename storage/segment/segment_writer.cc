@@ -10,10 +10,6 @@ constexpr std::size_t kChunkBytes = 1u << 20;
 constexpr std::uint64_t kLargeWriteBytes = 128u << 10;
 constexpr std::size_t kKeepBytes = 4 * kChunkBytes;
 
-Status write_one(File& file, std::uint64_t offset, std::string_view bytes) {
-  return file.write(offset, std::span(&bytes, 1));
-}
-
 }  // namespace
 
 Status SegmentWriter::begin_chunk(OpenSegment& files, std::uint64_t offset) {
@@ -41,7 +37,7 @@ Status SegmentWriter::end_chunk(OpenSegment& files) {
   files.tail_end = std::numeric_limits<std::uint64_t>::max();
   files.data_unsynced = true;
   chunk_.pad();
-  SEGUE_RETURN_IF_ERROR(write_one(*files.data, chunk_offset_, chunk_.view()));
+  SEGUE_RETURN_IF_ERROR(write_bytes(*files.data, chunk_offset_, chunk_.view()));
   // Start writeback now, so that the next checkpoint's sync is short.
   if (!files.direct && chunk_.size() >= kLargeWriteBytes) {
     files.data->begin_sync(chunk_offset_, chunk_.size());
@@ -121,7 +117,7 @@ Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
   next.bytes += chunk_offset_ + chunk_.size() - begin;
   SEGUE_RETURN_IF_ERROR(end_chunk(files));
   files.index_unsynced = true;
-  SEGUE_RETURN_IF_ERROR(write_one(*files.index, index_offset, entries_));
+  SEGUE_RETURN_IF_ERROR(write_bytes(*files.index, index_offset, entries_));
   chunk_.shrink(kKeepBytes);
   progress = next;
   return {};

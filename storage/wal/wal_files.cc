@@ -241,8 +241,7 @@ Status WalFiles::prepare_one() {
   AlignedBuffer block(kWalBlock);
   std::memset(block.data(), 0, kWalBlock);
   header.encode(block.data());
-  const std::string_view chunk(block.data(), kWalBlock);
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&chunk, 1)));
+  SEGUE_RETURN_IF_ERROR(write_bytes(**file, 0, {block.data(), kWalBlock}));
   SEGUE_RETURN_IF_ERROR((*file)->sync());
   // Rename only after the sync, so that every .wal file has an intact header.
   SEGUE_RETURN_IF_ERROR(files_.rename(spare_path, path));
