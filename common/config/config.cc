@@ -70,12 +70,6 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
   if (config.catalog_leader.empty()) config.catalog_leader = config.nodes.front().id;
 }
 
-Status too_large(std::string_view file_name) {
-  return {Code::kInvalidConfig,
-          fmt::format("{}: expected at most {} bytes of configuration, found more", file_name,
-                      kMaxConfigBytes)};
-}
-
 }  // namespace
 
 std::string NodeConfig::marker_path(std::string_view name) const {
@@ -110,7 +104,11 @@ std::string ClusterConfig::summary() const {
 
 Result<ClusterConfig> parse_cluster_config(std::string_view text, std::string_view file_name,
                                            const EnvironmentLookup& environment) {
-  if (text.size() > kMaxConfigBytes) return too_large(file_name);
+  if (text.size() > kMaxConfigBytes) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("{}: expected at most {} bytes of configuration, found more",
+                              file_name, kMaxConfigBytes));
+  }
   ConfigProblems problems(file_name);
   const std::optional<ConfigNode> tree = parse_config_tree(text, problems);
   if (!tree) return problems.to_status();

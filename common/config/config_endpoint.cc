@@ -2,7 +2,6 @@
 #include <fmt/core.h>
 #include <string>
 
-#include "common/config/config_problems.h"
 #include "common/config/config_values.h"
 #include "common/text/parse_integer.h"
 
@@ -15,31 +14,14 @@ constexpr std::string_view kIpc = "ipc://";
 constexpr std::size_t kMaxIpcPath = 107;
 constexpr std::size_t kMaxHost = 253;
 
-Status refuse_endpoint(std::string_view expected, std::string_view text) {
-  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(text))};
-}
-
-bool is_letter_or_digit(char letter) {
-  return (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
-         (letter >= '0' && letter <= '9');
-}
-
 bool is_ip6(std::string_view host) {
   if (!host.starts_with('[') || !host.ends_with(']') || host.size() < 4) return false;
-  for (const char letter : host.substr(1, host.size() - 2)) {
-    if (!is_letter_or_digit(letter) && letter != ':' && letter != '.' && letter != '%')
-      return false;
-  }
-  return host.find(':') != std::string_view::npos;
+  return is_alphanumeric(host.substr(1, host.size() - 2), ":.%") &&
+         host.find(':') != std::string_view::npos;
 }
 
 bool is_host_name(std::string_view host) {
-  if (host.empty() || host.size() > kMaxHost) return false;
-  for (const char letter : host) {
-    if (!is_letter_or_digit(letter) && letter != '.' && letter != '-' && letter != '_')
-      return false;
-  }
-  return true;
+  return !host.empty() && host.size() <= kMaxHost && is_alphanumeric(host, ".-_");
 }
 
 bool is_port(std::string_view text) {
@@ -49,33 +31,31 @@ bool is_port(std::string_view text) {
 Status check_tcp(std::string_view text, EndpointUse use) {
   const std::string_view address = text.substr(kTcp.size());
   const std::size_t colon = address.rfind(':');
-  if (colon == std::string_view::npos) return refuse_endpoint("tcp://host:port, with a port", text);
+  if (colon == std::string_view::npos)
+    return unexpected_value("tcp://host:port, with a port", text);
   const std::string_view host = address.substr(0, colon);
-  if (!is_port(address.substr(colon + 1))) return refuse_endpoint("a port from 1 to 65535", text);
+  if (!is_port(address.substr(colon + 1))) return unexpected_value("a port from 1 to 65535", text);
   const bool all_addresses = host == "*" || host == "0.0.0.0" || host == "[::]";
   if (all_addresses && use == EndpointUse::kListen) return Status::ok();
   if (all_addresses) {
-    return refuse_endpoint("a host that others can connect to (put the bind address in 'listen')",
-                           text);
+    return unexpected_value("a host that others can connect to (put the bind address in 'listen')",
+                            text);
   }
   if (is_ip6(host) || is_host_name(host)) return Status::ok();
-  return refuse_endpoint(host.empty() ? "a host before the port"
-                                      : "a host name, an IPv4 address or an IPv6 address in []",
-                         text);
+  return unexpected_value(host.empty() ? "a host before the port"
+                                       : "a host name, an IPv4 address or an IPv6 address in []",
+                          text);
 }
 
 Status check_ipc(std::string_view text) {
   const std::string_view path = text.substr(kIpc.size());
   if (path.empty() || path == "@" || path == "*") {
-    return refuse_endpoint("ipc:///path/of/a/socket or ipc://@name", text);
+    return unexpected_value("ipc:///path/of/a/socket or ipc://@name", text);
   }
-  for (const char letter : path) {
-    if (static_cast<unsigned char>(letter) < 0x20 || letter == 0x7F) {
-      return refuse_endpoint("a path without control characters", text);
-    }
-  }
+  if (has_control_character(path))
+    return unexpected_value("a path without control characters", text);
   if (path.size() > kMaxIpcPath) {
-    return refuse_endpoint(fmt::format("a path of at most {} bytes", kMaxIpcPath), text);
+    return unexpected_value(fmt::format("a path of at most {} bytes", kMaxIpcPath), text);
   }
   return Status::ok();
 }
@@ -85,7 +65,7 @@ Status check_ipc(std::string_view text) {
 Status check_endpoint(std::string_view text, EndpointUse use) {
   if (text.starts_with(kTcp)) return check_tcp(text, use);
   if (text.starts_with(kIpc)) return check_ipc(text);
-  return refuse_endpoint("an endpoint: tcp://host:port, ipc://path or ipc://@name", text);
+  return unexpected_value("an endpoint: tcp://host:port, ipc://path or ipc://@name", text);
 }
 
 Status check_http_address(std::string_view text) {
@@ -95,7 +75,7 @@ Status check_http_address(std::string_view text) {
   if ((host == "*" || is_ip6(host) || is_host_name(host)) && (port == "0" || is_port(port))) {
     return Status::ok();
   }
-  return refuse_endpoint("host:port without a scheme, such as 127.0.0.1:15672", text);
+  return unexpected_value("host:port without a scheme, such as 127.0.0.1:15672", text);
 }
 
 Status check_server_url(std::string_view text) {
@@ -114,13 +94,13 @@ Status check_server_url(std::string_view text) {
       return Status::ok();
     }
   }
-  return refuse_endpoint("http://host:port or https://host:port, without a path, or unix:///path",
-                         text);
+  return unexpected_value("http://host:port or https://host:port, without a path, or unix:///path",
+                          text);
 }
 
 Status check_allowed_host(std::string_view text) {
   if (text == "*" || is_host_name(text)) return Status::ok();
-  return refuse_endpoint("a host name without a scheme or port, or '*'", text);
+  return unexpected_value("a host name without a scheme or port, or '*'", text);
 }
 
 bool is_local_endpoint(std::string_view endpoint) {

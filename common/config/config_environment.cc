@@ -1,7 +1,6 @@
 #include <fmt/core.h>
 #include <cstdlib>
 
-#include "common/config/config_problems.h"
 #include "common/config/config_values.h"
 
 namespace segue {
@@ -11,13 +10,7 @@ namespace {
 constexpr std::size_t kMaxExpandedBytes = 64 << 10;
 
 bool is_variable_name(std::string_view name) {
-  if (name.empty() || (name.front() >= '0' && name.front() <= '9')) return false;
-  for (const char letter : name) {
-    const bool good = (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
-                      (letter >= '0' && letter <= '9') || letter == '_';
-    if (!good) return false;
-  }
-  return true;
+  return !name.empty() && (name.front() < '0' || name.front() > '9') && is_alphanumeric(name, "_");
 }
 
 Status invalid(std::string message) {
@@ -29,9 +22,8 @@ Result<std::string> lookup(std::string_view reference, const EnvironmentLookup& 
   const std::size_t mark = reference.find(":-");
   const std::string_view name = reference.substr(0, mark);
   if (!is_variable_name(name)) {
-    return invalid(
-        "expected ${NAME} or ${NAME:-default} with a NAME of letters, digits and _, found " +
-        in_quotes(fmt::format("${{{}}}", reference)));
+    return unexpected_value("${NAME} or ${NAME:-default} with a NAME of letters, digits and _",
+                            fmt::format("${{{}}}", reference));
   }
   std::optional<std::string> value = environment(name);
   if (mark == std::string_view::npos) {
@@ -69,8 +61,8 @@ Result<std::string> expand_environment(std::string_view text,
     }
     const std::size_t end = text.find('}');
     if (!text.starts_with('{') || end == std::string_view::npos) {
-      return invalid("expected ${NAME}, ${NAME:-default} or $$ for a dollar sign, found " +
-                     in_quotes("$" + std::string(text)));
+      return unexpected_value("${NAME}, ${NAME:-default} or $$ for a dollar sign",
+                              "$" + std::string(text));
     }
     Result<std::string> value = lookup(text.substr(1, end - 1), environment);
     if (!value) return value.status();

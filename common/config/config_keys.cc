@@ -5,7 +5,6 @@
 #include <array>
 
 #include "common/base/ids.h"
-#include "common/config/config_problems.h"
 #include "common/config/config_values.h"
 #include "common/text/ip_address.h"
 
@@ -348,10 +347,6 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(logging.format)},
 });
 
-Status refuse(std::string_view expected, std::string_view found) {
-  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(found))};
-}
-
 std::string format_number(const ConfigKey& key, std::uint64_t number) {
   switch (key.type) {
     case kSize:
@@ -382,7 +377,7 @@ Status set_number(const ConfigKey& key, std::string_view text, const ConfigField
   }
   const Result<std::uint64_t> number = parse_number(key, text);
   if (!number) return number.status();
-  if (*number < key.min || *number > key.max) return refuse(range_of(key), text);
+  if (*number < key.min || *number > key.max) return unexpected_value(range_of(key), text);
   if (auto* const* wide = std::get_if<std::uint64_t*>(&field)) {
     **wide = *number;
   } else if (auto* const* narrow = std::get_if<std::uint32_t*>(&field)) {
@@ -405,7 +400,7 @@ Status set_choice(const ConfigKey& key, std::string_view text, const ConfigField
     rest.remove_prefix(std::min(rest.size(), choice.size() + 1));
   }
   if (key.path == "durability") expected += " or {interval_ms: N}";
-  if (!found) return refuse(expected, text);
+  if (!found) return unexpected_value(expected, text);
   if (auto* const* word = std::get_if<std::string*>(&field)) {
     **word = text;
   } else {
@@ -415,32 +410,29 @@ Status set_choice(const ConfigKey& key, std::string_view text, const ConfigField
 }
 
 Status set_boolean(std::string_view text, const ConfigField& field) {
-  if (text != "true" && text != "false") return refuse("true or false", text);
+  if (text != "true" && text != "false") return unexpected_value("true or false", text);
   *std::get<bool*>(field) = text == "true";
   return Status::ok();
 }
 
 Status check_path(std::string_view text) {
   constexpr std::size_t kMaxPath = 3000;  // leaves room in PATH_MAX for file names
-  for (const char letter : text) {
-    if (static_cast<unsigned char>(letter) < 0x20 || letter == 0x7F) {
-      return refuse("a path without control characters", text);
-    }
-  }
+  if (has_control_character(text))
+    return unexpected_value("a path without control characters", text);
   if (!text.empty() && text.size() <= kMaxPath) return Status::ok();
-  return refuse(fmt::format("a path of 1 to {} bytes", kMaxPath), text);
+  return unexpected_value(fmt::format("a path of 1 to {} bytes", kMaxPath), text);
 }
 
 Status check_plain_text(std::string_view text) {
   constexpr std::size_t kMaxText = 255;
-  const auto is_control = [](unsigned char letter) { return letter < 0x20 || letter == 0x7F; };
-  if (text.size() <= kMaxText && std::ranges::none_of(text, is_control)) return Status::ok();
-  return refuse(fmt::format("at most {} bytes without control characters", kMaxText), text);
+  if (text.size() <= kMaxText && !has_control_character(text)) return Status::ok();
+  return unexpected_value(fmt::format("at most {} bytes without control characters", kMaxText),
+                          text);
 }
 
 Status check_network(std::string_view text) {
   if (IpNetwork::parse(text)) return Status::ok();
-  return refuse("an IP address, or a range such as 10.0.0.0/8", text);
+  return unexpected_value("an IP address, or a range such as 10.0.0.0/8", text);
 }
 
 Status append_text(Status checked, std::string_view text, const ConfigField& field) {

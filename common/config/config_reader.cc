@@ -127,6 +127,14 @@ void ConfigReader::read_entry(const ConfigNode::Entry& entry, const Scope& scope
   }
 }
 
+bool ConfigReader::check_length(const ConfigNode& list, const Scope& scope) {
+  if (list.items.size() <= kMaxElements) return true;
+  problems_.add(
+      list.position, scope.path,
+      fmt::format("expected at most {} elements, found {}", kMaxElements, list.items.size()));
+  return false;
+}
+
 void ConfigReader::read_list(const ConfigNode& node, const Scope& scope) {
   if (node.kind != ConfigNode::Kind::kList || node.items.empty()) {
     const std::string found =
@@ -134,13 +142,10 @@ void ConfigReader::read_list(const ConfigNode& node, const Scope& scope) {
     return problems_.add(node.position, scope.path,
                          "expected a list with an element for each process, found " + found);
   }
-  if (node.items.size() > kMaxElements) {
-    return problems_.add(
-        node.position, scope.path,
-        fmt::format("expected at most {} elements, found {}", kMaxElements, node.items.size()));
-  }
+  if (!check_length(node, scope)) return;
   const std::string schema = list_schema(scope.schema);
-  resize_list(schema, node.items.size());
+  if (schema == "routers[]") config_.routers.resize(node.items.size());
+  if (schema == "nodes[]") config_.nodes.resize(node.items.size());
   for (std::size_t i = 0; i < node.items.size(); ++i) {
     const Scope element{fmt::format("{}[{}]", scope.path, i), schema, i};
     const ConfigNode& item = node.items[i];
@@ -155,11 +160,7 @@ void ConfigReader::read_list(const ConfigNode& node, const Scope& scope) {
 }
 
 void ConfigReader::read_paths(const ConfigKey& key, const ConfigNode& node, const Scope& scope) {
-  if (node.items.size() > kMaxElements) {
-    return problems_.add(
-        node.position, scope.path,
-        fmt::format("expected at most {} elements, found {}", kMaxElements, node.items.size()));
-  }
+  if (!check_length(node, scope)) return;
   for (std::size_t i = 0; i < node.items.size(); ++i) {
     Scope element = scope;
     element.path += fmt::format("[{}]", i);
@@ -221,11 +222,6 @@ void ConfigReader::report_missing(const ConfigNode& node, const Scope& scope) {
                                 key != nullptr ? "a value" : "a list"));
     }
   }
-}
-
-void ConfigReader::resize_list(std::string_view schema, std::size_t size) {
-  if (schema == "routers[]") config_.routers.resize(size);
-  if (schema == "nodes[]") config_.nodes.resize(size);
 }
 
 }  // namespace segue

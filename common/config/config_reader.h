@@ -46,7 +46,8 @@ class ConfigReader {
   void read_paths(const ConfigKey& key, const ConfigNode& node, const Scope& scope);
   void report_unknown(const ConfigNode::Entry& entry, const Scope& scope);
   void report_missing(const ConfigNode& node, const Scope& scope);
-  void resize_list(std::string_view schema, std::size_t size);
+  /// Reports a list that is too long, and returns false for it.
+  bool check_length(const ConfigNode& list, const Scope& scope);
 
   const EnvironmentLookup& environment_;
   ConfigProblems& problems_;

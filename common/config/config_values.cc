@@ -1,6 +1,7 @@
 #include "common/config/config_values.h"
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <limits>
@@ -32,10 +33,6 @@ constexpr std::string_view kSizeExpected = "a size such as 64MiB, 1GB or 4096 (b
 constexpr std::string_view kDurationExpected = "a duration such as 500ms, 30s, 5m, 2h or 1d";
 constexpr std::string_view kCountExpected = "an integer";
 
-Status unexpected(std::string_view expected, std::string_view found) {
-  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(found))};
-}
-
 /// Parses digits, an optional space and a unit. `unitless` is the multiplier when the unit is
 /// omitted. If `unitless` is 0, every number except 0 requires a unit.
 Result<std::uint64_t> parse_with_unit(std::string_view text, std::span<const Unit> units,
@@ -43,24 +40,24 @@ Result<std::uint64_t> parse_with_unit(std::string_view text, std::span<const Uni
   std::uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error == std::errc::result_out_of_range) {
-    return unexpected(std::string(expected) + " below 2^64", text);
+    return unexpected_value(std::string(expected) + " below 2^64", text);
   }
-  if (error != std::errc()) return unexpected(expected, text);
+  if (error != std::errc()) return unexpected_value(expected, text);
   std::string_view rest = text.substr(static_cast<std::size_t>(end - text.data()));
   if (rest.empty()) {
     if (unitless == 0 && number != 0)
-      return unexpected(std::string(expected) + " with a unit", text);
+      return unexpected_value(std::string(expected) + " with a unit", text);
     return number * unitless;
   }
   if (rest.starts_with(' ')) rest.remove_prefix(1);
   for (const Unit& unit : units) {
     if (rest != unit.name) continue;
     if (number > std::numeric_limits<std::uint64_t>::max() / unit.factor) {
-      return unexpected(std::string(expected) + " below 2^64", text);
+      return unexpected_value(std::string(expected) + " below 2^64", text);
     }
     return number * unit.factor;
   }
-  return unexpected(expected, text);
+  return unexpected_value(expected, text);
 }
 
 std::string format_with_unit(std::uint64_t number, std::span<const Unit> units) {
@@ -74,6 +71,21 @@ std::string format_with_unit(std::uint64_t number, std::span<const Unit> units) 
 
 }  // namespace
 
+Status unexpected_value(std::string_view expected, std::string_view found) {
+  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(found))};
+}
+
+bool is_alphanumeric(std::string_view text, std::string_view others) {
+  return std::ranges::all_of(text, [others](char letter) {
+    return (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
+           (letter >= '0' && letter <= '9') || others.find(letter) != std::string_view::npos;
+  });
+}
+
+bool has_control_character(std::string_view text) {
+  return std::ranges::any_of(text, [](unsigned char byte) { return byte < 0x20 || byte == 0x7F; });
+}
+
 Result<std::uint64_t> parse_size(std::string_view text) {
   return parse_with_unit(text, kSizeUnits, 1, kSizeExpected);
 }
@@ -82,7 +94,7 @@ Result<std::chrono::milliseconds> parse_duration(std::string_view text) {
   const Result<std::uint64_t> ms = parse_with_unit(text, kDurationUnits, 0, kDurationExpected);
   if (!ms) return ms.status();
   constexpr std::uint64_t kMax = std::numeric_limits<std::int64_t>::max();
-  if (*ms > kMax) return unexpected(kDurationExpected, text);
+  if (*ms > kMax) return unexpected_value(kDurationExpected, text);
   return std::chrono::milliseconds(static_cast<std::int64_t>(*ms));
 }
 
@@ -102,13 +114,8 @@ std::string format_duration(std::chrono::milliseconds duration) {
 
 Status check_id(std::string_view text) {
   constexpr std::size_t kMaxId = 64;
-  bool good = !text.empty() && text.size() <= kMaxId;
-  for (const char letter : text) {
-    good = good && ((letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
-                    (letter >= '0' && letter <= '9') || letter == '_' || letter == '-');
-  }
-  if (good) return Status::ok();
-  return unexpected("1 to 64 of the characters a-z A-Z 0-9 _ -", text);
+  if (!text.empty() && text.size() <= kMaxId && is_alphanumeric(text, "_-")) return Status::ok();
+  return unexpected_value("1 to 64 of the characters a-z A-Z 0-9 _ -", text);
 }
 
 }  // namespace segue

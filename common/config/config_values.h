@@ -13,6 +13,12 @@ namespace segue {
 // Parsers for values in the configuration and on the command line. They fail with INVALID_CONFIG
 // and a message of the form "expected ..., found ...".
 
+/// Returns such an error. Quotes `found`.
+Status unexpected_value(std::string_view expected, std::string_view found);
+/// Returns true if `text` consists of ASCII letters, digits and the characters in `others`.
+bool is_alphanumeric(std::string_view text, std::string_view others);
+bool has_control_character(std::string_view text);
+
 /// Parses a byte count such as "64MiB", "1GB" or "4096". KB to TB are decimal, KiB to TiB binary.
 Result<std::uint64_t> parse_size(std::string_view text);
 /// Parses a duration such as "500ms", "30s", "5m", "2h" or "1d". Only 0 may omit the unit.

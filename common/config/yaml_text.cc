@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/config/config_tree.h"
+#include "common/config/config_values.h"
 #include "common/text/json_output.h"
 
 namespace segue {
@@ -73,30 +74,17 @@ void find_repeated_keys(const ConfigNode& node, ConfigProblems& problems) {
 bool is_plain(std::string_view text) {
   static constexpr std::string_view kWords[] = {"null", "true", "false", "yes", "no", "on",
                                                 "off",  "y",    "n",     "inf", "nan"};
-  const auto allowed = [](unsigned char c) { return std::isalnum(c) != 0 || c == '_' || c == '-'; };
   if (text.empty() || std::isalpha(static_cast<unsigned char>(text.front())) == 0) return false;
-  if (!std::all_of(text.begin(), text.end(),
-                   [&](char c) { return allowed(static_cast<unsigned char>(c)) || c == '.'; })) {
-    return false;
-  }
+  if (!is_alphanumeric(text, "_-.")) return false;
   std::string lower(text);
   std::transform(lower.begin(), lower.end(), lower.begin(),
                  [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
   return std::find(std::begin(kWords), std::end(kWords), lower) == std::end(kWords);
 }
 
-// A JSON string is also a YAML string, except that YAML requires DEL to be escaped.
+// json_quoted() also escapes DEL, which makes its result a valid YAML string.
 std::string quoted_text(std::string_view text) {
-  if (is_plain(text)) return std::string(text);
-  std::string out;
-  for (const char c : json_quoted(text)) {
-    if (c == '\x7f') {
-      out += "\\u007f";
-    } else {
-      out += c;
-    }
-  }
-  return out;
+  return is_plain(text) ? std::string(text) : json_quoted(text);
 }
 
 class YamlWriter {

@@ -146,7 +146,6 @@ void Logger::flush() {
   limits_->drain([&](std::string_view event, std::uint64_t count) {
     write_suppressed(wall_ms, event, count);
   });
-  sink_->flush();
 }
 
 void Logger::write_suppressed(std::int64_t wall_ms, std::string_view event, std::uint64_t count) {

@@ -83,7 +83,6 @@ class LogSink {
  public:
   virtual ~LogSink() = default;
   virtual void write(const LogEvent& event) = 0;
-  virtual void flush() {}
 };
 
 /// A structured logger that writes one line per event. Passed by reference; there is no global
@@ -127,7 +126,7 @@ class Logger {
   /// Returns true if `level` is logged. Use it to skip computing expensive fields.
   bool enabled(LogLevel level) const { return level >= level_.load(std::memory_order_relaxed); }
   void set_level(LogLevel level) { level_ = level; }
-  /// Logs how many events the rate limit has dropped, and flushes the sink.
+  /// Logs how many events the rate limit has dropped.
   void flush();
 
  private:

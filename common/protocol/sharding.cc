@@ -1,18 +1,15 @@
 #include "common/protocol/sharding.h"
 
+#include "common/base/bytes.h"
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 
 namespace segue {
 namespace {
 
-void append_u32le(std::string& to, std::uint32_t number) {
-  for (int shift = 0; shift < 32; shift += 8) to += static_cast<char>(number >> shift & 0xFF);
-}
-
 std::uint64_t weight(const std::string& node_id, std::uint32_t shard) {
   std::string key = node_id;
-  append_u32le(key, shard);
+  append_le(key, shard);
   return xxh3_64(key);
 }
 
@@ -22,7 +19,7 @@ ShardId shard_of(std::string_view vhost, std::string_view queue_name, std::uint1
   SEGUE_CHECK(shard_count > 0);
   std::string key;
   key.reserve(sizeof(std::uint32_t) + vhost.size() + queue_name.size());
-  append_u32le(key, static_cast<std::uint32_t>(vhost.size()));
+  append_le(key, static_cast<std::uint32_t>(vhost.size()));
   key += vhost;
   key += queue_name;
   return ShardId(static_cast<std::uint16_t>(xxh3_64(key) % shard_count));

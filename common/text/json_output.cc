@@ -12,46 +12,33 @@ namespace segue {
 
 namespace {
 
-void append_character(std::string& out, std::string_view bytes, const Utf8Character& character) {
-  if (!character.valid) {
-    out += "\xEF\xBF\xBD";
-    return;
+void append_character(std::string& out, std::string_view bytes, const Utf8Character& character,
+                      Escapes escapes) {
+  // These characters are written as a backslash and the letter at the same position.
+  constexpr std::string_view kSpecial = "\"\\\n\r\t";
+  constexpr std::string_view kLetters = "\"\\nrt";
+  const bool plain = is_printable(character.code_point) ||
+                     (escapes == Escapes::kControls && character.code_point > 0x7F);
+  if (const std::size_t at = kSpecial.find(bytes.front()); at != std::string_view::npos) {
+    out += {'\\', kLetters[at]};
+  } else if (character.valid && plain) {
+    out += bytes;
+  } else if (escapes == Escapes::kBytes) {
+    for (const char byte : bytes) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
+  } else {
+    out += character.valid ? fmt::format("\\u{:04x}", character.code_point) : "\xEF\xBF\xBD";
   }
-  switch (character.code_point) {
-    case '"':
-      out += "\\\"";
-      return;
-    case '\\':
-      out += "\\\\";
-      return;
-    case '\n':
-      out += "\\n";
-      return;
-    case '\r':
-      out += "\\r";
-      return;
-    case '\t':
-      out += "\\t";
-      return;
-    default:
-      break;
-  }
-  if (character.code_point < 0x20 || character.code_point == 0x7F) {
-    out += fmt::format("\\u{:04x}", character.code_point);
-    return;
-  }
-  out += bytes.substr(0, character.size);
 }
 
 }  // namespace
 
-std::string json_quoted(std::string_view text) {
+std::string json_quoted(std::string_view text, Escapes escapes) {
   std::string out;
   out.reserve(text.size() + 2);
   out += '"';
   while (!text.empty()) {
     const Utf8Character character = next_utf8(text);
-    append_character(out, text, character);
+    append_character(out, text.substr(0, character.size), character, escapes);
     text.remove_prefix(character.size);
   }
   out += '"';

@@ -59,7 +59,14 @@ class JsonWriter {
   bool comma_ = false;
 };
 
+/// Selects how json_quoted() writes unprintable characters and invalid UTF-8.
+enum class Escapes {
+  kControls,     // \uNNNN for ASCII control characters, and U+FFFD for invalid UTF-8
+  kUnprintable,  // the same, but \uNNNN for all unprintable characters
+  kBytes,        // \xNN for each byte, which loses nothing but is not valid JSON
+};
+
 /// Returns `text` as a quoted JSON string.
-std::string json_quoted(std::string_view text);
+std::string json_quoted(std::string_view text, Escapes escapes = Escapes::kControls);
 
 }  // namespace segue

@@ -1,11 +1,8 @@
 #include "node/tools/backup_run.h"
 
 #include <fmt/core.h>
-#include <unistd.h>
 
 #include <array>
-#include <chrono>
-#include <cstdio>
 #include <ctime>
 #include <functional>
 #include <string>
@@ -28,38 +25,25 @@ namespace {
 
 using storage::BackupManifest;
 
-constexpr std::chrono::milliseconds kCopyProgressInterval{200};
-
 /// Shows copy progress on a terminal, and aborts the copy when a shutdown signal arrives.
 class CopyProgress {
  public:
-  explicit CopyProgress(const char* verb)
-      : verb_(verb), is_terminal_(::isatty(STDERR_FILENO) == 1) {}
+  explicit CopyProgress(const char* verb) : verb_(verb) {}
 
   bool operator()(std::uint64_t copied, std::uint64_t total) {
-    if (stopped_ || signals_.take() != 0) {
-      stopped_ = true;
-      return false;
+    stopped_ = stopped_ || signals_.take() != 0;
+    if (line_.is_due()) {
+      line_.show(fmt::format("{} {} of {}", verb_, human_bytes(copied), human_bytes(total)));
     }
-    if (!is_terminal_ || clock_.now() < next_) return true;
-    next_ = clock_.now() + kCopyProgressInterval;
-    written_ = true;
-    std::fprintf(stderr, "\r\033[K%s %s of %s ...", verb_, human_bytes(copied).c_str(),
-                 human_bytes(total).c_str());
-    return true;
+    return !stopped_;
   }
-  void clear() const {
-    if (written_) std::fputs("\r\033[K", stderr);
-  }
+  void clear() { line_.clear(); }
   bool stopped() const { return stopped_; }
 
  private:
   const char* const verb_;
-  const bool is_terminal_;
-  const SystemClock clock_;
   ShutdownSignals signals_;
-  TimePoint next_{};
-  bool written_ = false;
+  ProgressLine line_;
   bool stopped_ = false;
 };
 
@@ -97,7 +81,7 @@ std::string json_of(const std::vector<storage::CopiedNode>& nodes, const std::st
 }
 
 int print_backup_result(const Result<std::vector<storage::CopiedNode>>& result,
-                        const CopyProgress& progress, const char* action, const std::string& where,
+                        CopyProgress& progress, const char* action, const std::string& where,
                         bool json) {
   progress.clear();
   if (!result.is_ok()) {
@@ -105,9 +89,8 @@ int print_backup_result(const Result<std::vector<storage::CopiedNode>>& result,
       print_program_error("segue-node", "interrupted; no files were left in " + where);
       return kExitInterrupted;
     }
-    print_program_error("segue-node", result.status().message());
-    if (result.status().code() == Code::kCorruption) return kExitProblems;
-    return exit_code_of_failure(result.status());
+    const int code = report_failure(result.status());
+    return result.status().code() == Code::kCorruption ? kExitProblems : code;
   }
   std::string text;
   for (const auto& [directory, manifest] : *result) text += text_of(manifest, action, directory);

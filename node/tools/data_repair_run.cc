@@ -7,7 +7,6 @@
 #include <map>
 #include <string_view>
 
-#include "common/process/program_error.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_state_machine.h"
 #include "node/tools/data_check_run.h"
@@ -51,11 +50,6 @@ std::string shard_state(const std::string* before,
   return state.SerializeAsString();
 }
 
-ExitCode fail(const Status& status) {
-  print_program_error("segue-node", status.message());
-  return exit_code_of_failure(status);
-}
-
 }  // namespace
 
 int run_data_repair(const std::string& directory, bool dry_run, bool json) {
@@ -65,9 +59,7 @@ int run_data_repair(const std::string& directory, bool dry_run, bool json) {
   storage::DataRepairOptions options;
   options.folder = folder_name();
   options.shard_state = shard_state;
-  options.interpret = [](const storage::ReplayedRecord& record, storage::LogContent& content) {
-    interpret(record, content);
-  };
+  options.interpret = track_content;
   options.filler = encode_command(SettleCommand{});
   bool printed = true;
   std::string steps;
@@ -79,10 +71,10 @@ int run_data_repair(const std::string& directory, bool dry_run, bool json) {
     }
   };
   const auto totals = storage::repair_data(files, directory, options);
-  if (!totals.is_ok()) return fail(totals.status());
+  if (!totals.is_ok()) return report_failure(totals.status());
   // Run a check as well, to report damage that a repair ignores, such as corrupt messages.
   auto after = check_directory(files, directory);
-  if (!after.is_ok()) return fail(after.status());
+  if (!after.is_ok()) return report_failure(after.status());
   const DataRepairResult result{directory, options.folder, dry_run, *totals, std::move(*after)};
   printed =
       print_output(json ? data_repair_json(result, steps) : data_repair_summary(result)) && printed;

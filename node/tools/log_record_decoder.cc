@@ -7,12 +7,12 @@
 
 namespace segue::node {
 
-void interpret(const storage::ReplayedRecord& record, storage::MissingMessages& missing) {
+void track_missing(const storage::ReplayedRecord& record, storage::MissingMessages& missing) {
   const auto command = decode_command(record.command, record.bodies);
   if (command.is_ok()) track_replayed_command(*command, missing);
 }
 
-void interpret(const storage::ReplayedRecord& record, storage::LogContent& content) {
+void track_content(const storage::ReplayedRecord& record, storage::LogContent& content) {
   const auto command = decode_command(record.command, record.bodies);
   if (!command.is_ok()) return;
   if (const auto* enqueue = std::get_if<EnqueueCommand>(&*command)) {

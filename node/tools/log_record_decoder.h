@@ -10,7 +10,7 @@ namespace segue::node {
 // second argument which messages the record enqueues, settles or deletes. Malformed records are
 // ignored.
 
-void interpret(const storage::ReplayedRecord& record, storage::MissingMessages& missing);
-void interpret(const storage::ReplayedRecord& record, storage::LogContent& content);
+void track_missing(const storage::ReplayedRecord& record, storage::MissingMessages& missing);
+void track_content(const storage::ReplayedRecord& record, storage::LogContent& content);
 
 }  // namespace segue::node
