@@ -41,40 +41,6 @@ std::string range_of(const QueueArgument& argument) {
   return fmt::format("between {} and {}", argument.min, argument.max);
 }
 
-/// Returns an empty string if `value` is valid for `argument`, otherwise a description of the
-/// allowed values.
-std::string wants(const QueueArgument& argument, const v1::FieldValue& value) {
-  using Kind = QueueArgument::Kind;
-  const bool number = value.kind_case() == v1::FieldValue::kIntValue &&
-                      value.int_value() >= argument.min && value.int_value() <= argument.max;
-  const bool text = value.kind_case() == v1::FieldValue::kStringValue;
-  switch (argument.kind) {
-    case Kind::kNumber:
-      return number ? "" : "an integer " + range_of(argument);
-    case Kind::kTime:
-      return number ? "" : "an integer number of milliseconds " + range_of(argument);
-    case Kind::kBoolean:
-      return value.kind_case() == v1::FieldValue::kBoolValue ? "" : "true or false";
-    case Kind::kDurability:
-      if (number || (text && value.string_value() == "sync")) return "";
-      return "'sync' or an integer number of milliseconds " + range_of(argument);
-    case Kind::kName:
-      if (text && value.string_value().size() <= kMaxNameBytes && is_utf8(value.string_value())) {
-        return "";
-      }
-      return "a string of at most 255 bytes of UTF-8";
-    case Kind::kWord:
-      break;
-  }
-  std::string words;
-  for (const std::string_view word : argument.words) {
-    if (text && value.string_value() == word) return "";
-    if (!words.empty()) words += word == argument.words.back() ? " or " : ", ";
-    words += fmt::format("'{}'", word);
-  }
-  return words;
-}
-
 std::string boolean(bool value) {
   return value ? "true" : "false";
 }
@@ -212,7 +178,35 @@ Status check_argument_bytes(const std::string& object, const Arguments& argument
 }
 
 std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValue& value) {
-  return wants(argument, value);
+  using Kind = QueueArgument::Kind;
+  const bool number = value.kind_case() == v1::FieldValue::kIntValue &&
+                      value.int_value() >= argument.min && value.int_value() <= argument.max;
+  const bool text = value.kind_case() == v1::FieldValue::kStringValue;
+  switch (argument.kind) {
+    case Kind::kNumber:
+      return number ? "" : "an integer " + range_of(argument);
+    case Kind::kTime:
+      return number ? "" : "an integer number of milliseconds " + range_of(argument);
+    case Kind::kBoolean:
+      return value.kind_case() == v1::FieldValue::kBoolValue ? "" : "true or false";
+    case Kind::kDurability:
+      if (number || (text && value.string_value() == "sync")) return "";
+      return "'sync' or an integer number of milliseconds " + range_of(argument);
+    case Kind::kName:
+      if (text && value.string_value().size() <= kMaxNameBytes && is_utf8(value.string_value())) {
+        return "";
+      }
+      return "a string of at most 255 bytes of UTF-8";
+    case Kind::kWord:
+      break;
+  }
+  std::string words;
+  for (const std::string_view word : argument.words) {
+    if (text && value.string_value() == word) return "";
+    if (!words.empty()) words += word == argument.words.back() ? " or " : ", ";
+    words += fmt::format("'{}'", word);
+  }
+  return words;
 }
 
 Arguments effective_arguments(const v1::ExchangeDefinition& exchange) {
@@ -227,7 +221,7 @@ Arguments effective_arguments(const v1::QueueDefinition& queue) {
     const QueueArgument* const argument = find_queue_argument(name);
     if (argument == &kDeliveryLimit && !delivery_limit_of(queue)) {
       if (is_quorum(queue)) kept[name].set_int_value(kNoDeliveryLimit);
-    } else if (argument != nullptr && wants(*argument, value).empty() &&
+    } else if (argument != nullptr && unmet_requirement(*argument, value).empty() &&
                missing_prerequisite(queue, argument) == nullptr) {
       kept[name] = value;
     }
@@ -302,7 +296,7 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
       return unmet(fmt::format("{}: the argument {} is not known; valid arguments: {}", object,
                                quoted_name(name), queue_argument_names()));
     }
-    if (const std::string wanted = wants(*argument, value); !wanted.empty()) {
+    if (const std::string wanted = unmet_requirement(*argument, value); !wanted.empty()) {
       return invalid_argument_value(object, name, value, wanted);
     }
     const QueueArgument* const needed = missing_prerequisite(queue, argument);

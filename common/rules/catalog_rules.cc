@@ -72,18 +72,10 @@ Status check_owner(const v1::QueueDefinition& queue, const v1::SessionOwner& ask
   return with_cause(Status(Code::kResourceLocked, text), Cause::EXCLUSIVE_QUEUE, {object});
 }
 
-const v1::ExchangeDefinition* exchange_of(const CatalogState& state, const std::string& vhost,
-                                          const std::string& name, Status& status) {
-  const v1::ExchangeDefinition* exchange = state.find_exchange(vhost, name);
-  if (exchange == nullptr) status = missing_object("exchange", name, "; declare it first");
-  return exchange;
-}
-
-void delete_exchange_key(const v1::ExchangeDefinition& exchange,
-                         std::vector<v1::CatalogChange>& changes) {
-  v1::ExchangeKey* key = changes.emplace_back().mutable_exchange_deleted();
-  key->set_vhost(exchange.vhost());
-  key->set_name(exchange.name());
+Status check_exchange_exists(const CatalogState& state, const std::string& vhost,
+                             const std::string& name) {
+  if (state.find_exchange(vhost, name) != nullptr) return {};
+  return missing_object("exchange", name, "; declare it first");
 }
 
 /// Computes a cascading delete: an object's bindings and, recursively, the auto-delete exchanges
@@ -111,7 +103,9 @@ class Deletion {
     for (const std::uint64_t number : state_.bindings_to_exchange(vhost_, exchange.name())) {
       binding(number);
     }
-    delete_exchange_key(exchange, changes_);
+    v1::ExchangeKey* key = changes_.emplace_back().mutable_exchange_deleted();
+    key->set_vhost(exchange.vhost());
+    key->set_name(exchange.name());
   }
 
   /// Deletes the auto-delete exchanges that have no outgoing bindings left. Call it after all calls
@@ -137,61 +131,57 @@ class Deletion {
   std::vector<std::string_view> unbound_;                        // `remaining_` has reached 0
 };
 
-void declare_exchange(const CatalogState& state, const v1::DeclareExchangeOp& operation,
-                      CatalogDecision& decision) {
+Status declare_exchange(const CatalogState& state, const v1::DeclareExchangeOp& operation,
+                        CatalogDecision& decision) {
   v1::ExchangeDefinition wanted = operation.exchange();
   if (wanted.vhost().empty()) wanted.set_vhost(std::string(kDefaultVhost));
   decision.entity = wanted.name();
-  Status& status = decision.status;
-  if (!(status = not_the_default_exchange(wanted.name())).is_ok()) return;
-  if (!(status = check_vhost(state, wanted.vhost())).is_ok()) return;
-  if (operation.passive()) {
-    exchange_of(state, wanted.vhost(), wanted.name(), status);
-    return;
-  }
+  SEGUE_RETURN_IF_ERROR(not_the_default_exchange(wanted.name()));
+  SEGUE_RETURN_IF_ERROR(check_vhost(state, wanted.vhost()));
+  if (operation.passive()) return check_exchange_exists(state, wanted.vhost(), wanted.name());
   const v1::ExchangeDefinition* current = state.find_exchange(wanted.vhost(), wanted.name());
-  if (current == nullptr && !(status = not_reserved("exchange", wanted.name())).is_ok()) return;
+  if (current == nullptr) SEGUE_RETURN_IF_ERROR(not_reserved("exchange", wanted.name()));
   const bool lenient = operation.ignore_unknown_arguments();
   // RabbitMQ validates the arguments only of a new exchange.
-  if (current == nullptr || !lenient) status = check_exchange(wanted, lenient);
-  if (status.is_ok() && current != nullptr) status = check_same(*current, wanted, lenient);
-  if (!status.is_ok() || current != nullptr) return;
+  if (current == nullptr || !lenient) SEGUE_RETURN_IF_ERROR(check_exchange(wanted, lenient));
+  if (current != nullptr) return check_same(*current, wanted, lenient);
   decision.created = true;
   *decision.changes.emplace_back().mutable_exchange_created() = std::move(wanted);
+  return {};
 }
 
-void delete_exchange(const CatalogState& state, const v1::DeleteExchangeOp& operation,
-                     CatalogDecision& decision) {
+Status delete_exchange(const CatalogState& state, const v1::DeleteExchangeOp& operation,
+                       CatalogDecision& decision) {
   const std::string vhost =
       operation.vhost().empty() ? std::string(kDefaultVhost) : operation.vhost();
   decision.entity = operation.name();
-  Status& status = decision.status;
-  if (!(status = not_the_default_exchange(operation.name())).is_ok()) return;
-  if (!(status = not_reserved("exchange", operation.name())).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(not_the_default_exchange(operation.name()));
+  SEGUE_RETURN_IF_ERROR(not_reserved("exchange", operation.name()));
   const v1::ExchangeDefinition* exchange = state.find_exchange(vhost, operation.name());
-  if (exchange == nullptr) return;
+  if (exchange == nullptr) return {};
   const std::set<std::uint64_t>& bindings = state.bindings_from(vhost, operation.name());
   if (operation.if_unused() && !bindings.empty()) {
     const std::string object = "exchange " + quoted_name(operation.name());
     const std::string text = object + " is in use: it has " + counted(bindings.size(), "binding");
-    status = with_cause(Status(Code::kPreconditionFailed, text), Cause::IN_USE, {object});
-    return;
+    return with_cause(Status(Code::kPreconditionFailed, text), Cause::IN_USE, {object});
   }
   Deletion deletion(state, vhost, decision.changes);
   deletion.exchange(*exchange);
   deletion.cascade_auto_delete();
+  return {};
 }
 
-void delete_queue(const CatalogState& state, const v1::DeleteQueueOp& operation,
-                  const v1::SessionOwner& asker, CatalogDecision& decision) {
+Status delete_queue(const CatalogState& state, const v1::DeleteQueueOp& operation,
+                    const v1::SessionOwner& asker, CatalogDecision& decision) {
   const std::string vhost =
       operation.vhost().empty() ? std::string(kDefaultVhost) : operation.vhost();
   decision.entity = operation.name();
   const v1::QueueDefinition* queue = state.find_queue(vhost, operation.name());
-  if (queue == nullptr || (operation.id() != 0 && queue->id() != operation.id())) return;
-  if (!(decision.status = check_owner(*queue, asker)).is_ok()) return;
+  if (queue == nullptr || (operation.id() != 0 && queue->id() != operation.id())) return {};
+  SEGUE_RETURN_IF_ERROR(check_owner(*queue, asker));
   decision.queue = *queue;
   decision.changes = CatalogRules::deletion(state, *queue);
+  return {};
 }
 
 /// Validates a binding's destination queue or exchange. `must_exist` is false for an unbind, which
@@ -206,9 +196,8 @@ Status check_destination(const CatalogState& state, const v1::BindingDefinition&
             quoted_name(binding.queue()), quoted_name(binding.to_exchange())));
   }
   if (!binding.to_exchange().empty()) {
-    Status status;
-    if (must_exist) exchange_of(state, binding.vhost(), binding.to_exchange(), status);
-    return status;
+    return must_exist ? check_exchange_exists(state, binding.vhost(), binding.to_exchange())
+                      : Status();
   }
   const v1::QueueDefinition* queue = state.find_queue(binding.vhost(), binding.queue());
   if (queue != nullptr) return check_owner(*queue, asker);
@@ -216,39 +205,36 @@ Status check_destination(const CatalogState& state, const v1::BindingDefinition&
   return missing_object("queue", binding.queue(), "; declare it first");
 }
 
-void bind(const CatalogState& state, v1::BindingDefinition binding, const v1::SessionOwner& asker,
-          CatalogDecision& decision) {
+Status bind(const CatalogState& state, v1::BindingDefinition binding, const v1::SessionOwner& asker,
+            CatalogDecision& decision) {
   if (binding.vhost().empty()) binding.set_vhost(std::string(kDefaultVhost));
   decision.entity = binding.exchange();
-  Status& status = decision.status;
-  if (!(status = not_the_default_exchange(binding.exchange())).is_ok()) return;
-  const v1::ExchangeDefinition* const exchange =
-      exchange_of(state, binding.vhost(), binding.exchange(), status);
-  if (exchange == nullptr) return;
+  SEGUE_RETURN_IF_ERROR(not_the_default_exchange(binding.exchange()));
+  SEGUE_RETURN_IF_ERROR(check_exchange_exists(state, binding.vhost(), binding.exchange()));
+  const v1::ExchangeDefinition* exchange = state.find_exchange(binding.vhost(), binding.exchange());
   decision.entity = binding.to_exchange().empty() ? binding.queue() : binding.to_exchange();
-  if (!(status = check_destination(state, binding, asker, true)).is_ok()) return;
-  if (!(status = check_binding(std::string(routing_type(exchange->type(), exchange->arguments())),
-                               binding))
-           .is_ok())
-    return;
-  if (state.find_binding(binding) != nullptr) return;
+  SEGUE_RETURN_IF_ERROR(check_destination(state, binding, asker, true));
+  SEGUE_RETURN_IF_ERROR(
+      check_binding(std::string(routing_type(exchange->type(), exchange->arguments())), binding));
+  if (state.find_binding(binding) != nullptr) return {};
   decision.created = true;
   binding.set_number(state.next_binding_number());
   *decision.changes.emplace_back().mutable_binding_created() = std::move(binding);
+  return {};
 }
 
-void unbind(const CatalogState& state, v1::BindingDefinition like, const v1::SessionOwner& asker,
-            CatalogDecision& decision) {
+Status unbind(const CatalogState& state, v1::BindingDefinition like, const v1::SessionOwner& asker,
+              CatalogDecision& decision) {
   if (like.vhost().empty()) like.set_vhost(std::string(kDefaultVhost));
   decision.entity = like.to_exchange().empty() ? like.queue() : like.to_exchange();
-  Status& status = decision.status;
-  if (!(status = not_the_default_exchange(like.exchange())).is_ok()) return;
-  if (!(status = check_destination(state, like, asker, false)).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(not_the_default_exchange(like.exchange()));
+  SEGUE_RETURN_IF_ERROR(check_destination(state, like, asker, false));
   const v1::BindingDefinition* binding = state.find_binding(like);
-  if (binding == nullptr) return;
+  if (binding == nullptr) return {};
   Deletion deletion(state, like.vhost(), decision.changes);
   deletion.binding(binding->number());
   deletion.cascade_auto_delete();
+  return {};
 }
 
 /// Returns the virtual host in which the operation creates an object, or an empty string.
@@ -312,66 +298,7 @@ Status check_nesting(const v1::CatalogOperation& operation) {
 CatalogDecision CatalogRules::decide(const CatalogState& state,
                                      const v1::CatalogOperation& operation) {
   CatalogDecision decision;
-  if (!(decision.status = check_nesting(operation)).is_ok()) return decision;
-  if (!(decision.status = check_open(state, operation)).is_ok()) {
-    decision.entity = target_vhost(operation);
-    return decision;
-  }
-  switch (operation.kind_case()) {
-    case v1::CatalogOperation::kDeclareExchange:
-      declare_exchange(state, operation.declare_exchange(), decision);
-      break;
-    case v1::CatalogOperation::kDeleteExchange:
-      delete_exchange(state, operation.delete_exchange(), decision);
-      break;
-    case v1::CatalogOperation::kDeclareQueue:
-      declare_queue(state, operation.declare_queue(), operation.asker(), decision);
-      break;
-    case v1::CatalogOperation::kDeleteQueue:
-      delete_queue(state, operation.delete_queue(), operation.asker(), decision);
-      break;
-    case v1::CatalogOperation::kBind:
-      bind(state, operation.bind(), operation.asker(), decision);
-      break;
-    case v1::CatalogOperation::kUnbind:
-      unbind(state, operation.unbind(), operation.asker(), decision);
-      break;
-    case v1::CatalogOperation::kSetPolicy:
-      decide_set_policy(state, operation.set_policy(), decision);
-      break;
-    case v1::CatalogOperation::kDeletePolicy:
-      decide_delete_policy(state, operation.delete_policy(), decision);
-      break;
-    case v1::CatalogOperation::kDeclareVhost:
-      decide_declare_vhost(state, operation.declare_vhost(), decision);
-      break;
-    case v1::CatalogOperation::kDeleteVhost:
-      decide_delete_vhost(state, operation.delete_vhost(), decision);
-      break;
-    case v1::CatalogOperation::kSetUser:
-      decide_set_user(state, operation.set_user(), decision);
-      break;
-    case v1::CatalogOperation::kDeleteUser:
-      decide_delete_user(state, operation.delete_user(), decision);
-      break;
-    case v1::CatalogOperation::kSetPermission:
-      decide_set_permission(state, operation.set_permission(), decision);
-      break;
-    case v1::CatalogOperation::kDeletePermission:
-      decide_delete_permission(state, operation.delete_permission(), decision);
-      break;
-    case v1::CatalogOperation::kSwapPlacement:
-      decision.status = decide_swap_placement(state, operation.swap_placement(), decision);
-      break;
-    case v1::CatalogOperation::kChangeCluster:
-      decision.status = decide_change_cluster(state, operation.change_cluster(), decision);
-      break;
-    case v1::CatalogOperation::KIND_NOT_SET:
-      decision.status =
-          Status(Code::kNotImplemented,
-                 "unknown catalog operation; check that all processes run the same version");
-      break;
-  }
+  decision.status = dispatch(state, operation, decision);
   for (const v1::CatalogChange& change : decision.changes) {
     if (Status refusal = check_quotas(state, operation, change); !refusal) {
       CatalogDecision refused;
@@ -383,29 +310,73 @@ CatalogDecision CatalogRules::decide(const CatalogState& state,
   return decision;
 }
 
-void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,
-                                 const v1::SessionOwner& asker, CatalogDecision& decision) {
+Status CatalogRules::dispatch(const CatalogState& state, const v1::CatalogOperation& operation,
+                              CatalogDecision& decision) {
+  SEGUE_RETURN_IF_ERROR(check_nesting(operation));
+  if (Status open = check_open(state, operation); !open) {
+    decision.entity = target_vhost(operation);
+    return open;
+  }
+  switch (operation.kind_case()) {
+    case v1::CatalogOperation::kDeclareExchange:
+      return declare_exchange(state, operation.declare_exchange(), decision);
+    case v1::CatalogOperation::kDeleteExchange:
+      return delete_exchange(state, operation.delete_exchange(), decision);
+    case v1::CatalogOperation::kDeclareQueue:
+      return declare_queue(state, operation.declare_queue(), operation.asker(), decision);
+    case v1::CatalogOperation::kDeleteQueue:
+      return delete_queue(state, operation.delete_queue(), operation.asker(), decision);
+    case v1::CatalogOperation::kBind:
+      return bind(state, operation.bind(), operation.asker(), decision);
+    case v1::CatalogOperation::kUnbind:
+      return unbind(state, operation.unbind(), operation.asker(), decision);
+    case v1::CatalogOperation::kSetPolicy:
+      return decide_set_policy(state, operation.set_policy(), decision);
+    case v1::CatalogOperation::kDeletePolicy:
+      decide_delete_policy(state, operation.delete_policy(), decision);
+      return {};
+    case v1::CatalogOperation::kDeclareVhost:
+      return decide_declare_vhost(state, operation.declare_vhost(), decision);
+    case v1::CatalogOperation::kDeleteVhost:
+      return decide_delete_vhost(state, operation.delete_vhost(), decision);
+    case v1::CatalogOperation::kSetUser:
+      return decide_set_user(state, operation.set_user(), decision);
+    case v1::CatalogOperation::kDeleteUser:
+      return decide_delete_user(state, operation.delete_user(), decision);
+    case v1::CatalogOperation::kSetPermission:
+      return decide_set_permission(state, operation.set_permission(), decision);
+    case v1::CatalogOperation::kDeletePermission:
+      decide_delete_permission(state, operation.delete_permission(), decision);
+      return {};
+    case v1::CatalogOperation::kSwapPlacement:
+      return decide_swap_placement(state, operation.swap_placement(), decision);
+    case v1::CatalogOperation::kChangeCluster:
+      return decide_change_cluster(state, operation.change_cluster(), decision);
+    case v1::CatalogOperation::KIND_NOT_SET:
+      break;
+  }
+  return Status(Code::kNotImplemented,
+                "unknown catalog operation; check that all processes run the same version");
+}
+
+Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,
+                                   const v1::SessionOwner& asker, CatalogDecision& decision) {
   v1::QueueDefinition wanted = operation.queue();
   if (wanted.vhost().empty()) wanted.set_vhost(std::string(kDefaultVhost));
   decision.entity = wanted.name();
-  Status& status = decision.status;
-  if (!(status = check_vhost(state, wanted.vhost())).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(check_vhost(state, wanted.vhost()));
   const v1::QueueDefinition* current = state.find_queue(wanted.vhost(), wanted.name());
-  if (current != nullptr && !(status = check_owner(*current, asker)).is_ok()) return;
+  if (current != nullptr) SEGUE_RETURN_IF_ERROR(check_owner(*current, asker));
   if (operation.passive()) {
-    if (current == nullptr) {
-      status = missing_object("queue", wanted.name());
-      return;
-    }
+    if (current == nullptr) return missing_object("queue", wanted.name());
     decision.queue = *current;
-    return;
+    return {};
   }
   if (wanted.name().empty()) {
     wanted.set_name(new_queue_name(state, wanted.vhost()));
     decision.entity = wanted.name();
   } else if (current == nullptr && is_reserved(wanted.name())) {
-    status = not_reserved("queue", wanted.name());
-    return;
+    return not_reserved("queue", wanted.name());
   }
   // A change of the default type must not break the declares of the existing classic queues.
   if ((current == nullptr || is_quorum(*current)) &&
@@ -413,18 +384,16 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
     (*wanted.mutable_arguments())[std::string(kQueueType.name)].set_string_value(
         std::string(kQuorumType));
   }
-  if (!(status = check_queue(wanted, operation.ignore_unknown_arguments())).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(check_queue(wanted, operation.ignore_unknown_arguments()));
   if (current != nullptr) return redeclare(*current, wanted, operation, decision);
   if (state.queue_count() >= max_queues_) {
-    status = Status(Code::kResourceError,
-                    fmt::format("the cluster has {}, which is the maximum; delete some first",
-                                counted(max_queues_, "queue")));
-    return;
+    return Status(Code::kResourceError,
+                  fmt::format("the cluster has {}, which is the maximum; delete some first",
+                              counted(max_queues_, "queue")));
   }
   if (state.next_queue_id() >= kQueueIdLimit) {
-    status = Status(Code::kResourceError,
-                    fmt::format("the cluster has used up its {} queue numbers", kQueueIdLimit));
-    return;
+    return Status(Code::kResourceError,
+                  fmt::format("the cluster has used up its {} queue numbers", kQueueIdLimit));
   }
   wanted.set_id(state.next_queue_id());
   wanted.set_shard(
@@ -436,22 +405,24 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
   decision.created = true;
   decision.queue = wanted;
   *decision.changes.emplace_back().mutable_queue_created() = std::move(wanted);
+  return {};
 }
 
-void CatalogRules::redeclare(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
-                             const v1::DeclareQueueOp& operation, CatalogDecision& decision) {
+Status CatalogRules::redeclare(const v1::QueueDefinition& current,
+                               const v1::QueueDefinition& wanted,
+                               const v1::DeclareQueueOp& operation, CatalogDecision& decision) {
   const bool update = operation.update();
-  decision.status = update ? check_update(current, wanted)
-                           : check_same(current, wanted, operation.ignore_unknown_arguments());
-  if (!decision.status.is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(update ? check_update(current, wanted)
+                               : check_same(current, wanted, operation.ignore_unknown_arguments()));
   decision.queue = current;
   if (!update ||
       canonical_arguments(current.arguments()) == canonical_arguments(wanted.arguments())) {
-    return;
+    return {};
   }
   *decision.queue.mutable_arguments() = wanted.arguments();
   decision.updated = true;
   *decision.changes.emplace_back().mutable_queue_updated() = decision.queue;
+  return {};
 }
 
 std::vector<v1::CatalogChange> CatalogRules::deletion(const CatalogState& state,

@@ -43,10 +43,13 @@ class CatalogRules {
 
  private:
   std::string new_queue_name(const CatalogState& state, const std::string& vhost);
-  void declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,
-                     const v1::SessionOwner& asker, CatalogDecision& decision);
-  static void redeclare(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
-                        const v1::DeclareQueueOp& operation, CatalogDecision& decision);
+  /// Adds the changes of `operation` to `decision`, or returns an error and adds none.
+  Status dispatch(const CatalogState& state, const v1::CatalogOperation& operation,
+                  CatalogDecision& decision);
+  Status declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,
+                       const v1::SessionOwner& asker, CatalogDecision& decision);
+  static Status redeclare(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
+                          const v1::DeclareQueueOp& operation, CatalogDecision& decision);
 
   std::uint32_t max_queues_;
   Random& random_;

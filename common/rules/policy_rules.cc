@@ -47,34 +47,30 @@ v1::PolicyKey policy_key(const v1::PolicyDefinition& policy) {
   return key;
 }
 
-void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
-                       CatalogDecision& decision) {
+Status decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
+                         CatalogDecision& decision) {
   if (policy.vhost().empty()) policy.set_vhost(std::string(kDefaultVhost));
   if (policy.apply_to().empty()) policy.set_apply_to(std::string(kApplyToAll));
   decision.entity = policy.name();
-  if (state.find_vhost(policy.vhost()) == nullptr) {
-    decision.status = no_such_vhost(policy.vhost());
-    return;
-  }
-  if (!(decision.status = check_policy(policy)).is_ok()) return;
+  if (state.find_vhost(policy.vhost()) == nullptr) return no_such_vhost(policy.vhost());
+  SEGUE_RETURN_IF_ERROR(check_policy(policy));
   const Policies& policies = state.policies();
   const v1::PolicyDefinition* current =
       policies.find(policy.vhost(), policy.name(), policy.is_operator());
-  if (current != nullptr && is_same(*current, policy)) return;
+  if (current != nullptr && is_same(*current, policy)) return {};
   const std::size_t steps = pattern_steps(policy);
   const Policies::Size added{
       current == nullptr ? 1U : 0U,
       current == nullptr ? steps : steps - std::min(steps, pattern_steps(*current))};
-  decision.status = check_room_for_policy("virtual host " + quoted_name(policy.vhost()),
-                                          policies.size(policy.vhost()), added, kMaxVhostPolicies);
-  if (decision.status) {
-    decision.status =
-        check_room_for_policy("the cluster", policies.size(), added, kMaxClusterPolicies);
-  }
-  if (!decision.status) return;
+  SEGUE_RETURN_IF_ERROR(check_room_for_policy("virtual host " + quoted_name(policy.vhost()),
+                                              policies.size(policy.vhost()), added,
+                                              kMaxVhostPolicies));
+  SEGUE_RETURN_IF_ERROR(
+      check_room_for_policy("the cluster", policies.size(), added, kMaxClusterPolicies));
   decision.created = current == nullptr;
   decision.updated = current != nullptr;
   *decision.changes.emplace_back().mutable_policy_set() = std::move(policy);
+  return {};
 }
 
 void decide_delete_policy(const CatalogState& state, v1::PolicyKey key, CatalogDecision& decision) {

@@ -13,13 +13,13 @@ inline constexpr Policies::Size kMaxClusterPolicies{.policies = 5000, .steps = 2
 
 v1::PolicyKey policy_key(const v1::PolicyDefinition& policy);
 
-// These functions validate a policy operation and store the resulting catalog changes, or an error,
-// in `decision`.
+// These functions validate a policy operation and store the resulting catalog changes in
+// `decision`.
 
 /// Creates or replaces a policy. Fails with PRECONDITION_FAILED if the policy is invalid, and with
 /// RESOURCE_ERROR if it would exceed a limit above.
-void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
-                       CatalogDecision& decision);
+Status decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
+                         CatalogDecision& decision);
 /// Deletes a policy. Succeeds if it does not exist.
 void decide_delete_policy(const CatalogState& state, v1::PolicyKey key, CatalogDecision& decision);
 

@@ -55,22 +55,16 @@ Status check_pattern(const char* which, const std::string& user, const std::stri
                                 quoted_name(user), pattern.status().message()));
 }
 
-std::string text_of(const v1::PermissionDefinition& permission) {
-  return permission.SerializeAsString();
-}
-
 }  // namespace
 
-void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
-                     CatalogDecision& decision) {
+Status decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
+                       CatalogDecision& decision) {
   decision.entity = wanted.name();
   const v1::UserDefinition* const current = state.users().find(wanted.name());
   if (!wanted.expected_password_hash().empty() &&
       (current == nullptr || current->password_hash() != wanted.expected_password_hash())) {
-    decision.status =
-        user_error(fmt::format("user {} was deleted or given another password in the meantime",
-                               quoted_name(wanted.name())));
-    return;
+    return user_error(fmt::format("user {} was deleted or given another password in the meantime",
+                                  quoted_name(wanted.name())));
   }
   v1::UserDefinition user;
   if (current != nullptr) user = *current;
@@ -81,13 +75,12 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
   apply_limits(wanted, user);
   const std::vector<std::string> tags = user_tags(user);
   user.mutable_tags()->Assign(tags.begin(), tags.end());
-  Status& status = decision.status;
-  if (!(status = check_tags(user.name(), tags)).is_ok()) return;
-  if (current == nullptr && !(status = check_new_user(state, user)).is_ok()) return;
-  if (!(status = check_password_hash(user.password_hash())).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(check_tags(user.name(), tags));
+  if (current == nullptr) SEGUE_RETURN_IF_ERROR(check_new_user(state, user));
+  SEGUE_RETURN_IF_ERROR(check_password_hash(user.password_hash()));
   if (!user.administrator() &&
       !has_other_administrator(state, current == nullptr ? user : *current)) {
-    status = user_error(
+    return user_error(
         current == nullptr
             ? fmt::format("user {} cannot be created yet: the first user must be an administrator, "
                           "because it turns on authentication and only administrators can create "
@@ -95,30 +88,29 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                           quoted_name(user.name()))
             : fmt::format("user {} is the only administrator; create another administrator first",
                           quoted_name(user.name())));
-    return;
   }
   const auto is_unchanged = [&](const auto& limit) { return limit.of(*current) == limit.of(user); };
   if (current != nullptr && current->password_hash() == user.password_hash() &&
       current->administrator() == user.administrator() && user_tags(*current) == tags &&
       std::ranges::all_of(kUserLimits, is_unchanged)) {
-    return;
+    return {};
   }
   decision.created = current == nullptr;
   decision.updated = current != nullptr;
   *decision.changes.emplace_back().mutable_user_set() = std::move(user);
+  return {};
 }
 
-void decide_delete_user(const CatalogState& state, const std::string& name,
-                        CatalogDecision& decision) {
+Status decide_delete_user(const CatalogState& state, const std::string& name,
+                          CatalogDecision& decision) {
   decision.entity = name;
   const v1::UserDefinition* const user = state.users().find(name);
-  if (user == nullptr) return;
+  if (user == nullptr) return {};
   if (state.users().count() > 1 && !has_other_administrator(state, *user)) {
-    decision.status =
-        user_error(fmt::format("user {} is the only administrator; create another administrator "
-                               "first, or delete the other users",
-                               quoted_name(name)));
-    return;
+    return user_error(
+        fmt::format("user {} is the only administrator; create another administrator "
+                    "first, or delete the other users",
+                    quoted_name(name)));
   }
   for (const v1::PermissionDefinition* permission : state.users().permissions_of(name)) {
     v1::PermissionKey& key = *decision.changes.emplace_back().mutable_permission_deleted();
@@ -126,34 +118,33 @@ void decide_delete_user(const CatalogState& state, const std::string& name,
     key.set_user(name);
   }
   decision.changes.emplace_back().set_user_deleted(name);
+  return {};
 }
 
-void decide_set_permission(const CatalogState& state, v1::PermissionDefinition permission,
-                           CatalogDecision& decision) {
+Status decide_set_permission(const CatalogState& state, v1::PermissionDefinition permission,
+                             CatalogDecision& decision) {
   if (permission.vhost().empty()) permission.set_vhost(std::string(kDefaultVhost));
   decision.entity = permission.user();
-  Status& status = decision.status;
-  if (state.find_vhost(permission.vhost()) == nullptr) {
-    status = no_such_vhost(permission.vhost());
-    return;
-  }
+  if (state.find_vhost(permission.vhost()) == nullptr) return no_such_vhost(permission.vhost());
   if (state.users().find(permission.user()) == nullptr) {
-    status = Status(Code::kNotFound,
-                    fmt::format("there is no user {}; create it first (segue user create)",
-                                quoted_name(permission.user())));
-    return;
+    return Status(Code::kNotFound,
+                  fmt::format("there is no user {}; create it first (segue user create)",
+                              quoted_name(permission.user())));
   }
   for (const auto& [which, expression] :
        {std::pair("configure", &permission.configure()), std::pair("write", &permission.write()),
         std::pair("read", &permission.read())}) {
-    if (!(status = check_pattern(which, permission.user(), *expression)).is_ok()) return;
+    SEGUE_RETURN_IF_ERROR(check_pattern(which, permission.user(), *expression));
   }
   const v1::PermissionDefinition* const current =
       state.users().find_permission(permission.vhost(), permission.user());
-  if (current != nullptr && text_of(*current) == text_of(permission)) return;
+  if (current != nullptr && current->SerializeAsString() == permission.SerializeAsString()) {
+    return {};
+  }
   decision.created = current == nullptr;
   decision.updated = current != nullptr;
   *decision.changes.emplace_back().mutable_permission_set() = std::move(permission);
+  return {};
 }
 
 void decide_delete_permission(const CatalogState& state, v1::PermissionKey key,

@@ -9,9 +9,9 @@
 
 namespace segue {
 
-// These functions validate a user or permission operation and store the resulting catalog changes,
-// or an error, in `decision`. If any users exist, at least one must be an administrator, so that
-// users can always be managed.
+// These functions validate a user or permission operation and store the resulting catalog changes
+// in `decision`. If any users exist, at least one must be an administrator, so that users can
+// always be managed.
 
 /// Maximum number of users in a cluster.
 inline constexpr std::size_t kMaxUsers = 10'000;
@@ -19,16 +19,16 @@ inline constexpr std::size_t kMaxUsers = 10'000;
 /// Creates or updates a user. Fails with PRECONDITION_FAILED if the name or the tags are invalid, a
 /// new user has no password or no administrator would remain, and with RESOURCE_ERROR at kMaxUsers.
 /// The tag "administrator" is added or removed to match the user's `administrator` field.
-void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
-                     CatalogDecision& decision);
+Status decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
+                       CatalogDecision& decision);
 /// Deletes a user. Succeeds if it does not exist. Fails with PRECONDITION_FAILED for the last
 /// administrator while other users exist.
-void decide_delete_user(const CatalogState& state, const std::string& name,
-                        CatalogDecision& decision);
+Status decide_delete_user(const CatalogState& state, const std::string& name,
+                          CatalogDecision& decision);
 /// Sets a permission. Fails with NOT_FOUND for an unknown user or virtual host, and with
 /// PRECONDITION_FAILED for an invalid pattern.
-void decide_set_permission(const CatalogState& state, v1::PermissionDefinition permission,
-                           CatalogDecision& decision);
+Status decide_set_permission(const CatalogState& state, v1::PermissionDefinition permission,
+                             CatalogDecision& decision);
 void decide_delete_permission(const CatalogState& state, v1::PermissionKey key,
                               CatalogDecision& decision);
 

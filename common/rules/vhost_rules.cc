@@ -73,42 +73,38 @@ bool delete_one_object(const CatalogState& state, const std::string& vhost,
 
 }  // namespace
 
-void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& operation,
-                          CatalogDecision& decision) {
+Status decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& operation,
+                            CatalogDecision& decision) {
   v1::VhostDefinition wanted = operation.vhost();
   decision.entity = wanted.name();
-  if (!(decision.status = check_name("virtual host", wanted.name())).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(check_name("virtual host", wanted.name()));
   const v1::VhostDefinition* current = state.find_vhost(wanted.name());
   if (current == nullptr && state.vhost_count() >= kMaxVhosts) {
-    decision.status =
-        Status(Code::kResourceError,
-               fmt::format("the cluster has {} virtual hosts, which is the maximum", kMaxVhosts));
-    return;
+    return Status(
+        Code::kResourceError,
+        fmt::format("the cluster has {} virtual hosts, which is the maximum", kMaxVhosts));
   }
   if (current != nullptr && current->has_metadata()) {
     const auto& kept = current->metadata().fields();
     wanted.mutable_metadata()->mutable_fields()->insert(kept.begin(), kept.end());
   }
-  if (!(decision.status = check_default_queue_type(wanted, current)).is_ok()) return;
+  SEGUE_RETURN_IF_ERROR(check_default_queue_type(wanted, current));
   if (wanted.metadata().ByteSizeLong() > kMaxVhostMetadataBytes) {
-    decision.status =
-        Status(Code::kPreconditionFailed,
-               fmt::format("the description and tags of virtual host {} exceed {} bytes",
-                           quoted_name(wanted.name()), kMaxVhostMetadataBytes));
-    return;
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("the description and tags of virtual host {} exceed {} bytes",
+                              quoted_name(wanted.name()), kMaxVhostMetadataBytes));
   }
   if (current != nullptr) {
     const std::string differs = vhost_difference(*current, wanted);
     const bool relabeled = wanted.has_metadata() && json_of(wanted.metadata().fields()) !=
                                                         json_of(current->metadata().fields());
-    if (differs.empty() && !relabeled) return;
+    if (differs.empty() && !relabeled) return {};
     if (!differs.empty() && !operation.update()) {
-      decision.status =
-          Status(Code::kPreconditionFailed,
-                 fmt::format("virtual host {} exists and differs in {}; create it with its current "
-                             "limits, or change it in place with the update option (--update)",
-                             quoted_name(wanted.name()), differs));
-      return;
+      return Status(
+          Code::kPreconditionFailed,
+          fmt::format("virtual host {} exists and differs in {}; create it with its current "
+                      "limits, or change it in place with the update option (--update)",
+                      quoted_name(wanted.name()), differs));
     }
   }
   decision.created = current == nullptr;
@@ -116,20 +112,21 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
   v1::VhostDefinition& set = *decision.changes.emplace_back().mutable_vhost_set();
   set = wanted;
   set.clear_closing();
+  return {};
 }
 
-void decide_delete_vhost(const CatalogState& state, const std::string& name,
-                         CatalogDecision& decision) {
+Status decide_delete_vhost(const CatalogState& state, const std::string& name,
+                           CatalogDecision& decision) {
   decision.entity = name;
   if (name == kDefaultVhost) {
-    decision.status = Status(Code::kAccessRefused, "cannot delete the default virtual host '/'");
-    return;
+    return Status(Code::kAccessRefused, "cannot delete the default virtual host '/'");
   }
   const v1::VhostDefinition* const vhost = state.find_vhost(name);
-  if (vhost == nullptr || vhost->closing()) return;
+  if (vhost == nullptr || vhost->closing()) return {};
   v1::VhostDefinition& closing = *decision.changes.emplace_back().mutable_vhost_set();
   closing = *vhost;
   closing.set_closing(true);
+  return {};
 }
 
 bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,

@@ -18,12 +18,12 @@ inline constexpr std::size_t kMaxVhosts = 1000;
 /// Creates or updates a virtual host. Fails with PRECONDITION_FAILED if the name is invalid, or if
 /// the virtual host exists with different limits and `operation.update()` is false. Fails with
 /// RESOURCE_ERROR if the cluster would exceed kMaxVhosts.
-void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& operation,
-                          CatalogDecision& decision);
+Status decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& operation,
+                            CatalogDecision& decision);
 /// Starts deleting a virtual host by marking it as closing, so that nothing can be created in it.
 /// Calls to deletion_step() then remove it. Fails with ACCESS_REFUSED for "/".
-void decide_delete_vhost(const CatalogState& state, const std::string& name,
-                         CatalogDecision& decision);
+Status decide_delete_vhost(const CatalogState& state, const std::string& name,
+                           CatalogDecision& decision);
 
 /// Computes the next step of deleting a virtual host: one binding, queue or exchange, or else about
 /// `max` policies and permissions. Apply the changes before calling again. Returns true for the

@@ -295,8 +295,8 @@ TEST_F(Logins, AHashUpgradeCannotUndoAPasswordChangeOrDeletion) {
     CatalogState state;
     state.reset({entry}, CatalogIndex(entry.index()));
     CatalogDecision decision;
-    decide_set_user(state, upgrade.set_user(), decision);
-    return !decision.changes.empty();
+    return decide_set_user(state, upgrade.set_user(), decision).is_ok() &&
+           !decision.changes.empty();
   };
   EXPECT_TRUE(applies_after_last_entry());
   make_user("ann", true);
