@@ -102,30 +102,13 @@ void CatalogState::add_predeclared(const std::string& vhost) {
 }
 
 void CatalogState::clear() {
-  cluster_.clear();
-  history_ = 0;
-  epochs_ = {};
-  placements_.clear();
-  members_.clear();
-  routers_.Clear();
-  awaited_nodes_.clear();
-  exchanges_.clear();
-  queues_.clear();
-  queues_by_id_.clear();
-  bindings_.clear();
-  binding_numbers_.clear();
-  bindings_by_exchange_.clear();
-  bindings_by_queue_.clear();
-  bindings_by_to_exchange_.clear();
-  owned_queues_.clear();
-  objects_by_vhost_.clear();
-  memory_bytes_ = 0;
+  // The policies and users have counters that must keep growing, so they are cleared in place.
+  CatalogState empty;
+  empty.policies_ = std::move(policies_);
+  empty.users_ = std::move(users_);
+  *this = std::move(empty);
   policies_.clear();
   users_.clear();
-  vhosts_.clear();
-  next_queue_id_ = 1;
-  next_binding_number_ = 1;
-  remove_vhost(std::string(kDefaultVhost));
 }
 
 bool CatalogState::contains(const CatalogPosition& other) const {

@@ -135,8 +135,7 @@ struct ZmqContext::Holder {
   zmq::context_t context;
 };
 
-ZmqContext::ZmqContext(int io_threads) : holder_(std::make_unique<Holder>()) {
-  holder_->context.set(zmq::ctxopt::io_threads, io_threads);
+ZmqContext::ZmqContext() : holder_(std::make_unique<Holder>()) {
   holder_->context.set(zmq::ctxopt::max_sockets, 4096);
 }
 

@@ -16,10 +16,10 @@
 
 namespace segue {
 
-/// Owns ZeroMQ's I/O threads. Must outlive its sockets. Thread-safe.
+/// Owns ZeroMQ's I/O thread. Must outlive its sockets. Thread-safe.
 class ZmqContext {
  public:
-  explicit ZmqContext(int io_threads = 1);
+  ZmqContext();
   ~ZmqContext();
   ZmqContext(const ZmqContext&) = delete;
   ZmqContext& operator=(const ZmqContext&) = delete;

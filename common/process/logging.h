@@ -110,7 +110,6 @@ class Logger {
 
   using Fields = std::initializer_list<LogField>;
 
-  void trace(std::string_view event, Fields fields = {}) { log(LogLevel::kTrace, event, fields); }
   void debug(std::string_view event, Fields fields = {}) { log(LogLevel::kDebug, event, fields); }
   void info(std::string_view event, Fields fields = {}) { log(LogLevel::kInfo, event, fields); }
   void warn(std::string_view event, Fields fields = {}) { log(LogLevel::kWarn, event, fields); }

@@ -17,16 +17,17 @@ void append_character(std::string& out, std::string_view bytes, const Utf8Charac
   // These characters are written as a backslash and the letter at the same position.
   constexpr std::string_view kSpecial = "\"\\\n\r\t";
   constexpr std::string_view kLetters = "\"\\nrt";
-  const bool plain = is_printable(character.code_point) ||
-                     (escapes == Escapes::kControls && character.code_point > 0x7F);
-  if (const std::size_t at = kSpecial.find(bytes.front()); at != std::string_view::npos) {
-    out += {'\\', kLetters[at]};
-  } else if (character.valid && plain) {
+  const std::uint32_t code_point = character.code_point;
+  const bool plain =
+      is_printable(code_point) || (escapes == Escapes::kControls && code_point > 0x7F);
+  if (character.valid && plain && code_point != '"' && code_point != '\\') {
     out += bytes;
+  } else if (const std::size_t at = kSpecial.find(bytes.front()); at != std::string_view::npos) {
+    out += {'\\', kLetters[at]};
   } else if (escapes == Escapes::kBytes) {
     for (const char byte : bytes) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
   } else {
-    out += character.valid ? fmt::format("\\u{:04x}", character.code_point) : "\xEF\xBF\xBD";
+    out += character.valid ? fmt::format("\\u{:04x}", code_point) : "\xEF\xBF\xBD";
   }
 }
 

@@ -25,43 +25,35 @@ Code code_of(int result) {
   }
 }
 
+void append_with_length(std::string& to, std::string_view bytes) {
+  append_le(to, static_cast<std::uint64_t>(bytes.size()));
+  to += bytes;
+}
+
 }  // namespace
 
-void CatalogRowChecksum::add(std::string_view bytes) {
-  append_le(text_, static_cast<std::uint64_t>(bytes.size()));
-  text_ += bytes;
-}
-
-void CatalogRowChecksum::add(std::uint64_t number) {
-  append_le(text_, number);
-}
-
-std::uint64_t CatalogRowChecksum::value() const {
-  return xxh3_64(text_);
-}
-
 CatalogRowWriter& CatalogRowWriter::operator<<(std::string_view text) {
-  checksum_.add(text);
+  append_with_length(checked_, text);
   sqlite3_bind_text64(statement_, ++column_, text.data() == nullptr ? "" : text.data(), text.size(),
                       SQLITE_TRANSIENT, SQLITE_UTF8);
   return *this;
 }
 
 CatalogRowWriter& CatalogRowWriter::operator<<(std::uint64_t number) {
-  checksum_.add(number);
+  append_le(checked_, number);
   sqlite3_bind_int64(statement_, ++column_, static_cast<sqlite3_int64>(number));
   return *this;
 }
 
 CatalogRowWriter& CatalogRowWriter::blob(std::string_view bytes) {
-  checksum_.add(bytes);
+  append_with_length(checked_, bytes);
   sqlite3_bind_blob64(statement_, ++column_, bytes.data() == nullptr ? "" : bytes.data(),
                       bytes.size(), SQLITE_TRANSIENT);
   return *this;
 }
 
 void CatalogRowWriter::end() {
-  sqlite3_bind_int64(statement_, ++column_, static_cast<sqlite3_int64>(checksum_.value()));
+  sqlite3_bind_int64(statement_, ++column_, static_cast<sqlite3_int64>(xxh3_64(checked_)));
 }
 
 std::string CatalogRowReader::text() {
@@ -70,18 +62,18 @@ std::string CatalogRowReader::text() {
   ++column_;
   std::string value;
   if (data != nullptr) value.assign(static_cast<const char*>(data), size);
-  checksum_.add(value);
+  append_with_length(checked_, value);
   return value;
 }
 
 std::uint64_t CatalogRowReader::number() {
   const auto value = static_cast<std::uint64_t>(sqlite3_column_int64(statement_, column_++));
-  checksum_.add(value);
+  append_le(checked_, value);
   return value;
 }
 
 bool CatalogRowReader::end() {
-  return static_cast<std::uint64_t>(sqlite3_column_int64(statement_, column_)) == checksum_.value();
+  return static_cast<std::uint64_t>(sqlite3_column_int64(statement_, column_)) == xxh3_64(checked_);
 }
 
 Result<std::unique_ptr<CatalogSqlite>> CatalogSqlite::open(
@@ -210,8 +202,7 @@ Result<std::uint64_t> CatalogSqlite::number(const std::string& sql) {
 }
 
 Status CatalogSqlite::check_structure(bool thorough) {
-  auto check =
-      thorough ? statement("PRAGMA integrity_check(1)") : statement("PRAGMA quick_check(1)");
+  auto check = statement(thorough ? "PRAGMA integrity_check(1)" : "PRAGMA quick_check(1)");
   if (!check.is_ok()) return check.status();
   const int result = sqlite3_step(*check);
   Status status;

@@ -16,17 +16,6 @@ struct sqlite3_stmt;
 
 namespace segue::storage {
 
-/// Computes the checksum of a row from its column values, added in order.
-class CatalogRowChecksum {
- public:
-  void add(std::string_view bytes);
-  void add(std::uint64_t number);
-  std::uint64_t value() const;
-
- private:
-  std::string text_;
-};
-
 /// Binds a row's values to the parameters of a prepared statement, in order. end() binds the
 /// checksum of those values as the last parameter.
 class CatalogRowWriter {
@@ -41,7 +30,7 @@ class CatalogRowWriter {
  private:
   sqlite3_stmt* statement_;
   int column_ = 0;
-  CatalogRowChecksum checksum_;
+  std::string checked_;  // the values so far, encoded as the checksum covers them
 };
 
 /// Reads a row written by CatalogRowWriter, column by column.
@@ -60,7 +49,7 @@ class CatalogRowReader {
  private:
   sqlite3_stmt* statement_;
   int column_ = 0;
-  CatalogRowChecksum checksum_;
+  std::string checked_;  // the values so far, encoded as the checksum covers them
 };
 
 /// Wraps a SQLite connection and caches its prepared statements. Not thread-safe. Errors are

@@ -5,6 +5,8 @@
 #include <charconv>
 #include <string_view>
 
+#include "storage/io/file_system.h"
+
 namespace segue::storage {
 
 namespace {
@@ -28,7 +30,7 @@ std::optional<std::uint64_t> offset_in(std::string_view message) {
 
 void CheckReport::add(CheckFinding finding) {
   (finding.kind == CheckFinding::Kind::kProblem ? totals_.problems : totals_.notes) += 1;
-  finding.file = relative_path(finding.file);
+  finding.file = relative_to(root_, finding.file);
   if (finding.file != last_.file || finding.kind != last_.kind) end_of_file();
   last_ = finding;
   if (++in_file_ <= kMaxPerFile && on_finding_) on_finding_(finding);
@@ -68,11 +70,6 @@ void CheckReport::bytes(std::uint64_t count) {
   if (totals_.bytes - bytes_reported_ < kProgressBytes) return;
   bytes_reported_ = totals_.bytes;
   report_progress();
-}
-
-std::string CheckReport::relative_path(const std::string& path) const {
-  if (path.starts_with(root_ + "/")) return path.substr(root_.size() + 1);
-  return path;
 }
 
 }  // namespace segue::storage

@@ -84,7 +84,6 @@ class CheckReport {
   void report_progress() {
     if (progress_) progress_(totals_);
   }
-  std::string relative_path(const std::string& path) const;
 
   const std::string root_;
   const FindingHandler on_finding_;

@@ -87,10 +87,7 @@ Status CheckpointJob::write_file() {
   if (!context_.files.exists(directory)) {
     SEGUE_RETURN_IF_ERROR(context_.files.make_directories(directory));
     for (const std::string& parent : {shards, context_.root}) {
-      if (Status status = context_.files.sync_directory(parent); !status.is_ok()) {
-        context_.fatal(status);
-        return status;
-      }
+      SEGUE_RETURN_IF_ERROR(context_.check_sync(context_.files.sync_directory(parent)));
     }
   }
   Checkpoint checkpoint;

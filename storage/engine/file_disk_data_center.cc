@@ -21,10 +21,6 @@ DiskOptions with_defaults(DiskOptions options) {
   return options;
 }
 
-std::unique_ptr<Logger> silent_logger(const Clock& clock) {
-  return std::make_unique<Logger>(null_log_sink(), clock, Logger::Options{LogLevel::kOff, 0});
-}
-
 }  // namespace
 
 Result<OpenedDisk> open_disk_data_center(
@@ -56,11 +52,11 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
     : files_(files),
       options_(std::move(options)),
       directory_(std::move(directory)),
-      own_logger_(options_.logger == nullptr ? silent_logger(clock_) : nullptr),
-      tolerant_files_(files_, tolerate_bad_blocks(options_.logger == nullptr ? *own_logger_
-                                                                             : *options_.logger)),
+      no_log_(null_log_sink(), clock_, Logger::Options{LogLevel::kOff, 0}),
+      log_(options_.logger == nullptr ? no_log_ : *options_.logger),
+      tolerant_files_(files_, tolerate_bad_blocks(log_)),
       context_{tolerant_files_,
-               options_.logger == nullptr ? *own_logger_ : *options_.logger,
+               log_,
                directory_->path(),
                options_.segment_bytes,
                options_.fatal,

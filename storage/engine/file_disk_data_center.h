@@ -132,9 +132,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   const DiskOptions options_;
   std::unique_ptr<DataDirectory> directory_;
   const SystemClock clock_;
-  // The default logger, used if the caller supplies none. Must be declared after clock_, which it
-  // uses.
-  std::unique_ptr<Logger> own_logger_;
+  Logger no_log_;  // used if the caller supplies no logger
+  Logger& log_;
   // A file system wrapper that returns zeros for bad sectors instead of failing the read. The WAL
   // does not use it, because the WAL must be fully readable.
   BadBlocksFileSystem tolerant_files_;

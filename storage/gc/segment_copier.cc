@@ -203,12 +203,6 @@ Status SegmentCopier::write_chunk(bool last) {
   return {};
 }
 
-Status SegmentCopier::sync(File& file) {
-  Status status = file.sync();
-  if (!status.is_ok()) context_.fatal(status);
-  return status;
-}
-
 Status SegmentCopier::finish_segment() {
   Segment& segment = *segment_;
   SEGUE_CHECK(segment.messages() > 0);
@@ -220,13 +214,13 @@ Status SegmentCopier::finish_segment() {
   segment.data_bytes = records_end + SegmentFooter::kSize;
   if (!end_) SEGUE_RETURN_IF_ERROR(write_header(segment.last()));
   SEGUE_RETURN_IF_ERROR(data_->truncate(segment.data_bytes));
-  SEGUE_RETURN_IF_ERROR(sync(*data_));
+  SEGUE_RETURN_IF_ERROR(context_.check_sync(data_->sync()));
   data_.reset();
   auto index = context_.files.open(path(segment.name(), ".index"), OpenMode::kReadWrite);
   if (!index.is_ok()) return index.status();
   SEGUE_RETURN_IF_ERROR((*index)->truncate(0));
   SEGUE_RETURN_IF_ERROR(write_index(**index, plan_.queue->id, segment.first, entries_));
-  SEGUE_RETURN_IF_ERROR(sync(**index));
+  SEGUE_RETURN_IF_ERROR(context_.check_sync((*index)->sync()));
   segment.written_end = records_end;
   segment.state = SegmentState::kSealed;
   segment.changed = false;
@@ -265,10 +259,7 @@ Status SegmentCopier::finish() {
     SEGUE_RETURN_IF_ERROR(renamed);
     renamed_ = true;
   }
-  if (Status synced = context_.files.sync_directory(plan_.queue->directory); !synced.is_ok()) {
-    context_.fatal(synced);
-    return synced;
-  }
+  SEGUE_RETURN_IF_ERROR(context_.check_sync(context_.files.sync_directory(plan_.queue->directory)));
   // Free these large buffers here, so that the reactor does not have to.
   chunk_.shrink(0);
   input_.shrink(0);

@@ -57,7 +57,6 @@ class SegmentCopier {
   Status write_header(Sequence replaced_last);
   /// Renames all outputs to their final names.
   Status finish();
-  Status sync(File& file);
   void remove_files();
   /// Returns the position of the first unsettled message at or after `from`, or the source's
   /// message count if there is none.

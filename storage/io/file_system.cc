@@ -10,6 +10,10 @@ std::string parent_of(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
+std::string relative_to(const std::string& root, const std::string& path) {
+  return path.starts_with(root + "/") ? path.substr(root.size() + 1) : path;
+}
+
 std::string without_slash(std::string path) {
   while (path.size() > 1 && path.back() == '/') path.pop_back();
   return path;
@@ -64,16 +68,13 @@ Status replace_file(FileSystem& files, const std::string& path,
     (void)files.remove(next);
     return written;
   }
-  if (Status synced = (*file)->sync(); !synced.is_ok()) {
-    fatal(synced);
-    return synced;
+  Status synced = (*file)->sync();
+  if (synced.is_ok()) {
+    SEGUE_RETURN_IF_ERROR(files.rename(next, path));
+    synced = files.sync_directory(parent_of(path));
   }
-  SEGUE_RETURN_IF_ERROR(files.rename(next, path));
-  if (Status synced = files.sync_directory(parent_of(path)); !synced.is_ok()) {
-    fatal(synced);
-    return synced;
-  }
-  return {};
+  if (!synced.is_ok()) fatal(synced);
+  return synced;
 }
 
 Status replace_file(FileSystem& files, const std::string& path, std::string_view text) {

@@ -92,6 +92,8 @@ class FileSystem {
 
 /// Returns the directory that contains `path`, or "." if `path` has no slash.
 std::string parent_of(const std::string& path);
+/// Returns `path` relative to `root`, or unchanged if it is not inside `root`.
+std::string relative_to(const std::string& root, const std::string& path);
 /// Removes the slashes at the end of `path`, unless it is the root directory.
 std::string without_slash(std::string path);
 /// Like FileSystem::list(), but returns an empty list if the directory does not exist.

@@ -290,10 +290,7 @@ Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment
   const auto found = static_cast<std::uint32_t>(rebuilt.entries.size());
   SEGUE_RETURN_IF_ERROR(
       (*index)->truncate(IndexEntry::file_offset(found, any_timed(rebuilt.entries))));
-  if (Status synced = (*index)->sync(); !synced.is_ok()) {
-    context_.fatal(synced);
-    return synced;
-  }
+  SEGUE_RETURN_IF_ERROR(context_.check_sync((*index)->sync()));
   if (revives) {
     report_reappeared(
         context_.log, queue, listed, rebuilt.valid(),

@@ -71,7 +71,7 @@ class DataRepair {
   void refuse(std::string path, std::string reason) {
     refused_.nodes = locked_.nodes.size();
     ++refused_.unresolved;
-    if (path.starts_with(locked_.root + "/")) path.erase(0, locked_.root.size() + 1);
+    path = relative_to(locked_.root, path);
     if (options_.on_step) options_.on_step({false, std::move(path), {}, std::move(reason), {}});
   }
 

@@ -35,10 +35,6 @@ RepairContext::RepairContext(FileSystem& files, std::string root, std::string di
       context_{files_, no_log_, directory_, 0,
                [this](const Status& status) { failure_ = status; }} {}
 
-std::string RepairContext::relative_to(const std::string& root, const std::string& path) const {
-  return path.starts_with(root + "/") ? path.substr(root.size() + 1) : path;
-}
-
 void RepairContext::report_step(const std::string& path, std::string what, std::string queue,
                                 const RepairLoss& loss) {
   on_step_({true, relative_to(root_, path), std::move(queue), std::move(what), loss});

@@ -71,7 +71,6 @@ class RepairContext {
  private:
   /// Returns the path in the repair folder for `path`, creating its parent directories.
   Result<std::string> prepare_saved_path(const std::string& path);
-  std::string relative_to(const std::string& root, const std::string& path) const;
 
   FileSystem& disk_;
   BadBlocksFileSystem files_;

@@ -11,7 +11,7 @@ Quarantine::Quarantine(SegmentContext& context, std::uint64_t max_bytes)
     : context_(context), path_(context.root + "/quarantine"), max_bytes_(max_bytes) {}
 
 std::string Quarantine::relative_path(const std::string& path) const {
-  return path.starts_with(context_.root + "/") ? path.substr(context_.root.size() + 1) : path;
+  return relative_to(context_.root, path);
 }
 
 Status Quarantine::load() {
@@ -101,8 +101,7 @@ Status Quarantine::append(const std::string& bytes) {
   Status synced = (*file)->sync();
   if (synced.is_ok() && *size == 0) synced = context_.files.sync_directory(context_.root);
   // A failed sync is fatal, because there is no way to tell which writes reached the disk.
-  if (!synced.is_ok()) context_.fatal(synced);
-  return synced;
+  return context_.check_sync(synced);
 }
 
 void Quarantine::log_damage(const QuarantineRecord& record, bool set_aside,

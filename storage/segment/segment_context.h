@@ -27,6 +27,12 @@ struct SegmentContext {
   std::size_t kept_read_bytes = 8u << 20;  // maximum size of the pool of read buffers
   /// Reports damage to the owner of the engine. Thread-safe.
   std::function<void(SegmentDamage)> report_damage = [](const SegmentDamage&) {};
+
+  /// Returns the result of a sync, after reporting a failure to `fatal`.
+  Status check_sync(Status synced) const {
+    if (!synced.is_ok()) fatal(synced);
+    return synced;
+  }
 };
 
 }  // namespace segue::storage

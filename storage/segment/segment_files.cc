@@ -104,13 +104,9 @@ void SegmentFiles::close_oldest() {
 
 Status SegmentFiles::sync_file(File& file, bool& unsynced) {
   if (!unsynced) return {};
-  Status status = file.sync();
-  if (status.is_ok()) {
-    unsynced = false;
-  } else {
-    context_.fatal(status);
-  }
-  return status;
+  SEGUE_RETURN_IF_ERROR(context_.check_sync(file.sync()));
+  unsynced = false;
+  return {};
 }
 
 Status SegmentFiles::sync(QueueFiles& queue, SegmentName segment) {
@@ -123,10 +119,7 @@ Status SegmentFiles::sync(QueueFiles& queue, SegmentName segment) {
 }
 
 Status SegmentFiles::sync_everything() {
-  if (Status status = context_.files.sync_all(context_.root); !status.is_ok()) {
-    context_.fatal(status);
-    return status;
-  }
+  SEGUE_RETURN_IF_ERROR(context_.check_sync(context_.files.sync_all(context_.root)));
   for (auto& [key, slot] : open_) slot.files.data_unsynced = slot.files.index_unsynced = false;
   closed_unsynced_.clear();
   unsynced_directories_.clear();
@@ -138,10 +131,7 @@ Status SegmentFiles::sync_names() {
     const std::string path = *unsynced_directories_.begin();
     // The queue may have been deleted in the meantime.
     if (context_.files.exists(path)) {
-      if (Status status = context_.files.sync_directory(path); !status.is_ok()) {
-        context_.fatal(status);
-        return status;
-      }
+      SEGUE_RETURN_IF_ERROR(context_.check_sync(context_.files.sync_directory(path)));
     }
     unsynced_directories_.erase(path);
   }

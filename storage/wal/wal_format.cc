@@ -3,10 +3,10 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
+#include "common/text/parse_integer.h"
 
 namespace segue::storage {
 
@@ -117,17 +117,13 @@ std::string wal_spare_name(std::uint64_t number) {
 }
 
 std::optional<std::uint64_t> parse_wal_file_name(std::string_view name) {
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc() || wal_file_name(number) != name) return std::nullopt;
-  return number;
+  const auto number = parse_integer<std::uint64_t>(name.substr(0, name.find('.')));
+  return number && wal_file_name(*number) == name ? number : std::nullopt;
 }
 
 std::optional<std::uint64_t> parse_wal_spare_name(std::string_view name) {
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc() || wal_spare_name(number) != name) return std::nullopt;
-  return number;
+  const auto number = parse_integer<std::uint64_t>(name.substr(0, name.find('.')));
+  return number && wal_spare_name(*number) == name ? number : std::nullopt;
 }
 
 bool is_wal_spare_name(std::string_view name) {
