@@ -75,5 +75,10 @@ def test_an_older_directory_is_refused_and_left_unchanged(old):
     node = subprocess.run(old.command("n1"), capture_output=True, text=True, timeout=TIMEOUT)
     assert node.returncode != 0
     assert "catalog.db: has format version 5 from an early Segue" in node.stderr
+    assert contents(old.directory / "data") == before
+
+    # The repair must not even fix what it takes for damage.
+    (old.data_dir("n1") / "shards/3/checkpoint").write_bytes(b"an unknown format")
+    before = contents(old.directory / "data")
     assert "early Segue" in old.segue("check", "--repair", old.data_dir("n1"), code=1)
     assert contents(old.directory / "data") == before

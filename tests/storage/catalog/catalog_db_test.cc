@@ -327,6 +327,14 @@ TEST_F(Version6CatalogDbTest, KeepsAShardWithoutAPlacementRecord) {
   EXPECT_EQ(merged(open()->load())->changes(1).shard_assigned().node(), "a");
 }
 
+TEST_F(Version6CatalogDbTest, AFailedConversionKeepsTheOldTables) {
+  // The conversion fails on this name, after it has dropped the old tables.
+  run_sql(path(), "CREATE TABLE objects (other)");
+  EXPECT_FALSE(CatalogDb::open(path()).is_ok());
+  run_sql(path(), "DROP TABLE objects");
+  expect_converted(everything());
+}
+
 TEST_F(Version6CatalogDbTest, NeverConvertsWrongDataAfterAFlippedBit) {
   expect_flipped_bits_found(1009);
 }
