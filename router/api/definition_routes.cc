@@ -34,11 +34,12 @@ Reply export_definitions(Call& call) {
   json.field("product_version", SEGUE_VERSION);
   if (!call.has("vhost")) {
     JsonWriter users, vhosts, permissions;
-    SEGUE_RETURN_IF_ERROR(each_user(session, {}, [&](const v1::UserDescription& user) {
+    const auto add_user = [&](const v1::UserDescription& user) {
       for (const auto& granted : user.permissions())
         SEGUE_RETURN_IF_ERROR(add(permissions, permission_json(granted)));
       return add(users, user_json(user.definition()));
-    }));
+    };
+    SEGUE_RETURN_IF_ERROR(each_user(session, {}, add_user));
     SEGUE_RETURN_IF_ERROR(
         each_vhost(session, {}, [&](const auto& vhost) { return add(vhosts, vhost_json(vhost)); }));
     section("users", users);
