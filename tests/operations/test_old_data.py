@@ -66,6 +66,8 @@ def test_old_data_opens(old, source):
         for name in ("r1", "n2", "n1"):
             assert old.stop(name) == 0
         old.segue("check", data)
+        with contextlib.closing(sqlite3.connect(data / "n2/catalog.db")) as catalog:
+            assert catalog.execute("PRAGMA user_version").fetchone() == (7,)
 
 
 def test_an_older_directory_is_refused_and_left_unchanged(old):
