@@ -87,7 +87,11 @@ void Replica::follow_record() {
 
 bool Replica::has_won() const {
   const v1::ReplicaSet& current = *record();
+  // A log that already has the epoch shows that the record is forged or outdated. Leading would
+  // reuse its positions, so leave the shard to the next election.
+  const ReplicaLog* log = context_.host.log(shard_);
   return follower_ && current.leader() == context_.self() && current.epoch() != led_epoch_ &&
+         log != nullptr && log->last().epoch < current.epoch() &&
          (current.token() == claim_token_ || current.token() == follower_->handover_token());
 }
 
