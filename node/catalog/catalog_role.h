@@ -25,8 +25,6 @@ class CatalogRole {
 
   virtual ~CatalogRole() = default;
 
-  /// Returns the node that leads as far as this node knows. It may be down.
-  virtual std::string leader_id() const = 0;
   /// Call once, after the catalog is loaded. Returns kWait if the leader is not decided yet.
   virtual Step::Action on_loaded(TimePoint now) = 0;
   /// `follower` may be null. `newer_node` is empty, or a reachable node that knows of a handover

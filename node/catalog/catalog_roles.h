@@ -22,11 +22,13 @@ class CatalogRoles {
 
   /// Do not keep the result, because each applied entry may change it.
   CatalogRole& current() {
-    return is_standalone() ? static_cast<CatalogRole&>(standalone_) : replicated_;
+    // A standalone leader keeps its role until it has stepped down, because its last entries, such
+    // as the conversion itself, commit in its own WAL.
+    if (standalone_.leads()) return standalone_;
+    if (etcd_decides_ || is_catalog_replicated(catalog_)) return replicated_;
+    return standalone_;
   }
-  std::string leader_id() const {
-    return is_standalone() ? standalone_.leader_id() : replicated_.leader_id();
-  }
+  std::string leader_id() const { return replicated_.leader_id(); }
   /// See ReplicatedRole::set_carrier_leader().
   bool set_carrier_leader(const std::string& node, const std::string& source) {
     etcd_decides_ = true;
@@ -35,12 +37,6 @@ class CatalogRoles {
   }
 
  private:
-  // A standalone leader keeps its role until it has stepped down, because its last entries, such as
-  // the conversion itself, commit in its own WAL.
-  bool is_standalone() const {
-    return standalone_.leads() || !(etcd_decides_ || is_catalog_replicated(catalog_));
-  }
-
   const CatalogState& catalog_;
   bool etcd_decides_;
   StandaloneRole standalone_;

@@ -20,8 +20,9 @@ class ReplicatedRole final : public CatalogRole {
 
   /// See NodeCatalog::set_carrier_leader(). Returns true if either node has changed.
   bool set_carrier_leader(const std::string& node, const std::string& source);
+  /// Returns the node that leads as far as this node knows, in either mode. It may be down.
+  std::string leader_id() const;
 
-  std::string leader_id() const override;
   Step::Action on_loaded(TimePoint now) override;
   Step next_step(const CatalogFollower* follower, const std::string& newer_node,
                  TimePoint now) override;

@@ -27,7 +27,6 @@ class StandaloneRole final : public CatalogRole {
   /// Makes a leader resign at the next step_down(), because etcd has named another one.
   void supersede() { superseded_ = true; }
 
-  std::string leader_id() const override;
   Step::Action on_loaded(TimePoint now) override;
   Step next_step(const CatalogFollower* follower, const std::string& newer_node,
                  TimePoint now) override;
@@ -37,6 +36,8 @@ class StandaloneRole final : public CatalogRole {
   bool step_down(CatalogLeader& leader, bool missed_handover) override;
 
  private:
+  std::string leader_id() const;
+
   const CatalogLeadership::Options& options_;
   const LogIndex durable_end_;
   CatalogCopy& copy_;
