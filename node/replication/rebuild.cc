@@ -29,7 +29,7 @@ Result<bool> Rebuild::step(ReplicaLeader& leader) {
   SEGUE_RETURN_IF_ERROR(sent);
   // The replica must gain on the log, or it would never reach the entries in memory.
   Convergence& convergence = sender_.convergence();
-  if (sender_.link().target().has_applied()) convergence.limit_publishers(true);
+  if (sender_.target().has_applied()) convergence.limit_publishers(true);
   leader.set_rebuilding(
       copy_, convergence.holds_publishers() && sender_.stalled_for() < context_.timeouts.lease());
   SEGUE_RETURN_IF_ERROR(sender_.check_progress());

@@ -18,11 +18,11 @@ class Rebuild {
           std::uint64_t bytes_per_second);
 
   ShardId shard() const { return shard_; }
-  const std::string& node() const { return sender_.link().node(); }
+  const std::string& node() const { return sender_.node(); }
   /// Advances the transfer. Returns true once it is complete or no longer needed. An error is
   /// final.
   Result<bool> step(ReplicaLeader& leader);
-  TimePoint next_timer() const { return sender_.link().next_timer(); }
+  TimePoint next_timer() const { return sender_.next_timer(); }
 
  private:
   /// Returns true once this copy is known to be intact, or no other member could be the source.

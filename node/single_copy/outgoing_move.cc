@@ -56,7 +56,7 @@ Status OutgoingMove::step() {
   SEGUE_RETURN_IF_ERROR(sender_.step());
   if (phase_ != Phase::kSealed) catch_up();
   if (phase_ != Phase::kSealed) return sender_.check_progress();
-  if (!sender_.link().target().sealed()) return sender_.check_progress(kSealStallLimit);
+  if (!sender_.target().sealed()) return sender_.check_progress(kSealStallLimit);
   hand_over();
   return {};
 }
@@ -74,7 +74,7 @@ void OutgoingMove::begin() {
 }
 
 void OutgoingMove::catch_up() {
-  const v1::TransferStatus& target = sender_.link().target();
+  const v1::TransferStatus& target = sender_.target();
   Convergence& convergence = sender_.convergence();
   if (phase_ == Phase::kCopying && target.has_applied()) {
     phase_ = Phase::kCatchingUp;
@@ -99,9 +99,7 @@ void OutgoingMove::seal() {
   Result<v1::ShardHandover> handover = context_.host.seal(shard_, {copy_, record_.version()});
   if (!handover) return;  // the WAL is full, and a later step tries again
   phase_ = Phase::kSealed;
-  v1::Transfer transfer;
-  transfer.set_handover(handover->SerializeAsString());
-  if (transfer.handover().size() <= kMaxHandoverBytes) sender_.link().send(std::move(transfer));
+  sender_.send_handover(*handover);
   local_.keep_handover(shard_, std::move(handover).value());
   context_.log.info("shard_sealed", {{"shard", shard_}});
 }

@@ -19,6 +19,22 @@ constexpr Duration kRateBurst = std::chrono::milliseconds(100);
 // The least time that a copy waits for progress. A checkpoint or an install is slow on a busy disk.
 constexpr std::chrono::seconds kCopyStallLimit{60};
 
+NodeLink::Options link_to_target(NodeLink::Options link, const ShardSender::Options& target) {
+  link.node_id = target.node;
+  link.endpoint = target.endpoint;
+  link.hello.set_kind(v1::PEER_KIND_TRANSFER);
+  return link;
+}
+
+/// Returns a frame that the target handles only once its catalog has reached `position`.
+v1::PeerFrame frame_after(CatalogPosition position) {
+  v1::PeerFrame frame;
+  frame.set_catalog_history(position.history);
+  frame.set_catalog_index(position.index.value);
+  frame.set_catalog_epoch(position.epoch);
+  return frame;
+}
+
 }  // namespace
 
 ShardSender::ShardSender(TransferContext& context, ShardId shard, const Options& options)
@@ -26,32 +42,61 @@ ShardSender::ShardSender(TransferContext& context, ShardId shard, const Options&
       shard_(shard),
       bytes_per_second_(options.bytes_per_second),
       keeps_tail_(options.keeps_tail),
-      link_(context, options.node, options.endpoint),
+      transport_(context.connect(options.endpoint)),
+      link_(link_to_target(context.options.link, options), *transport_, *this, context.random,
+            context.log),
       convergence_(2 * context.options.window_bytes) {}
 
 ShardSender::~ShardSender() {
   if (has_begun()) context_.host.end_export(shard_);
+  link_.close(context_.clock.now());
 }
 
 Status ShardSender::poll() {
   polled_at_ = context_.clock.now();
-  return link_.poll();
+  // The window limits the number of answers. A failed link is not polled, so it never reconnects.
+  while (link_.last_error().is_ok() && link_.poll(context_.clock.now())) {
+  }
+  if (target_.error_code() != 0) {
+    return Status(code_from_number(target_.error_code()),
+                  fmt::format("node {}: {}", node(), target_.error_text()));
+  }
+  if (link_.last_error().is_ok()) return {};
+  return Status(Code::kShardUnavailable, link_.last_error().message());
+}
+
+void ShardSender::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
+  if (!frame.has_transfer_status()) return;
+  target_ = frame.transfer_status();
+  answered_at_ = context_.clock.now();
+}
+
+void ShardSender::send(v1::PeerFrame frame, const std::vector<SharedBytes>& bytes,
+                       std::uint64_t cost) {
+  sent_cost_ += cost;
+  convergence_.on_sent(cost);
+  link_.send(frame, bytes, context_.clock.now());
+}
+
+bool ShardSender::has_room() const {
+  return sent_cost_ < target_.processed_bytes() +
+                          std::min(target_.window_bytes(), context_.options.window_bytes);
 }
 
 bool ShardSender::offer(CatalogPosition after) {
   if (link_.is_up() && !std::exchange(offered_, true)) {
-    v1::Transfer transfer;
-    transfer.mutable_offer()->set_shard(shard_.value);
-    transfer.mutable_offer()->set_bytes(context_.shard_bytes(shard_));
-    link_.send_after(after, std::move(transfer));
+    v1::PeerFrame frame = frame_after(after);
+    frame.mutable_transfer()->mutable_offer()->set_shard(shard_.value);
+    frame.mutable_transfer()->mutable_offer()->set_bytes(context_.shard_bytes(shard_));
+    send(std::move(frame));
   }
-  return link_.target().window_bytes() > 0;
+  return target_.window_bytes() > 0;
 }
 
 void ShardSender::begin(std::uint64_t copy, CatalogPosition after) {
-  v1::Transfer transfer;
-  transfer.set_begin(copy);
-  link_.send_after(after, std::move(transfer));
+  v1::PeerFrame frame = frame_after(after);
+  frame.mutable_transfer()->set_begin(copy);
+  send(std::move(frame));
   began_ = next_chunk_at_ = context_.clock.now();
   remaining_bytes_ = context_.shard_bytes(shard_);
   context_.host.begin_export(
@@ -65,7 +110,7 @@ TimePoint ShardSender::next_timer() const {
 }
 
 Duration ShardSender::stalled_for() const {
-  return polled_at_ - std::max({link_.answered_at(), caught_up_at_, next_chunk_at_});
+  return polled_at_ - std::max({answered_at_, caught_up_at_, next_chunk_at_});
 }
 
 Status ShardSender::check_progress(std::optional<std::chrono::seconds> limit) const {
@@ -79,7 +124,7 @@ Status ShardSender::check_progress(std::optional<std::chrono::seconds> limit) co
       Code::kTimeout,
       fmt::format("the transfer to node {} made no progress for {} s; check the disks and "
                   "memory of both nodes",
-                  link_.node(), allowed.count()));
+                  node(), allowed.count()));
 }
 
 Status ShardSender::step() {
@@ -87,12 +132,18 @@ Status ShardSender::step() {
   return failure_;
 }
 
+void ShardSender::send_handover(const v1::ShardHandover& handover) {
+  v1::PeerFrame frame;
+  frame.mutable_transfer()->set_handover(handover.SerializeAsString());
+  if (frame.transfer().handover().size() <= kMaxHandoverBytes) send(std::move(frame));
+}
+
 void ShardSender::send_more() {
   if (reading_ || !failure_.is_ok()) return;
   if (sent_) {
     send_tail();
-    if (link_.has_room() && *sent_ < context_.host.status(shard_)->applied) read_log();
-  } else if (link_.has_room() && context_.clock.now() >= next_chunk_at_) {
+    if (has_room() && *sent_ < context_.host.status(shard_)->applied) read_log();
+  } else if (has_room() && context_.clock.now() >= next_chunk_at_) {
     read_chunk();
   }
 }
@@ -117,10 +168,9 @@ void ShardSender::read_chunk() {
 }
 
 void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
-  v1::Transfer transfer;
-  transfer.mutable_chunk()->set_last(chunk.last);
-  link_.send(std::move(transfer), {chunk.bytes}, transfer_cost(chunk.bytes));
-  convergence_.on_sent(transfer_cost(chunk.bytes));
+  v1::PeerFrame frame;
+  frame.mutable_transfer()->mutable_chunk()->set_last(chunk.last);
+  send(std::move(frame), {chunk.bytes}, transfer_cost(chunk.bytes));
   sent_bytes_ += chunk.bytes.size();
   remaining_bytes_ = chunk.remaining_bytes;
   final_round_ = chunk.final_round;
@@ -153,7 +203,7 @@ storage::ReplayedRecord ShardSender::pop_tail() {
 
 void ShardSender::send_tail() {
   while (!tail_.empty() && tail_.front().index <= *sent_) pop_tail();
-  while (link_.has_room() && !tail_.empty() && tail_.front().index == sent_->next()) {
+  while (has_room() && !tail_.empty() && tail_.front().index == sent_->next()) {
     std::vector<storage::ReplayedRecord> entries;
     const std::uint64_t cost_before = tail_cost_;
     while (!tail_.empty() && cost_before - tail_cost_ < frame_bytes())
@@ -179,10 +229,9 @@ void ShardSender::send_entries(const std::vector<storage::ReplayedRecord>& entri
     cost += transfer_cost(entry);
     sent_bytes_ += entry.command.size() + entry.bodies.size();
   }
-  v1::Transfer transfer;
-  const std::vector<SharedBytes> bytes = encode_entries(entries, *transfer.mutable_entries());
-  link_.send(std::move(transfer), bytes, cost);
-  convergence_.on_sent(cost);
+  v1::PeerFrame frame;
+  const auto bytes = encode_entries(entries, *frame.mutable_transfer()->mutable_entries());
+  send(std::move(frame), bytes, cost);
   sent_ = entries.back().index;
 }
 

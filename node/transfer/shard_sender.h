@@ -8,16 +8,16 @@
 #include <string>
 #include <vector>
 
+#include "common/catalog/catalog_state.h"
 #include "node/transfer/convergence.h"
 #include "node/transfer/transfer_context.h"
-#include "node/transfer/transfer_link.h"
 
 namespace segue::node {
 
 /// One attempt to send a shard to a ShardLearner, for a move or a rebuild. Offers the shard, and
 /// then streams a snapshot and every committed log entry after it. Every error is final. Reactor
 /// thread only.
-class ShardSender {
+class ShardSender final : private NodeLink::Events {
  public:
   struct Options {
     std::string node;
@@ -32,11 +32,10 @@ class ShardSender {
 
   /// `context` must outlive the sender, and the shard must stay open.
   ShardSender(TransferContext& context, ShardId shard, const Options& options);
-  ~ShardSender();
-  ShardSender(const ShardSender&) = delete;
-  ShardSender& operator=(const ShardSender&) = delete;
+  ~ShardSender() override;
 
-  /// Reads the target's answers. Call first in each loop iteration.
+  /// Connects, and reads the target's answers. Call first in each loop iteration. Returns an error
+  /// once the link or the target has failed.
   Status poll();
   /// Offers the shard as soon as the link is up, and returns true once the target has accepted. The
   /// target accepts only after its other transfers, so this wait has no time limit. It handles this
@@ -46,6 +45,8 @@ class ShardSender {
   void begin(std::uint64_t copy, CatalogPosition after = {});
   /// Sends as much as the window and the rate allow. Requires begin().
   Status step();
+  /// Passes on the unlogged state of the sealed shard, unless it exceeds kMaxHandoverBytes.
+  void send_handover(const v1::ShardHandover& handover);
   TimePoint next_timer() const;
 
   /// Counts this moment as progress. An idle shard causes no answers, which is not a stall.
@@ -55,8 +56,9 @@ class ShardSender {
   /// Returns TIMEOUT once stalled_for() has reached `limit`. The default suits a running copy.
   Status check_progress(std::optional<std::chrono::seconds> limit = std::nullopt) const;
 
-  TransferLink& link() { return link_; }
-  const TransferLink& link() const { return link_; }
+  const std::string& node() const { return link_.node_id(); }
+  /// Returns the target's latest answer.
+  const v1::TransferStatus& target() const { return target_; }
   Convergence& convergence() { return convergence_; }
   bool has_offered() const { return offered_; }
   bool has_begun() const { return export_ != nullptr; }
@@ -68,6 +70,14 @@ class ShardSender {
   std::uint64_t remaining_bytes() const { return remaining_bytes_; }
 
  private:
+  void on_up(const v1::PeerHelloOk&) override {}
+  void on_down(const Status&) override {}
+  void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
+  /// Sends a message that takes `cost` bytes of the window. The next poll() reports a failure.
+  void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bytes = {},
+            std::uint64_t cost = 0);
+  /// Returns true if the window allows another message, of any size.
+  bool has_room() const;
   void on_committed(storage::ReplayedRecord entry);
   void send_more();
   void read_chunk();
@@ -82,7 +92,11 @@ class ShardSender {
   const ShardId shard_;
   std::uint64_t bytes_per_second_;  // 0 after the first round
   const bool keeps_tail_;
-  TransferLink link_;
+  const std::unique_ptr<LinkTransport> transport_;
+  NodeLink link_;
+  v1::TransferStatus target_;
+  TimePoint answered_at_{};
+  std::uint64_t sent_cost_ = 0;
   Convergence convergence_;
   bool offered_ = false;
   TimePoint began_{};
