@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/status.h"
+#include "segue/v1/catalog.pb.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
@@ -26,6 +27,13 @@ inline v1::Error status_error(const Status& status, std::string entity = {}) {
 /// Builds a wire error. Requires a `code` that the protocol defines.
 inline v1::Error status_error(Code code, std::string entity, std::string text) {
   return status_error(Status(code, std::move(text)), std::move(entity));
+}
+
+/// Returns the outcome of a catalog operation that has failed.
+inline v1::CatalogOutcome failed_outcome(Code code, std::string text) {
+  v1::CatalogOutcome outcome;
+  *outcome.mutable_error() = status_error(code, "", std::move(text));
+  return outcome;
 }
 
 }  // namespace segue::node

@@ -18,10 +18,9 @@ void CatalogFollower::request(const v1::CatalogOperation& operation, Reply reply
 }
 
 void CatalogFollower::fail_requests() {
-  v1::CatalogOutcome outcome;
-  *outcome.mutable_error() = status_error(
-      Status(Code::kCatalogUnavailable,
-             "the catalog leader is not reachable; the operation may have been applied"));
+  const v1::CatalogOutcome outcome =
+      failed_outcome(Code::kCatalogUnavailable,
+                     "the catalog leader is not reachable; the operation may have been applied");
   for (const auto& [id, reply] : std::exchange(requests_, {})) reply(outcome);
 }
 

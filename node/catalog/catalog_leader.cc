@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/catalog/catalog_memory.h"
+#include "common/catalog/replica_sets.h"
 #include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/policy_rules.h"
@@ -31,123 +32,106 @@ constexpr std::uint64_t kSkippedIdsDivisor = 4096;
 
 /// Returns the catalog change that undoes `change`. Call before `change` is applied to `state`.
 v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& change) {
-  v1::CatalogChange back;
+  using Change = v1::CatalogChange;
+  Change back;
+  // Makes `back` restore the earlier object, if there is one. Otherwise `back` stays as it is.
+  const auto restore = [&back](const auto* earlier, auto field) {
+    if (earlier != nullptr) *(back.*field)() = *earlier;
+  };
+  const auto restore_policy = [&](const auto& key) {
+    restore(state.policies().find(key.vhost(), key.name(), key.is_operator()),
+            &Change::mutable_policy_set);
+  };
+  const auto restore_permission = [&](const auto& key) {
+    restore(state.users().find_permission(key.vhost(), key.user()),
+            &Change::mutable_permission_set);
+  };
   switch (change.kind_case()) {
-    case v1::CatalogChange::kExchangeCreated:
+    case Change::kExchangeCreated:
       back.mutable_exchange_deleted()->set_vhost(change.exchange_created().vhost());
       back.mutable_exchange_deleted()->set_name(change.exchange_created().name());
       break;
-    case v1::CatalogChange::kExchangeDeleted: {
-      const v1::ExchangeKey& key = change.exchange_deleted();
-      if (const auto* exchange = state.find_exchange(key.vhost(), key.name())) {
-        *back.mutable_exchange_created() = *exchange;
-      }
+    case Change::kExchangeDeleted:
+      restore(
+          state.find_exchange(change.exchange_deleted().vhost(), change.exchange_deleted().name()),
+          &Change::mutable_exchange_created);
       break;
-    }
-    case v1::CatalogChange::kQueueCreated:
+    case Change::kQueueCreated:
       back.set_queue_deleted(change.queue_created().id());
       break;
-    case v1::CatalogChange::kQueueUpdated:
-      if (const auto* queue = state.find_queue(QueueId(change.queue_updated().id()))) {
-        *back.mutable_queue_updated() = *queue;
-      }
+    case Change::kQueueUpdated:
+      restore(state.find_queue(QueueId(change.queue_updated().id())),
+              &Change::mutable_queue_updated);
       break;
-    case v1::CatalogChange::kQueueDeleted:
-      if (const auto* queue = state.find_queue(QueueId(change.queue_deleted()))) {
-        *back.mutable_queue_created() = *queue;
-      }
+    case Change::kQueueDeleted:
+      restore(state.find_queue(QueueId(change.queue_deleted())), &Change::mutable_queue_created);
       break;
-    case v1::CatalogChange::kBindingCreated:
+    case Change::kBindingCreated:
       back.set_binding_deleted(change.binding_created().number());
       break;
-    case v1::CatalogChange::kBindingDeleted:
-      if (const auto* binding = state.find_binding(change.binding_deleted())) {
-        *back.mutable_binding_created() = *binding;
-      }
+    case Change::kBindingDeleted:
+      restore(state.find_binding(change.binding_deleted()), &Change::mutable_binding_created);
       break;
-    case v1::CatalogChange::kPolicySet: {
-      const v1::PolicyDefinition& set = change.policy_set();
-      if (const auto* policy = state.policies().find(set.vhost(), set.name(), set.is_operator())) {
-        *back.mutable_policy_set() = *policy;
-      } else {
-        *back.mutable_policy_deleted() = policy_key(set);
-      }
+    case Change::kPolicySet:
+      *back.mutable_policy_deleted() = policy_key(change.policy_set());
+      restore_policy(change.policy_set());
       break;
-    }
-    case v1::CatalogChange::kPolicyDeleted: {
-      const v1::PolicyKey& key = change.policy_deleted();
-      if (const auto* policy = state.policies().find(key.vhost(), key.name(), key.is_operator())) {
-        *back.mutable_policy_set() = *policy;
-      }
+    case Change::kPolicyDeleted:
+      restore_policy(change.policy_deleted());
       break;
-    }
-    case v1::CatalogChange::kVhostSet:
-      if (const auto* vhost = state.find_vhost(change.vhost_set().name())) {
-        *back.mutable_vhost_set() = *vhost;
-      } else {
-        back.set_vhost_deleted(change.vhost_set().name());
-      }
+    case Change::kVhostSet:
+      back.set_vhost_deleted(change.vhost_set().name());
+      restore(state.find_vhost(change.vhost_set().name()), &Change::mutable_vhost_set);
       break;
-    case v1::CatalogChange::kVhostDeleted:
-      if (const auto* vhost = state.find_vhost(change.vhost_deleted())) {
-        *back.mutable_vhost_set() = *vhost;
-      }
+    case Change::kVhostDeleted:
+      restore(state.find_vhost(change.vhost_deleted()), &Change::mutable_vhost_set);
       break;
-    case v1::CatalogChange::kUserSet:
-      if (const auto* user = state.users().find(change.user_set().name())) {
-        *back.mutable_user_set() = *user;
-      } else {
-        back.set_user_deleted(change.user_set().name());
-      }
+    case Change::kUserSet:
+      back.set_user_deleted(change.user_set().name());
+      restore(state.users().find(change.user_set().name()), &Change::mutable_user_set);
       break;
-    case v1::CatalogChange::kPermissionSet: {
-      const v1::PermissionDefinition& set = change.permission_set();
-      if (const auto* permission = state.users().find_permission(set.vhost(), set.user())) {
-        *back.mutable_permission_set() = *permission;
-      } else {
-        back.mutable_permission_deleted()->set_vhost(set.vhost());
-        back.mutable_permission_deleted()->set_user(set.user());
-      }
+    case Change::kUserDeleted:
+      restore(state.users().find(change.user_deleted()), &Change::mutable_user_set);
       break;
-    }
-    case v1::CatalogChange::kPermissionDeleted: {
-      const v1::PermissionKey& key = change.permission_deleted();
-      if (const auto* permission = state.users().find_permission(key.vhost(), key.user())) {
-        *back.mutable_permission_set() = *permission;
-      }
+    case Change::kPermissionSet:
+      back.mutable_permission_deleted()->set_vhost(change.permission_set().vhost());
+      back.mutable_permission_deleted()->set_user(change.permission_set().user());
+      restore_permission(change.permission_set());
       break;
-    }
-    case v1::CatalogChange::kUserDeleted:
-      if (const auto* user = state.users().find(change.user_deleted())) {
-        *back.mutable_user_set() = *user;
-      }
+    case Change::kPermissionDeleted:
+      restore_permission(change.permission_deleted());
       break;
-    case v1::CatalogChange::kShardAssigned:
-      *back.mutable_shard_assigned() =
-          state.placement(ShardId(static_cast<std::uint16_t>(change.shard_assigned().shard())));
+    case Change::kShardAssigned:
+      *back.mutable_shard_assigned() = state.placement(placed_shard(change.shard_assigned()));
       break;
-    case v1::CatalogChange::kNodeSet:
-      if (const auto* member = state.find_member(change.node_set().id())) {
-        *back.mutable_node_set() = *member;
-      } else {
-        back.set_node_forgotten(change.node_set().id());
-      }
+    case Change::kNodeSet:
+      back.set_node_forgotten(change.node_set().id());
+      restore(state.find_member(change.node_set().id()), &Change::mutable_node_set);
       break;
-    case v1::CatalogChange::kRoutersSet:
+    case Change::kRoutersSet:
       *back.mutable_routers_set() = state.routers();
       break;
-    case v1::CatalogChange::kNodeJoined:
+    case Change::kNodeJoined:
       back.set_node_awaited(change.node_joined());
       break;
-    case v1::CatalogChange::kNodeAwaited:
-    case v1::CatalogChange::kEpochStarted:
-    case v1::CatalogChange::kClusterCreated:
-    case v1::CatalogChange::kNodeForgotten:
-    case v1::CatalogChange::kNumbersUsed:
-    case v1::CatalogChange::KIND_NOT_SET:
+    case Change::kNodeAwaited:
+    case Change::kEpochStarted:
+    case Change::kClusterCreated:
+    case Change::kNodeForgotten:
+    case Change::kNumbersUsed:
+    case Change::KIND_NOT_SET:
       break;
   }
   return back;
+}
+
+/// Applies `change` to `state` as an entry of its own, and leaves it in `change`.
+void apply_change(CatalogState& state, v1::CatalogChange& change) {
+  v1::CatalogEntry step;
+  step.set_index(state.index().value + 1);
+  *step.add_changes() = std::move(change);
+  state.apply(step);
+  change = std::move(*step.mutable_changes(0));
 }
 
 /// Estimates the work of validating `operation`, which is also the memory that it takes.
@@ -156,11 +140,8 @@ std::uint64_t work_of(const v1::CatalogOperation& operation) {
 }
 
 v1::CatalogOutcome leader_changed_outcome() {
-  v1::CatalogOutcome outcome;
-  *outcome.mutable_error() =
-      status_error(Status(Code::kCatalogUnavailable,
-                          "the catalog leader has changed; the operation may have been applied"));
-  return outcome;
+  return failed_outcome(Code::kCatalogUnavailable,
+                        "the catalog leader has changed; the operation may have been applied");
 }
 
 bool may_use_reserve(const v1::CatalogEntry& entry) {
@@ -209,15 +190,14 @@ CatalogLeader::CatalogLeader(Options options, CommandLog& log, Random& random, L
       random_(random),
       logger_(logger),
       apply_(std::move(apply)),
-      rules_(options_.max_queues, random),
-      incarnations_(options_.router_grace) {}
+      rules_(options_.max_queues, random) {}
 
 Status CatalogLeader::start(const CatalogState& committed, TimePoint now) {
   SEGUE_RETURN_IF_ERROR(check_catalog_matches(committed, options_.cluster, options_.shard_count));
   proposed_state_ = committed;
   committed_ = committed.index();
   for (const v1::QueueDefinition* queue : proposed_state_.queues_owned_by("")) {
-    incarnations_.down(queue->owner().router_id(), now);
+    router_down(queue->owner().router_id(), now);
   }
   for (const v1::VhostDefinition* vhost :
        proposed_state_.list_vhosts("", proposed_state_.vhost_count())) {
@@ -239,16 +219,13 @@ void CatalogLeader::begin_epoch() {
   // This catalog may be an old copy whose next queue ids are already in use on other nodes. The
   // leader cannot know that, so it always continues at a random id.
   const std::uint64_t next_id = proposed_state_.next_queue_id();
-  v1::CatalogEntry step;
-  step.set_index(proposed_state_.index().value + 1);
-  v1::CatalogEpoch& epoch = *step.add_changes()->mutable_epoch_started();
+  v1::CatalogEpoch& epoch = *unlogged_epoch_.emplace().mutable_epoch_started();
   epoch.set_id(random_.next_u64() | 1);
-  epoch.set_first_index(step.index());
+  epoch.set_first_index(proposed_state_.index().value + 1);
   epoch.set_skipped_queue_id(next_id);
   epoch.set_first_queue_id(next_id +
                            random_.below((kQueueIdLimit - next_id) / kSkippedIdsDivisor + 1));
-  proposed_state_.apply(step);
-  unlogged_epoch_ = step.changes(0);
+  apply_change(proposed_state_, *unlogged_epoch_);
 }
 
 void CatalogLeader::create_cluster() {
@@ -337,7 +314,6 @@ void CatalogLeader::advance(Unfinished work) {
 void CatalogLeader::run_waiting_work() {
   if (unfinished_ && work_ < kWorkPerIteration) {
     advance(*std::exchange(unfinished_, std::nullopt));
-    // On a full disk, an entry can use the reserved space if it contains nothing but deletions.
     log_batch();
   }
   delete_orphans();
@@ -357,8 +333,6 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
     }
   }
   logger_.info("vhost_deletion", {{"vhost", name}, {"queues", proposed_state_.queue_count(name)}});
-  // Write the pending changes first, so that the deletion gets its own log entry. On a full disk,
-  // an entry can use the reserved space if it contains nothing but deletions.
   log_batch();
   change(closing);
   if (const Status proposed = propose(); !proposed.is_ok()) {
@@ -376,8 +350,6 @@ void CatalogLeader::step() {
 }
 
 void CatalogLeader::continue_vhost_deletion() {
-  // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
-  // an entry can use the reserved space if it contains nothing but deletions.
   log_batch();
   ClosingVhost& target = closing_vhosts_.front();
   const bool deleted = delete_some_objects(target.name);
@@ -404,17 +376,15 @@ void CatalogLeader::defer_deletion(const Status& reason) {
   fail_batch(reason);
   std::vector<PendingReply> replies;
   for (ClosingVhost& target : closing_vhosts_) {
-    v1::CatalogOutcome outcome;
-    *outcome.mutable_error() = status_error(Status(
+    const v1::CatalogOutcome outcome = failed_outcome(
         reason.code(), fmt::format("the catalog cannot be changed now: {}; virtual host {} "
                                    "is partly deleted, and the deletion will resume automatically",
-                                   reason.message(), quoted_name(target.name))));
-    outcome.set_index(committed_.value);
+                                   reason.message(), quoted_name(target.name)));
     for (Reply& reply : std::exchange(target.replies, {})) {
       replies.push_back({std::move(reply), outcome});
     }
   }
-  for (const PendingReply& waiter : replies) waiter.reply(waiter.outcome);
+  answer(replies);
 }
 
 void CatalogLeader::change(std::vector<v1::CatalogChange>& changes) {
@@ -424,12 +394,9 @@ void CatalogLeader::change(std::vector<v1::CatalogChange>& changes) {
 void CatalogLeader::change(v1::CatalogChange& wanted) {
   undo_.push_back(inverse(proposed_state_, wanted));
   work_ += memory_of(wanted) + memory_of(undo_.back());
-  v1::CatalogEntry step;
-  step.set_index(proposed_state_.index().value + 1);
-  *step.add_changes() = std::move(wanted);
-  proposed_state_.apply(step);
-  batch_bytes_ += step.changes(0).ByteSizeLong();
-  *batch_.entry.add_changes() = std::move(*step.mutable_changes(0));
+  apply_change(proposed_state_, wanted);
+  batch_bytes_ += wanted.ByteSizeLong();
+  *batch_.entry.add_changes() = std::move(wanted);
 }
 
 void CatalogLeader::end_iteration() {
@@ -451,7 +418,10 @@ void CatalogLeader::log_batch() {
     batch_.replies.clear();
     return;
   }
-  const std::vector<PendingReply> replies = std::exchange(batch_.replies, {});
+  answer(std::exchange(batch_.replies, {}));
+}
+
+void CatalogLeader::answer(const std::vector<PendingReply>& replies) {
   for (const PendingReply& waiter : replies) {
     v1::CatalogOutcome outcome = waiter.outcome;
     outcome.set_index(committed_.value);
@@ -480,28 +450,18 @@ Status CatalogLeader::propose() {
 void CatalogLeader::fail_batch(const Status& reason) {
   logger_.warn("catalog_change_refused",
                {{"changes", batch_.entry.changes_size()}, {"reason", reason}});
-  undo_batch();
+  for (; !undo_.empty(); undo_.pop_back()) apply_change(proposed_state_, undo_.back());
   // Fail the rest of a deletion too, because it may depend on changes that were just undone.
   if (auto dropped = std::exchange(unfinished_, std::nullopt); dropped && dropped->waiter.reply) {
     batch_.replies.push_back(std::move(dropped->waiter));
   }
-  const Pending failed = std::exchange(batch_, {});
+  Pending failed = std::exchange(batch_, {});
   batch_bytes_ = 0;
-  const Status status(reason.code(), "the catalog cannot be changed now: " + reason.message());
-  v1::CatalogOutcome outcome;
-  *outcome.mutable_error() = status_error(status);
-  outcome.set_index(committed_.value);
-  for (const PendingReply& waiter : failed.replies) waiter.reply(outcome);
-}
-
-void CatalogLeader::undo_batch() {
-  for (auto change = undo_.rbegin(); change != undo_.rend(); ++change) {
-    v1::CatalogEntry step;
-    step.set_index(proposed_state_.index().value + 1);
-    *step.add_changes() = std::move(*change);
-    proposed_state_.apply(step);
+  for (PendingReply& waiter : failed.replies) {
+    waiter.outcome =
+        failed_outcome(reason.code(), "the catalog cannot be changed now: " + reason.message());
   }
-  undo_.clear();
+  answer(failed.replies);
 }
 
 void CatalogLeader::on_committed(LogIndex index) {
@@ -510,11 +470,7 @@ void CatalogLeader::on_committed(LogIndex index) {
     pending_.pop_front();
     committed_ = CatalogIndex(done.entry.index());
     apply_(done.entry);
-    for (const PendingReply& waiter : done.replies) {
-      v1::CatalogOutcome outcome = waiter.outcome;
-      outcome.set_index(committed_.value);
-      waiter.reply(outcome);
-    }
+    answer(done.replies);
   }
 }
 
@@ -564,12 +520,8 @@ void CatalogLeader::abandon() {
 }
 
 void CatalogLeader::router_up(const std::string& router, std::uint64_t incarnation) {
-  incarnations_.up(router);
+  routers_down_since_.erase(router);
   delete_queues_of(router, incarnation, "the router was restarted");
-}
-
-void CatalogLeader::router_down(const std::string& router, TimePoint now) {
-  incarnations_.down(router, now);
 }
 
 void CatalogLeader::on_tick(TimePoint now) {
@@ -577,9 +529,11 @@ void CatalogLeader::on_tick(TimePoint now) {
     deletion_deferred_ = false;
     deletion_tried_ = now;
   }
-  for (const std::string& router : incarnations_.take_dead(now)) {
-    delete_queues_of(router, 0, "the router did not reconnect in time");
-  }
+  std::erase_if(routers_down_since_, [&](const auto& router) {
+    if (now - router.second < options_.router_grace) return false;
+    delete_queues_of(router.first, 0, "the router did not reconnect in time");
+    return true;
+  });
 }
 
 void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
@@ -593,8 +547,6 @@ void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t ex
 
 void CatalogLeader::delete_orphans() {
   if (orphans_.empty()) return;
-  // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
-  // an entry can use the reserved space if it contains nothing but deletions.
   log_batch();
   for (; !orphans_.empty() && can_start_work(); orphans_.pop_front()) {
     const v1::QueueDefinition* const queue = proposed_state_.find_queue(orphans_.front().queue);

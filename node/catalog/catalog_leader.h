@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -12,7 +13,6 @@
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
 #include "common/rules/catalog_rules.h"
-#include "node/catalog/router_incarnations.h"
 #include "node/log/command_log.h"
 #include "segue/v1/catalog.pb.h"
 
@@ -35,7 +35,7 @@ class CatalogLeader {
     std::vector<std::string> node_ids;  // a new cluster's shards are spread over these nodes
     std::string node_id = {};           // the node that runs this leader
     std::uint32_t max_queues = 1'000'000;
-    Duration router_grace = std::chrono::seconds(30);
+    Duration router_grace = std::chrono::seconds(30);   // a router down this long counts as dead
     std::vector<v1::CatalogChange> first_members = {};  // logged when the cluster is created
     bool replicated = false;  // a new cluster's shards wait for replication
   };
@@ -81,9 +81,13 @@ class CatalogLeader {
   /// Returns true if submitted operations are waiting for end_iteration().
   bool has_queued_replies() const { return !batch_.replies.empty(); }
   void router_up(const std::string& router, std::uint64_t incarnation);
-  void router_down(const std::string& router, TimePoint now);
+  void router_down(const std::string& router, TimePoint now) {
+    routers_down_since_.emplace(router, now);
+  }
   /// Postpones the deletion of the exclusive queues of disconnected routers.
-  void keep_waiting_for_routers(TimePoint now) { incarnations_.restart_grace(now); }
+  void keep_waiting_for_routers(TimePoint now) {
+    for (auto& [router, since] : routers_down_since_) since = now;
+  }
   /// Runs timeouts and retries. Call about every 100 ms.
   void on_tick(TimePoint now);
   /// Logs the queued changes as one entry. Call once per loop iteration.
@@ -151,10 +155,13 @@ class CatalogLeader {
   void begin_epoch();
   void change(std::vector<v1::CatalogChange>& changes);
   void change(v1::CatalogChange& wanted);
+  /// Logs the queued changes. Call before and after deletions, so that they get their own entry. On
+  /// a full disk, an entry can use the reserved space if it contains nothing but deletions.
   void log_batch();
+  /// Sends the replies, with the index of the last committed entry.
+  void answer(const std::vector<PendingReply>& replies);
   Status propose();
   void fail_batch(const Status& reason);
-  void undo_batch();
   void delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
                         const char* reason);
 
@@ -164,7 +171,7 @@ class CatalogLeader {
   Logger& logger_;
   Apply apply_;
   CatalogRules rules_;
-  RouterIncarnations incarnations_;
+  std::map<std::string, TimePoint> routers_down_since_;  // until they count as dead
   CatalogState proposed_state_;
   CatalogIndex committed_;
   /// The start of this run's epoch, until it is logged together with the first change. Logging it

@@ -275,10 +275,8 @@ void NodeCatalog::submit(const v1::CatalogOperation& operation, CatalogLeader::R
     (void)leadership_->leader().submit(operation, std::move(deferred));
     return;
   }
-  v1::CatalogOutcome refused;
-  *refused.mutable_error() = status_error(
-      Status(Code::kCatalogUnavailable, "the catalog has no usable leader at the moment"));
-  deferred(refused);
+  deferred(
+      failed_outcome(Code::kCatalogUnavailable, "the catalog has no usable leader at the moment"));
 }
 
 bool NodeCatalog::poll(TimePoint now) {
