@@ -18,7 +18,6 @@
 #include "node/catalog/first_start.h"
 #include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
-#include "node/replication_health.h"
 #include "storage/directory/damaged_directory.h"
 
 namespace segue::node {
@@ -302,12 +301,11 @@ std::string NodeProcess::readiness_problem() {
   if (node_.reactor().is_stopping()) return "shutting down";
   const Replicator* replicator = node_.replicator();
   if (replicator == nullptr) return "";
-  const ReplicationHealth health(*replicator);
   // The records in the node's own log may be outdated. A later outage of etcd does not matter.
-  has_reached_etcd_ = has_reached_etcd_ || health.etcd_reachable();
-  if (!has_reached_etcd_) return "waiting for etcd: " + replicator->etcd_problem();
+  has_reached_etcd_ = has_reached_etcd_ || replicator->records().is_reachable();
+  if (!has_reached_etcd_) return "waiting for etcd: " + replicator->records().problem();
   // This makes a rolling update wait until the next node can stop without stopping a shard.
-  const std::uint64_t behind = health.out_of_sync();
+  const std::uint64_t behind = count_out_of_sync(replicator->reports());
   return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";
 }
 

@@ -8,6 +8,7 @@
 #include <tuple>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "common/metrics/report.h"
 #include "storage/directory/data_directory.h"
 
@@ -39,7 +40,10 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
   for (std::size_t kind = 0; kind < links_.size(); ++kind) {
     links_[kind] = node.links().count_links(static_cast<v1::PeerKind>(kind));
   }
-  if (const Replicator* replicator = node.replicator()) replication_.emplace(*replicator);
+  if (const Replicator* replicator = node.replicator()) {
+    replication_ = replicator->statistics();
+    replicas_ = replicator->reports();
+  }
 }
 
 bool NodeSnapshot::collect() {
@@ -87,7 +91,10 @@ void NodeSnapshot::write(metrics::Report& report) const {
   write_resources(report);
   write_storage(report);
   write_cluster(report);
-  if (replication_) replication_->write(report);
+  if (replication_) {
+    write_replication(report);
+    write_led_shards(report);
+  }
   write_queues(report);
 }
 
@@ -177,11 +184,15 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
       .add(leads_catalog_);
   report.gauge("segue_node_catalog_current", "1 while the node has caught up with a live leader.")
       .add(catalog_is_current_);
-  const bool replicated = replication_ && replication_->has_replicas();
+  std::uint64_t serving = replicas_.empty() ? shards_.serving : 0;
+  std::uint64_t unavailable = replicas_.empty() ? shards_.placed - shards_.serving : 0;
+  for (const v1::ReplicaReport& replica : replicas_) {
+    serving += replica.serving();
+    unavailable += !replica.serving() && !replica.problem().empty();
+  }
   report.gauge("segue_node_shards", "Shards that the node serves, or knows to be unavailable.")
-      .add(replicated ? replication_->serving() : shards_.serving, {{"state", "serving"}})
-      .add(replicated ? replication_->unavailable() : shards_.placed - shards_.serving,
-           {{"state", "unavailable"}});
+      .add(serving, {{"state", "serving"}})
+      .add(unavailable, {{"state", "unavailable"}});
   report.gauge("segue_node_moves", "Shard moves that are queued or running.")
       .add(shards_.outgoing, {{"direction", "out"}})
       .add(shards_.incoming, {{"direction", "in"}});
@@ -189,6 +200,58 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
       .add(shards_.remaining_bytes);
   report.gauge("segue_node_failed_moves", "Shards whose last move was given up.")
       .add(shards_.failed);
+}
+
+void NodeSnapshot::write_replication(metrics::Report& report) const {
+  const std::uint64_t behind = count_out_of_sync(replicas_);
+  report.gauge("segue_node_replicas", "Replicas that are placed on the node.")
+      .add(replicas_.size() - behind, {{"state", "in_sync"}})
+      .add(behind, {{"state", "out_of_sync"}});
+  report.counter("segue_node_failovers_total", "Shards that the node claimed for lack of a leader.")
+      .add(replication_->failovers);
+  report.counter("segue_node_handovers_total", "Shards that the node handed over.")
+      .add(replication_->handovers);
+  report.counter("segue_node_rebuilds_total", "Snapshots sent to rebuild a replica.")
+      .add(replication_->rebuilds);
+  report.counter("segue_node_damaged_copies_total", "Copies dropped because of damage.")
+      .add(replication_->damaged_copies);
+  report.gauge("segue_node_retained_log_bytes", "Committed entries kept for lagging replicas.")
+      .add(replication_->retained_bytes);
+  report.gauge("segue_node_etcd_reachable", "1 while the node can read from etcd.")
+      .add(replication_->etcd_reachable);
+  report.gauge("segue_node_frozen_shards", "Shards whose record in etcd is missing or outdated.")
+      .add(replication_->frozen_shards);
+}
+
+void NodeSnapshot::write_led_shards(metrics::Report& report) const {
+  using Follower = v1::ReplicaReport::Follower;
+  const auto add_shards = [&](const auto& value) {
+    for (const v1::ReplicaReport& shard : replicas_) {
+      if (shard.role() != v1::ReplicaReport::ROLE_LEADER) continue;
+      report.add(value(shard.replica_set()), {{"shard", std::to_string(shard.shard())}});
+    }
+  };
+  const auto add_followers = [&](const auto& value) {
+    for (const v1::ReplicaReport& shard : replicas_) {
+      for (const Follower& follower : shard.followers()) {
+        report.add(value(shard.replica_set(), follower),
+                   {{"shard", std::to_string(shard.shard())}, {"node", follower.node()}});
+      }
+    }
+  };
+  report.gauge("segue_shard_leader_epoch", "The epoch in which the node leads the shard.");
+  add_shards([](const auto& set) { return set.epoch(); });
+  report.gauge("segue_shard_replication_factor", "The number of replicas that the shard needs.");
+  add_shards([](const auto& set) { return set.factor(); });
+  report.gauge("segue_shard_in_sync_replicas", "The size of the in-sync set, with the leader.");
+  add_shards([](const auto& set) { return count_in_sync(set); });
+  report.gauge("segue_shard_follower_in_sync", "1 while the follower is in the in-sync set.");
+  add_followers(
+      [](const auto& set, const Follower& follower) { return is_in_sync(set, follower.node()); });
+  report.gauge("segue_shard_follower_lag_entries", "Log entries that the follower has not synced.");
+  add_followers([](const auto&, const Follower& follower) { return follower.lag_entries(); });
+  report.gauge("segue_shard_follower_lag_bytes", "The size of the lag that is still in memory.");
+  add_followers([](const auto&, const Follower& follower) { return follower.lag_bytes(); });
 }
 
 void NodeSnapshot::write_queues(metrics::Report& report) const {

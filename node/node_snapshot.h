@@ -11,7 +11,6 @@
 #include "common/metrics/snapshot.h"
 #include "node/host/host_statistics.h"
 #include "node/node.h"
-#include "node/replication_health.h"
 
 namespace segue::node {
 
@@ -43,6 +42,8 @@ class NodeSnapshot final : public metrics::Snapshot {
   void write_resources(metrics::Report& report) const;
   void write_storage(metrics::Report& report) const;
   void write_cluster(metrics::Report& report) const;
+  void write_replication(metrics::Report& report) const;
+  void write_led_shards(metrics::Report& report) const;
   void write_queues(metrics::Report& report) const;
 
   Node& node_;
@@ -57,7 +58,8 @@ class NodeSnapshot final : public metrics::Snapshot {
   const bool catalog_is_current_;
   const std::uint64_t accepted_links_;
   std::array<std::size_t, v1::PeerKind_ARRAYSIZE> links_{};
-  std::optional<ReplicationHealth> replication_;
+  std::optional<ReplicationStatistics> replication_;
+  std::vector<v1::ReplicaReport> replicas_;  // empty until this node has a replicated shard
 
   QueueId visited_through_{0};
   std::uint64_t queues_ = 0;

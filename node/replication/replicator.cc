@@ -427,12 +427,19 @@ std::vector<v1::ReplicaReport> Replicator::reports() const {
   return described;
 }
 
-Replicator::Statistics Replicator::statistics() const {
-  Statistics current = context_.counted;
+ReplicationStatistics Replicator::statistics() const {
+  ReplicationStatistics current = context_.counted;
   current.retained_bytes = context_.host.logs().retained_bytes;
   current.etcd_reachable = records_.is_reachable();
   current.frozen_shards = records_.frozen_shards();
   return current;
+}
+
+std::uint64_t count_out_of_sync(const std::vector<v1::ReplicaReport>& replicas) {
+  return std::ranges::count_if(replicas, [](const v1::ReplicaReport& replica) {
+    return replica.role() == v1::ReplicaReport::ROLE_NONE ||
+           !is_in_sync(replica.replica_set(), replica.node());
+  });
 }
 
 }  // namespace segue::node

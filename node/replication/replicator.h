@@ -20,7 +20,6 @@ namespace segue::node {
 /// store. Reactor thread only.
 class Replicator {
  public:
-  using Statistics = ReplicationStatistics;
   struct Parts {
     TransferContext& node;
     TransferOwner& transfers;
@@ -81,8 +80,7 @@ class Replicator {
 
   void describe(v1::NodeState& state) const;
   std::vector<v1::ReplicaReport> reports() const;
-  std::string etcd_problem() const { return records_.problem(); }
-  Statistics statistics() const;
+  ReplicationStatistics statistics() const;
 
  private:
   /// A node that sends requests to this one.
@@ -127,5 +125,8 @@ class Replicator {
   bool health_changed_ = false;
   bool state_changed_ = false;
 };
+
+/// Returns the number of `replicas` that are missing or outside the in-sync set.
+std::uint64_t count_out_of_sync(const std::vector<v1::ReplicaReport>& replicas);
 
 }  // namespace segue::node
