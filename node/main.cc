@@ -27,20 +27,8 @@
 #include "storage/directory/damaged_directory.h"
 #include "storage/io/posix_file_system.h"
 
+namespace segue::node {
 namespace {
-
-using segue::ClusterConfig;
-using segue::Logger;
-using segue::Status;
-using segue::node::DefinitionsDocument;
-using segue::node::StartFailure;
-
-using segue::node::kExitConfig;
-using segue::node::kExitDataDirectory;
-using segue::node::kExitOk;
-using segue::node::kExitStorage;
-using segue::node::kExitUnavailable;
-using segue::node::kExitUsage;
 
 constexpr const char* kFooter =
     "The configuration file describes the entire cluster; --id selects this node's entry,\n"
@@ -70,7 +58,7 @@ constexpr const char* kFooter =
     "  segue-node --check-data /var/lib/segue/n1 --repair --dry-run\n"
     "  segue-node --back-up /var/lib/segue/n1 --to /backup/n1\n";
 
-struct Arguments : segue::ServerArguments {
+struct Arguments : ServerArguments {
   std::vector<std::string> definitions;
   bool recover_catalog = false;
   bool accept_data_loss = false;
@@ -83,45 +71,32 @@ struct Arguments : segue::ServerArguments {
   bool json = false;
 };
 
-void print_error(const std::string& text) {
-  segue::print_program_error("segue-node", text);
+/// Prints `text` as an error, and returns `code`.
+int fail(ExitCode code, const std::string& text) {
+  print_program_error("segue-node", text);
+  return code;
 }
 
-/// Validates combinations of options. Returns an exit code if they are invalid.
-std::optional<int> check(const Arguments& arguments) {
+/// Returns why the combination of options is invalid, or an empty string.
+std::string usage_problem(const Arguments& arguments) {
   if ((arguments.recover_catalog || arguments.accept_data_loss) &&
       (arguments.id.empty() || arguments.check)) {
-    print_error("--recover-catalog and --accept-data-loss require --id, and exclude --check");
-    return kExitUsage;
+    return "--recover-catalog and --accept-data-loss require --id, and exclude --check";
   }
-  if (arguments.dry_run && !arguments.repair) {
-    print_error("--dry-run requires --repair");
-    return kExitUsage;
-  }
+  if (arguments.dry_run && !arguments.repair) return "--dry-run requires --repair";
   if (!arguments.back_up.empty() || !arguments.restore.empty()) {
-    if (!arguments.to.empty()) return std::nullopt;
-    print_error("--back-up and --restore require --to, the destination directory");
-    return kExitUsage;
+    return arguments.to.empty() ? "--back-up and --restore require --to, the destination directory"
+                                : "";
   }
-  if (!arguments.check_data.empty()) return std::nullopt;
-  if (arguments.repair) {
-    print_error("--repair requires --check-data");
-    return kExitUsage;
-  }
-  if (arguments.json) {
-    print_error("--json requires --check-data, --back-up or --restore");
-    return kExitUsage;
-  }
-  if (const Status valid = segue::check_server_arguments(arguments); !valid) {
-    print_error(valid.message());
-    return kExitUsage;
-  }
-  return std::nullopt;
+  if (!arguments.check_data.empty()) return "";
+  if (arguments.repair) return "--repair requires --check-data";
+  if (arguments.json) return "--json requires --check-data, --back-up or --restore";
+  return check_server_arguments(arguments).message();
 }
 
 /// Parses the command line. Returns an exit code if the program should exit now.
 std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
-  const std::optional<int> code = segue::parse_server_options(
+  const std::optional<int> code = parse_server_options(
       "segue-node",
       "a node of a Segue cluster. Holds shards: queues, their messages, and a copy of the catalog.",
       kFooter,
@@ -158,7 +133,8 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
       },
       argc, argv);
   if (code) return code;
-  return check(arguments);
+  const std::string problem = usage_problem(arguments);
+  return problem.empty() ? std::nullopt : std::optional(fail(kExitUsage, problem));
 }
 
 constexpr std::string_view kDamageAdvice =
@@ -175,34 +151,25 @@ constexpr std::string_view kNoDirectoryAdvice =
     "path that this user can write to";
 
 /// Logs why the node did not start and returns the exit code.
-int report_start_failure(const Status& reason, StartFailure failure, const std::string& data_dir,
+int report_start_failure(const Status& reason, ExitCode failure, const std::string& data_dir,
                          const std::string& id, bool replicated, Logger& log) {
   std::error_code ignored;
   const bool no_directory =
-      failure == StartFailure::kStorage && !std::filesystem::is_directory(data_dir, ignored);
+      failure == kExitStorage && !std::filesystem::is_directory(data_dir, ignored);
   log.error("node_not_started", {{"node", id}, {"reason", reason}});
-  if (reason.code() == segue::Code::kCorruption) {
+  if (reason.code() == Code::kCorruption) {
     const std::string advice = replicated ? std::string(kReplicaDamageAdvice)
                                           : "segue check " + data_dir + std::string(kDamageAdvice);
     log.error("startup_hint", {{"node", id}, {"advice", advice}});
   }
   if (no_directory) log.error("startup_hint", {{"node", id}, {"advice", kNoDirectoryAdvice}});
   log.flush();
-  if (no_directory) return kExitConfig;
-  switch (failure) {
-    case StartFailure::kDataDirectory:
-      return kExitDataDirectory;
-    case StartFailure::kStorage:
-      return kExitStorage;
-    case StartFailure::kNetwork:
-      return kExitUnavailable;
-  }
-  return kExitStorage;
+  return no_directory ? kExitConfig : failure;
 }
 
-/// Returns the definitions to apply at startup, or prints an error and returns nullopt.
-std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
-                                                                 const Arguments& arguments) {
+/// Returns the definitions to apply at startup.
+Result<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
+                                                          const Arguments& arguments) {
   // Only a node that may start as the catalog leader reads the definitions files.
   if (!arguments.id.empty() && arguments.id != config.catalog_leader &&
       !config.replication.enabled()) {
@@ -210,49 +177,45 @@ std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterCo
   }
   std::vector<std::string> paths = config.definitions;
   paths.insert(paths.end(), arguments.definitions.begin(), arguments.definitions.end());
-  auto documents = segue::node::first_administrator(segue::process_environment());
-  if (documents) documents = segue::node::load_definitions_documents(paths, *documents);
-  if (documents) return std::move(documents).value();
-  print_error(documents.status().message());
-  return std::nullopt;
+  auto documents = first_administrator(process_environment());
+  if (!documents) return documents;
+  return load_definitions_documents(paths, *documents);
 }
 
 int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
         const Arguments& arguments) {
-  segue::configure_allocator(config.find_node(arguments.id)->memory_limit);
+  configure_allocator(config.find_node(arguments.id)->memory_limit);
   // With fewer descriptors, the node could not even create its sockets and open its log.
   constexpr std::uint64_t kMinDescriptors = 64;
-  if (segue::raise_descriptor_limit() < kMinDescriptors) {
-    print_error(segue::out_of_descriptors().message());
-    return kExitConfig;
+  if (raise_descriptor_limit() < kMinDescriptors) {
+    return fail(kExitConfig, out_of_descriptors().message());
   }
-  segue::ShutdownSignals signals;
-  const segue::SystemClock clock;
-  segue::SystemRandom random;
-  Logger log = segue::make_server_logger(config, arguments, clock);
-  segue::ZmqContext context;
-  segue::storage::PosixFileSystem files;
-  const segue::NodeConfig& self = *config.find_node(arguments.id);
+  ShutdownSignals signals;
+  const SystemClock clock;
+  SystemRandom random;
+  Logger log = make_server_logger(config, arguments, clock);
+  ZmqContext context;
+  storage::PosixFileSystem files;
+  const NodeConfig& self = *config.find_node(arguments.id);
   const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
-  std::optional<segue::node::NodeProcess> node;
-  StartFailure failure{};
+  std::optional<NodeProcess> node;
+  ExitCode failure{};
   const auto start = [&] {
-    node.emplace(segue::node::Node::Environment{config, arguments.id, definitions, files, clock,
-                                                random, log},
+    node.emplace(Node::Environment{config, arguments.id, definitions, files, clock, random, log},
                  context, signals);
     return recovers ? node->recover(arguments.accept_data_loss, failure) : node->start(failure);
   };
   const auto discard_data = [&](const std::string& reason) {
     node.reset();  // unlocks the data directory
-    return !recovers && segue::node::discard_damaged_data(config, self, reason, files, clock, log);
+    return !recovers && discard_damaged_data(config, self, reason, files, clock, log);
   };
 
-  std::optional<segue::node::StartupSignalGuard> signal_guard(std::in_place, signals, log);
-  if (segue::storage::was_repaired(files, self.data_dir)) {
+  std::optional<StartupSignalGuard> signal_guard(std::in_place, signals, log);
+  if (storage::was_repaired(files, self.data_dir)) {
     discard_data("a repair has changed the data directory");
   }
   Status started = start();
-  if (started.code() == segue::Code::kCorruption && discard_data(started.message())) {
+  if (started.code() == Code::kCorruption && discard_data(started.message())) {
     started = start();
   }
   signal_guard.reset();
@@ -261,7 +224,7 @@ int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
                                 config.replication.enabled(), log);
   }
   definitions.clear();
-  segue::ConfigReloader reloader(segue::ServerRole::kNode, arguments, config, log);
+  ConfigReloader reloader(ServerRole::kNode, arguments, config, log);
   node->run(reloader);
   log.info("node_stopped", {{"node", arguments.id}});
   log.flush();
@@ -269,35 +232,37 @@ int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
   return kExitOk;
 }
 
-}  // namespace
-
-int main(int argc, char** argv) {
-  segue::silence_protobuf();
+int run_program(int argc, char** argv) {
+  silence_protobuf();
   Arguments arguments;
   if (const std::optional<int> code = parse(argc, argv, arguments)) return *code;
   if (arguments.repair) {
-    return segue::node::run_data_repair(arguments.check_data, arguments.dry_run, arguments.json);
+    return run_data_repair(arguments.check_data, arguments.dry_run, arguments.json);
   }
   if (!arguments.check_data.empty()) {
-    return segue::node::run_data_check(arguments.check_data, arguments.json);
+    return run_data_check(arguments.check_data, arguments.json);
   }
   if (!arguments.back_up.empty()) {
-    return segue::node::run_backup(arguments.back_up, arguments.to, arguments.json);
+    return run_backup(arguments.back_up, arguments.to, arguments.json);
   }
   if (!arguments.restore.empty()) {
-    return segue::node::run_restore(arguments.restore, arguments.to, arguments.json);
+    return run_restore(arguments.restore, arguments.to, arguments.json);
   }
-  segue::ConfigReloader::block_signal();
-  auto config = segue::load_server_config(segue::ServerRole::kNode, arguments);
-  if (!config) {
-    print_error(config.status().message());
-    return kExitConfig;
-  }
+  ConfigReloader::block_signal();
+  auto config = load_server_config(ServerRole::kNode, arguments);
+  if (!config) return fail(kExitConfig, config.status().message());
   auto definitions = load_definitions(*config, arguments);
-  if (!definitions.has_value()) return kExitConfig;
+  if (!definitions) return fail(kExitConfig, definitions.status().message());
   if (arguments.check) {
     std::printf("%s is valid: %s\n", arguments.config.c_str(), config->summary().c_str());
     return kExitOk;
   }
   return run(*config, std::move(*definitions), arguments);
+}
+
+}  // namespace
+}  // namespace segue::node
+
+int main(int argc, char** argv) {
+  return segue::node::run_program(argc, argv);
 }

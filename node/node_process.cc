@@ -69,10 +69,9 @@ Status make_socket_directory(const std::string& endpoint) {
                                             parent.string(), endpoint, error.message()));
 }
 
-StartFailure failure_of(const Status& status) {
-  if (status.code() == Code::kCatalogUnavailable) return StartFailure::kNetwork;
-  return status.code() == Code::kInvalidConfig ? StartFailure::kDataDirectory
-                                               : StartFailure::kStorage;
+ExitCode failure_of(const Status& status) {
+  if (status.code() == Code::kCatalogUnavailable) return kExitUnavailable;
+  return status.code() == Code::kInvalidConfig ? kExitDataDirectory : kExitStorage;
 }
 
 }  // namespace
@@ -150,18 +149,18 @@ bool NodeProcess::has_missed_replication() {
   }
 }
 
-Status NodeProcess::start(StartFailure& failure) {
+Status NodeProcess::start(ExitCode& failure) {
   // Listen before recovery, which can take longer than a liveness probe waits.
-  failure = StartFailure::kNetwork;
+  failure = kExitUnavailable;
   SEGUE_RETURN_IF_ERROR(exporter_.listen(http_, self_.metrics_listen, log_));
   const Status opened = open_data();
   failure = failure_of(opened);
   SEGUE_RETURN_IF_ERROR(opened);
-  failure = StartFailure::kNetwork;
+  failure = kExitUnavailable;
   return listen();
 }
 
-Status NodeProcess::recover(bool accept_loss, StartFailure& failure) {
+Status NodeProcess::recover(bool accept_loss, ExitCode& failure) {
   accepts_loss_ = accept_loss;
   Status recovered = recover_data(accept_loss);
   failure = failure_of(recovered);

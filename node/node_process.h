@@ -10,14 +10,12 @@
 #include "common/metrics/histogram.h"
 #include "common/net/listener.h"
 #include "common/net/zmq_socket.h"
+#include "node/base/exit_codes.h"
 #include "node/catalog/catalog_fetcher.h"
 #include "node/node.h"
 #include "node/node_platform.h"
 
 namespace segue::node {
-
-/// The kind of startup failure, which determines the exit code.
-enum class StartFailure { kDataDirectory, kStorage, kNetwork };
 
 /// Runs a Node on the operating system: owns its sockets, handles signals, sleeps when it is idle,
 /// and performs the startup steps that block on other nodes. Must be created, run and destroyed on
@@ -27,12 +25,12 @@ class NodeProcess final : private NodePlatform {
   /// The referenced objects must outlive the process.
   NodeProcess(Node::Environment environment, ZmqContext& context, ShutdownSignals& signals);
 
-  /// Recovers the data, loads the catalog and starts listening. On error, `failure` tells which
-  /// part of startup failed.
-  Status start(StartFailure& failure);
+  /// Recovers the data, loads the catalog and starts listening. On error, sets `failure` to the
+  /// process's exit code.
+  Status start(ExitCode& failure);
   /// Replaces the catalog with another node's copy. Call instead of start(). Without `accept_loss`,
   /// fails if the data directory is empty or anything would be discarded.
-  Status recover(bool accept_loss, StartFailure& failure);
+  Status recover(bool accept_loss, ExitCode& failure);
   /// Runs the event loop until the node has stopped. SIGTERM or SIGINT begins a clean shutdown. A
   /// second signal skips its checkpoints, which loses nothing because the next start replays the
   /// WAL. After recover(), only saves the result.
