@@ -20,26 +20,23 @@ class EtcdStore final : public RecordStore {
   /// when a result is ready, and never after the destructor has returned.
   EtcdStore(EtcdConfig config, std::string cluster, std::function<void()> wakeup);
   /// Abandons a running exchange, whose swaps may still take effect.
-  ~EtcdStore() override;
+  ~EtcdStore() override { client_.cancel(); }
 
   void exchange(std::vector<RecordSwap> swaps) override;
   std::optional<Result<StoredRecords>> take_result() override;
 
  private:
-  void run();
-  /// Waits for the next exchange. Returns nullopt if the store is being destroyed.
-  std::optional<std::vector<RecordSwap>> next_request();
+  void run(const std::stop_token& stop);
 
   EtcdClient client_;
   const std::function<void()> wakeup_;
   bool exchanging_ = false;  // true until the result is taken; reactor thread only
 
-  std::mutex mutex_;  // guards the next three members, which pass between the two threads
+  std::mutex mutex_;  // guards the next two members, which pass between the two threads
   std::optional<std::vector<RecordSwap>> request_;
   std::optional<Result<StoredRecords>> result_;
-  bool stopping_ = false;
-  std::condition_variable requested_;
-  std::thread thread_;
+  std::condition_variable_any requested_;
+  std::jthread thread_;  // last, so that it stops before the other members are destroyed
 };
 
 }  // namespace segue::node
