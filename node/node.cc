@@ -49,7 +49,6 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.checkpoint_interval = config.storage.checkpoint_interval;
   options.producer_window = config.timeouts.producer_deduplication;
   options.durability_sync = config.durability.sync;
-  options.durability_interval_ms = static_cast<std::uint32_t>(config.durability.interval.count());
   options.peer_delivery_bytes = config.limits.router_delivery_bytes;
   options.peer_sessions = config.limits.max_sessions;
   options.routers = config.routers.size();
@@ -59,11 +58,6 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.dead_letter_batch_bytes =
       std::min<std::uint64_t>(options.dead_letter_batch_bytes, config.limits.max_frame_bytes / 2);
   return options;
-}
-
-const NodeConfig& leader_of(const ClusterConfig& config) {
-  const NodeConfig* leader = config.find_node(config.catalog_leader);
-  return leader != nullptr ? *leader : config.nodes.front();
 }
 
 }  // namespace
@@ -213,7 +207,7 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
   }
   catalog_start_.durable_end = log.catalog_durable_end;
   const ClusterConfig& config = environment_.config;
-  catalog_start_.leads = leader_of(config).id == self_.id && !environment_.joins;
+  catalog_start_.leads = config.catalog_leader == self_.id && !environment_.joins;
   catalog_start_.node_id = self_.id;
   catalog_start_.cluster = config.cluster;
   catalog_start_.shard_count = config.shards;
@@ -337,17 +331,6 @@ void Node::connect_dead_letters() {
   memory_.forward_dead_letters(*dead_letters_);
 }
 
-v1::PeerHello Node::hello() const {
-  v1::PeerHello hello;
-  hello.set_protocol_version(kClusterProtocolVersion);
-  hello.set_cluster(environment_.config.cluster);
-  hello.set_shard_count(environment_.config.shards);
-  hello.set_kind(v1::PEER_KIND_NODE);
-  hello.set_id(self_.id);
-  hello.set_incarnation(incarnation_);
-  return hello;
-}
-
 NodeCatalog::Options Node::catalog_options() {
   const ClusterConfig& config = environment_.config;
   NodeCatalog::Options options;
@@ -357,7 +340,7 @@ NodeCatalog::Options Node::catalog_options() {
   options.durable_end = catalog_start_.durable_end;
   options.router_delivery_bytes = config.limits.router_delivery_bytes;
   options.leadership.members = {configured_nodes(config), configured_routers(config),
-                                leader_of(config).id, config.timeouts.router_absence};
+                                config.catalog_leader, config.timeouts.router_absence};
   CatalogLeader::Options& leader = options.leadership.leader;
   leader.first_members = MemberKeeper::first_members(options.leadership.members);
   leader.node_id = self_.id;
@@ -377,7 +360,12 @@ NodeCatalog::Options Node::catalog_options() {
 NodeLink::Options Node::outgoing_link() const {
   const ClusterConfig& config = environment_.config;
   NodeLink::Options options;
-  options.hello = hello();
+  options.hello.set_protocol_version(kClusterProtocolVersion);
+  options.hello.set_cluster(config.cluster);
+  options.hello.set_shard_count(config.shards);
+  options.hello.set_kind(v1::PEER_KIND_NODE);
+  options.hello.set_id(self_.id);
+  options.hello.set_incarnation(incarnation_);
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;
   options.reconnect_max = config.timeouts.reconnect_max;

@@ -92,7 +92,6 @@ class Node {
   void distrust_restored_placement();
   /// If the data directory was repaired, has its copies rebuilt wherever another one is in sync.
   void distrust_repaired_copies();
-  v1::PeerHello hello() const;
 
   Environment environment_;
   NodePlatform& platform_;

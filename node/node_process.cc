@@ -209,7 +209,7 @@ Status NodeProcess::recover_data(bool accept_loss) {
   // The only node of a cluster has lost the only catalog, and creates a new one at its next start.
   Result<FetchedCatalog> source = FetchedCatalog{"none"};
   if (!empty || config_.nodes.size() > 1) source = catalog_fetcher().fetch();
-  if (!source) return source.status();
+  if (!source) return Status(Code::kCatalogUnavailable, source.status().message());
   return node_.recover(std::move(source).value(), accept_loss);
 }
 

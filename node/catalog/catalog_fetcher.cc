@@ -109,7 +109,7 @@ Result<FetchedCatalog> CatalogFetcher::fetch_any() {
   return newest;
 }
 
-Result<FetchedCatalog> CatalogFetcher::fetch_authoritative() {
+Result<FetchedCatalog> CatalogFetcher::fetch() {
   Result<FetchedCatalog> fetched = fetch_any();
   if (!fetched) return fetched;
   const std::string leader = catalog_leader_id(fetched->state, parts_.config.catalog_leader);
@@ -119,17 +119,11 @@ Result<FetchedCatalog> CatalogFetcher::fetch_authoritative() {
       fmt::format("cannot get the catalog from its leader; node {} is not reachable", leader));
 }
 
-Result<FetchedCatalog> CatalogFetcher::fetch() {
-  Result<FetchedCatalog> fetched = fetch_authoritative();
-  if (fetched) return fetched;
-  return Status(Code::kCatalogUnavailable, fetched.status().message());
-}
-
 FetchedCatalog CatalogFetcher::wait(const Pause& pause) {
   std::string logged;
   for (Duration backoff = parts_.link.reconnect_min;;
        backoff = std::min(2 * backoff, parts_.link.reconnect_max)) {
-    Result<FetchedCatalog> fetched = fetch_authoritative();
+    Result<FetchedCatalog> fetched = fetch();
     if (fetched && !fetched->stale) return std::move(fetched).value();
     const std::string reason =
         fetched ? "the leader's catalog is outdated" : fetched.status().message();

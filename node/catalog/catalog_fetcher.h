@@ -39,8 +39,7 @@ class CatalogFetcher {
   /// returns NOT_ALLOWED if one refused this node's key or configuration, and otherwise
   /// CATALOG_UNAVAILABLE.
   Result<FetchedCatalog> fetch_any();
-  /// Like fetch_any(), but accepts a follower's copy only if this node is the leader. Every failure
-  /// is CATALOG_UNAVAILABLE.
+  /// Like fetch_any(), but accepts a follower's copy only if this node is the leader.
   Result<FetchedCatalog> fetch();
 
   /// Blocks for the given time after an attempt has failed with the given status.
@@ -50,7 +49,6 @@ class CatalogFetcher {
 
  private:
   Result<FetchedCatalog> fetch_from(const std::string& node, const std::string& endpoint);
-  Result<FetchedCatalog> fetch_authoritative();
 
   Parts parts_;
 };

@@ -1,6 +1,7 @@
 #include "node/catalog/catalog_file.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace segue::node {
@@ -71,24 +72,17 @@ void CatalogFile::write() {
 void CatalogFile::on_written(const Status& result, bool replaced, CatalogIndex index,
                              std::vector<v1::CatalogEntry> entries) {
   writing_ = false;
-  if (result.is_ok()) {
-    durable_(index);
-    return;
-  }
+  if (result.is_ok()) return durable_(index);
   log_.error("catalog_write_failed", {{"index", index}, {"reason", result}});
   retry_at_ = now_ + kCatalogRetryDelay;
   not_before_ = retry_at_;
-  if (replaced || replace_) {
-    replace();
-    return;
-  }
+  if (replaced || replace_) return replace();
   // Retry the failed entries ahead of any that arrived during the write.
-  for (v1::CatalogEntry& entry : waiting_) entries.push_back(std::move(entry));
-  waiting_ = std::move(entries);
-  waiting_changes_ = 0;
-  for (const v1::CatalogEntry& entry : waiting_) {
+  for (const v1::CatalogEntry& entry : entries) {
     waiting_changes_ += static_cast<std::size_t>(entry.changes_size());
   }
+  std::ranges::move(waiting_, std::back_inserter(entries));
+  waiting_ = std::move(entries);
   if (waiting_changes_ > kMaxWaitingChanges) replace();
 }
 

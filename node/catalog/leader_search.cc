@@ -4,10 +4,6 @@
 
 namespace segue::node {
 
-LeaderSearch::LeaderSearch(NodeLink::Options link, LinkConnector connect,
-                           const CatalogState& catalog)
-    : link_(std::move(link)), connect_(std::move(connect)), catalog_(catalog) {}
-
 void LeaderSearch::ask_next(const EndpointMap& nodes, TimePoint now) {
   if (now < next_probe_ || nodes.empty()) return;
   next_probe_ = now + link_.heartbeat / 4;

@@ -14,7 +14,8 @@ namespace segue::node {
 class LeaderSearch {
  public:
   /// `link` is a template without the node's id and endpoint. `catalog` must outlive this object.
-  LeaderSearch(NodeLink::Options link, LinkConnector connect, const CatalogState& catalog);
+  LeaderSearch(NodeLink::Options link, LinkConnector connect, const CatalogState& catalog)
+      : link_(std::move(link)), connect_(std::move(connect)), catalog_(catalog) {}
 
   /// Asks the next of `nodes`, at most four times per heartbeat interval.
   void ask_next(const EndpointMap& nodes, TimePoint now);

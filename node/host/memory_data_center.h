@@ -50,7 +50,6 @@ class MemoryDataCenter {
     /// Whether publishes are synced to disk before they are confirmed. A queue can override this
     /// default with its x-durability argument.
     bool durability_sync = true;
-    std::uint32_t durability_interval_ms = 0;
     /// The maximum number of delivery bytes in flight to one router.
     std::uint64_t peer_delivery_bytes = 512ull << 20;
     /// The maximum number of client sessions per router.

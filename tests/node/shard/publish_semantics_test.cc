@@ -24,7 +24,6 @@ TEST_F(PublishSemantics, S02_IntervalQueueConfirmsOnWriteAndReportsItsDurability
 
 TEST_F(PublishSemantics, S02_QueueCanOverrideClusterDurabilityWithSync) {
   options.durability_sync = false;
-  options.durability_interval_ms = 100;
   open();
   declare(1);
   v1::QueueDefinition definition = define(2);
