@@ -239,8 +239,8 @@ void Node::assemble() {
   create_placement();
   replicator_ = std::make_unique<Replicator>(
       environment_.config.shards,
-      Replicator::Parts{placement_->context(), *placement_, memory_.replicas(), *catalog_, links_,
-                        environment_.clock});
+      ReplicationParts{placement_->context(), *placement_, memory_.replicas(), *catalog_, links_,
+                       environment_.clock});
   placement_->set_replicator(*replicator_);
   dispatch_ = std::make_unique<PeerDispatch>(
       PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, links_});

@@ -204,7 +204,7 @@ std::string ReplicaLeader::choose_successor() const {
   const auto rank = [&](const FollowerStream& follower) {
     const bool has_routers =
         static_cast<std::size_t>(context_.link(follower.node())->state().routers_size()) >=
-        context_.routers();
+        context_.server.count_links(v1::PEER_KIND_ROUTER);
     return std::pair(!has_routers,
                      replica_rank(shard_, follower.node(), preferred_leader(placement)));
   };

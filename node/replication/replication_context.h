@@ -1,6 +1,5 @@
 #pragma once
 
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -8,6 +7,7 @@
 #include "common/config/config.h"
 #include "node/catalog/node_catalog.h"
 #include "node/host/replica_host.h"
+#include "node/peer/link_server.h"
 #include "node/replication/placement_records.h"
 #include "node/replication/replica_link.h"
 #include "node/transfer/transfer_context.h"
@@ -43,18 +43,20 @@ struct ReplicationStatistics {
   std::uint64_t frozen_shards = 0;
 };
 
-/// The settings, state and collaborators that the parts of Replicator share.
-struct ReplicationContext {
+/// The collaborators of Replicator.
+struct ReplicationParts {
   TransferContext& node;
   TransferOwner& transfers;
   ReplicaHost& host;
   NodeCatalog& catalog;
-  PlacementRecords& records;
+  LinkServer& server;
   /// Keeps running while the process is suspended, so that a suspended leader's lease expires.
   const Clock& lease_clock;
-  /// Returns the number of connected routers.
-  std::function<std::size_t()> routers;
+};
 
+/// The collaborators, settings and state that the parts of Replicator share.
+struct ReplicationContext : ReplicationParts {
+  PlacementRecords& records;
   ReplicationConfig config = {};
   ReplicationTimeouts timeouts = {};
   std::map<std::string, std::string> zones = {};  // by node id, from the configuration
@@ -72,8 +74,7 @@ struct ReplicationContext {
   }
   /// Returns the catalog's record, which is empty until the node has a catalog.
   const v1::ShardPlacement& placement(ShardId shard) const {
-    return shard.value < catalog.state().shard_count() ? catalog.state().placement(shard)
-                                                       : v1::ShardPlacement::default_instance();
+    return catalog.state().placement(shard);
   }
 };
 

@@ -21,17 +21,10 @@ ShardId shard_number(std::uint32_t number) {
 
 }  // namespace
 
-Replicator::Replicator(std::uint32_t shard_count, Parts parts)
+Replicator::Replicator(std::uint32_t shard_count, ReplicationParts parts)
     : shard_count_(shard_count),
-      parts_(parts),
       records_(shard_count, parts.node.clock, parts.node.random, parts.node.log),
-      context_{parts.node,
-               parts.transfers,
-               parts.host,
-               parts.catalog,
-               records_,
-               parts.lease_clock,
-               [this] { return parts_.links.count_links(v1::PEER_KIND_ROUTER); }} {}
+      context_{parts, records_} {}
 
 void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store) {
   context_.config = config.replication;
@@ -226,7 +219,7 @@ void Replicator::send_replies() {
     caller.replies.set_saved_catalog_index(context_.catalog.saved_index().value);
     v1::NodeFrame frame;
     caller.replies.SerializeToString(frame.mutable_replication());
-    parts_.links.send_now(peer, frame);
+    context_.server.send_now(peer, frame);
     caller.replies.Clear();
     caller.replies.set_received_bytes(caller.reported_bytes = received);
     caller.has_replies = false;
@@ -408,8 +401,7 @@ void Replicator::describe(v1::NodeState& state) const {
   if (zone != context_.zones.end()) state.set_zone(zone->second);
   state.set_replicates(was_ready_);
   state.set_etcd_problem(records_.problem());
-  if (is_active() && state.etcd_problem().empty())
-    state.set_etcd_problem(conversion_problem(context_));
+  if (state.etcd_problem().empty()) state.set_etcd_problem(conversion_problem(context_));
   for (const Replica& replica : replicas_) {
     if (std::optional<v1::ShardNotice> notice = replica.notice()) {
       *state.add_shards() = std::move(*notice);

@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "node/peer/link_server.h"
 #include "node/replication/rebuild.h"
 #include "node/replication/replica.h"
 
@@ -20,18 +19,9 @@ namespace segue::node {
 /// store. Reactor thread only.
 class Replicator {
  public:
-  struct Parts {
-    TransferContext& node;
-    TransferOwner& transfers;
-    ReplicaHost& host;
-    NodeCatalog& catalog;
-    LinkServer& links;
-    const Clock& lease_clock;  // must keep running while the process is suspended
-  };
-
   /// The objects in `parts` must outlive the replicator. Call close() before stopping the disk, and
   /// stop the disk before destroying the replicator.
-  Replicator(std::uint32_t shard_count, Parts parts);
+  Replicator(std::uint32_t shard_count, ReplicationParts parts);
 
   /// Adopts the replication settings and zones of `config`. `store` replaces the current one unless
   /// it is null.
@@ -106,7 +96,6 @@ class Replicator {
   void end_rebuild();
 
   const std::uint32_t shard_count_;
-  const Parts parts_;
   PlacementRecords records_;
   ReplicationContext context_;
   std::deque<Replica> replicas_;  // by shard
