@@ -369,7 +369,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
     case v1::NodeFrame::kCatalogFeed:
       components_->follower.on_feed(*node, frame.catalog_feed());
       components_->leaders.on_catalog_changed();
-      components_->catalog_leader.on_catalog_changed();
+      components_->catalog_leader.drop_replaced_leaders();
       components_->routes.follow_leaders();
       components_->renew_catalog_lease();
       break;

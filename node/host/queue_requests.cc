@@ -123,7 +123,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
   if (request.queue_id() == 0 && request.has_collect_garbage()) {
-    collect_garbage(request.collect_garbage(), std::nullopt, "", reply);
+    collect_garbage(request.collect_garbage(), nullptr, reply);
     return output_.queue_reply(peer, std::move(reply), {});
   }
   if (request.queue_id() == 0 && request.has_backup()) {
@@ -163,8 +163,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       list_segments(*queue, request.list_segments(), reply);
       break;
     case v1::QueueRequest::kCollectGarbage:
-      collect_garbage(request.collect_garbage(), queue->messages.id(), queue->display_name(),
-                      reply);
+      collect_garbage(request.collect_garbage(), queue, reply);
       break;
     case v1::QueueRequest::kAttach:
     case v1::QueueRequest::kOverridePlacement:
@@ -325,9 +324,8 @@ void QueueRequests::list_segments(const Queue& queue, const v1::ListSegments& wa
   }
 }
 
-Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId> queue_id) {
-  const Queue* queue = queue_id ? queues_.find_queue(*queue_id) : nullptr;
-  if (queue == nullptr) return disk_.collect(command, queue_id);
+Status QueueRequests::collect(storage::GcCommand command, const Queue* queue) {
+  if (queue == nullptr) return disk_.collect(command, std::nullopt);
   Status result;
   queue->each_lane([&](const Lane& lane) {
     const Status status = disk_.collect(command, lane.messages.id());
@@ -339,8 +337,8 @@ Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId>
   return result;
 }
 
-void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, std::optional<QueueId> queue,
-                                    const std::string& entity, v1::QueueReply& reply) {
+void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, const Queue* queue,
+                                    v1::QueueReply& reply) {
   Status result;
   switch (wanted.action()) {
     case v1::CollectGarbage::ACTION_STATUS:
@@ -357,8 +355,7 @@ void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, std::optio
     default:
       result = Status(Code::kNotImplemented, "this node does not support the GC action");
   }
-  if (!result.is_ok())
-    *reply.mutable_error() = status_error(result.code(), entity, result.message());
+  if (!result) *reply.mutable_error() = status_error(result, queue ? queue->display_name() : "");
   const storage::DiskStats disk = disk_.stats();
   const storage::GcStats& stats = disk.gc;
   v1::GarbageDescription& garbage = *reply.mutable_garbage();

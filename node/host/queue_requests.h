@@ -1,8 +1,5 @@
 #pragma once
 
-#include <optional>
-#include <string>
-
 #include "node/base/incremental_task_queue.h"
 #include "node/delivery/queue_gets.h"
 #include "node/host/host_statistics.h"
@@ -55,10 +52,10 @@ class QueueRequests {
   void check_delete(const v1::QueueDelete& conditions, Queue& queue, v1::QueueReply& reply);
   void list_segments(const Queue& queue, const v1::ListSegments& wanted,
                      v1::QueueReply& reply) const;
-  void collect_garbage(const v1::CollectGarbage& wanted, std::optional<QueueId> queue,
-                       const std::string& entity, v1::QueueReply& reply);
+  /// Acts on the entire node if `queue` is null.
+  void collect_garbage(const v1::CollectGarbage& wanted, const Queue* queue, v1::QueueReply& reply);
   void backup(const v1::NodeBackup& wanted, v1::QueueReply& reply);
-  Status collect(storage::GcCommand command, std::optional<QueueId> queue);
+  Status collect(storage::GcCommand command, const Queue* queue);
   void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes);
   void describe(const Queue& queue, v1::QueueDescription& description) const;
 

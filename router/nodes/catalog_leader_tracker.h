@@ -23,8 +23,9 @@ class CatalogLeaderTracker {
   void on_node_up(const Node& node);
   /// Returns true if `node` has just become the leader.
   bool on_node_state(const Node& node);
-  /// Stops believing a frozen or cut-off leader that the catalog shows to be replaced.
-  void on_catalog_changed() { drop_replaced_leaders(); }
+  /// Stops believing a frozen or cut-off leader that has been replaced. Call after each change of
+  /// the catalog.
+  void drop_replaced_leaders();
   /// Call when `node` is down, or has refused a request because it does not lead. Its next state
   /// report can make it the leader again.
   void forget(const Node& node) { claims_.erase(&node); }
@@ -52,7 +53,6 @@ class CatalogLeaderTracker {
   bool has_claim(const Node& node, Claim claim) const;
   /// Returns true if another node has taken over kCatalogCarrier from `node`.
   bool is_replaced(const Node& node) const;
-  void drop_replaced_leaders();
 
   const CatalogState& catalog_;
   NodeTable& nodes_;
