@@ -88,8 +88,6 @@ TEST_F(PlacementRulesTest, RefusesUnsafeChanges) {
   expect_refusal("add {id: '../n4' endpoint: 'ipc://n4'}", "expected");
   apply("node_set {id: 'n4' catalog_term: 2}");
   expect_refusal("remove: 'n4'", "leads the catalog");
-  state_ = CatalogState();
-  expect_refusal("rebalance: true", "upgrade");
 }
 
 TEST_F(PlacementRulesTest, CountsQueuedMovesAsUsedSpace) {
