@@ -176,8 +176,7 @@ Status Node::open_disk() {
       });
   if (!opened.is_ok()) return opened.status();
   const auto milliseconds = [](Duration duration) {
-    return static_cast<std::uint64_t>(
-        std::chrono::duration_cast<std::chrono::milliseconds>(duration).count());
+    return static_cast<std::uint64_t>(duration / std::chrono::milliseconds(1));
   };
   const storage::LogRecoveryTimes& log = opened->log;
   const Duration reading = log.verifying + log.replaying;

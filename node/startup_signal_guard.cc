@@ -1,7 +1,6 @@
 #include "node/startup_signal_guard.h"
 
 #include <poll.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -10,8 +9,7 @@
 namespace segue::node {
 
 StartupSignalGuard::StartupSignalGuard(ShutdownSignals& signals, Logger& log)
-    : signals_(signals), log_(log), done_fd_(::eventfd(0, EFD_CLOEXEC)) {
-  SEGUE_CHECK(done_fd_ >= 0);
+    : signals_(signals), log_(log) {
   // Use pthread_create(), because std::thread calls free() on the new thread. That call would
   // assign one of the few malloc arenas to this idle thread, and force busy threads to share one.
   const auto run = [](void* self) -> void* {
@@ -22,14 +20,13 @@ StartupSignalGuard::StartupSignalGuard(ShutdownSignals& signals, Logger& log)
 }
 
 StartupSignalGuard::~StartupSignalGuard() {
-  SEGUE_CHECK(::eventfd_write(done_fd_, 1) == 0);
+  done_.signal();
   SEGUE_CHECK(::pthread_join(thread_, nullptr) == 0);
-  ::close(done_fd_);
 }
 
 void StartupSignalGuard::wait() {
   for (;;) {
-    pollfd fds[] = {{done_fd_, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
+    pollfd fds[] = {{done_.fd(), POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
     if (::poll(fds, std::size(fds), -1) < 0) continue;  // retry if a signal interrupted poll()
     if (fds[0].revents != 0) return;
     if (signals_.take() == 0) continue;

@@ -22,7 +22,7 @@ class StartupSignalGuard {
 
   ShutdownSignals& signals_;
   Logger& log_;
-  int done_fd_;  // an eventfd that the destructor writes to stop the signal-waiting thread
+  Wakeup done_;  // stops the thread
   pthread_t thread_;
 };
 

@@ -3,13 +3,12 @@
 #include <curl/curl.h>
 #include <fcntl.h>
 #include <fmt/core.h>
-#include <unistd.h>
 
-#include <optional>
 #include <string_view>
 #include <utility>
 
 #include "common/base/check.h"
+#include "storage/io/posix_file.h"
 
 namespace segue::node {
 namespace {
@@ -41,26 +40,6 @@ std::string_view transport_hint(CURLcode code, bool tls) {
                  : "check that this is etcd's client port, and use https:// if etcd serves TLS";
   }
 }
-
-/// Gives a socket file a short path while this object exists. A socket's address holds only 107
-/// bytes.
-class ShortSocketPath {
- public:
-  explicit ShortSocketPath(const std::string& path)
-      : fd_(::open(path.c_str(), O_PATH | O_CLOEXEC)),
-        text_(fmt::format("/proc/self/fd/{}", fd_)) {}
-  ~ShortSocketPath() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  ShortSocketPath(const ShortSocketPath&) = delete;
-  ShortSocketPath& operator=(const ShortSocketPath&) = delete;
-
-  const char* c_str() const { return text_.c_str(); }
-
- private:
-  const int fd_;
-  const std::string text_;
-};
 
 }  // namespace
 
@@ -133,10 +112,13 @@ Result<HttpClient::Response> HttpClient::post(const std::string& server, std::st
                                               const std::string& json, const std::string& token,
                                               std::chrono::milliseconds timeout) {
   constexpr std::string_view kUnix = "unix://";
-  std::optional<ShortSocketPath> socket;
-  if (server.starts_with(kUnix)) socket.emplace(server.substr(kUnix.size()));
-  curl_->set(CURLOPT_UNIX_SOCKET_PATH, socket ? socket->c_str() : nullptr);
-  const std::string url = fmt::format("{}{}", socket ? "http://localhost" : server, path);
+  const bool is_local = server.starts_with(kUnix);
+  // A socket's address holds only 107 bytes, so reach the file through the path of a descriptor.
+  const storage::FileDescriptor file(
+      is_local ? ::open(server.c_str() + kUnix.size(), O_PATH | O_CLOEXEC) : -1);
+  const std::string short_path = fmt::format("/proc/self/fd/{}", file.get());
+  curl_->set(CURLOPT_UNIX_SOCKET_PATH, is_local ? short_path.c_str() : nullptr);
+  const std::string url = fmt::format("{}{}", is_local ? "http://localhost" : server, path);
   curl_slist* headers = curl_slist_append(nullptr, "Content-Type: application/json");
   if (!token.empty()) headers = curl_slist_append(headers, ("Authorization: " + token).c_str());
   Response response;
