@@ -212,7 +212,7 @@ Table node_table(const v1::ClusterStatusOk& cluster) {
 
 // Returns the warnings that `segue status` prints below the node table: nodes and shards that block
 // publishes, damaged messages and degraded replication. Shards are grouped by node and reason. A
-// shard that is available is omitted if its node blocks publishes, because the reason is the same.
+// shard is omitted if it is blocked only because its node is.
 std::string reasons(const v1::ClusterStatusOk& cluster) {
   std::string out;
   for (const v1::NodeDescription& node : cluster.nodes()) {
@@ -240,7 +240,8 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (shard.blocked_reason().empty()) continue;
     const v1::NodeDescription* node = find_node(cluster, shard.node());
     const bool already_reported =
-        shard.available() && node != nullptr && node->blocked_by() != v1::ALARM_NONE;
+        node != nullptr && node->blocked_by() != v1::ALARM_NONE &&
+        (shard.available() || shard.blocked_reason() == node->blocked_reason());
     if (!already_reported) shards[{shard.node(), shard.blocked_reason()}].push_back(shard.shard());
   }
   for (const auto& [key, numbers] : shards) {

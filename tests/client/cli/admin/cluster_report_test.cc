@@ -78,6 +78,17 @@ TEST(ClusterText, ShowsNodeReasonOnceAndUsesSingularForOneShard) {
       << text;
 }
 
+TEST(ClusterText, DoesNotRepeatNodeReasonForAnUnavailableShard) {
+  v1::ClusterStatusOk blocked = cluster();
+  blocked.mutable_nodes(0)->set_blocked_reason("memory");
+  blocked.mutable_nodes(0)->set_blocked_by(v1::ALARM_MEMORY);
+  blocked.mutable_shards(1)->set_available(false);
+  blocked.mutable_shards(1)->set_blocked_reason("memory");
+  EXPECT_FALSE(has(cluster_text(blocked, false), "publishes to"));
+  blocked.mutable_shards(1)->set_blocked_reason("it has no copy");
+  EXPECT_TRUE(has(cluster_text(blocked, false), "publishes to shard 1 on n1 are blocked: it has"));
+}
+
 TEST(ClusterText, DescribesReplicas) {
   v1::ClusterStatusOk given = cluster();
   for (v1::ShardDescription& shard : *given.mutable_shards()) {
