@@ -213,15 +213,12 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
   catalog_start_.highest_queue = memory_.highest_queue();
   catalog_start_.history = log.catalog_history;
   if (recovering_) return {};  // catalog.db is about to be replaced
-  const auto stored = platform_.peek_catalog(self_.data_dir + "/catalog.db");
-  if (!stored.is_ok()) return stored.status();
-  return check_catalog_start(*stored, catalog_start_);
+  SEGUE_ASSIGN_OR_RETURN(stored, platform_.peek_catalog(self_.data_dir + "/catalog.db"));
+  return check_catalog_start(stored, catalog_start_);
 }
 
 Status Node::load_catalog() {
-  Result<std::unique_ptr<storage::CatalogDb>> db =
-      platform_.open_catalog(self_.data_dir + "/catalog.db");
-  if (!db.is_ok()) return db.status();
+  SEGUE_ASSIGN_OR_RETURN(db, platform_.open_catalog(self_.data_dir + "/catalog.db"));
   LogIndex log_end;
   for (const storage::Committed& end : opened_.log_ends) {
     if (end.shard == kCatalogLogId) log_end = end.up_to;
@@ -229,7 +226,7 @@ Status Node::load_catalog() {
   catalog_ = std::make_unique<NodeCatalog>(
       catalog_options(), NodeCatalog::Parts{*opened_.disk, memory_, links_, connect_, clock_,
                                             environment_.random, environment_.log});
-  SEGUE_RETURN_IF_ERROR(catalog_->load(std::move(db).value(), catalog_start_.logged, log_end));
+  SEGUE_RETURN_IF_ERROR(catalog_->load(std::move(db), catalog_start_.logged, log_end));
   catalog_start_.logged = {};
   return {};
 }

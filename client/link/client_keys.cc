@@ -9,14 +9,13 @@ segue::Result<bool> ClientKeys::reload() {
     if (client_key_file.empty()) return false;
     return segue::Status(Code::kInvalidConfig, "a client key file requires a router key file");
   }
-  const auto routers = read_public_keys(router_key_file);
-  if (!routers) return routers.status();
+  SEGUE_ASSIGN_OR_RETURN(routers, read_public_keys(router_key_file));
   segue::Result<std::string> secret = curve.secret_key;
   if (!client_key_file.empty()) secret = read_secret_key(client_key_file);
   if (!secret) return secret.status();
-  if (*secret == curve.secret_key && *routers == curve.peer_keys) return false;
+  if (*secret == curve.secret_key && routers == curve.peer_keys) return false;
   // CURVE needs a key on both sides, even if the router admits any.
-  curve = {secret->empty() ? generate_secret_key() : *secret, *routers};
+  curve = {secret->empty() ? generate_secret_key() : *secret, routers};
   return true;
 }
 

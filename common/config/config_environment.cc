@@ -64,9 +64,8 @@ Result<std::string> expand_environment(std::string_view text,
       return unexpected_value("${NAME}, ${NAME:-default} or $$ for a dollar sign",
                               "$" + std::string(text));
     }
-    Result<std::string> value = lookup(text.substr(1, end - 1), environment);
-    if (!value) return value.status();
-    out += *value;
+    SEGUE_ASSIGN_OR_RETURN(value, lookup(text.substr(1, end - 1), environment));
+    out += value;
     text.remove_prefix(end + 1);
     if (out.size() > kMaxExpandedBytes) {
       return invalid(fmt::format("expected at most {} bytes after expanding environment variables",

@@ -365,9 +365,8 @@ std::string range_of(const ConfigKey& key) {
 Result<std::uint64_t> parse_number(const ConfigKey& key, std::string_view text) {
   if (key.type == kSize) return parse_size(text);
   if (key.type != kDuration) return parse_count(text);
-  const Result<std::chrono::milliseconds> duration = parse_duration(text);
-  if (!duration) return duration.status();
-  return static_cast<std::uint64_t>(duration->count());
+  SEGUE_ASSIGN_OR_RETURN(duration, parse_duration(text));
+  return static_cast<std::uint64_t>(duration.count());
 }
 
 Status set_number(const ConfigKey& key, std::string_view text, const ConfigField& field) {
@@ -375,16 +374,15 @@ Status set_number(const ConfigKey& key, std::string_view text, const ConfigField
     *std::get<std::uint64_t*>(field) = kAutoMemoryLimit;
     return Status::ok();
   }
-  const Result<std::uint64_t> number = parse_number(key, text);
-  if (!number) return number.status();
-  if (*number < key.min || *number > key.max) return unexpected_value(range_of(key), text);
+  SEGUE_ASSIGN_OR_RETURN(number, parse_number(key, text));
+  if (number < key.min || number > key.max) return unexpected_value(range_of(key), text);
   if (auto* const* wide = std::get_if<std::uint64_t*>(&field)) {
-    **wide = *number;
+    **wide = number;
   } else if (auto* const* narrow = std::get_if<std::uint32_t*>(&field)) {
-    **narrow = static_cast<std::uint32_t>(*number);
+    **narrow = static_cast<std::uint32_t>(number);
   } else {
     *std::get<std::chrono::milliseconds*>(field) =
-        std::chrono::milliseconds(static_cast<std::int64_t>(*number));
+        std::chrono::milliseconds(static_cast<std::int64_t>(number));
   }
   return Status::ok();
 }

@@ -162,16 +162,15 @@ void ConfigReloader::poll(const Apply& apply) {
 }
 
 Status ConfigReloader::reload(const Apply& apply) {
-  Result<ClusterConfig> edited = load_server_config(role_, arguments_);
-  if (!edited) return edited.status();
+  SEGUE_ASSIGN_OR_RETURN(edited, load_server_config(role_, arguments_));
   if (role_ == ServerRole::kNode && config_.replication.enabled() &&
-      !edited->replication.enabled()) {
+      !edited.replication.enabled()) {
     return {Code::kInvalidConfig,
             fmt::format("{}: replication cannot be turned off; restore replication.etcd.endpoints, "
                         "and set replication.factor to 1 to keep one copy of each shard",
                         arguments_.config)};
   }
-  ReloadPlan plan = plan_reload(config_, *std::move(edited), at_start_, arguments_.id);
+  ReloadPlan plan = plan_reload(config_, std::move(edited), at_start_, arguments_.id);
   SEGUE_RETURN_IF_ERROR(apply(plan.config));
   copy_reloaded(plan.config, config_);
   log_.set_level(server_log_level(config_, arguments_));

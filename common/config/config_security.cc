@@ -87,25 +87,22 @@ void warn_of_open_node_ports(const ClusterConfig& config, Logger& log) {
 Status load_cluster_keys(SecurityConfig& security) {
   CurveKeys& keys = security.cluster_keys;
   for (const std::string& path : security.cluster_key_files) {
-    const Result<std::string> secret = read_secret_key(path);
-    if (!secret) return secret.status();
-    if (keys.secret_key.empty()) keys.secret_key = *secret;
-    keys.peer_keys.push_back(public_key_of(*secret));
+    SEGUE_ASSIGN_OR_RETURN(secret, read_secret_key(path));
+    if (keys.secret_key.empty()) keys.secret_key = secret;
+    keys.peer_keys.push_back(public_key_of(secret));
   }
   return {};
 }
 
 Status load_router_keys(SecurityConfig& security) {
   if (security.router_key_file.empty()) return {};
-  const Result<std::string> secret = read_secret_key(security.router_key_file);
-  if (!secret) return secret.status();
-  security.router_keys.secret_key = *secret;
+  SEGUE_ASSIGN_OR_RETURN(secret, read_secret_key(security.router_key_file));
+  security.router_keys.secret_key = secret;
   if (security.client_keys_file.empty()) return {};
-  auto clients = read_public_keys(security.client_keys_file);
-  if (!clients) return clients.status();
+  SEGUE_ASSIGN_OR_RETURN(clients, read_public_keys(security.client_keys_file));
   // Admit the router's own key too, so that health checks on its machine need no other.
-  clients->push_back(public_key_of(*secret));
-  security.router_keys.peer_keys = *std::move(clients);
+  clients.push_back(public_key_of(secret));
+  security.router_keys.peer_keys = std::move(clients);
   return {};
 }
 

@@ -91,11 +91,10 @@ Result<std::uint64_t> parse_size(std::string_view text) {
 }
 
 Result<std::chrono::milliseconds> parse_duration(std::string_view text) {
-  const Result<std::uint64_t> ms = parse_with_unit(text, kDurationUnits, 0, kDurationExpected);
-  if (!ms) return ms.status();
+  SEGUE_ASSIGN_OR_RETURN(ms, parse_with_unit(text, kDurationUnits, 0, kDurationExpected));
   constexpr std::uint64_t kMax = std::numeric_limits<std::int64_t>::max();
-  if (*ms > kMax) return unexpected_value(kDurationExpected, text);
-  return std::chrono::milliseconds(static_cast<std::int64_t>(*ms));
+  if (ms > kMax) return unexpected_value(kDurationExpected, text);
+  return std::chrono::milliseconds(static_cast<std::int64_t>(ms));
 }
 
 Result<std::uint64_t> parse_count(std::string_view text) {

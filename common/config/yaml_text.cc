@@ -146,7 +146,7 @@ Result<JsonValue> parse_yaml(std::string_view text, std::string_view file_name) 
   ConfigProblems problems(file_name);
   const std::optional<ConfigNode> tree = parse_config_tree(text, problems, kMaxValues);
   if (tree) find_repeated_keys(*tree, problems);
-  if (const Status status = problems.to_status(); !status) return status;
+  SEGUE_RETURN_IF_ERROR(problems.to_status());
   return value_of_node(*tree);
 }
 

@@ -62,9 +62,8 @@ Status OutgoingConnection::create_socket() {
   if (const std::vector<std::string>& keys = options_.curve.peer_keys; !keys.empty()) {
     options.curve.peer_keys = {keys[failed_handshakes_[endpoint_] % keys.size()]};
   }
-  Result<ZmqSocket> socket = ZmqSocket::create(context_, ZmqSocket::Kind::kDealer, options);
-  if (!socket.is_ok()) return socket.status();
-  socket_ = std::move(socket).value();
+  SEGUE_ASSIGN_OR_RETURN(socket, ZmqSocket::create(context_, ZmqSocket::Kind::kDealer, options));
+  socket_ = std::move(socket);
   poller_.add(*socket_);
   return Status::ok();
 }

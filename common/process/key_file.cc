@@ -69,10 +69,9 @@ Status write_key_file(const std::string& path, const std::string& line, mode_t m
 }  // namespace
 
 Result<std::string> read_secret_key(const std::string& path) {
-  const auto keys = read_labelled_keys(path, "secret");
-  if (!keys) return keys.status();
-  if (keys->size() > 1) return wrong_key_file(path, "found more than one secret key");
-  return keys->front();
+  SEGUE_ASSIGN_OR_RETURN(keys, read_labelled_keys(path, "secret"));
+  if (keys.size() > 1) return wrong_key_file(path, "found more than one secret key");
+  return keys.front();
 }
 
 Result<std::vector<std::string>> read_public_keys(const std::string& path) {

@@ -44,9 +44,8 @@ Result<v1::FieldValue> array_of(const JsonValue& array) {
   v1::FieldValue field;
   auto* values = field.mutable_array_value()->mutable_values();
   for (const JsonValue& item : array) {
-    Result<v1::FieldValue> value = field_of(item);
-    if (!value) return value.status();
-    *values->Add() = std::move(*value);
+    SEGUE_ASSIGN_OR_RETURN(value, field_of(item));
+    *values->Add() = std::move(value);
   }
   return field;
 }
@@ -54,10 +53,9 @@ Result<v1::FieldValue> array_of(const JsonValue& array) {
 Result<v1::FieldValue> object_of(const JsonValue& json) {
   if (auto tagged = tagged_value_of(json.get_ref<const JsonValue::object_t&>()))
     return std::move(*tagged);
-  Result<FieldMap> fields = fields_of(json);
-  if (!fields) return fields.status();
+  SEGUE_ASSIGN_OR_RETURN(fields, fields_of(json));
   v1::FieldValue field;
-  field.mutable_table_value()->mutable_fields()->swap(*fields);
+  field.mutable_table_value()->mutable_fields()->swap(fields);
   return field;
 }
 

@@ -280,11 +280,10 @@ Status decide_swap_placement(const CatalogState& state, const v1::ShardPlacement
 
 Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
                              CatalogDecision& decision) {
-  const Result<MemberMap> members = members_after(state, operation.change());
-  if (!members) return members.status();
-  PlacementChange placement(state, *members, operation);
+  SEGUE_ASSIGN_OR_RETURN(members, members_after(state, operation.change()));
+  PlacementChange placement(state, members, operation);
   SEGUE_RETURN_IF_ERROR(placement.plan());
-  for (const auto& [id, member] : *members) {
+  for (const auto& [id, member] : members) {
     const v1::NodeMember* current = state.find_member(id);
     if (current != nullptr && current->SerializeAsString() == member.SerializeAsString()) continue;
     *decision.changes.emplace_back().mutable_node_set() = member;

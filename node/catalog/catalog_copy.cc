@@ -9,11 +9,10 @@ namespace segue::node {
 
 Status CatalogCopy::load(std::unique_ptr<storage::CatalogDb> db, const PackedEntries& replayed,
                          LogIndex log_end) {
-  Result<PackedEntries> stored = db->load();
-  if (!stored.is_ok()) return stored.status();
+  SEGUE_ASSIGN_OR_RETURN(stored, db->load());
   log_end_ = log_end;
-  saved_index_ = stored->last_index();
-  state_.reset(std::exchange(*stored, {}), saved_index_);
+  saved_index_ = stored.last_index();
+  state_.reset(std::exchange(stored, {}), saved_index_);
   feed_.on_reset();
   file_.emplace(std::move(db), state_, disk_, log_, [this](CatalogIndex saved) {
     saved_index_ = saved;

@@ -437,9 +437,8 @@ Status CatalogLeader::propose() {
   Proposal proposal;
   proposal.command = batch_.entry.SerializeAsString();
   proposal.uses_reserve = may_use_reserve(batch_.entry);
-  Result<LogIndex> proposed = log_.propose(std::move(proposal));
-  if (!proposed.is_ok()) return proposed.status();
-  SEGUE_CHECK(proposed.value() == index);
+  SEGUE_ASSIGN_OR_RETURN(proposed, log_.propose(std::move(proposal)));
+  SEGUE_CHECK(proposed == index);
   unlogged_epoch_.reset();
   pending_.push_back(std::exchange(batch_, {}));
   batch_bytes_ = 0;

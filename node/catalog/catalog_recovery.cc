@@ -89,9 +89,8 @@ Status install_catalog(storage::FileSystem& files, const NodeConfig& node,
       SEGUE_RETURN_IF_ERROR(files.remove(path + suffix));
     }
   }
-  const auto db = storage::CatalogDb::open(path);
-  if (!db) return db.status();
-  return (*db)->replace_all(catalog.snapshot(), catalog.index());
+  SEGUE_ASSIGN_OR_RETURN(db, storage::CatalogDb::open(path));
+  return db->replace_all(catalog.snapshot(), catalog.index());
 }
 
 }  // namespace segue::node

@@ -20,9 +20,8 @@ constexpr Duration kMaxDefinitionsBackoff = std::chrono::seconds(30);
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
     const std::vector<std::string>& paths, std::vector<DefinitionsDocument> documents) {
   for (const std::string& path : paths) {
-    Result<ReadDefinitions> read = load_definitions(path);
-    if (!read) return read.status();
-    documents.push_back({path, std::move(*read)});
+    SEGUE_ASSIGN_OR_RETURN(read, load_definitions(path));
+    documents.push_back({path, std::move(read)});
   }
   TrialCatalog trial;
   for (const DefinitionsDocument& document : documents) {

@@ -67,11 +67,10 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
 }
 
 Status NodeCatalog::start_leader() {
-  Result<std::unique_ptr<CommandLog>> log = role().open_log();
-  if (!log) return log.status();
+  SEGUE_ASSIGN_OR_RETURN(log, role().open_log());
   leadership_.emplace(options_.leadership,
                       CatalogLeadership::Parts{copy_, peers_, parts_.random, parts_.log},
-                      std::move(log).value());
+                      std::move(log));
   const TimePoint now = parts_.clock.now();
   if (Status started = leadership_->start(role(), std::exchange(options_.definitions, {}), now);
       !started) {

@@ -186,20 +186,18 @@ Result<StoredRecords> EtcdClient::read_after(std::vector<std::string> operations
   std::string revision = "0";
   for (std::size_t page = 0; page < kMaxRecordPages; ++page) {
     operations.push_back(range_operation(key_prefix_, first_key, revision));
-    const Result<JsonValue> reply = transact(operations);
-    if (!reply) return reply.status();
-    const JsonValue* header = find_member(*reply, "header");
-    const JsonValue* results = find_member(*reply, "responses");
+    SEGUE_ASSIGN_OR_RETURN(reply, transact(operations));
+    const JsonValue* header = find_member(reply, "header");
+    const JsonValue* results = find_member(reply, "responses");
     if (header == nullptr || results == nullptr || !results->is_array() ||
         results->size() != operations.size()) {
       return not_from_etcd();
     }
     const JsonValue* range = find_member(results->back(), "response_range");
     if (range == nullptr || !range->is_object()) return not_from_etcd();
-    const Result<std::string> next_key = add_record_page(*range, key_prefix_, records);
-    if (!next_key) return next_key.status();
-    if (next_key->empty()) return records;
-    first_key = *next_key;
+    SEGUE_ASSIGN_OR_RETURN(next_key, add_record_page(*range, key_prefix_, records));
+    if (next_key.empty()) return records;
+    first_key = next_key;
     if (page == 0) revision = etcd_text(*header, "revision");
     operations.clear();
   }
@@ -220,13 +218,12 @@ Result<JsonValue> EtcdClient::transact(const std::vector<std::string>& operation
 
 Status EtcdClient::log_in() {
   token_.clear();
-  const Result<JsonValue> reply =
-      call("/v3/auth/authenticate",
-           fmt::format(R"({{"name":{},"password":{}}})", json_quoted(config_.user),
-                       json_quoted(config_.password)),
-           kEtcdLoginTimeout);
-  if (!reply) return reply.status();
-  std::string token = etcd_text(*reply, "token");
+  SEGUE_ASSIGN_OR_RETURN(
+      reply, call("/v3/auth/authenticate",
+                  fmt::format(R"({{"name":{},"password":{}}})", json_quoted(config_.user),
+                              json_quoted(config_.password)),
+                  kEtcdLoginTimeout));
+  std::string token = etcd_text(reply, "token");
   if (token.empty() || !std::ranges::all_of(token, is_printable_ascii)) return not_from_etcd();
   token_ = std::move(token);
   return {};
@@ -234,11 +231,10 @@ Status EtcdClient::log_in() {
 
 Result<JsonValue> EtcdClient::call(std::string_view path, const std::string& request,
                                    std::chrono::milliseconds timeout) {
-  const Result<HttpClient::Response> response =
-      http_.post(config_.endpoints[endpoint_], path, request, token_, timeout);
-  if (!response) return response.status();
-  if (response->status != 200) return etcd_refusal(*response);
-  Result<JsonValue> reply = parse_json(response->body);
+  SEGUE_ASSIGN_OR_RETURN(response,
+                         http_.post(config_.endpoints[endpoint_], path, request, token_, timeout));
+  if (response.status != 200) return etcd_refusal(response);
+  Result<JsonValue> reply = parse_json(response.body);
   if (!reply) return not_from_etcd();
   return reply;
 }

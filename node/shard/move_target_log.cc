@@ -16,8 +16,7 @@ Status MoveTargetLog::append(const storage::ReplayedRecord& entry) {
   }
   context_.admission.check_memory();
   if (!context_.admission.admits_transfers()) return shortage();
-  Result<ShardCommand> command = state_.decode(entry);
-  if (!command) return command.status();
+  SEGUE_ASSIGN_OR_RETURN(command, state_.decode(entry));
 
   storage::LogRecord record;
   record.shard = entry.shard;
@@ -26,13 +25,13 @@ Status MoveTargetLog::append(const storage::ReplayedRecord& entry) {
   record.command = std::string(entry.command.view());
   record.bodies.push_back(entry.bodies);
   // Nothing depends on this copy before the seal, whose sync covers all earlier entries.
-  record.sync = std::holds_alternative<SealCommand>(*command);
+  record.sync = std::holds_alternative<SealCommand>(command);
   if (Status status = context_.disk.append(std::move(record)); !status) {
     if (status.code() != Code::kNoSpace) return status;
     context_.admission.on_wal_full();
     return shortage();
   }
-  pending_.push_back(std::move(*command));
+  pending_.push_back(std::move(command));
   return {};
 }
 

@@ -161,11 +161,10 @@ Status ReplicaLog::add(const SharedBytes& command, const SharedBytes& bodies,
   if (at.index > last().index + 1 || at.epoch < position(at.index - 1).epoch) {
     return invalid("does not continue the log");
   }
-  Result<ShardCommand> decoded =
-      state_.decode({state_.id(), Epoch{at.epoch}, LogIndex{at.index}, command, bodies});
-  if (!decoded) return decoded.status();
+  SEGUE_ASSIGN_OR_RETURN(
+      decoded, state_.decode({state_.id(), Epoch{at.epoch}, LogIndex{at.index}, command, bodies}));
   // The batch's bodies count against the memory budget, and those passed in do not.
-  const auto* enqueue = std::get_if<EnqueueCommand>(&*decoded);
+  const auto* enqueue = std::get_if<EnqueueCommand>(&decoded);
   Entry added{at, context_.memory.track(command, kSlotBytes),
               enqueue != nullptr && enqueue->batch ? enqueue->batch->bodies() : SharedBytes()};
   // A refused enqueue would hold up the settles after it, so followers may use the reserve for
@@ -173,14 +172,14 @@ Status ReplicaLog::add(const SharedBytes& command, const SharedBytes& bodies,
   const Result<LogIndex> written = wal_index ? *wal_index : write(added, true);
   if (!written) return Status(Code::kShardBlocked, written.status().message());
 
-  const auto* placement = std::get_if<PlacementCommand>(&*decoded);
+  const auto* placement = std::get_if<PlacementCommand>(&decoded);
   if (placement != nullptr && placement->record.version() > newest_record_.version()) {
     newest_record_ = placement->record;
   }
   while (last().index >= at.index) slots_.pop_back();
   synced_ = wal_index ? at.index : std::min(synced_, at.index - 1);
   active_ = true;
-  push({std::move(added), stamp->catalog_index, *written, 0, std::move(*decoded)});
+  push({std::move(added), stamp->catalog_index, *written, 0, std::move(decoded)});
   commit(stamp->committed);
   return {};
 }

@@ -39,16 +39,15 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
   // Consumers must be able to drain a full disk, so all commands except enqueues may use the
   // reserved disk space.
   proposal.uses_reserve = enqueue == nullptr;
-  auto index = log_->propose(std::move(proposal));
-  if (!index) return index.status();
-  SEGUE_CHECK(*index > last_index());
+  SEGUE_ASSIGN_OR_RETURN(index, log_->propose(std::move(proposal)));
+  SEGUE_CHECK(index > last_index());
   if (enqueue != nullptr) {
     for (const EnqueueTarget& target : enqueue->targets) {
       if (target.mark == Sequence{0}) continue;
       context_.queues.find(target.queue)->messages.proposed().mark = target.mark;
     }
   }
-  pending_.push_back({*index, std::move(command), {}});
+  pending_.push_back({index, std::move(command), {}});
   return {};
 }
 

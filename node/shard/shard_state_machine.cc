@@ -120,9 +120,8 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
 Status ShardStateMachine::replay(const storage::ReplayedRecord& record) {
   SEGUE_CHECK(following());
   if (record.index <= applied_) return {};
-  const Result<ShardCommand> command = decode(record);
-  if (!command) return command.status();
-  apply(record.index, *command);
+  SEGUE_ASSIGN_OR_RETURN(command, decode(record));
+  apply(record.index, command);
   return {};
 }
 

@@ -96,11 +96,10 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
   // Estimate the memory that the batch needs once parsed. A message's metadata takes one or two
   // bytes on the wire, but several times that in memory.
   const std::size_t overhead = publish.batch().size() * 6 + 512 + reference_bytes(publish);
-  auto batch = MessageBatch::parse(SharedBytes::from(publish.batch()),
-                                   memory.track(std::move(bodies), overhead));
-  if (!batch) return batch.status();
+  SEGUE_ASSIGN_OR_RETURN(batch, MessageBatch::parse(SharedBytes::from(publish.batch()),
+                                                    memory.track(std::move(bodies), overhead)));
   ValidatedPublish checked;
-  checked.batch = std::move(*batch);
+  checked.batch = std::move(batch);
   SEGUE_RETURN_IF_ERROR(check_targets(publish, checked.batch->count()));
   SEGUE_RETURN_IF_ERROR(check_seqs(publish, checked.batch->count(), checked));
   return checked;

@@ -60,9 +60,8 @@ Result<DataCheckResult> check_directory(storage::FileSystem& files, const std::s
   };
   options.interpret = track_missing;
   options.content = track_content;
-  const auto totals = storage::check_data(files, directory, options);
-  if (!totals.is_ok()) return totals.status();
-  result.totals = *totals;
+  SEGUE_ASSIGN_OR_RETURN(totals, storage::check_data(files, directory, options));
+  result.totals = totals;
   result.seconds = std::chrono::duration<double>(clock.now() - begin).count();
   return result;
 }

@@ -75,9 +75,8 @@ void ShardLearner::on_installed(const Result<storage::RecoveredShard>& installed
 }
 
 Status ShardLearner::on_entries(const v1::TransferEntries& header, const SharedBytes& bytes) {
-  auto decoded = decode_entries(shard_, header, bytes);
-  if (!decoded) return decoded.status();
-  for (storage::ReplayedRecord& entry : *decoded) {
+  SEGUE_ASSIGN_OR_RETURN(decoded, decode_entries(shard_, header, bytes));
+  for (storage::ReplayedRecord& entry : decoded) {
     received_cost_ += transfer_cost(entry);
     entries_.push_back(std::move(entry));
   }

@@ -26,15 +26,15 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
   if (method.flag("immediate")) return Status(Code::kNotImplemented, "immediate=true");
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
-  const Result<std::string_view> header = context_.services.publishes.convert(
-      {*session, context_.client.credentials.user, reply_address}, method, properties);
-  if (!header) return header.status();
+  SEGUE_ASSIGN_OR_RETURN(
+      header, context_.services.publishes.convert(
+                  {*session, context_.client.credentials.user, reply_address}, method, properties));
   if (mode_ != Mode::kTransaction) {
-    send(*header, body);
+    send(header, body);
     return {};
   }
-  buffered_bytes_ += sizeof(Buffered) + header->size() + body.size();
-  buffered_.push_back({std::string(*header), std::string(body)});
+  buffered_bytes_ += sizeof(Buffered) + header.size() + body.size();
+  buffered_.push_back({std::string(header), std::string(body)});
   const Options& options = context_.services.options;
   const std::uint64_t limit =
       std::min(options.amqp.max_transaction_bytes, options.shares.transaction_bytes());

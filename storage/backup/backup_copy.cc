@@ -28,9 +28,8 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
     for (const char* const name : {"log_ends", "quarantine"}) {
       if (files_.exists(root_ + "/" + name)) paths.emplace_back(name);
     }
-    auto shards = list_if_exists(files_, root_ + "/shards");
-    if (!shards.is_ok()) return shards.status();
-    for (const std::string& name : *shards) {
+    SEGUE_ASSIGN_OR_RETURN(shards, list_if_exists(files_, root_ + "/shards"));
+    for (const std::string& name : shards) {
       if (parse_integer<std::uint16_t>(name)) shards_.push_back("shards/" + name);
     }
     return true;
@@ -38,9 +37,8 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
   if (!queues_.empty()) {
     const std::string queue = std::move(queues_.back());
     queues_.pop_back();
-    auto names = list_if_exists(files_, root_ + "/" + queue);
-    if (!names.is_ok()) return names.status();
-    for (const std::string& name : *names) {
+    SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(files_, root_ + "/" + queue));
+    for (const std::string& name : names) {
       if (segment_of_file_name(name, ".data") || segment_of_file_name(name, ".index")) {
         paths.push_back(fmt::format("{}/{}", queue, name));
       }
@@ -53,9 +51,8 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
   if (files_.exists(root_ + "/" + shard + "/copy")) paths.push_back(shard + "/copy");
   if (has_tombstone(files_, root_ + "/" + shard)) return true;
   if (files_.exists(root_ + "/" + shard + "/checkpoint")) paths.push_back(shard + "/checkpoint");
-  auto queues = list_if_exists(files_, root_ + "/" + shard + "/queues");
-  if (!queues.is_ok()) return queues.status();
-  for (const std::string& name : *queues) {
+  SEGUE_ASSIGN_OR_RETURN(queues, list_if_exists(files_, root_ + "/" + shard + "/queues"));
+  for (const std::string& name : queues) {
     if (queue_of_directory_name(name)) queues_.push_back(fmt::format("{}/queues/{}", shard, name));
   }
   return true;
@@ -179,16 +176,14 @@ Result<bool> BackupTarget::Copy::step(const BackupSource& source) {
   const std::size_t wanted = std::min<std::uint64_t>(kBackupChunkBytes, source.max_bytes - offset);
   if (buffer.size() < wanted) {
     // Avoid allocating a full chunk for a small file.
-    const auto size = from->size();
-    if (!size.is_ok()) return size.status();
-    const std::uint64_t left = *size > offset ? *size - offset : 0;
+    SEGUE_ASSIGN_OR_RETURN(size, from->size());
+    const std::uint64_t left = size > offset ? size - offset : 0;
     buffer.resize(std::min<std::uint64_t>(wanted, left + 1));
   }
   const std::size_t room = std::min(wanted, buffer.size());
-  const auto read =
-      room == 0 ? Result<std::size_t>(std::size_t{0}) : from->read(offset, buffer.data(), room);
-  if (!read.is_ok()) return read.status();
-  const std::string_view chunk(buffer.data(), *read);
+  SEGUE_ASSIGN_OR_RETURN(read, room == 0 ? Result<std::size_t>(std::size_t{0})
+                                         : from->read(offset, buffer.data(), room));
+  const std::string_view chunk(buffer.data(), read);
   if (!chunk.empty()) {
     SEGUE_RETURN_IF_ERROR(write_bytes(*to, offset, chunk));
     checksum.update(chunk);
@@ -253,11 +248,10 @@ Status BackupTarget::discard() {
 
 Status check_free_space(FileSystem& files, const std::string& path, std::uint64_t bytes,
                         std::uint64_t count, std::uint64_t keep_free) {
-  const auto free = files.free_bytes(path);
-  if (!free.is_ok()) return free.status();
+  SEGUE_ASSIGN_OR_RETURN(free, files.free_bytes(path));
   const std::uint64_t needed = bytes + count * kBytesPerFile;
-  if (*free >= needed && *free - needed >= keep_free) return {};
-  std::string text = fmt::format("{}: {} bytes are needed, {} are free", path, needed, *free);
+  if (free >= needed && free - needed >= keep_free) return {};
+  std::string text = fmt::format("{}: {} bytes are needed, {} are free", path, needed, free);
   if (keep_free > 0) {
     text += fmt::format(", of which {} must stay free (free_disk_limit)", keep_free);
   }

@@ -123,17 +123,15 @@ Result<BackupManifest> parse_backup_manifest(const std::string& path, std::strin
 
 Result<BackupFile> measure_backup_file(FileSystem& files, const std::string& directory,
                                        const std::string& path) {
-  auto file = files.open(directory + "/" + path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(directory + "/" + path, OpenMode::kRead));
   StreamingChecksum checksum;
   std::string chunk(kMeasureChunkBytes, '\0');
   BackupFile measured{path, 0, 0};
   while (true) {
-    const auto got = (*file)->read(measured.bytes, chunk.data(), chunk.size());
-    if (!got.is_ok()) return got.status();
-    if (*got == 0) break;
-    checksum.update(std::string_view(chunk.data(), *got));
-    measured.bytes += *got;
+    SEGUE_ASSIGN_OR_RETURN(got, file->read(measured.bytes, chunk.data(), chunk.size()));
+    if (got == 0) break;
+    checksum.update(std::string_view(chunk.data(), got));
+    measured.bytes += got;
   }
   measured.checksum = checksum.digest();
   return measured;
@@ -149,9 +147,8 @@ Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string
   const std::string path = directory + "/" + kBackupManifestName;
   if (!files.exists(path)) {
     std::string hint;
-    const auto names = files.list(directory);
-    if (!names.is_ok()) return names.status();
-    for (const std::string& name : *names) {
+    SEGUE_ASSIGN_OR_RETURN(names, files.list(directory));
+    for (const std::string& name : names) {
       if (files.exists(fmt::format("{}/{}/{}", directory, name, kBackupManifestName))) {
         hint += (hint.empty() ? "" : ", ") + name;
       }
@@ -161,16 +158,14 @@ Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string
         fmt::format("{}: is not a complete backup: it has no file 'manifest'{}", directory,
                     hint.empty() ? "" : ". Specify one of the backups inside it: " + hint));
   }
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
-  const auto size = (*file)->size();
-  if (!size.is_ok()) return size.status();
-  if (*size > kMaxBytes) {
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(size, file->size());
+  if (size > kMaxBytes) {
     return Status(Code::kCorruption,
                   fmt::format("{}: is damaged: its {} bytes exceed the manifest limit of {}", path,
-                              *size, kMaxBytes));
+                              size, kMaxBytes));
   }
-  SEGUE_ASSIGN_OR_RETURN(text, read_bytes(**file, 0, *size));
+  SEGUE_ASSIGN_OR_RETURN(text, read_bytes(*file, 0, size));
   return parse_backup_manifest(path, text);
 }
 

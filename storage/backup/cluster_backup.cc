@@ -50,12 +50,10 @@ Status check_owners_present(FileSystem& files, const std::string& root,
   std::set<std::string> present;
   PackedEntries newest;
   for (const std::string& backup : backups) {
-    const auto manifest = read_backup_manifest(files, backup);
-    if (!manifest) return manifest.status();
-    present.insert(manifest->identity.node_id);
-    auto catalog = CatalogDb::peek(files, backup + "/catalog.db");
-    if (!catalog) return catalog.status();
-    if (catalog->last_index() > newest.last_index()) newest = *std::move(catalog);
+    SEGUE_ASSIGN_OR_RETURN(manifest, read_backup_manifest(files, backup));
+    present.insert(manifest.identity.node_id);
+    SEGUE_ASSIGN_OR_RETURN(catalog, CatalogDb::peek(files, backup + "/catalog.db"));
+    if (catalog.last_index() > newest.last_index()) newest = std::move(catalog);
   }
   CatalogState state;
   state.reset(newest, newest.last_index());

@@ -117,9 +117,8 @@ Result<BackupManifest> restore_to(BackupTarget& target, FileSystem& files, const
   SEGUE_RETURN_IF_ERROR(target.claim(kNodeLock).status());
   SEGUE_RETURN_IF_ERROR(
       check_free_space(files, target.path(), manifest->bytes(), manifest->files.size(), 0));
-  const auto marker = target.claim(kRestoredMarkerName);
-  if (!marker.is_ok()) return marker.status();
-  SEGUE_RETURN_IF_ERROR(files.open(*marker, OpenMode::kReadWrite).status());
+  SEGUE_ASSIGN_OR_RETURN(marker, target.claim(kRestoredMarkerName));
+  SEGUE_RETURN_IF_ERROR(files.open(marker, OpenMode::kReadWrite).status());
   const std::uint64_t total = manifest->bytes();
   // A node can start as soon as the `identity` file exists. That file is the manifest's last entry,
   // and is copied only after all other files are synced.

@@ -219,10 +219,9 @@ void OnlineBackup::take_log_extent() {
 Result<bool> OnlineBackup::link_some(Work& work) const {
   if (!work.target_prepared) SEGUE_RETURN_IF_ERROR(prepare(work));
   std::vector<std::string> paths;
-  auto more = work.walk->next(paths);
-  if (!more.is_ok()) return more.status();
+  SEGUE_ASSIGN_OR_RETURN(more, work.walk->next(paths));
   SEGUE_RETURN_IF_ERROR(link_files(work, paths));
-  if (*more) return false;
+  if (more) return false;
   std::uint64_t needed = work.total_bytes + work.log_bytes + kSlack;
   if (const auto catalog = size_of(parts_.files, parts_.root + "/catalog.db"); catalog.is_ok()) {
     needed += *catalog;
@@ -248,19 +247,17 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
       SEGUE_RETURN_IF_ERROR(parts_.files.make_directories(work.last_directory));
     }
     SEGUE_RETURN_IF_ERROR(parts_.files.link(parts_.root + "/" + path, to));
-    auto size = size_of(parts_.files, to);
-    if (!size.is_ok()) return size.status();
-    work.total_bytes += *size;
+    SEGUE_ASSIGN_OR_RETURN(size, size_of(parts_.files, to));
+    work.total_bytes += size;
     if (!path.ends_with(".data")) {
-      work.held.push_back({to, path, *size});
+      work.held.push_back({to, path, size});
       continue;
     }
     // Copy only the messages that the segment's index lists now. The file size is not a safe limit,
     // because the node may write new messages into the padding at the end of the file. The backup's
     // WAL might not contain those messages.
-    auto stored = end_of_indexed(parts_.messages, parts_.root + "/" + path, *size);
-    if (!stored.is_ok()) return stored.status();
-    work.throttled.push_back({to, path, *stored, *size});
+    SEGUE_ASSIGN_OR_RETURN(stored, end_of_indexed(parts_.messages, parts_.root + "/" + path, size));
+    work.throttled.push_back({to, path, stored, size});
   }
   return {};
 }

@@ -57,13 +57,11 @@ class LogChecksum {
 };
 
 Result<std::string> read_catalog_file(FileSystem& files, const std::string& path) {
-  auto opened = files.open(path, OpenMode::kRead);
-  if (!opened.is_ok()) return opened.status();
+  SEGUE_ASSIGN_OR_RETURN(opened, files.open(path, OpenMode::kRead));
   // Fail on an unreadable disk block, as SQLite would.
-  const auto file = read_around_bad_blocks(std::move(*opened), refuse_bad_blocks);
-  auto size = file->size();
-  if (!size.is_ok()) return size.status();
-  return read_bytes(*file, 0, static_cast<std::size_t>(*size));
+  const auto file = read_around_bad_blocks(std::move(opened), refuse_bad_blocks);
+  SEGUE_ASSIGN_OR_RETURN(size, file->size());
+  return read_bytes(*file, 0, static_cast<std::size_t>(size));
 }
 
 Status damaged(const std::string& path, std::size_t offset, const std::string& what) {
@@ -157,22 +155,20 @@ class LogReader {
 
 Result<CatalogImage> read_catalog_image(FileSystem& files, const std::string& path,
                                         DamagedCatalogLog damaged) {
-  auto bytes = read_catalog_file(files, path);
-  if (!bytes.is_ok()) return bytes.status();
-  CatalogImage image{std::move(*bytes), 0, {}};
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_catalog_file(files, path));
+  CatalogImage image{std::move(bytes), 0, {}};
   image.bytes_read = image.bytes.size();
   const std::string log_path = path + "-wal";
   if (files.exists(log_path)) {
-    auto log = read_catalog_file(files, log_path);
-    if (!log.is_ok()) return log.status();
-    image.bytes_read += log->size();
-    if (image.bytes.empty() && !log->empty()) {
+    SEGUE_ASSIGN_OR_RETURN(log, read_catalog_file(files, log_path));
+    image.bytes_read += log.size();
+    if (image.bytes.empty() && !log.empty()) {
       return Status(Code::kCorruption,
                     fmt::format("{0}: is empty, but {1} is not. The database was truncated, and "
                                 "opening it would delete its WAL. Restore {0}",
                                 path, log_path));
     }
-    const Status applied = LogReader(log_path, std::move(*log), image).apply();
+    const Status applied = LogReader(log_path, std::move(log), image).apply();
     const bool ends_there =
         damaged == DamagedCatalogLog::kTreatAsEnd && applied.code() == Code::kCorruption;
     if (!applied && !ends_there) return applied;

@@ -164,15 +164,15 @@ Status CatalogSqlite::run(sqlite3_stmt* statement, const char* action) {
 Status CatalogSqlite::each_row(const char* table, const char* columns,
                                const std::function<bool(CatalogRowReader&)>& row,
                                const char* filter) {
-  auto select = statement(
-      fmt::format("SELECT {}, checksum FROM {} {} ORDER BY 1, 2", columns, table, filter));
-  if (!select.is_ok()) return select.status();
+  SEGUE_ASSIGN_OR_RETURN(
+      select, statement(fmt::format("SELECT {}, checksum FROM {} {} ORDER BY 1, 2", columns, table,
+                                    filter)));
   Status status;
   int result = SQLITE_ROW;
   for (std::uint64_t number = 1; status.is_ok(); ++number) {
-    result = sqlite3_step(*select);
+    result = sqlite3_step(select);
     if (result != SQLITE_ROW) break;
-    CatalogRowReader reader(*select);
+    CatalogRowReader reader(select);
     if (!row(reader) || !reader.end()) {
       status = damaged(fmt::format("row {} of table {} fails its checksum", number, table));
     }
@@ -180,7 +180,7 @@ Status CatalogSqlite::each_row(const char* table, const char* columns,
   if (status.is_ok() && result != SQLITE_DONE) {
     status = error(result, std::string("reading table ") + table);
   }
-  sqlite3_reset(*select);
+  sqlite3_reset(select);
   return status;
 }
 
@@ -191,29 +191,28 @@ Result<bool> CatalogSqlite::has_table(const char* table) {
 }
 
 Result<std::uint64_t> CatalogSqlite::number(const std::string& sql) {
-  auto select = statement(sql);
-  if (!select.is_ok()) return select.status();
-  const int result = sqlite3_step(*select);
-  const auto value = static_cast<std::uint64_t>(sqlite3_column_int64(*select, 0));
+  SEGUE_ASSIGN_OR_RETURN(select, statement(sql));
+  const int result = sqlite3_step(select);
+  const auto value = static_cast<std::uint64_t>(sqlite3_column_int64(select, 0));
   Status status = result == SQLITE_ROW ? Status() : error(result, "reading the file's header");
-  sqlite3_reset(*select);
+  sqlite3_reset(select);
   if (!status.is_ok()) return status;
   return value;
 }
 
 Status CatalogSqlite::check_structure(bool thorough) {
-  auto check = statement(thorough ? "PRAGMA integrity_check(1)" : "PRAGMA quick_check(1)");
-  if (!check.is_ok()) return check.status();
-  const int result = sqlite3_step(*check);
+  SEGUE_ASSIGN_OR_RETURN(
+      check, statement(thorough ? "PRAGMA integrity_check(1)" : "PRAGMA quick_check(1)"));
+  const int result = sqlite3_step(check);
   Status status;
   if (result != SQLITE_ROW) {
     status = error(result, "checking the file");
   } else {
-    const auto* const text = reinterpret_cast<const char*>(sqlite3_column_text(*check, 0));
+    const auto* const text = reinterpret_cast<const char*>(sqlite3_column_text(check, 0));
     const std::string verdict = text == nullptr ? "the integrity check returned no result" : text;
     if (verdict != "ok") status = damaged(verdict);
   }
-  sqlite3_reset(*check);
+  sqlite3_reset(check);
   return status;
 }
 

@@ -7,10 +7,9 @@ namespace segue::storage {
 
 Result<CheckTotals> check_data(FileSystem& files, const std::string& directory,
                                const DataCheckOptions& options) {
-  const auto locked = lock_node_directories(files, directory);
-  if (!locked.is_ok()) return locked.status();
-  CheckReport report(locked->root, options.found, options.progress);
-  for (const std::string& node : locked->nodes) NodeCheck(files, report, node, options).run();
+  SEGUE_ASSIGN_OR_RETURN(locked, lock_node_directories(files, directory));
+  CheckReport report(locked.root, options.found, options.progress);
+  for (const std::string& node : locked.nodes) NodeCheck(files, report, node, options).run();
   report.finish();
   return report.totals();
 }

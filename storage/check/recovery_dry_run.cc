@@ -11,14 +11,13 @@
 namespace segue::storage {
 
 Status dry_run_recovery(FileSystem& files, const std::string& directory) {
-  auto identity = DataDirectory::read_identity(files, directory);
-  if (!identity.is_ok()) return identity.status();
+  SEGUE_ASSIGN_OR_RETURN(identity, DataDirectory::read_identity(files, directory));
   OverlayFileSystem overlay(files, OverlayFileSystem::Locks::kHeldByCaller);
   DiskOptions options;
   options.directory = directory;
-  options.cluster = identity->cluster;
-  options.node_id = identity->node_id;
-  options.shard_count = identity->shard_count;
+  options.cluster = identity.cluster;
+  options.node_id = identity.node_id;
+  options.shard_count = identity.shard_count;
   options.fatal = [](const Status&) {};
   bool verified = false;
   options.log_verified = [&](const VerifiedLog&) {

@@ -75,12 +75,10 @@ void SegmentCheck::run() {
 }
 
 Status SegmentCheck::open() {
-  auto data = open_to_check(files_, data_path_);
-  if (!data.is_ok()) return data.status();
-  data_ = std::move(*data);
-  auto size = data_->size();
-  if (!size.is_ok()) return size.status();
-  data_bytes_ = *size;
+  SEGUE_ASSIGN_OR_RETURN(data, open_to_check(files_, data_path_));
+  data_ = std::move(data);
+  SEGUE_ASSIGN_OR_RETURN(size, data_->size());
+  data_bytes_ = size;
   report_.file();
   auto index = files_.open(index_path_, OpenMode::kRead);
   if (!index.is_ok()) {
@@ -93,9 +91,8 @@ Status SegmentCheck::open() {
     return {};
   }
   index_ = std::move(*index);
-  auto index_size = index_->size();
-  if (!index_size.is_ok()) return index_size.status();
-  index_bytes_ = *index_size;
+  SEGUE_ASSIGN_OR_RETURN(index_size, index_->size());
+  index_bytes_ = index_size;
   report_.file();
   // An error reading the index header is ignored here, because check_index_header() reports it.
   const auto timed = index_is_timed(*index_);

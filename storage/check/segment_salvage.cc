@@ -17,16 +17,14 @@ namespace {
 /// Returns the end offset of the last record. If that record's header is corrupt, returns `size`.
 Result<std::uint64_t> end_of_last(File& data, QueueId queue, const IndexEntry& last,
                                   std::uint64_t size) {
-  auto bytes = read_bytes(data, last.data_offset, MessageRecord::kTimedSize);
-  if (!bytes.is_ok()) return bytes.status();
-  const auto record = MessageRecord::decode(*bytes, queue);
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(data, last.data_offset, MessageRecord::kTimedSize));
+  const auto record = MessageRecord::decode(bytes, queue);
   return record ? std::min(size, last.data_offset + record->record_bytes()) : size;
 }
 
 Status read_header(File& data, QueueId queue, SalvagedSegment& segment) {
-  auto bytes = read_bytes(data, 0, SegmentHeader::kSize);
-  if (!bytes.is_ok()) return bytes.status();
-  const auto header = SegmentHeader::decode(*bytes);
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(data, 0, SegmentHeader::kSize));
+  const auto header = SegmentHeader::decode(bytes);
   if (header.is_ok() && header->queue == queue && header->first == segment.metadata.first) {
     segment.replaced_first = header->replaced_first;
     segment.replaced_last = header->replaced_last;
@@ -39,9 +37,9 @@ Result<std::optional<SegmentFooter>> read_footer(File& data, QueueId queue, Sequ
                                                  std::uint64_t size) {
   std::optional<SegmentFooter> none;
   if (size < SegmentHeader::kSize + SegmentFooter::kSize) return none;
-  auto bytes = read_bytes(data, size - SegmentFooter::kSize, SegmentFooter::kSize);
-  if (!bytes.is_ok()) return bytes.status();
-  const auto footer = SegmentFooter::decode(*bytes);
+  SEGUE_ASSIGN_OR_RETURN(bytes,
+                         read_bytes(data, size - SegmentFooter::kSize, SegmentFooter::kSize));
+  const auto footer = SegmentFooter::decode(bytes);
   const bool fits = footer.is_ok() && footer->queue == queue && footer->first == first &&
                     footer->records_end == size - SegmentFooter::kSize;
   return fits ? std::optional<SegmentFooter>(*footer) : none;
@@ -52,9 +50,8 @@ Status read_entries(FileSystem& files, File& data, QueueId queue, const std::str
                     SalvagedSegment& segment) {
   std::unique_ptr<File> index;
   if (files.exists(index_path)) {
-    auto opened = files.open(index_path, OpenMode::kRead);
-    if (!opened.is_ok()) return opened.status();
-    index = std::move(*opened);
+    SEGUE_ASSIGN_OR_RETURN(opened, files.open(index_path, OpenMode::kRead));
+    index = std::move(opened);
   }
   if (index != nullptr && messages) {
     Status scanned =
@@ -66,11 +63,11 @@ Status read_entries(FileSystem& files, File& data, QueueId queue, const std::str
     if (scanned.code() != Code::kCorruption) return scanned;
     segment.entries.clear();
   }
-  auto rebuilt = rebuild_index(data, index.get(), queue, segment.metadata.first, records_end);
-  if (!rebuilt.is_ok()) return rebuilt.status();
-  segment.entries = std::move(rebuilt->entries);
-  segment.uncertain = static_cast<std::uint32_t>(rebuilt->uncertain.size());
-  segment.damaged = rebuilt->damaged_records;
+  SEGUE_ASSIGN_OR_RETURN(
+      rebuilt, rebuild_index(data, index.get(), queue, segment.metadata.first, records_end));
+  segment.entries = std::move(rebuilt.entries);
+  segment.uncertain = static_cast<std::uint32_t>(rebuilt.uncertain.size());
+  segment.damaged = rebuilt.damaged_records;
   segment.write_index = true;
   return {};
 }
@@ -115,35 +112,31 @@ Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueI
                                                        SegmentName name, bool complete) {
   std::optional<SalvagedSegment> none;
   const std::string path = directory + "/" + segment_file_name(name, ".data");
-  auto data = files.open(path, OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  auto size = (*data)->size();
-  if (!size.is_ok()) return size.status();
+  SEGUE_ASSIGN_OR_RETURN(data, files.open(path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(size, data->size());
   SalvagedSegment segment;
   segment.metadata.first = name.first;
   segment.metadata.generation = name.generation;
-  segment.file_bytes = *size;
-  SEGUE_RETURN_IF_ERROR(read_header(**data, queue, segment));
-  auto footer = read_footer(**data, queue, name.first, *size);
-  if (!footer.is_ok()) return footer.status();
-  segment.has_footer = footer->has_value();
-  const bool assume_sealed = complete && *size >= SegmentHeader::kSize + SegmentFooter::kSize;
-  std::uint64_t records_end = assume_sealed ? *size - SegmentFooter::kSize : *size;
+  segment.file_bytes = size;
+  SEGUE_RETURN_IF_ERROR(read_header(*data, queue, segment));
+  SEGUE_ASSIGN_OR_RETURN(footer, read_footer(*data, queue, name.first, size));
+  segment.has_footer = footer.has_value();
+  const bool assume_sealed = complete && size >= SegmentHeader::kSize + SegmentFooter::kSize;
+  std::uint64_t records_end = assume_sealed ? size - SegmentFooter::kSize : size;
   std::optional<std::uint32_t> messages;
   if (segment.has_footer) {
-    records_end = (*footer)->records_end;
-    messages = (*footer)->messages;
+    records_end = footer->records_end;
+    messages = footer->messages;
   }
   const std::string index = directory + "/" + segment_file_name(name, ".index");
-  SEGUE_RETURN_IF_ERROR(read_entries(files, **data, queue, index, messages, records_end, segment));
+  SEGUE_RETURN_IF_ERROR(read_entries(files, *data, queue, index, messages, records_end, segment));
   if (segment.entries.empty()) return none;
   segment.metadata.sealed = segment.has_footer || assume_sealed;
   if (!segment.metadata.sealed) {
-    auto end = end_of_last(**data, queue, segment.entries.back(), *size);
-    if (!end.is_ok()) return end.status();
-    records_end = *end;
+    SEGUE_ASSIGN_OR_RETURN(end, end_of_last(*data, queue, segment.entries.back(), size));
+    records_end = end;
     // Bytes after the last record are padding or a torn write, not a lost message.
-    if (records_end < *size && segment.damaged > 0) --segment.damaged;
+    if (records_end < size && segment.damaged > 0) --segment.damaged;
   }
   segment.metadata.data_bytes = records_end + (segment.metadata.sealed ? SegmentFooter::kSize : 0);
   segment.metadata.last = segment.sequence(segment.entries.size() - 1);
@@ -155,22 +148,20 @@ Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueI
 Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
                                       const std::string& directory,
                                       const SalvagedSegment& segment) {
-  auto data = files.open(segment.data_path(directory), OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  SegmentScanner scanner(**data, segment.file_bytes);
+  SEGUE_ASSIGN_OR_RETURN(data, files.open(segment.data_path(directory), OpenMode::kRead));
+  SegmentScanner scanner(*data, segment.file_bytes);
   std::vector<bool> intact;
   intact.reserve(segment.entries.size());
   for (std::size_t i = 0; i < segment.entries.size(); ++i) {
     const std::uint64_t offset = segment.entries[i].data_offset;
-    auto head = scanner.bytes(offset, MessageRecord::kTimedSize);
-    if (!head.is_ok()) return head.status();
-    const auto record = MessageRecord::decode(*head, queue);
+    SEGUE_ASSIGN_OR_RETURN(head, scanner.bytes(offset, MessageRecord::kTimedSize));
+    const auto record = MessageRecord::decode(head, queue);
     bool good = record && record->sequence == segment.sequence(i) &&
                 offset + record->record_bytes() <= segment.file_bytes;
     if (good) {
-      auto bytes = scanner.bytes(offset, static_cast<std::size_t>(record->record_bytes()));
-      if (!bytes.is_ok()) return bytes.status();
-      good = MessageRecord::checksum_payload(record->payload(*bytes), queue) ==
+      SEGUE_ASSIGN_OR_RETURN(
+          bytes, scanner.bytes(offset, static_cast<std::size_t>(record->record_bytes())));
+      good = MessageRecord::checksum_payload(record->payload(bytes), queue) ==
              record->payload_checksum;
     }
     intact.push_back(good);
@@ -180,27 +171,25 @@ Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
 
 Result<std::uint64_t> count_unlogged(FileSystem& files, QueueId id, const std::string& directory,
                                      Sequence above, const LogContent::Queue* in_log) {
-  auto names = list_if_exists(files, directory);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(files, directory));
   const auto logged = [&](Sequence sequence) {
     return in_log != nullptr &&
            (in_log->enqueued.contains(sequence.value) || in_log->settled.contains(sequence.value));
   };
   std::set<Sequence> unlogged;
-  for (const std::string& file : *names) {
+  for (const std::string& file : names) {
     const auto name = segment_of_file_name(file, ".data");
     if (!name) continue;
-    auto segment = salvage_segment(files, id, directory, *name, name->generation > 0);
-    if (!segment.is_ok()) return segment.status();
-    if (!segment->has_value() || (*segment)->metadata.last <= above) continue;
+    SEGUE_ASSIGN_OR_RETURN(segment,
+                           salvage_segment(files, id, directory, *name, name->generation > 0));
+    if (!segment.has_value() || segment->metadata.last <= above) continue;
     std::optional<std::vector<bool>> intact;
-    for (std::size_t i = 0; i < (*segment)->entries.size(); ++i) {
-      const Sequence sequence = (*segment)->sequence(i);
-      if (sequence <= above || !(*segment)->entries[i].valid() || logged(sequence)) continue;
+    for (std::size_t i = 0; i < segment->entries.size(); ++i) {
+      const Sequence sequence = segment->sequence(i);
+      if (sequence <= above || !segment->entries[i].valid() || logged(sequence)) continue;
       if (!intact) {
-        auto found = find_intact(files, id, directory, **segment);
-        if (!found.is_ok()) return found.status();
-        intact = std::move(*found);
+        SEGUE_ASSIGN_OR_RETURN(found, find_intact(files, id, directory, *segment));
+        intact = std::move(found);
       }
       if ((*intact)[i]) unlogged.insert(sequence);
     }

@@ -198,11 +198,9 @@ Status wrong_shard_error(const std::string& path, ShardId shard) {
 }
 
 Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& path) {
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
-  auto size = (*file)->size();
-  if (!size.is_ok()) return size.status();
-  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(**file, 0, *size));
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(size, file->size());
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(*file, 0, size));
   auto checkpoint = Checkpoint::decode(bytes);
   if (!checkpoint.is_ok()) {
     return Status(checkpoint.status().code(), path + ": " + checkpoint.status().message());
@@ -211,16 +209,14 @@ Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& pa
 }
 
 Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::string& directory) {
-  const auto copy_file = read_copy_file(files, directory);
-  if (!copy_file.is_ok()) return copy_file.status();
-  const CopyFile file = copy_file->value_or(CopyFile());
+  SEGUE_ASSIGN_OR_RETURN(copy_file, read_copy_file(files, directory));
+  const CopyFile file = copy_file.value_or(CopyFile());
   if (file.copy.dropped) return std::optional(Checkpoint{file.shard, file.log_start, {}, {}});
   const std::string path = directory + "/checkpoint";
   std::optional<Checkpoint> checkpoint;
   if (files.exists(path)) {
-    auto read = read_checkpoint_file(files, path);
-    if (!read.is_ok()) return read.status();
-    checkpoint = std::move(*read);
+    SEGUE_ASSIGN_OR_RETURN(read, read_checkpoint_file(files, path));
+    checkpoint = std::move(read);
   }
   if ((checkpoint ? checkpoint->applied : LogIndex{0}) >= file.log_start) return checkpoint;
   return Status(Code::kCorruption, path +

@@ -61,21 +61,19 @@ Status CheckpointJob::save_segment(const QueueSnapshot& snapshot, const SegmentS
 
 Status CheckpointJob::save_flags(const QueueSnapshot& snapshot, const SegmentSnapshot& segment) {
   QueueFiles& queue = *snapshot.files;
-  auto opened = worker_.files.open(queue, segment.name);
-  if (!opened.is_ok()) return opened.status();
-  OpenSegment& files = **opened;
+  SEGUE_ASSIGN_OR_RETURN(opened, worker_.files.open(queue, segment.name));
+  OpenSegment& files = *opened;
   files.index_unsynced = true;
   Status status = write_index_flags(*files.index, segment.name.first, segment.flags);
   if (status.code() != Code::kCorruption) return status;
   context_.log.warn(
       "index_damaged",
       {{"queue", queue.name_in_directory()}, {"queue_id", queue.id}, {"reason", status}});
-  auto rebuilt = rebuild_index(*files.data, files.index.get(), queue.id, segment.name.first,
-                               segment.records_end());
-  if (!rebuilt.is_ok()) return rebuilt.status();
-  if (rebuilt->entries.size() != segment.messages) return status;
+  SEGUE_ASSIGN_OR_RETURN(rebuilt, rebuild_index(*files.data, files.index.get(), queue.id,
+                                                segment.name.first, segment.records_end()));
+  if (rebuilt.entries.size() != segment.messages) return status;
   rebuilt_indexes_.emplace_back(snapshot.files, segment.name);
-  SEGUE_RETURN_IF_ERROR(write_index(*files.index, queue.id, segment.name.first, rebuilt->entries));
+  SEGUE_RETURN_IF_ERROR(write_index(*files.index, queue.id, segment.name.first, rebuilt.entries));
   return write_index_flags(*files.index, segment.name.first, segment.flags);
 }
 

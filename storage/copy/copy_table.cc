@@ -12,14 +12,13 @@ Result<std::vector<RecoveredShard>> CopyTable::load(FileSystem& files, const std
   for (std::size_t number = 0; number < shards_.size(); ++number) {
     const ShardId shard{static_cast<std::uint16_t>(number)};
     const std::string directory = shard_directory(root, shard);
-    const auto read = read_copy_file(files, directory);
-    if (!read) return read.status();
-    if (!read->has_value()) continue;
-    if ((*read)->shard != shard) return wrong_shard_error(directory + "/copy", (*read)->shard);
+    SEGUE_ASSIGN_OR_RETURN(read, read_copy_file(files, directory));
+    if (!read.has_value()) continue;
+    if (read->shard != shard) return wrong_shard_error(directory + "/copy", read->shard);
     // The previous process may have been killed before it made the file's name durable. Sync it
     // now, or a power loss could undo a change that this run relies on.
     SEGUE_RETURN_IF_ERROR(files.sync_directory(directory));
-    set(**read);
+    set(*read);
   }
   std::vector<RecoveredShard> live;
   for (const RecoveredShard& shard : recovered) {

@@ -68,9 +68,8 @@ Result<std::vector<SnapshotPiece>> parse_snapshot_chunk(std::string_view chunk,
   }
   std::vector<SnapshotPiece> pieces;
   while (!rest.empty()) {
-    const auto piece = take_snapshot_piece(rest);
-    if (!piece) return piece.status();
-    pieces.push_back(*piece);
+    SEGUE_ASSIGN_OR_RETURN(piece, take_snapshot_piece(rest));
+    pieces.push_back(piece);
   }
   return pieces;
 }

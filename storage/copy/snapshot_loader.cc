@@ -29,11 +29,11 @@ Result<bool> SnapshotLoader::step(LogIndex applied) {
 }
 
 Status SnapshotLoader::begin(LogIndex applied) {
-  auto checkpoint = read_checkpoint_file(files_, directory_ + "/" + kStagedCheckpoint);
-  if (!checkpoint) return checkpoint.status();
-  if (checkpoint->shard != shard_) return invalid_snapshot("it belongs to another shard");
+  SEGUE_ASSIGN_OR_RETURN(checkpoint,
+                         read_checkpoint_file(files_, directory_ + "/" + kStagedCheckpoint));
+  if (checkpoint.shard != shard_) return invalid_snapshot("it belongs to another shard");
   staged_ = std::make_shared<StagedShard>();
-  staged_->checkpoint = std::move(*checkpoint);
+  staged_->checkpoint = std::move(checkpoint);
   staged_->checkpoint.applied = applied;
   std::set<QueueId> ids;
   for (const CheckpointQueue& queue : staged_->checkpoint.queues) {

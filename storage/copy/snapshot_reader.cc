@@ -61,10 +61,9 @@ void SnapshotReader::plan(const std::string& path, std::uint64_t bytes, std::uin
 
 Status SnapshotReader::prepare_links() {
   const std::string checkpoint = directory_ + "/checkpoint";
-  const auto bytes = size_of(files_, checkpoint);
-  if (!bytes) return bytes.status();
-  transfers_.push_back({kStagedCheckpoint, checkpoint, *bytes});
-  progress_.remaining_bytes += *bytes;
+  SEGUE_ASSIGN_OR_RETURN(bytes, size_of(files_, checkpoint));
+  transfers_.push_back({kStagedCheckpoint, checkpoint, bytes});
+  progress_.remaining_bytes += bytes;
   SEGUE_RETURN_IF_ERROR(remove_tree(files_, links_));
   return files_.make_directories(links_);
 }

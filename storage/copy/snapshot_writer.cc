@@ -45,13 +45,11 @@ Status SnapshotWriter::write_piece(const std::string& path, const SnapshotPiece&
   if (file_ == nullptr || file_->path() != path || unsynced_bytes_ >= kMaxUnsyncedSnapshotBytes) {
     SEGUE_RETURN_IF_ERROR(close_file());
     SEGUE_RETURN_IF_ERROR(files_.make_directories(parent_of(path)));
-    auto opened = files_.open(path, OpenMode::kReadWrite);
-    if (!opened) return opened.status();
-    file_ = std::move(*opened);
+    SEGUE_ASSIGN_OR_RETURN(opened, files_.open(path, OpenMode::kReadWrite));
+    file_ = std::move(opened);
   }
-  const auto size = file_->size();
-  if (!size) return size.status();
-  if (piece.offset > *size) return invalid_snapshot(path + " would have a gap");
+  SEGUE_ASSIGN_OR_RETURN(size, file_->size());
+  if (piece.offset > size) return invalid_snapshot(path + " would have a gap");
   SEGUE_RETURN_IF_ERROR(file_->write(piece.offset, std::span(&piece.bytes, 1)));
   file_->begin_sync(piece.offset, piece.bytes.size());
   unsynced_bytes_ += piece.bytes.size();

@@ -33,9 +33,8 @@ Status set_data_aside(FileSystem& files, const std::string& directory) {
   SEGUE_RETURN_IF_ERROR(remove_tree(files, finished));
   SEGUE_RETURN_IF_ERROR(files.make_directories(unfinished));
   SEGUE_RETURN_IF_ERROR(files.sync_directory(directory));
-  const auto names = files.list(directory);
-  if (!names) return names.status();
-  for (const std::string& name : *names) {
+  SEGUE_ASSIGN_OR_RETURN(names, files.list(directory));
+  for (const std::string& name : names) {
     if (name == kUnfinishedDamagedName || name == "node.lock" || name == "lost+found") continue;
     SEGUE_RETURN_IF_ERROR(files.rename(fmt::format("{}/{}", directory, name),
                                        fmt::format("{}/{}", unfinished, name)));

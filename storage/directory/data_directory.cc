@@ -134,17 +134,15 @@ Status check_empty(const std::string& path, const std::vector<std::string>& name
 /// `expected`. Returns the stored identity, or nullopt for an empty directory.
 Result<std::optional<Identity>> verify_owner(FileSystem& files, const std::string& path,
                                              const Identity& expected) {
-  const auto names = files.list(path);
-  if (!names) return names.status();
-  if (std::find(names->begin(), names->end(), kIdentityName.substr(1)) == names->end()) {
-    SEGUE_RETURN_IF_ERROR(check_empty(path, *names));
+  SEGUE_ASSIGN_OR_RETURN(names, files.list(path));
+  if (std::find(names.begin(), names.end(), kIdentityName.substr(1)) == names.end()) {
+    SEGUE_RETURN_IF_ERROR(check_empty(path, names));
     return std::optional<Identity>();
   }
   const std::string identity_path = path + std::string(kIdentityName);
-  auto found = read_identity_file(files, identity_path);
-  if (!found) return found.status();
-  SEGUE_RETURN_IF_ERROR(compare(identity_path, *found, expected));
-  return std::optional<Identity>(std::move(*found));
+  SEGUE_ASSIGN_OR_RETURN(found, read_identity_file(files, identity_path));
+  SEGUE_RETURN_IF_ERROR(compare(identity_path, found, expected));
+  return std::optional<Identity>(std::move(found));
 }
 
 Status make_durable(FileSystem& files, const std::string& path) {
@@ -194,18 +192,16 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::open(FileSystem& files, st
   // Check the owner before locking as well as after, to avoid creating a lock file in a directory
   // that belongs to another node or program.
   SEGUE_RETURN_IF_ERROR(verify_owner(files, path, expected).status());
-  auto lock = take_lock(files, path, " or use another directory", lock_timeout);
-  if (!lock) return lock.status();
-  const auto existing = verify_owner(files, path, expected);
-  if (!existing) return existing.status();
-  if (existing->has_value()) {
+  SEGUE_ASSIGN_OR_RETURN(lock, take_lock(files, path, " or use another directory", lock_timeout));
+  SEGUE_ASSIGN_OR_RETURN(existing, verify_owner(files, path, expected));
+  if (existing.has_value()) {
     // An earlier process may have been killed before it synced the identity's directory entry.
     SEGUE_RETURN_IF_ERROR(files.sync_directory(path));
   } else {
     SEGUE_RETURN_IF_ERROR(write_identity(files, path, expected));
   }
   return std::unique_ptr<DataDirectory>(new DataDirectory(
-      std::move(path), existing->value_or(expected), std::move(*lock), !existing->has_value()));
+      std::move(path), existing.value_or(expected), std::move(lock), !existing.has_value()));
 }
 
 Status DataDirectory::set_catalog_history(FileSystem& files, std::uint64_t history) {

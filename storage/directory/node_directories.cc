@@ -34,11 +34,10 @@ Status expect_directory(FileSystem& files, const std::string& directory) {
 Result<std::vector<std::string>> find_node_directories(FileSystem& files,
                                                        const std::string& directory) {
   SEGUE_RETURN_IF_ERROR(expect_directory(files, directory));
-  auto names = files.list(directory);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, files.list(directory));
   if (has_node_data(files, directory)) return std::vector<std::string>{directory};
   std::vector<std::string> nodes;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (has_node_data(files, fmt::format("{}/{}", directory, name)))
       nodes.push_back(fmt::format("{}/{}", directory, name));
   }
@@ -51,9 +50,8 @@ Result<std::vector<std::string>> find_node_directories(FileSystem& files,
 Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::string& directory) {
   LockedDirectories locked;
   locked.root = without_slash(directory);
-  auto nodes = find_node_directories(files, locked.root);
-  if (!nodes.is_ok()) return nodes.status();
-  locked.nodes = std::move(*nodes);
+  SEGUE_ASSIGN_OR_RETURN(nodes, find_node_directories(files, locked.root));
+  locked.nodes = std::move(nodes);
   for (const std::string& node : locked.nodes) {
     auto lock = DataDirectory::lock_existing(files, node);
     if (lock.status().code() == Code::kIoError) {

@@ -36,12 +36,12 @@ Result<OpenedDisk> open_disk_data_center(
 Result<OpenedDisk> FileDiskDataCenter::open(FileSystem& files, DiskOptions options,
                                             std::unique_ptr<BackgroundExecutor> executor,
                                             const ShardsReady& shards_ready, const Replay& replay) {
-  auto directory = DataDirectory::open(
-      files, options.directory, Identity{options.cluster, options.node_id, options.shard_count},
-      options.lock_timeout);
-  if (!directory.is_ok()) return directory.status();
+  SEGUE_ASSIGN_OR_RETURN(directory, DataDirectory::open(files, options.directory,
+                                                        Identity{options.cluster, options.node_id,
+                                                                 options.shard_count},
+                                                        options.lock_timeout));
   auto disk = std::unique_ptr<FileDiskDataCenter>(new FileDiskDataCenter(
-      files, with_defaults(std::move(options)), std::move(executor), std::move(*directory)));
+      files, with_defaults(std::move(options)), std::move(executor), std::move(directory)));
   FileDiskDataCenter& self = *disk;
   return self.recover(std::move(disk), shards_ready, replay);
 }

@@ -22,8 +22,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   // Measure the free space now, or the disk would look full until the first background refresh.
   const auto free = files_.free_bytes(directory_->path());
   if (free.is_ok()) set_free_bytes(*free);
-  const Result<bool> has_log_ends = load_log_ends();
-  if (!has_log_ends) return has_log_ends.status();
+  SEGUE_ASSIGN_OR_RETURN(has_log_ends, load_log_ends());
   SEGUE_RETURN_IF_ERROR(segments_.worker().quarantine.load());
   std::optional<WalPrefetch> prefetch(std::in_place, files_, directory_->path_of("wal"),
                                       options_.segments_read_ahead ? executor_.get() : nullptr);
@@ -34,23 +33,21 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   VerifiedLog verified;
   LogRecoveryTimes readings;
   const TimePoint verifying = now();
-  auto log = verify_log(*shards, verified);
-  if (!log.is_ok()) return log.status();
+  SEGUE_ASSIGN_OR_RETURN(log, verify_log(*shards, verified));
   readings.verifying = now() - verifying;
-  for (const WalFileUse& file : log->files) readings.bytes += file.used_bytes;
-  SEGUE_RETURN_IF_ERROR(log_ends_.check(*shards, *log));
+  for (const WalFileUse& file : log.files) readings.bytes += file.used_bytes;
+  SEGUE_RETURN_IF_ERROR(log_ends_.check(*shards, log));
   std::map<ShardId, LogIndex> ends;
   for (const RecoveredShard& shard : *shards) ends[shard.shard] = shard.applied;
-  for (const Committed& end : log->ends) ends[end.shard] = std::max(ends[end.shard], end.up_to);
+  for (const Committed& end : log.ends) ends[end.shard] = std::max(ends[end.shard], end.up_to);
   // A restore, a repair that drops `log_ends`, and an accepted loss go back in the log on purpose.
-  const bool may_go_back = !*has_log_ends || options_.accepts_old_copy ||
+  const bool may_go_back = !has_log_ends || options_.accepts_old_copy ||
                            files_.exists(directory_->path_of(kRestoredMarkerName));
   if (outer_log_ends_ && !may_go_back && outer_log_ends_->load()) {
     SEGUE_RETURN_IF_ERROR(outer_log_ends_->check_not_old_copy(ends));
   }
-  auto live = copy_table_.load(files_, directory_->path(), *shards);
-  if (!live.is_ok()) return live.status();
-  SEGUE_RETURN_IF_ERROR(shards_ready(*this, *live));
+  SEGUE_ASSIGN_OR_RETURN(live, copy_table_.load(files_, directory_->path(), *shards));
+  SEGUE_RETURN_IF_ERROR(shards_ready(*this, live));
   verified.catalog_history = directory_->catalog_history();
   if (options_.log_verified) SEGUE_RETURN_IF_ERROR(options_.log_verified(verified));
 
@@ -62,13 +59,12 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   SEGUE_RETURN_IF_ERROR(remove_tree(files_, directory_->path_of(kExportLinksName)));
   SEGUE_RETURN_IF_ERROR(segment_recovery.apply());
   const TimePoint replaying = now();
-  SEGUE_RETURN_IF_ERROR(replay_log(*shards, *log, replay));
+  SEGUE_RETURN_IF_ERROR(replay_log(*shards, log, replay));
   readings.replaying = now() - replaying;
   segment_recovery.finish();
-  SEGUE_RETURN_IF_ERROR(log_ends_.lower_file_mark(*log));
-  auto writer = WalWriter::open(files_, wal_options(), *log);
-  if (!writer.is_ok()) return writer.status();
-  wal_ = std::move(*writer);
+  SEGUE_RETURN_IF_ERROR(log_ends_.lower_file_mark(log));
+  SEGUE_ASSIGN_OR_RETURN(writer, WalWriter::open(files_, wal_options(), log));
+  wal_ = std::move(writer);
   durable_marked_file_ = log_ends_.noted().last_file;
   begin_log_ends();
 
@@ -95,7 +91,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   last_marked_file_ = wal_->current_file();
   if (log_ends_.note({last_marked_file_, wal_->durable_ends()})) write_log_ends();
   opened.disk = std::move(self);
-  opened.shards = std::move(*live);
+  opened.shards = std::move(live);
   return opened;
 }
 

@@ -50,12 +50,11 @@ class SegmentScrubber::Scan {
 
  private:
   Status verify() {
-    auto opened = worker_.files.open(*segment_.queue, segment_.name);
-    if (!opened.is_ok()) return opened.status();
+    SEGUE_ASSIGN_OR_RETURN(opened, worker_.files.open(*segment_.queue, segment_.name));
     if (data_ == nullptr) {
-      auto data = open_to_check(context_.files, segment_.queue->data_path(segment_.name));
-      if (!data.is_ok()) return data.status();
-      data_ = std::move(*data);
+      SEGUE_ASSIGN_OR_RETURN(
+          data, open_to_check(context_.files, segment_.queue->data_path(segment_.name)));
+      data_ = std::move(data);
       scanner_ =
           std::make_unique<SegmentScanner>(*data_, segment_.records_end + SegmentFooter::kSize);
       SEGUE_RETURN_IF_ERROR(verify_header());
@@ -63,10 +62,10 @@ class SegmentScrubber::Scan {
     // Read one extra entry, because its offset marks the end of the preceding record.
     const std::uint32_t count =
         std::min(kMaxScrubMessagesPerSlice + 1, segment_.messages - ordinal_);
-    auto entries = worker_.reader.entries(*segment_.queue, **opened,
-                                          {segment_.name, segment_.messages, segment_.records_end},
-                                          ordinal_, count, index_rebuilt_);
-    if (!entries.is_ok()) return entries.status();
+    SEGUE_ASSIGN_OR_RETURN(
+        entries, worker_.reader.entries(*segment_.queue, *opened,
+                                        {segment_.name, segment_.messages, segment_.records_end},
+                                        ordinal_, count, index_rebuilt_));
     std::vector<QuarantineRecord> damaged;
     const std::uint32_t first = ordinal_;
     const std::uint32_t end = first + std::min(kMaxScrubMessagesPerSlice, count);
@@ -74,8 +73,8 @@ class SegmentScrubber::Scan {
       if ((segment_.valid[ordinal_ / 64] >> (ordinal_ % 64) & 1) == 0) continue;
       const std::size_t i = ordinal_ - first;
       const std::uint64_t record_end =
-          i + 1 < entries->size() ? (*entries)[i + 1].data_offset : segment_.records_end;
-      SEGUE_RETURN_IF_ERROR(verify((*entries)[i], record_end, damaged));
+          i + 1 < entries.size() ? entries[i + 1].data_offset : segment_.records_end;
+      SEGUE_RETURN_IF_ERROR(verify(entries[i], record_end, damaged));
     }
     if (!damaged.empty()) worker_.quarantine.set_aside(damaged);
     done_ = ordinal_ == segment_.messages;
@@ -85,10 +84,9 @@ class SegmentScrubber::Scan {
   /// Checks the segment header and logs any damage. A damaged header loses no messages, because the
   /// checkpoint also records the segment's queue and first sequence number.
   Status verify_header() {
-    auto bytes = scanner_->bytes(0, SegmentHeader::kSize);
-    if (!bytes.is_ok()) return bytes.status();
-    bytes_ += bytes->size();
-    const auto header = SegmentHeader::decode(*bytes);
+    SEGUE_ASSIGN_OR_RETURN(bytes, scanner_->bytes(0, SegmentHeader::kSize));
+    bytes_ += bytes.size();
+    const auto header = SegmentHeader::decode(bytes);
     const bool same = header.is_ok() && header->queue == segment_.queue->id &&
                       header->first == segment_.name.first;
     if (!same) log_damage("header", 0);
@@ -96,10 +94,9 @@ class SegmentScrubber::Scan {
   }
 
   Status verify_footer() {
-    auto bytes = scanner_->bytes(segment_.records_end, SegmentFooter::kSize);
-    if (!bytes.is_ok()) return bytes.status();
-    bytes_ += bytes->size();
-    const auto footer = SegmentFooter::decode(*bytes);
+    SEGUE_ASSIGN_OR_RETURN(bytes, scanner_->bytes(segment_.records_end, SegmentFooter::kSize));
+    bytes_ += bytes.size();
+    const auto footer = SegmentFooter::decode(bytes);
     const bool same = footer.is_ok() && footer->queue == segment_.queue->id &&
                       footer->first == segment_.name.first &&
                       footer->messages == segment_.messages &&
@@ -124,19 +121,18 @@ class SegmentScrubber::Scan {
       return Status(Code::kCorruption, "an index entry points beyond the end of the data");
     }
     const auto size = static_cast<std::size_t>(end - entry.data_offset);
-    auto bytes = scanner_->bytes(entry.data_offset, size);
-    if (!bytes.is_ok()) return bytes.status();
+    SEGUE_ASSIGN_OR_RETURN(bytes, scanner_->bytes(entry.data_offset, size));
     bytes_ += size;
     const Sequence sequence = segment_.name.first.next(entry.sequence_offset);
-    const auto record = MessageRecord::decode(*bytes, queue);
+    const auto record = MessageRecord::decode(bytes, queue);
     const bool intact =
         record && record->sequence == sequence && record->body_bytes == entry.body_bytes &&
-        record->record_bytes() <= bytes->size() &&
-        MessageRecord::checksum_payload(record->payload(*bytes), queue) == record->payload_checksum;
+        record->record_bytes() <= bytes.size() &&
+        MessageRecord::checksum_payload(record->payload(bytes), queue) == record->payload_checksum;
     if (!intact) {
       damaged.push_back({segment_.queue->shard, queue, segment_.queue_name, sequence,
                          worker_.quarantine.relative_path(segment_.queue->data_path(segment_.name)),
-                         entry.data_offset, std::string(*bytes)});
+                         entry.data_offset, std::string(bytes)});
     }
     return {};
   }

@@ -46,15 +46,13 @@ Result<bool> GcReserve::fill_some() {
     complete_ = exists();
     if (complete_) return false;
     release();  // delete a partial file left by a crash
-    const auto free = context_.files.free_bytes(context_.root);
-    if (!free.is_ok()) return free.status();
+    SEGUE_ASSIGN_OR_RETURN(free, context_.files.free_bytes(context_.root));
     // Do not reserve space on a nearly full disk, because messages need what is left.
-    if (*free < bytes_ + bytes_ / 4) {
+    if (free < bytes_ + bytes_ / 4) {
       return Status(Code::kNoSpace, context_.root + ": not enough free space");
     }
-    auto file = context_.files.open(path_, OpenMode::kReadWrite);
-    if (!file.is_ok()) return file.status();
-    file_ = std::move(*file);
+    SEGUE_ASSIGN_OR_RETURN(file, context_.files.open(path_, OpenMode::kReadWrite));
+    file_ = std::move(file);
     written_ = 0;
   }
   const std::string zeros(static_cast<std::size_t>(std::min(kReserveChunkBytes, bytes_ - written_)),

@@ -96,13 +96,12 @@ Status SegmentCopier::copy_some() {
     return {};
   }
   const CopySource& source = plan_.sources[source_];
-  auto opened = files_.open(*plan_.queue, source.name);
-  if (!opened.is_ok()) return opened.status();
+  SEGUE_ASSIGN_OR_RETURN(opened, files_.open(*plan_.queue, source.name));
   // Read one extra entry, if there is one: its offset marks the end of the previous record.
   const std::uint32_t count = std::min(kMaxRecordsPerStep + 1, source.messages - ordinal_);
   bool index_rebuilt = false;
   auto entries =
-      reader_.entries(*plan_.queue, **opened, {source.name, source.messages, source.records_end},
+      reader_.entries(*plan_.queue, *opened, {source.name, source.messages, source.records_end},
                       ordinal_, count, index_rebuilt);
   if (index_rebuilt) rebuilt_indexes_.push_back(source.name);
   if (!entries.is_ok()) return entries.status();
@@ -113,7 +112,7 @@ Status SegmentCopier::copy_some() {
                                     ? plan_.to.first
                                     : source.name.first.next(entries->front().sequence_offset)));
   }
-  return copy_records(source, **opened, *entries, std::min(count, kMaxRecordsPerStep));
+  return copy_records(source, *opened, *entries, std::min(count, kMaxRecordsPerStep));
 }
 
 Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
@@ -150,11 +149,10 @@ Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
   input_.clear();
   input_.resize(static_cast<std::size_t>(end - begin));
   input_.pad();
-  auto read = from.data->read(begin, input_.data(), input_.size());
-  if (!read.is_ok()) return read.status();
+  SEGUE_ASSIGN_OR_RETURN(read, from.data->read(begin, input_.data(), input_.size()));
   // If the source file is truncated, zero-fill the missing part. The affected records then fail
   // their checksums in the new segment too.
-  if (*read < input_.size()) std::memset(input_.data() + *read, 0, input_.size() - *read);
+  if (read < input_.size()) std::memset(input_.data() + read, 0, input_.size() - read);
   for (const std::size_t i : wanted) {
     const std::uint64_t at = entries[i].data_offset - begin;
     add_record(source, entries[i],
@@ -216,11 +214,11 @@ Status SegmentCopier::finish_segment() {
   SEGUE_RETURN_IF_ERROR(data_->truncate(segment.data_bytes));
   SEGUE_RETURN_IF_ERROR(context_.check_sync(data_->sync()));
   data_.reset();
-  auto index = context_.files.open(path(segment.name(), ".index"), OpenMode::kReadWrite);
-  if (!index.is_ok()) return index.status();
-  SEGUE_RETURN_IF_ERROR((*index)->truncate(0));
-  SEGUE_RETURN_IF_ERROR(write_index(**index, plan_.queue->id, segment.first, entries_));
-  SEGUE_RETURN_IF_ERROR(context_.check_sync((*index)->sync()));
+  SEGUE_ASSIGN_OR_RETURN(index,
+                         context_.files.open(path(segment.name(), ".index"), OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(index->truncate(0));
+  SEGUE_RETURN_IF_ERROR(write_index(*index, plan_.queue->id, segment.first, entries_));
+  SEGUE_RETURN_IF_ERROR(context_.check_sync(index->sync()));
   segment.written_end = records_end;
   segment.state = SegmentState::kSealed;
   segment.changed = false;
@@ -238,9 +236,8 @@ Status SegmentCopier::finish_segment() {
 Status SegmentCopier::write_header(Sequence replaced_last) {
   input_.clear();
   input_.resize(SegmentFiles::kBlock);
-  auto read = data_->read(0, input_.data(), input_.size());
-  if (!read.is_ok()) return read.status();
-  SEGUE_CHECK(*read == input_.size());
+  SEGUE_ASSIGN_OR_RETURN(read, data_->read(0, input_.data(), input_.size()));
+  SEGUE_CHECK(read == input_.size());
   SegmentHeader{plan_.queue->id, segment_->first, segment_->first, replaced_last, timed_}.encode(
       input_.data());
   return write_bytes(*data_, 0, input_.view());

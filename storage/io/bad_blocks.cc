@@ -46,9 +46,8 @@ class BlockRetryingFile final : public File {
 
  private:
   Result<std::size_t> read_blocks(std::uint64_t offset, char* to, std::size_t size) {
-    const auto length = file_->size();
-    if (!length.is_ok()) return length.status();
-    const std::uint64_t end = std::min<std::uint64_t>(offset + size, std::max(offset, *length));
+    SEGUE_ASSIGN_OR_RETURN(length, file_->size());
+    const std::uint64_t end = std::min<std::uint64_t>(offset + size, std::max(offset, length));
     BadBlocks bad;
     bad.path = path();
     for (std::uint64_t at = offset; at < end; at = disk_block_of(at) + kDiskBlock) {
@@ -115,8 +114,7 @@ OnBadBlocks tolerate_bad_blocks(Logger& log) {
 }
 
 Status write_whole_blocks(File& file, std::uint64_t offset, std::string_view bytes) {
-  const auto size = file.size();
-  if (!size.is_ok()) return size.status();
+  SEGUE_ASSIGN_OR_RETURN(size, file.size());
   const std::uint64_t end = offset + bytes.size();
   const std::uint64_t first = disk_block_of(offset);
   const std::uint64_t last = disk_block_of(end);
@@ -126,16 +124,14 @@ Status write_whole_blocks(File& file, std::uint64_t offset, std::string_view byt
     if (!got.is_ok()) return got.status();
     return content;
   };
-  auto before = read(first, offset);
-  if (!before.is_ok()) return before.status();
+  SEGUE_ASSIGN_OR_RETURN(before, read(first, offset));
   // A block beyond the old end of the file has no content to preserve.
-  const bool is_new = end == last || *size <= last;
-  auto after = read(end, is_new ? end : last + kDiskBlock);
-  if (!after.is_ok()) return after.status();
-  const std::string_view chunks[] = {*before, bytes, *after};
+  const bool is_new = end == last || size <= last;
+  SEGUE_ASSIGN_OR_RETURN(after, read(end, is_new ? end : last + kDiskBlock));
+  const std::string_view chunks[] = {before, bytes, after};
   SEGUE_RETURN_IF_ERROR(file.write(first, chunks));
-  const std::uint64_t wanted = std::max(*size, end);
-  return end + after->size() > wanted ? file.truncate(wanted) : Status();
+  const std::uint64_t wanted = std::max(size, end);
+  return end + after.size() > wanted ? file.truncate(wanted) : Status();
 }
 
 }  // namespace segue::storage

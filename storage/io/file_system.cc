@@ -27,9 +27,8 @@ Result<std::vector<std::string>> list_if_exists(FileSystem& files, const std::st
 
 Result<std::string> read_bytes(File& file, std::uint64_t offset, std::size_t size) {
   std::string bytes(size, '\0');
-  auto read = file.read(offset, bytes.data(), size);
-  if (!read.is_ok()) return read.status();
-  bytes.resize(*read);
+  SEGUE_ASSIGN_OR_RETURN(read, file.read(offset, bytes.data(), size));
+  bytes.resize(read);
   return bytes;
 }
 
@@ -49,9 +48,8 @@ Status remove_tree(FileSystem& files, const std::string& path) {
 }
 
 Result<std::uint64_t> size_of(FileSystem& files, const std::string& path) {
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
-  return (*file)->size();
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(path, OpenMode::kRead));
+  return file->size();
 }
 
 Status replace_file(FileSystem& files, const std::string& path,
@@ -60,15 +58,14 @@ Status replace_file(FileSystem& files, const std::string& path,
   const std::string next = path + ".new";
   // Opening does not truncate, so remove any file left by an earlier attempt.
   SEGUE_RETURN_IF_ERROR(files.remove(next));
-  auto file = files.open(next, OpenMode::kReadWrite);
-  if (!file.is_ok()) return file.status();
-  if (Status written = (*file)->write(0, parts); !written.is_ok()) {
-    file->reset();
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(next, OpenMode::kReadWrite));
+  if (Status written = file->write(0, parts); !written.is_ok()) {
+    file.reset();
     // Delete the partial file to free its space. If that fails too, the next attempt deletes it.
     (void)files.remove(next);
     return written;
   }
-  Status synced = (*file)->sync();
+  Status synced = file->sync();
   if (synced.is_ok()) {
     SEGUE_RETURN_IF_ERROR(files.rename(next, path));
     synced = files.sync_directory(parent_of(path));

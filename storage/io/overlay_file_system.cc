@@ -67,9 +67,8 @@ class OverlayFile final : public File {
   Status read_base(std::uint64_t offset, char* to, std::size_t size) {
     if (size == 0 || offset >= content_->base_size) return {};
     if (file_ == nullptr) {
-      auto opened = base_.open(content_->base, OpenMode::kRead);
-      if (!opened.is_ok()) return opened.status();
-      file_ = std::move(*opened);
+      SEGUE_ASSIGN_OR_RETURN(opened, base_.open(content_->base, OpenMode::kRead));
+      file_ = std::move(opened);
     }
     size = static_cast<std::size_t>(std::min<std::uint64_t>(size, content_->base_size - offset));
     return file_->read(offset, to, size).status();
@@ -140,9 +139,8 @@ bool OverlayFileSystem::is_directory(const std::string& path) {
 Result<std::vector<std::string>> OverlayFileSystem::list(const std::string& path) {
   std::set<std::string> names;
   if (is_in_base(path)) {
-    auto base = base_.list(path);
-    if (!base.is_ok()) return base.status();
-    for (std::string& name : *base) {
+    SEGUE_ASSIGN_OR_RETURN(base, base_.list(path));
+    for (std::string& name : base) {
       if (!deleted_.contains(fmt::format("{}/{}", path, name))) names.insert(std::move(name));
     }
   } else if (!directories_.contains(path)) {
@@ -184,9 +182,8 @@ Status OverlayFileSystem::remove(const std::string& path) {
 
 Status OverlayFileSystem::remove_directory(const std::string& path) {
   if (!exists(path)) return {};
-  auto names = list(path);
-  if (!names.is_ok()) return names.status();
-  if (!names->empty()) return Status(Code::kIoError, path + ": remove directory: is not empty");
+  SEGUE_ASSIGN_OR_RETURN(names, list(path));
+  if (!names.empty()) return Status(Code::kIoError, path + ": remove directory: is not empty");
   mark_deleted(path);
   return {};
 }
@@ -195,10 +192,9 @@ Result<std::shared_ptr<Content>> OverlayFileSystem::copy_up(const std::string& p
   if (const auto known = files_.find(path); known != files_.end()) return known->second;
   auto content = std::make_shared<Content>();
   if (is_in_base(path)) {
-    const auto size = size_of(base_, path);
-    if (!size.is_ok()) return size.status();
+    SEGUE_ASSIGN_OR_RETURN(size, size_of(base_, path));
     content->base = path;
-    content->base_size = content->size = *size;
+    content->base_size = content->size = size;
   } else if (!is_directory(parent_or_none(path))) {
     return not_found(path);
   }
@@ -212,27 +208,24 @@ Result<std::unique_ptr<File>> OverlayFileSystem::open(const std::string& path, O
     if (deleted_.contains(path) || directories_.contains(path)) return not_found(path);
     return base_.open(path, mode);
   }
-  auto content = copy_up(path);
-  if (!content.is_ok()) return content.status();
-  return std::unique_ptr<File>(std::make_unique<OverlayFile>(base_, path, std::move(*content)));
+  SEGUE_ASSIGN_OR_RETURN(content, copy_up(path));
+  return std::unique_ptr<File>(std::make_unique<OverlayFile>(base_, path, std::move(content)));
 }
 
 Status OverlayFileSystem::rename(const std::string& from, const std::string& to) {
   if (!exists(from)) return not_found(from);
   if (!is_directory(parent_or_none(to))) return not_found(to);
   if (is_directory(from)) return rename_directory(from, to);
-  auto content = copy_up(from);
-  if (!content.is_ok()) return content.status();
+  SEGUE_ASSIGN_OR_RETURN(content, copy_up(from));
   mark_deleted(from);
-  files_[to] = std::move(*content);
+  files_[to] = std::move(content);
   return {};
 }
 
 Status OverlayFileSystem::rename_directory(const std::string& from, const std::string& to) {
-  auto names = list(from);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, list(from));
   SEGUE_RETURN_IF_ERROR(make_directories(to));
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     SEGUE_RETURN_IF_ERROR(rename(fmt::format("{}/{}", from, name), fmt::format("{}/{}", to, name)));
   }
   mark_deleted(from);

@@ -72,9 +72,8 @@ Result<std::size_t> PosixFile::read(std::uint64_t offset, char* to, std::size_t 
     }
     // A direct read stopped inside a block. Unless this is the end of the file, retry from the
     // start of the block to stay aligned.
-    const auto end = this->size();
-    if (!end.is_ok()) return end.status();
-    if (offset + done >= *end) break;
+    SEGUE_ASSIGN_OR_RETURN(end, this->size());
+    if (offset + done >= end) break;
     done -= part;
     retries = static_cast<std::size_t>(got) > part ? 0 : retries + 1;
     if (retries > kMaxPartialBlockRetries) return unreadable(path(), size - done, offset + done);

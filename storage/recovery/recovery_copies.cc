@@ -54,20 +54,16 @@ Status damaged(const std::string& path, const std::string& problem) {
 /// Reads and validates the header and footer of a segment that compaction wrote.
 Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::string& path,
                             SegmentName name) {
-  auto data = context.files.open(path, OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  auto size = (*data)->size();
-  if (!size.is_ok()) return size.status();
+  SEGUE_ASSIGN_OR_RETURN(data, context.files.open(path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(size, data->size());
   constexpr std::uint64_t kMinFileBytes = SegmentHeader::kSize + SegmentFooter::kSize;
-  if (*size < kMinFileBytes) return damaged(path, fmt::format("is truncated at offset {}", *size));
-  auto head = read_bytes(**data, 0, SegmentHeader::kSize);
-  if (!head.is_ok()) return head.status();
-  const std::uint64_t end = *size - SegmentFooter::kSize;
-  auto foot = read_bytes(**data, end, SegmentFooter::kSize);
-  if (!foot.is_ok()) return foot.status();
-  const auto header = SegmentHeader::decode(*head);
+  if (size < kMinFileBytes) return damaged(path, fmt::format("is truncated at offset {}", size));
+  SEGUE_ASSIGN_OR_RETURN(head, read_bytes(*data, 0, SegmentHeader::kSize));
+  const std::uint64_t end = size - SegmentFooter::kSize;
+  SEGUE_ASSIGN_OR_RETURN(foot, read_bytes(*data, end, SegmentFooter::kSize));
+  const auto header = SegmentHeader::decode(head);
   if (!header.is_ok()) return damaged(path, header.status().message() + " at offset 0");
-  const auto footer = SegmentFooter::decode(*foot);
+  const auto footer = SegmentFooter::decode(foot);
   if (!footer.is_ok()) {
     return damaged(path, fmt::format("{} at offset {}", footer.status().message(), end));
   }
@@ -77,7 +73,7 @@ Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::s
     return damaged(path, "the header at offset 0 does not match the file name or the footer");
   }
   FoundCopy copy;
-  copy.segment = {name.first,       name.generation,  footer->last, *size,
+  copy.segment = {name.first,       name.generation,  footer->last, size,
                   footer->messages, footer->messages, true};
   copy.replaced_first = header->replaced_first;
   copy.replaced_last = header->replaced_last;
@@ -139,9 +135,9 @@ Result<std::vector<FoundCopy>> find_copies(SegmentContext& context, QueueId queu
                     [&](const CheckpointSegment& segment) { return segment.name() == *name; })) {
       continue;
     }
-    auto copy = read_copy(context, queue, fmt::format("{}/{}", directory, file), *name);
-    if (!copy.is_ok()) return copy.status();
-    copies.push_back(*copy);
+    SEGUE_ASSIGN_OR_RETURN(copy,
+                           read_copy(context, queue, fmt::format("{}/{}", directory, file), *name));
+    copies.push_back(copy);
   }
   return copies;
 }
@@ -159,9 +155,8 @@ Result<std::vector<std::string>> find_hiding_files(SegmentContext& context, Queu
     if (!segment.present || !copied) continue;
     const SegmentName name = segment.segment.name();
     std::string path = directory + "/" + segment_file_name(name, ".data");
-    const auto another = names_another_segment(context.files, path, queue, name);
-    if (!another.is_ok()) return another.status();
-    if (another->has_value()) paths.push_back(std::move(path));
+    SEGUE_ASSIGN_OR_RETURN(another, names_another_segment(context.files, path, queue, name));
+    if (another.has_value()) paths.push_back(std::move(path));
   }
   return paths;
 }

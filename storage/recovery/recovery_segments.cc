@@ -39,9 +39,8 @@ void report_reappeared(Logger& log, const QueueFiles& queue, const CheckpointSeg
 Result<std::vector<RecoveredShard>> SegmentRecovery::run() {
   std::vector<RecoveredShard> shards;
   const std::string root = context_.root + "/shards";
-  auto names = list_if_exists(context_.files, root);
-  if (!names.is_ok()) return names.status();
-  for (const std::string& name : *names) {
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files, root));
+  for (const std::string& name : names) {
     const auto shard = parse_integer<std::uint16_t>(name);
     if (!shard) continue;
     SEGUE_RETURN_IF_ERROR(recover_shard(ShardId{*shard}, fmt::format("{}/{}", root, name), shards));
@@ -57,32 +56,30 @@ Status SegmentRecovery::apply() {
 
 Status SegmentRecovery::recover_shard(ShardId shard, const std::string& directory,
                                       std::vector<RecoveredShard>& shards) {
-  auto read = read_checkpoint(context_.files, directory);
-  if (!read.is_ok()) return read.status();
+  SEGUE_ASSIGN_OR_RETURN(read, read_checkpoint(context_.files, directory));
   if (context_.files.exists(directory + "/checkpoint.new")) {
     changes_.emplace_back([this, path = directory + "/checkpoint.new"] {
       remove_file(path, "unfinished checkpoint");
       return Status();
     });
   }
-  const Checkpoint checkpoint = read->value_or(Checkpoint{shard, {}, {}, {}});
+  const Checkpoint checkpoint = read.value_or(Checkpoint{shard, {}, {}, {}});
   if (checkpoint.shard != shard) {
     return wrong_shard_error(directory + "/checkpoint", checkpoint.shard);
   }
   RecoveredShard recovered{shard, checkpoint.applied, checkpoint.state, {}};
   const std::string queues = directory + "/queues";
-  auto names = list_if_exists(context_.files, queues);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files, queues));
   std::set<std::string> listed;
   for (const CheckpointQueue& queue : checkpoint.queues) {
     listed.insert(queue.directory);
     SEGUE_RETURN_IF_ERROR(recover_queue(queues, queue, recovered));
     if (store_.table(queue.id) != nullptr) recovered.queues.push_back(store_.stored(queue.id));
   }
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (!listed.contains(name)) unlisted_directories_.push_back(fmt::format("{}/{}", queues, name));
   }
-  if (read->has_value()) shards.push_back(std::move(recovered));
+  if (read.has_value()) shards.push_back(std::move(recovered));
   return {};
 }
 
@@ -90,25 +87,24 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
                                       RecoveredShard& recovered) {
   auto files =
       std::make_shared<QueueFiles>(listed.id, recovered.shard, parent + "/" + listed.directory);
-  auto names = list_if_exists(context_.files, files->directory);
-  if (!names.is_ok()) return names.status();
-  files->created = !names->empty();
-  auto copies = find_copies(context_, listed.id, files->directory, *names, listed.segments);
-  if (!copies.is_ok()) return copies.status();
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files, files->directory));
+  files->created = !names.empty();
+  SEGUE_ASSIGN_OR_RETURN(
+      copies, find_copies(context_, listed.id, files->directory, names, listed.segments));
   std::vector<NamedSegment> checkpointed;
   for (const CheckpointSegment& segment : listed.segments) {
     const std::string data = segment_file_name(segment.name(), ".data");
-    checkpointed.push_back({segment, contains(*names, data)});
+    checkpointed.push_back({segment, contains(names, data)});
     if (checkpointed.back().present) continue;
     // The checkpoint lists this segment, but its file is gone. The file was deleted because all its
     // messages were settled, was replaced by compaction, or is lost.
     context_.log.info("segment_was_removed",
                       {{"queue", listed.id}, {"path", files->directory + "/" + data}});
   }
-  auto hiding = find_hiding_files(context_, listed.id, files->directory, checkpointed, *copies);
-  if (!hiding.is_ok()) return hiding.status();
-  if (!hiding->empty()) return hidden_copy_error(hiding->front());
-  const SegmentChoice choice = choose_segments(std::move(checkpointed), std::move(*copies));
+  SEGUE_ASSIGN_OR_RETURN(
+      hiding, find_hiding_files(context_, listed.id, files->directory, checkpointed, copies));
+  if (!hiding.empty()) return hidden_copy_error(hiding.front());
+  const SegmentChoice choice = choose_segments(std::move(checkpointed), std::move(copies));
   for (const CheckpointSegment& segment : choice.missing) {
     recovered.missing.push_back(
         {listed.id, files->data_path(segment.name()), segment.first, segment.last, segment.valid});
@@ -122,7 +118,7 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
     const bool newest = segment.name() == listed.segments.back().name();
     SEGUE_RETURN_IF_ERROR(recover_segment(files, segment, newest, table));
   }
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (known.contains(name)) continue;
     auto segment = segment_of_file_name(name, ".data");
     if (!segment) segment = segment_of_file_name(name, ".index");
@@ -165,13 +161,12 @@ Status SegmentRecovery::recover_segment(const Queue& queue, const CheckpointSegm
   segment->state = listed.sealed ? SegmentState::kSealed
                    : newest      ? SegmentState::kActive
                                  : SegmentState::kFull;
-  const auto data_bytes = plan_data_truncation(*queue, listed);
-  if (!data_bytes.is_ok()) return data_bytes.status();
+  SEGUE_ASSIGN_OR_RETURN(data_bytes, plan_data_truncation(*queue, listed));
   SEGUE_RETURN_IF_ERROR(recover_index(queue, listed, *segment));
-  if (*data_bytes < listed.data_bytes) report_short_data(*queue, listed, *data_bytes);
+  if (data_bytes < listed.data_bytes) report_short_data(*queue, listed, data_bytes);
   const bool hidden =
       segment->messages() != listed.messages || segment->validity.valid() > listed.valid;
-  if (hidden || *data_bytes < listed.data_bytes) {
+  if (hidden || data_bytes < listed.data_bytes) {
     context_.report_damage(
         {queue->shard, queue->id, listed.first, listed.last,
          queue->data_path(listed.name()) + ": the file or its index does not match the checkpoint",
@@ -185,10 +180,9 @@ Status SegmentRecovery::recover_segment(const Queue& queue, const CheckpointSegm
 Result<std::uint64_t> SegmentRecovery::plan_data_truncation(QueueFiles& queue,
                                                             const CheckpointSegment& listed) {
   const std::string path = queue.data_path(listed.name());
-  auto data = context_.files.open(path, OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  SEGUE_RETURN_IF_ERROR(check_segment_identity(queue, listed, **data));
-  auto size = (*data)->size();
+  SEGUE_ASSIGN_OR_RETURN(data, context_.files.open(path, OpenMode::kRead));
+  SEGUE_RETURN_IF_ERROR(check_segment_identity(queue, listed, *data));
+  auto size = data->size();
   if (size.is_ok() && *size > listed.data_bytes && !listed.sealed)
     plan_truncation(path, listed.data_bytes);
   return size;
@@ -232,18 +226,16 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
                                         {"reason", path + ": is missing"}});
     return rebuild(queue, listed, nullptr, segment);
   }
-  auto opened = context_.files.open(path, OpenMode::kRead);
-  if (!opened.is_ok()) return opened.status();
-  File& index = **opened;
-  auto size = index.size();
-  if (!size.is_ok()) return size.status();
+  SEGUE_ASSIGN_OR_RETURN(opened, context_.files.open(path, OpenMode::kRead));
+  File& index = *opened;
+  SEGUE_ASSIGN_OR_RETURN(size, index.size());
   // Truncate the index to drop entries written after the checkpoint. If the index header is
   // damaged, the entry size is unknown, so skip the truncation. The index is then rebuilt below
   // without those entries.
   const auto timed = index_is_timed(index);
   segment.timed = timed.is_ok() && *timed;
   const std::uint64_t expected = IndexEntry::file_offset(listed.messages, segment.timed);
-  if (timed.is_ok() && *size > expected) plan_truncation(path, expected);
+  if (timed.is_ok() && size > expected) plan_truncation(path, expected);
   Status scanned =
       scan_index(index, queue->id, listed.first, listed.messages, records_end(listed),
                  [&](std::span<const IndexEntry> entries) { segment.append_recovered(entries); });
@@ -262,16 +254,16 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
 
 Status SegmentRecovery::rebuild(const Queue& queue, const CheckpointSegment& listed, File* index,
                                 Segment& segment) {
-  auto data = context_.files.open(queue->data_path(listed.name()), OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  auto rebuilt = rebuild_index(**data, index, queue->id, listed.first, records_end(listed));
-  if (!rebuilt.is_ok()) return rebuilt.status();
+  SEGUE_ASSIGN_OR_RETURN(data,
+                         context_.files.open(queue->data_path(listed.name()), OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(rebuilt,
+                         rebuild_index(*data, index, queue->id, listed.first, records_end(listed)));
   // Messages whose state cannot be inferred stay unsettled, because a duplicate is better than a
   // loss.
-  rebuilt->decide(listed.valid);
-  segment.timed = any_timed(rebuilt->entries);
-  segment.append_recovered(rebuilt->entries);
-  changes_.emplace_back([this, queue, listed, new_index = std::move(*rebuilt)] {
+  rebuilt.decide(listed.valid);
+  segment.timed = any_timed(rebuilt.entries);
+  segment.append_recovered(rebuilt.entries);
+  changes_.emplace_back([this, queue, listed, new_index = std::move(rebuilt)] {
     return write_rebuilt(*queue, listed, new_index);
   });
   return {};
@@ -284,13 +276,13 @@ Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment
   // index is rewritten in place, which also works on a full disk.
   const bool revives = rebuilt.valid() > listed.valid;
   const std::string path = queue.index_path(listed.name());
-  auto index = context_.files.open(revives ? path + ".new" : path, OpenMode::kReadWrite);
-  if (!index.is_ok()) return index.status();
-  SEGUE_RETURN_IF_ERROR(write_index(**index, queue.id, listed.first, rebuilt.entries));
+  SEGUE_ASSIGN_OR_RETURN(index,
+                         context_.files.open(revives ? path + ".new" : path, OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(write_index(*index, queue.id, listed.first, rebuilt.entries));
   const auto found = static_cast<std::uint32_t>(rebuilt.entries.size());
   SEGUE_RETURN_IF_ERROR(
-      (*index)->truncate(IndexEntry::file_offset(found, any_timed(rebuilt.entries))));
-  SEGUE_RETURN_IF_ERROR(context_.check_sync((*index)->sync()));
+      index->truncate(IndexEntry::file_offset(found, any_timed(rebuilt.entries))));
+  SEGUE_RETURN_IF_ERROR(context_.check_sync(index->sync()));
   if (revives) {
     report_reappeared(
         context_.log, queue, listed, rebuilt.valid(),

@@ -85,9 +85,8 @@ class DataRepair {
 
 Result<RepairTotals> repair_data(FileSystem& files, const std::string& directory,
                                  const DataRepairOptions& options) {
-  const auto locked = lock_node_directories(files, directory);
-  if (!locked.is_ok()) return locked.status();
-  for (const std::string& node : locked->nodes) {
+  SEGUE_ASSIGN_OR_RETURN(locked, lock_node_directories(files, directory));
+  for (const std::string& node : locked.nodes) {
     if (files.exists(node + "/" + kBackupManifestName)) {
       return Status(Code::kInvalidConfig,
                     fmt::format("{}: is a backup, and a repair would invalidate its manifest. Run "
@@ -95,7 +94,7 @@ Result<RepairTotals> repair_data(FileSystem& files, const std::string& directory
                                 node));
     }
   }
-  return DataRepair(files, *locked, options).run();
+  return DataRepair(files, locked, options).run();
 }
 
 }  // namespace segue::storage

@@ -150,9 +150,8 @@ Status NodeRepair::read_checkpoints() {
   for (std::uint32_t number = 0; number < identity_.shard_count; ++number) {
     const ShardId shard{static_cast<std::uint16_t>(number)};
     const std::string directory = context_.path_of("shards/" + std::to_string(number));
-    const auto copy = read_copy_file(context_.files(), directory);
-    if (!copy.is_ok()) return copy.status();
-    const LogIndex start = log_starts_[shard] = copy->value_or(CopyFile()).log_start;
+    SEGUE_ASSIGN_OR_RETURN(copy, read_copy_file(context_.files(), directory));
+    const LogIndex start = log_starts_[shard] = copy.value_or(CopyFile()).log_start;
     auto read = read_checkpoint(context_.files(), directory);
     if (!read.is_ok() && read.status().code() != Code::kCorruption) return read.status();
     applied_[shard] = read.is_ok() && read->has_value() ? (*read)->applied : start;
@@ -225,9 +224,8 @@ Status NodeRepair::repair_shard(ShardId shard) {
   std::uint64_t unlogged = 0;
   ShardRepair repair(context_, shard, directory, survey_.content, queues_ ? &*queues_ : nullptr);
   if (read.is_ok() && coverage.missing.empty()) {
-    const auto counted = repair.count_unlogged(checkpoint);
-    if (!counted.is_ok()) return counted.status();
-    unlogged = *counted;
+    SEGUE_ASSIGN_OR_RETURN(counted, repair.count_unlogged(checkpoint));
+    unlogged = counted;
     // `unlogged` counts messages that are in segment files but not in the WAL. They normally mean
     // that the newest WAL records were lost. If the checkpoint is missing, they may instead be old
     // messages whose WAL files were recycled.
@@ -323,9 +321,8 @@ Status NodeRepair::read_log() {
   const std::string directory = context_.path_of("wal");
   const std::uint64_t node_hash = wal_node_hash(identity_.cluster, identity_.node_id);
   salvage_.emplace(context_.disk(), directory, node_hash);
-  auto survey = salvage_->survey(applied_, options_.interpret);
-  if (!survey.is_ok()) return survey.status();
-  survey_ = std::move(*survey);
+  SEGUE_ASSIGN_OR_RETURN(survey, salvage_->survey(applied_, options_.interpret));
+  survey_ = std::move(survey);
   return {};
 }
 
@@ -351,9 +348,8 @@ Status NodeRepair::remove_rebuilt_log() {
   // a partly deleted WAL.
   SEGUE_RETURN_IF_ERROR(context_.files().remove(rebuilt + kCompleteMarker));
   SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(rebuilt));
-  auto names = context_.files().list(rebuilt);
-  if (!names.is_ok()) return names.status();
-  for (const std::string& name : *names) {
+  SEGUE_ASSIGN_OR_RETURN(names, context_.files().list(rebuilt));
+  for (const std::string& name : names) {
     SEGUE_RETURN_IF_ERROR(context_.files().remove(fmt::format("{}/{}", rebuilt, name)));
   }
   SEGUE_RETURN_IF_ERROR(context_.files().remove_directory(rebuilt));
@@ -364,9 +360,9 @@ Status NodeRepair::remove_rebuilt_log() {
 /// afterwards, the next repair moves that WAL into place.
 Status NodeRepair::commit_rebuilt_log() {
   const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
-  auto mark = context_.files().open(rebuilt + kCompleteMarker, OpenMode::kReadWrite);
-  if (!mark.is_ok()) return mark.status();
-  SEGUE_RETURN_IF_ERROR((*mark)->sync());
+  SEGUE_ASSIGN_OR_RETURN(mark,
+                         context_.files().open(rebuilt + kCompleteMarker, OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(mark->sync());
   SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(rebuilt));
   return context_.files().sync_directory(context_.directory());
 }
@@ -376,22 +372,19 @@ Status NodeRepair::install_log() {
   FileSystem& files = context_.files();
   const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   const std::string log = context_.path_of("wal");
-  auto rebuilt_names = files.list(rebuilt);
-  if (!rebuilt_names.is_ok()) return rebuilt_names.status();
+  SEGUE_ASSIGN_OR_RETURN(rebuilt_names, files.list(rebuilt));
   SEGUE_RETURN_IF_ERROR(files.make_directories(log));
-  auto names = files.list(log);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, files.list(log));
   // Move all old files away before installing any new one, so that the two are never mixed.
   const bool installing = files.exists(rebuilt + kInstallingMarker);
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (installing || !parse_wal_file_name(name)) continue;
     SEGUE_RETURN_IF_ERROR(context_.move_aside(fmt::format("{}/{}", log, name)));
   }
-  auto mark = files.open(rebuilt + kInstallingMarker, OpenMode::kReadWrite);
-  if (!mark.is_ok()) return mark.status();
-  SEGUE_RETURN_IF_ERROR((*mark)->sync());
+  SEGUE_ASSIGN_OR_RETURN(mark, files.open(rebuilt + kInstallingMarker, OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(mark->sync());
   SEGUE_RETURN_IF_ERROR(files.sync_directory(rebuilt));
-  for (const std::string& name : *rebuilt_names) {
+  for (const std::string& name : rebuilt_names) {
     if (!parse_wal_file_name(name)) continue;
     SEGUE_RETURN_IF_ERROR(
         files.rename(fmt::format("{}/{}", rebuilt, name), fmt::format("{}/{}", log, name)));
@@ -428,12 +421,11 @@ Status NodeRepair::rewrite_log(const std::string& reason) {
   if (catalog_) rules.applied[kCatalogLogId] = *catalog_;
   const std::uint64_t file_bytes =
       std::clamp(survey_.largest_file, kSmallestLogFile, kLargestLogFile);
-  auto written = salvage_->write(rebuilt, first_file, file_bytes, rules);
-  if (!written.is_ok()) return written.status();
+  SEGUE_ASSIGN_OR_RETURN(written, salvage_->write(rebuilt, first_file, file_bytes, rules));
   RepairLoss loss;
   std::string what =
       fmt::format("{}. Rebuilding the WAL from {} and moving the old files to {}", reason,
-                  counted(written->records, "readable record"), context_.folder());
+                  counted(written.records, "readable record"), context_.folder());
   const auto describe_files = [&](const std::vector<std::string>& paths, std::string_view kind) {
     if (paths.empty()) return;
     what += fmt::format(". An unknown number of records may be lost in {} (first: {})",
@@ -450,23 +442,23 @@ Status NodeRepair::rewrite_log(const std::string& reason) {
         counted(survey_.missing_groups, "record group"));
     loss.uncounted = true;
   }
-  if (!written->holes.empty()) {
-    what += fmt::format(". Missing: records {}, replaced by no-ops", holes_text(written->holes));
+  if (!written.holes.empty()) {
+    what += fmt::format(". Missing: records {}, replaced by no-ops", holes_text(written.holes));
   }
-  for (const auto& [shard, records] : written->dropped) {
+  for (const auto& [shard, records] : written.dropped) {
     what += fmt::format(". Dropped because they depend on missing records: {} of {}",
                         counted(records, "record"), shard_text(shard));
     loss.log_records += records;
     loss.uncounted = true;
   }
-  for (const WalHole& hole : written->holes) {
+  for (const WalHole& hole : written.holes) {
     // Count only lost catalog records. rebuild_checkpoint() has counted those of the other shards.
     if (hole.shard != kCatalogLogId) continue;
     loss.log_records += hole.last.value - hole.first.value + 1;
     loss.uncounted = true;
   }
   context_.report_step(context_.path_of("wal"), std::move(what), {}, loss);
-  for (const auto& [shard, end] : written->ends) log_.ends.push_back({shard, end});
+  for (const auto& [shard, end] : written.ends) log_.ends.push_back({shard, end});
   log_.next_file = first_file + 1;
   log_.numbers = {first_file};
   log_.last_written = first_file;

@@ -47,13 +47,12 @@ void infer_sealed(std::vector<SalvagedSegment>& segments) {
 }  // namespace
 
 Result<SalvagedQueue> QueueSalvage::run() {
-  auto segments = read_segments();
-  if (!segments.is_ok()) return segments.status();
-  SEGUE_RETURN_IF_ERROR(resolve_copies(*segments));
-  SEGUE_RETURN_IF_ERROR(check_no_overlap(*segments));
-  infer_sealed(*segments);
-  SEGUE_RETURN_IF_ERROR(truncate_to_wal(*segments));
-  for (const SalvagedSegment& segment : *segments) {
+  SEGUE_ASSIGN_OR_RETURN(segments, read_segments());
+  SEGUE_RETURN_IF_ERROR(resolve_copies(segments));
+  SEGUE_RETURN_IF_ERROR(check_no_overlap(segments));
+  infer_sealed(segments);
+  SEGUE_RETURN_IF_ERROR(truncate_to_wal(segments));
+  for (const SalvagedSegment& segment : segments) {
     SEGUE_RETURN_IF_ERROR(write(segment));
     found_.segments.push_back(segment.metadata);
     found_.messages += segment.metadata.valid;
@@ -76,16 +75,15 @@ Status QueueSalvage::check_no_overlap(const Segments& segments) const {
 }
 
 Result<QueueSalvage::Segments> QueueSalvage::read_segments() {
-  auto names = list_if_exists(context_.files(), directory_);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files(), directory_));
   Segments segments;
-  for (const std::string& file : *names) {
+  for (const std::string& file : names) {
     const auto name = segment_of_file_name(file, ".data");
     if (!name) continue;
-    auto segment = salvage_segment(context_.files(), id_, directory_, *name, name->generation > 0);
-    if (!segment.is_ok()) return segment.status();
-    if (segment->has_value()) {
-      segments.push_back(std::move(**segment));
+    SEGUE_ASSIGN_OR_RETURN(
+        segment, salvage_segment(context_.files(), id_, directory_, *name, name->generation > 0));
+    if (segment.has_value()) {
+      segments.push_back(std::move(*segment));
       continue;
     }
     context_.report_step(
@@ -174,15 +172,15 @@ Status QueueSalvage::keep_remainder(const SalvagedSegment& source, Sequence firs
   if (!begin) return {};
   SegmentName name{*begin, generation};
   while (context_.files().exists(data_path(name))) ++name.generation;
-  auto written = write_remainder(context_.files(), id_, directory_, source, {*begin, last, name});
-  if (!written.is_ok()) return written.status();
+  SEGUE_ASSIGN_OR_RETURN(
+      written, write_remainder(context_.files(), id_, directory_, source, {*begin, last, name}));
   context_.report_step(source.data_path(directory_),
                        fmt::format("lacks messages that a compacted copy contains; writing its "
                                    "other {} to {} and moving it to {}",
-                                   counted(written->metadata.messages, "message"),
+                                   counted(written.metadata.messages, "message"),
                                    segment_file_name(name, ".data"), context_.folder()),
                        queue_name());
-  remainders.push_back(std::move(*written));
+  remainders.push_back(std::move(written));
   return {};
 }
 
@@ -196,9 +194,8 @@ Status QueueSalvage::truncate_to_wal(Segments& segments) {
   for (const SalvagedSegment& segment : segments) {
     std::vector<bool> intact(segment.entries.size(), true);
     if (segment.metadata.last >= lowest) {
-      auto found = find_intact(context_.files(), id_, directory_, segment);
-      if (!found.is_ok()) return found.status();
-      intact = std::move(*found);
+      SEGUE_ASSIGN_OR_RETURN(found, find_intact(context_.files(), id_, directory_, segment));
+      intact = std::move(found);
     }
     for (std::size_t i = 0; i < segment.entries.size(); ++i) {
       held.push_back({segment.sequence(i), intact[i], segment.entries[i].valid(),
@@ -269,14 +266,13 @@ Status QueueSalvage::move_aside(SegmentName name) {
 }
 
 Status QueueSalvage::move_unused_aside() {
-  auto names = list_if_exists(context_.files(), directory_);
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files(), directory_));
   std::set<std::string> needed{"queue_stat"};
   for (const CheckpointSegment& segment : found_.segments) {
     needed.insert(segment_file_name(segment.name(), ".data"));
     needed.insert(segment_file_name(segment.name(), ".index"));
   }
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (!needed.contains(name)) {
       SEGUE_RETURN_IF_ERROR(context_.move_aside(directory_ + "/" + name));
     }

@@ -58,35 +58,30 @@ Result<std::string> RepairContext::prepare_saved_path(const std::string& path) {
 Status RepairContext::move_aside(const std::string& path) {
   if (!files_.exists(path)) return {};
   saved_files_ = true;
-  auto saved_path = prepare_saved_path(path);
-  if (!saved_path.is_ok()) return saved_path.status();
-  SEGUE_RETURN_IF_ERROR(files_.rename(path, *saved_path));
+  SEGUE_ASSIGN_OR_RETURN(saved_path, prepare_saved_path(path));
+  SEGUE_RETURN_IF_ERROR(files_.rename(path, saved_path));
   // Sync the destination directory first, so that a crash cannot lose the file from both
   // directories.
-  SEGUE_RETURN_IF_ERROR(files_.sync_directory(parent_of(*saved_path)));
+  SEGUE_RETURN_IF_ERROR(files_.sync_directory(parent_of(saved_path)));
   return files_.sync_directory(parent_of(path));
 }
 
 Status RepairContext::keep_copy(const std::string& path, std::uint64_t offset) {
   if (!files_.exists(path)) return {};
   saved_files_ = true;
-  auto saved_path = prepare_saved_path(path);
-  if (!saved_path.is_ok()) return saved_path.status();
-  auto from = files_.open(path, OpenMode::kRead);
-  if (!from.is_ok()) return from.status();
-  auto to = files_.open(*saved_path, OpenMode::kReadWrite);
-  if (!to.is_ok()) return to.status();
-  SEGUE_RETURN_IF_ERROR((*to)->truncate(0));
+  SEGUE_ASSIGN_OR_RETURN(saved_path, prepare_saved_path(path));
+  SEGUE_ASSIGN_OR_RETURN(from, files_.open(path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(to, files_.open(saved_path, OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(to->truncate(0));
   std::string chunk(kCopyBytes, '\0');
   for (std::uint64_t at = offset;;) {
-    auto read = (*from)->read(at, chunk.data(), chunk.size());
-    if (!read.is_ok()) return read.status();
-    if (*read == 0) break;
-    SEGUE_RETURN_IF_ERROR(write_bytes(**to, at - offset, {chunk.data(), *read}));
-    at += *read;
+    SEGUE_ASSIGN_OR_RETURN(read, from->read(at, chunk.data(), chunk.size()));
+    if (read == 0) break;
+    SEGUE_RETURN_IF_ERROR(write_bytes(*to, at - offset, {chunk.data(), read}));
+    at += read;
   }
-  SEGUE_RETURN_IF_ERROR((*to)->sync());
-  return files_.sync_directory(parent_of(*saved_path));
+  SEGUE_RETURN_IF_ERROR(to->sync());
+  return files_.sync_directory(parent_of(saved_path));
 }
 
 }  // namespace segue::storage

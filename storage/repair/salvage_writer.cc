@@ -21,9 +21,8 @@ class RemainderWriter {
       : files_(files), queue_(queue), directory_(std::move(directory)), segment_(segment) {}
 
   Status begin(Sequence replaced_last, bool timed) {
-    auto file = files_.open(path(".data.new"), OpenMode::kReadWrite);
-    if (!file.is_ok()) return file.status();
-    data_ = std::move(*file);
+    SEGUE_ASSIGN_OR_RETURN(file, files_.open(path(".data.new"), OpenMode::kReadWrite));
+    data_ = std::move(file);
     SEGUE_RETURN_IF_ERROR(data_->truncate(0));
     char bytes[SegmentHeader::kSize];
     SegmentHeader{queue_, segment_.metadata.first, segment_.metadata.first, replaced_last, timed}
@@ -69,9 +68,8 @@ Result<std::string_view> record_at(SegmentScanner& scanner, QueueId queue,
                                    const SalvagedSegment& source, std::size_t ordinal,
                                    std::uint64_t records_end) {
   const std::uint64_t offset = source.entries[ordinal].data_offset;
-  auto head = scanner.bytes(offset, MessageRecord::kTimedSize);
-  if (!head.is_ok()) return head.status();
-  const auto record = MessageRecord::decode(*head, queue);
+  SEGUE_ASSIGN_OR_RETURN(head, scanner.bytes(offset, MessageRecord::kTimedSize));
+  const auto record = MessageRecord::decode(head, queue);
   const std::uint64_t end = record ? offset + record->record_bytes()
                             : ordinal + 1 < source.entries.size()
                                 ? source.entries[ordinal + 1].data_offset
@@ -84,11 +82,10 @@ Result<std::string_view> record_at(SegmentScanner& scanner, QueueId queue,
 Result<SalvagedSegment> write_remainder(FileSystem& files, QueueId queue,
                                         const std::string& directory, const SalvagedSegment& source,
                                         const Remainder& wanted) {
-  auto data = files.open(source.data_path(directory), OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
+  SEGUE_ASSIGN_OR_RETURN(data, files.open(source.data_path(directory), OpenMode::kRead));
   const std::uint64_t records_end =
       source.metadata.data_bytes - (source.metadata.sealed ? SegmentFooter::kSize : 0);
-  SegmentScanner scanner(**data, source.file_bytes);
+  SegmentScanner scanner(*data, source.file_bytes);
   SalvagedSegment segment;
   segment.metadata.first = wanted.to.first;
   segment.metadata.generation = wanted.to.generation;
@@ -99,14 +96,13 @@ Result<SalvagedSegment> write_remainder(FileSystem& files, QueueId queue,
   for (std::size_t i = 0; i < source.entries.size(); ++i) {
     const Sequence sequence = source.sequence(i);
     if (sequence < wanted.first || sequence > wanted.last || !source.entries[i].valid()) continue;
-    auto bytes = record_at(scanner, queue, source, i, records_end);
-    if (!bytes.is_ok()) return bytes.status();
+    SEGUE_ASSIGN_OR_RETURN(bytes, record_at(scanner, queue, source, i, records_end));
     IndexEntry entry = source.entries[i];
     entry.sequence_offset =
         static_cast<std::uint32_t>(sequence.value - segment.metadata.first.value);
     entry.data_offset = static_cast<std::uint32_t>(at);
-    SEGUE_RETURN_IF_ERROR(writer.write(*bytes));
-    at += bytes->size();
+    SEGUE_RETURN_IF_ERROR(writer.write(bytes));
+    at += bytes.size();
     segment.entries.push_back(entry);
     segment.metadata.last = sequence;
   }
@@ -123,18 +119,16 @@ Status write_salvaged(FileSystem& files, QueueId queue, const std::string& direc
                       const SalvagedSegment& segment) {
   const SegmentName name = segment.metadata.name();
   if (segment.write_index) {
-    auto index =
-        files.open(directory + "/" + segment_file_name(name, ".index"), OpenMode::kReadWrite);
-    if (!index.is_ok()) return index.status();
-    SEGUE_RETURN_IF_ERROR(write_index(**index, queue, name.first, segment.entries));
-    SEGUE_RETURN_IF_ERROR((*index)->truncate(
+    SEGUE_ASSIGN_OR_RETURN(index, files.open(directory + "/" + segment_file_name(name, ".index"),
+                                             OpenMode::kReadWrite));
+    SEGUE_RETURN_IF_ERROR(write_index(*index, queue, name.first, segment.entries));
+    SEGUE_RETURN_IF_ERROR(index->truncate(
         IndexEntry::file_offset(segment.metadata.messages, any_timed(segment.entries))));
-    SEGUE_RETURN_IF_ERROR((*index)->sync());
+    SEGUE_RETURN_IF_ERROR(index->sync());
   }
   if (segment.metadata.sealed && !segment.has_footer) {
-    auto data =
-        files.open(directory + "/" + segment_file_name(name, ".data"), OpenMode::kReadWrite);
-    if (!data.is_ok()) return data.status();
+    SEGUE_ASSIGN_OR_RETURN(
+        data, files.open(directory + "/" + segment_file_name(name, ".data"), OpenMode::kReadWrite));
     std::uint64_t body_bytes = 0;
     for (const IndexEntry& entry : segment.entries) body_bytes += entry.body_bytes;
     const std::uint64_t records_end = segment.metadata.data_bytes - SegmentFooter::kSize;
@@ -142,9 +136,9 @@ Status write_salvaged(FileSystem& files, QueueId queue, const std::string& direc
     SegmentFooter{queue,      segment.metadata.messages, records_end,
                   body_bytes, segment.metadata.first,    segment.metadata.last}
         .encode(bytes);
-    SEGUE_RETURN_IF_ERROR(write_whole_blocks(**data, records_end, {bytes, sizeof bytes}));
-    SEGUE_RETURN_IF_ERROR((*data)->truncate(segment.metadata.data_bytes));
-    SEGUE_RETURN_IF_ERROR((*data)->sync());
+    SEGUE_RETURN_IF_ERROR(write_whole_blocks(*data, records_end, {bytes, sizeof bytes}));
+    SEGUE_RETURN_IF_ERROR(data->truncate(segment.metadata.data_bytes));
+    SEGUE_RETURN_IF_ERROR(data->sync());
   }
   return files.sync_directory(directory);
 }

@@ -72,9 +72,8 @@ Result<std::vector<std::string>> ShardRepair::queue_directories() {
 /// Moves anything in `queues/` that is not a queue directory to the repair folder. Startup would
 /// otherwise delete it.
 Status ShardRepair::move_unknown_files_aside() {
-  auto names = list_if_exists(context_.files(), directory_ + "/queues");
-  if (!names.is_ok()) return names.status();
-  for (const std::string& name : *names) {
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files(), directory_ + "/queues"));
+  for (const std::string& name : names) {
     if (queue_of_directory_name(name)) continue;
     const std::string path = directory_ + "/queues/" + name;
     context_.report_step(
@@ -90,23 +89,22 @@ Status ShardRepair::move_unknown_files_aside() {
 Status ShardRepair::rebuild_checkpoint(LogIndex applied, const Reason& reason,
                                        const MakeState& state) {
   const std::string path = directory_ + "/checkpoint";
-  auto names = queue_directories();
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, queue_directories());
   Checkpoint checkpoint{shard_, applied, {}, {}};
   std::vector<RepairedQueue> queues;
   RepairLoss loss;
   std::uint64_t messages = 0;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     const QueueId id = *queue_of_directory_name(name);
-    auto queue = QueueSalvage(context_, id, directory_ + "/queues/" + name, log_.find(id)).run();
-    if (!queue.is_ok()) return queue.status();
+    SEGUE_ASSIGN_OR_RETURN(
+        queue, QueueSalvage(context_, id, directory_ + "/queues/" + name, log_.find(id)).run());
     if (catalog_ == nullptr || !catalog_->is_gone(id)) {
-      loss += queue->loss;
-      messages += queue->messages;
+      loss += queue.loss;
+      messages += queue.messages;
     }
-    if (queue->segments.empty()) continue;
-    queues.push_back({id, queue->last});
-    checkpoint.queues.push_back({id, name, std::move(queue->segments)});
+    if (queue.segments.empty()) continue;
+    queues.push_back({id, queue.last});
+    checkpoint.queues.push_back({id, name, std::move(queue.segments)});
   }
   loss += losses_of(reason, applied, checkpoint.queues);
   std::string unaccounted;
@@ -138,10 +136,9 @@ Status ShardRepair::rebuild_checkpoint(LogIndex applied, const Reason& reason,
 }
 
 Result<std::uint64_t> ShardRepair::count_unlogged(const Checkpoint* checkpoint) {
-  auto names = queue_directories();
-  if (!names.is_ok()) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, queue_directories());
   std::uint64_t count = 0;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     const QueueId id = *queue_of_directory_name(name);
     const LogContent::Queue* const in_log = log_.find(id);
     if (in_log != nullptr && in_log->deleted) continue;
@@ -157,10 +154,10 @@ Result<std::uint64_t> ShardRepair::count_unlogged(const Checkpoint* checkpoint) 
         }
       }
     }
-    const auto unlogged = storage::count_unlogged(context_.files(), id,
-                                                  directory_ + "/queues/" + name, above, in_log);
-    if (!unlogged.is_ok()) return unlogged.status();
-    count += *unlogged;
+    SEGUE_ASSIGN_OR_RETURN(
+        unlogged, storage::count_unlogged(context_.files(), id, directory_ + "/queues/" + name,
+                                          above, in_log));
+    count += unlogged;
   }
   return count;
 }
@@ -218,9 +215,8 @@ Status ShardRepair::repair_queue(CheckpointQueue& queue, bool& changed) {
 
 Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& directory,
                                   bool& changed) {
-  auto names = list_if_exists(context_.files(), directory);
-  if (!names.is_ok()) return names.status();
-  for (const std::string& file : *names) {
+  SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files(), directory));
+  for (const std::string& file : names) {
     if (!context_.files().exists(fmt::format("{}/{}", directory, file)))
       continue;  // an earlier iteration moved this file out of the directory
     const auto found =
@@ -266,10 +262,9 @@ bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& 
 /// range from the checkpoint.
 Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& directory,
                                     SegmentName name) {
-  auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
-  if (!copy.is_ok()) return copy.status();
+  SEGUE_ASSIGN_OR_RETURN(copy, salvage_segment(context_.files(), queue.id, directory, name, true));
   const std::string path = data_path(directory, name);
-  if (!copy->has_value()) {
+  if (!copy.has_value()) {
     context_.report_step(path,
                          fmt::format("is a corrupt compacted copy with no readable message, and "
                                      "its source segments are deleted; moving it to {}",
@@ -277,11 +272,11 @@ Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& d
                          queue_name(directory));
     return move_segment_aside(directory, name);
   }
-  const Sequence last = std::max((*copy)->metadata.last, (*copy)->replaced_last);
+  const Sequence last = std::max(copy->metadata.last, copy->replaced_last);
   context_.report_step(
       path,
       fmt::format("is a corrupt compacted copy whose source segments are deleted; keeping its {}",
-                  counted((*copy)->metadata.messages, "readable message")),
+                  counted(copy->metadata.messages, "readable message")),
       queue_name(directory));
   for (const CheckpointSegment& segment : queue.segments) {
     if (segment.first > last || segment.last < name.first) continue;
@@ -290,12 +285,12 @@ Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& d
   std::erase_if(queue.segments, [&](const CheckpointSegment& segment) {
     return segment.first <= last && segment.last >= name.first;
   });
-  queue.segments.push_back((*copy)->metadata);
+  queue.segments.push_back(copy->metadata);
   std::sort(queue.segments.begin(), queue.segments.end(),
             [](const CheckpointSegment& one, const CheckpointSegment& other) {
               return one.first < other.first;
             });
-  return write(queue.id, directory, **copy);
+  return write(queue.id, directory, *copy);
 }
 
 Status ShardRepair::repair_index(const CheckpointQueue& queue, const std::string& directory,
@@ -304,24 +299,23 @@ Status ShardRepair::repair_index(const CheckpointQueue& queue, const std::string
   const std::uint64_t records_end = listed.data_bytes - (listed.sealed ? SegmentFooter::kSize : 0);
   std::unique_ptr<File> index;
   if (context_.files().exists(path)) {
-    auto opened = context_.files().open(path, OpenMode::kRead);
-    if (!opened.is_ok()) return opened.status();
-    index = std::move(*opened);
+    SEGUE_ASSIGN_OR_RETURN(opened, context_.files().open(path, OpenMode::kRead));
+    index = std::move(opened);
     Status scanned = scan_index(*index, queue.id, listed.first, listed.messages, records_end,
                                 [](std::span<const IndexEntry>) {});
     if (scanned.code() != Code::kCorruption) return scanned;
   }
-  auto data = context_.files().open(data_path(directory, listed.name()), OpenMode::kRead);
-  if (!data.is_ok()) return data.status();
-  auto rebuilt = rebuild_index(**data, index.get(), queue.id, listed.first, records_end);
-  if (!rebuilt.is_ok()) return rebuilt.status();
-  if (rebuilt->decide(listed.valid)) return {};  // startup can rebuild this index without loss
+  SEGUE_ASSIGN_OR_RETURN(
+      data, context_.files().open(data_path(directory, listed.name()), OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(rebuilt,
+                         rebuild_index(*data, index.get(), queue.id, listed.first, records_end));
+  if (rebuilt.decide(listed.valid)) return {};  // startup can rebuild this index without loss
   SalvagedSegment segment;
   segment.metadata = listed;
-  segment.entries = std::move(rebuilt->entries);
+  segment.entries = std::move(rebuilt.entries);
   segment.has_footer = true;  // stops write_salvaged() from rewriting the footer
   segment.write_index = true;
-  segment.uncertain = static_cast<std::uint32_t>(rebuilt->uncertain.size());
+  segment.uncertain = static_cast<std::uint32_t>(rebuilt.uncertain.size());
   segment.metadata.messages = static_cast<std::uint32_t>(segment.entries.size());
   const std::uint32_t redelivered = segment.valid() - listed.valid;
   RepairLoss loss;

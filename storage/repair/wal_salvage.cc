@@ -134,11 +134,10 @@ Status WalSalvage::find_groups(LogFile& file, WalSurvey& survey) {
       kWalBlock, [&](std::uint64_t offset, const WalGroupHeader&) { offsets.push_back(offset); }));
   std::uint64_t next = 0;
   for (const std::uint64_t offset : offsets) {
-    auto group = (*reader)->group_at(offset);
-    if (!group.is_ok()) return group.status();
-    if (!group->has_value() || (*group)->header.sequence < next) continue;
-    next = (*group)->header.sequence + 1;
-    file.groups.push_back({offset, (*group)->header.sequence});
+    SEGUE_ASSIGN_OR_RETURN(group, (*reader)->group_at(offset));
+    if (!group.has_value() || group->header.sequence < next) continue;
+    next = group->header.sequence + 1;
+    file.groups.push_back({offset, group->header.sequence});
   }
   if ((*reader)->has_bad_blocks()) survey.with_bad_blocks.push_back(file.path);
   return {};
@@ -208,18 +207,17 @@ Result<WalSurvey> WalSalvage::survey(const std::map<ShardId, LogIndex>& applied,
 Status WalSalvage::each_record(const std::function<Status(const ReplayedRecord&)>& take) {
   for (const LogFile& file : log_) {
     if (file.groups.empty()) continue;
-    auto reader = WalReader::open_damaged(files_, file.path, file.number, node_hash_);
-    if (!reader.is_ok()) return reader.status();
+    SEGUE_ASSIGN_OR_RETURN(reader,
+                           WalReader::open_damaged(files_, file.path, file.number, node_hash_));
     for (const GroupPosition& position : file.groups) {
-      auto group = (*reader)->group_at(position.offset);
-      if (!group.is_ok()) return group.status();
-      if (!group->has_value()) {
+      SEGUE_ASSIGN_OR_RETURN(group, reader->group_at(position.offset));
+      if (!group.has_value()) {
         return Status(
             Code::kIoError,
             fmt::format("{}: two reads at offset {} returned different data; check the disk",
                         file.path, position.offset));
       }
-      for (const WalGroupView::Record& record : (*group)->records) {
+      for (const WalGroupView::Record& record : group->records) {
         const WalRecordHeader& header = record.header;
         if (header.type != WalRecordHeader::kCommand) {
           return Status(Code::kInvalidConfig,

@@ -93,13 +93,11 @@ std::vector<Sequence> Quarantine::set_aside(const std::vector<QuarantineRecord>&
 }
 
 Status Quarantine::append(const std::string& bytes) {
-  auto file = context_.files.open(path_, OpenMode::kReadWrite);
-  if (!file.is_ok()) return file.status();
-  auto size = (*file)->size();
-  if (!size.is_ok()) return size.status();
-  SEGUE_RETURN_IF_ERROR(write_bytes(**file, *size, bytes));
-  Status synced = (*file)->sync();
-  if (synced.is_ok() && *size == 0) synced = context_.files.sync_directory(context_.root);
+  SEGUE_ASSIGN_OR_RETURN(file, context_.files.open(path_, OpenMode::kReadWrite));
+  SEGUE_ASSIGN_OR_RETURN(size, file->size());
+  SEGUE_RETURN_IF_ERROR(write_bytes(*file, size, bytes));
+  Status synced = file->sync();
+  if (synced.is_ok() && size == 0) synced = context_.files.sync_directory(context_.root);
   // A failed sync is fatal, because there is no way to tell which writes reached the disk.
   return context_.check_sync(synced);
 }

@@ -37,22 +37,20 @@ std::optional<Sizes> decode_header(std::string_view header, QuarantineRecord& re
 
 /// Returns the record at `offset`, or nullopt if there is no intact one.
 Result<std::optional<QuarantineRecord>> record_at(SegmentScanner& scanner, std::uint64_t offset) {
-  auto header = scanner.bytes(offset, QuarantineRecord::kHeaderBytes);
-  if (!header.is_ok()) return header.status();
+  SEGUE_ASSIGN_OR_RETURN(header, scanner.bytes(offset, QuarantineRecord::kHeaderBytes));
   QuarantineRecord record;
-  const auto sizes = decode_header(*header, record);
+  const auto sizes = decode_header(header, record);
   if (!sizes) return std::optional<QuarantineRecord>();
-  const std::uint64_t checksum = load_le<std::uint64_t>(header->data() + 56);
+  const std::uint64_t checksum = load_le<std::uint64_t>(header.data() + 56);
   const std::uint64_t begin = offset + QuarantineRecord::kHeaderBytes;
   if (begin + sizes->payload() > scanner.end()) return std::optional<QuarantineRecord>();
-  auto payload = scanner.bytes(begin, static_cast<std::size_t>(sizes->payload()));
-  if (!payload.is_ok()) return payload.status();
-  if (payload->size() < sizes->payload() || xxh3_64(*payload) != checksum) {
+  SEGUE_ASSIGN_OR_RETURN(payload, scanner.bytes(begin, static_cast<std::size_t>(sizes->payload())));
+  if (payload.size() < sizes->payload() || xxh3_64(payload) != checksum) {
     return std::optional<QuarantineRecord>();
   }
-  record.queue_name = payload->substr(0, sizes->name);
-  record.file = payload->substr(sizes->name, sizes->file);
-  record.bytes = payload->substr(std::size_t{sizes->name} + sizes->file);
+  record.queue_name = payload.substr(0, sizes->name);
+  record.file = payload.substr(sizes->name, sizes->file);
+  record.bytes = payload.substr(std::size_t{sizes->name} + sizes->file);
   return std::optional<QuarantineRecord>(std::move(record));
 }
 
@@ -60,12 +58,11 @@ Result<std::optional<QuarantineRecord>> record_at(SegmentScanner& scanner, std::
 Result<std::uint64_t> next_magic(SegmentScanner& scanner, std::uint64_t offset) {
   constexpr std::size_t kStep = 64u << 10;
   while (offset < scanner.end()) {
-    auto bytes = scanner.bytes(offset, kStep);
-    if (!bytes.is_ok()) return bytes.status();
-    if (bytes->size() < kQuarantineMagic.size()) break;
-    const std::size_t found = bytes->find(kQuarantineMagic);
+    SEGUE_ASSIGN_OR_RETURN(bytes, scanner.bytes(offset, kStep));
+    if (bytes.size() < kQuarantineMagic.size()) break;
+    const std::size_t found = bytes.find(kQuarantineMagic);
     if (found != std::string_view::npos) return offset + found;
-    offset += bytes->size() - (kQuarantineMagic.size() - 1);
+    offset += bytes.size() - (kQuarantineMagic.size() - 1);
   }
   return scanner.end();
 }
@@ -99,26 +96,22 @@ Result<QuarantineScan> scan_quarantine(FileSystem& files, const std::string& pat
                                        const std::function<void(const QuarantineRecord&)>& found) {
   QuarantineScan scan;
   if (!files.exists(path)) return scan;
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
-  auto size = (*file)->size();
-  if (!size.is_ok()) return size.status();
-  scan.file_bytes = *size;
-  SegmentScanner scanner(**file, *size);
-  for (std::uint64_t offset = 0; offset < *size;) {
-    auto record = record_at(scanner, offset);
-    if (!record.is_ok()) return record.status();
-    if (record->has_value()) {
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(path, OpenMode::kRead));
+  SEGUE_ASSIGN_OR_RETURN(size, file->size());
+  scan.file_bytes = size;
+  SegmentScanner scanner(*file, size);
+  for (std::uint64_t offset = 0; offset < size;) {
+    SEGUE_ASSIGN_OR_RETURN(record, record_at(scanner, offset));
+    if (record.has_value()) {
       ++scan.records;
-      found(**record);
-      offset += (*record)->record_bytes();
+      found(*record);
+      offset += record->record_bytes();
       continue;
     }
-    auto next = next_magic(scanner, offset + 1);
-    if (!next.is_ok()) return next.status();
+    SEGUE_ASSIGN_OR_RETURN(next, next_magic(scanner, offset + 1));
     if (scan.lost_bytes == 0) scan.lost_at = offset;
-    scan.lost_bytes += *next - offset;
-    offset = *next;
+    scan.lost_bytes += next - offset;
+    offset = next;
   }
   return scan;
 }

@@ -10,10 +10,9 @@ namespace segue::storage {
 Status write_queue_stat(FileSystem& files, const std::string& directory, std::uint64_t total,
                         std::uint64_t valid) {
   const std::string text = fmt::format("{}\t{}\n", total, valid);
-  auto file = files.open(directory + "/queue_stat", OpenMode::kReadWrite);
-  if (!file.is_ok()) return file.status();
-  SEGUE_RETURN_IF_ERROR(write_bytes(**file, 0, text));
-  return (*file)->truncate(text.size());
+  SEGUE_ASSIGN_OR_RETURN(file, files.open(directory + "/queue_stat", OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(write_bytes(*file, 0, text));
+  return file->truncate(text.size());
 }
 
 }  // namespace segue::storage

@@ -23,9 +23,8 @@ Status SegmentFiles::open_data(const std::string& path, bool direct, OpenSegment
     direct_ = false;
     context_.log.info("segment_direct_io_unavailable", {{"reason", file.status()}});
   }
-  auto file = context_.files.open(path, OpenMode::kReadWrite);
-  if (!file.is_ok()) return file.status();
-  files.data = std::move(*file);
+  SEGUE_ASSIGN_OR_RETURN(file, context_.files.open(path, OpenMode::kReadWrite));
+  files.data = std::move(file);
   files.direct = false;
   return {};
 }
@@ -76,9 +75,9 @@ Result<OpenSegment*> SegmentFiles::open_or_create(QueueFiles& queue, SegmentName
   while (open_.size() >= max_open_) close_oldest();
   OpenSegment files;
   SEGUE_RETURN_IF_ERROR(open_data(queue.data_path(segment), access != Access::kSmall, files));
-  auto index = context_.files.open(queue.index_path(segment), OpenMode::kReadWrite);
-  if (!index.is_ok()) return index.status();
-  files.index = std::move(*index);
+  SEGUE_ASSIGN_OR_RETURN(index,
+                         context_.files.open(queue.index_path(segment), OpenMode::kReadWrite));
+  files.index = std::move(index);
   recent_.push_front(key);
   Slot& slot = open_[key];
   slot.files = std::move(files);
@@ -112,10 +111,9 @@ Status SegmentFiles::sync_file(File& file, bool& unsynced) {
 Status SegmentFiles::sync(QueueFiles& queue, SegmentName segment) {
   const Key key{queue.id, segment};
   if (!open_.contains(key) && !closed_unsynced_.contains(key)) return {};
-  auto opened = open(queue, segment);
-  if (!opened.is_ok()) return opened.status();
-  SEGUE_RETURN_IF_ERROR(sync_file(*(*opened)->data, (*opened)->data_unsynced));
-  return sync_file(*(*opened)->index, (*opened)->index_unsynced);
+  SEGUE_ASSIGN_OR_RETURN(opened, open(queue, segment));
+  SEGUE_RETURN_IF_ERROR(sync_file(*opened->data, opened->data_unsynced));
+  return sync_file(*opened->index, opened->index_unsynced);
 }
 
 Status SegmentFiles::sync_everything() {

@@ -62,31 +62,27 @@ Status decode_entries(const File& index, Sequence segment, bool timed, std::uint
 }  // namespace
 
 Result<bool> index_is_timed(File& index) {
-  auto bytes = read_bytes(index, 0, IndexHeader::kSize);
-  if (!bytes.is_ok()) return bytes.status();
-  const auto header = IndexHeader::decode(*bytes);
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(index, 0, IndexHeader::kSize));
+  const auto header = IndexHeader::decode(bytes);
   if (header.is_ok()) return header->timed;
   return Status(header.status().code(), index.path() + ": " + header.status().message());
 }
 
 Result<std::vector<IndexEntry>> read_index(File& index, Sequence segment, std::uint32_t first,
                                            std::uint32_t count) {
-  const auto timed = index_is_timed(index);
-  if (!timed.is_ok()) return timed.status();
-  auto bytes =
-      read_bytes(index, IndexEntry::file_offset(first, *timed), count * IndexEntry::size(*timed));
-  if (!bytes.is_ok()) return bytes.status();
+  SEGUE_ASSIGN_OR_RETURN(timed, index_is_timed(index));
+  SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(index, IndexEntry::file_offset(first, timed),
+                                           count * IndexEntry::size(timed)));
   std::vector<IndexEntry> entries;
-  SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, *timed, first, count, *bytes, entries));
+  SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, count, bytes, entries));
   return entries;
 }
 
 Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t count,
                   std::uint64_t records_end,
                   const std::function<void(std::span<const IndexEntry>)>& visit) {
-  auto head = read_bytes(index, 0, IndexHeader::kSize);
-  if (!head.is_ok()) return head.status();
-  const auto header = IndexHeader::decode(*head);
+  SEGUE_ASSIGN_OR_RETURN(head, read_bytes(index, 0, IndexHeader::kSize));
+  const auto header = IndexHeader::decode(head);
   if (!header.is_ok()) {
     return Status(header.status().code(), index.path() + ": " + header.status().message());
   }
@@ -100,11 +96,10 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
   std::vector<IndexEntry> entries;
   for (std::uint32_t first = 0; first < count; first += kEntriesScanned) {
     const std::uint32_t batch_size = std::min(count - first, kEntriesScanned);
-    const auto read = index.read(IndexEntry::file_offset(first, timed), bytes.data(),
-                                 batch_size * IndexEntry::size(timed));
-    if (!read.is_ok()) return read.status();
+    SEGUE_ASSIGN_OR_RETURN(read, index.read(IndexEntry::file_offset(first, timed), bytes.data(),
+                                            batch_size * IndexEntry::size(timed)));
     SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, batch_size,
-                                         std::string_view(bytes.data(), *read), entries));
+                                         std::string_view(bytes.data(), read), entries));
     for (std::uint32_t i = 0; i < batch_size; ++i) {
       const IndexEntry& entry = entries[i];
       const std::uint64_t end = end_of(entry);
@@ -123,16 +118,15 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
 
 Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags) {
   if (flags.first >= flags.end) return {};
-  const auto is_timed = index_is_timed(index);
-  if (!is_timed.is_ok()) return is_timed.status();
-  const bool timed = *is_timed;
+  SEGUE_ASSIGN_OR_RETURN(is_timed, index_is_timed(index));
+  const bool timed = is_timed;
   const std::size_t size = IndexEntry::size(timed);
   for (std::uint32_t first = flags.first; first < flags.end; first += kEntriesPerFlagWrite) {
     const std::uint32_t count = std::min(flags.end - first, kEntriesPerFlagWrite);
-    auto bytes = read_bytes(index, IndexEntry::file_offset(first, timed), count * size);
-    if (!bytes.is_ok()) return bytes.status();
+    SEGUE_ASSIGN_OR_RETURN(bytes,
+                           read_bytes(index, IndexEntry::file_offset(first, timed), count * size));
     std::vector<IndexEntry> entries;
-    SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, count, *bytes, entries));
+    SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, count, bytes, entries));
     std::uint32_t changed_first = count;
     std::uint32_t changed_end = 0;
     for (std::uint32_t i = 0; i < count; ++i) {
@@ -140,12 +134,12 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
       const bool valid = (flags.valid[bit / 64] >> (bit % 64) & 1) != 0;
       if (valid == entries[i].valid()) continue;
       entries[i].flags ^= IndexEntry::kValid;
-      entries[i].encode(bytes->data() + i * size, segment, timed);
+      entries[i].encode(bytes.data() + i * size, segment, timed);
       changed_first = std::min(changed_first, i);
       changed_end = i + 1;
     }
     if (changed_first >= changed_end) continue;
-    const std::string_view changed(bytes->data() + changed_first * size,
+    const std::string_view changed(bytes.data() + changed_first * size,
                                    (changed_end - changed_first) * size);
     SEGUE_RETURN_IF_ERROR(
         write_bytes(index, IndexEntry::file_offset(first + changed_first, timed), changed));
@@ -162,14 +156,12 @@ class OldIndex {
   /// an arrival time. It is only a fallback for when the index header is damaged.
   static Result<OldIndex> read(File* index, QueueId queue, Sequence segment, bool timed) {
     if (index == nullptr) return OldIndex(segment, {}, timed);
-    auto size = index->size();
-    if (!size.is_ok()) return size.status();
-    auto bytes = read_bytes(*index, 0, static_cast<std::size_t>(*size));
-    if (!bytes.is_ok()) return bytes.status();
+    SEGUE_ASSIGN_OR_RETURN(size, index->size());
+    SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(*index, 0, static_cast<std::size_t>(size)));
     // Another queue's entries can pass their checksums, but their flags describe other messages.
-    const auto header = IndexHeader::decode(std::string_view(*bytes).substr(0, IndexHeader::kSize));
-    if (header.is_ok() && header->queue != queue) bytes->clear();
-    OldIndex old(segment, std::move(*bytes), timed);
+    const auto header = IndexHeader::decode(std::string_view(bytes).substr(0, IndexHeader::kSize));
+    if (header.is_ok() && header->queue != queue) bytes.clear();
+    OldIndex old(segment, std::move(bytes), timed);
     for (std::uint32_t i = 0; old.slot(i) != nullptr; ++i) {
       if (const auto entry = IndexEntry::decode(old.slot(i), segment, old.timed_)) {
         old.good_.emplace(entry->sequence_offset, *entry);
@@ -235,9 +227,8 @@ class OldIndex {
 /// Returns the position of the next decodable record at or after `offset`, or the scanner's end.
 Result<std::uint64_t> next_record(SegmentScanner& scanner, QueueId queue, std::uint64_t offset) {
   for (; offset < scanner.end(); ++offset) {
-    auto bytes = scanner.bytes(offset, MessageRecord::kTimedSize);
-    if (!bytes.is_ok()) return bytes.status();
-    if (MessageRecord::decode(*bytes, queue)) return offset;
+    SEGUE_ASSIGN_OR_RETURN(bytes, scanner.bytes(offset, MessageRecord::kTimedSize));
+    if (MessageRecord::decode(bytes, queue)) return offset;
   }
   return scanner.end();
 }
@@ -267,18 +258,16 @@ Result<std::map<std::uint32_t, IndexEntry>> find_records(File& data, QueueId que
   SegmentScanner scanner(data, records_end);
   std::uint64_t min_sequence = segment.value;
   for (std::uint64_t offset = SegmentHeader::kSize; offset < records_end;) {
-    auto bytes = scanner.bytes(offset, MessageRecord::kTimedSize);
-    if (!bytes.is_ok()) return bytes.status();
-    const auto record = MessageRecord::decode(*bytes, queue);
+    SEGUE_ASSIGN_OR_RETURN(bytes, scanner.bytes(offset, MessageRecord::kTimedSize));
+    const auto record = MessageRecord::decode(bytes, queue);
     const bool fits =
         record && record->sequence.value >= min_sequence &&
         record->sequence.value - segment.value <= std::numeric_limits<std::uint32_t>::max() &&
         offset + record->record_bytes() <= records_end;
     if (!fits) {
       ++damaged_records;
-      auto next = next_record(scanner, queue, offset + 1);
-      if (!next.is_ok()) return next.status();
-      offset = *next;
+      SEGUE_ASSIGN_OR_RETURN(next, next_record(scanner, queue, offset + 1));
+      offset = next;
       continue;
     }
     IndexEntry entry;
@@ -299,17 +288,16 @@ Result<std::map<std::uint32_t, IndexEntry>> find_records(File& data, QueueId que
 Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Sequence segment,
                                    std::uint64_t records_end) {
   RebuiltIndex rebuilt;
-  auto found = find_records(data, queue, segment, records_end, rebuilt.damaged_records);
-  if (!found.is_ok()) return found.status();
-  const bool timed = std::any_of(found->begin(), found->end(),
+  SEGUE_ASSIGN_OR_RETURN(found,
+                         find_records(data, queue, segment, records_end, rebuilt.damaged_records));
+  const bool timed = std::any_of(found.begin(), found.end(),
                                  [](const auto& record) { return record.second.timed(); });
-  auto old = OldIndex::read(index, queue, segment, timed);
-  if (!old.is_ok()) return old.status();
-  if (rebuilt.damaged_records > 0) add_damaged(*found, *old, records_end);
-  rebuilt.entries.reserve(found->size());
-  for (auto& [sequence, entry] : *found) {
+  SEGUE_ASSIGN_OR_RETURN(old, OldIndex::read(index, queue, segment, timed));
+  if (rebuilt.damaged_records > 0) add_damaged(found, old, records_end);
+  rebuilt.entries.reserve(found.size());
+  for (auto& [sequence, entry] : found) {
     const auto ordinal = static_cast<std::uint32_t>(rebuilt.entries.size());
-    const auto flags = old->flags_of(entry, ordinal);
+    const auto flags = old.flags_of(entry, ordinal);
     if (!flags) rebuilt.uncertain.push_back(ordinal);
     entry.flags = flags.value_or(IndexEntry::kValid);
     rebuilt.entries.push_back(entry);

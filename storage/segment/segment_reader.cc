@@ -33,18 +33,16 @@ std::size_t round_up_to_blocks(std::uint64_t bytes) {
 
 Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& name,
                                          const SegmentLoad& load) {
-  auto opened = files_.open(queue, load.segment);
-  if (!opened.is_ok()) return opened.status();
-  OpenSegment& files = **opened;
+  SEGUE_ASSIGN_OR_RETURN(opened, files_.open(queue, load.segment));
+  OpenSegment& files = *opened;
   ReadMessages read;
-  auto wanted = look_up(queue, files, load, read.index_rebuilt);
-  if (!wanted.is_ok()) return wanted.status();
+  SEGUE_ASSIGN_OR_RETURN(wanted, look_up(queue, files, load, read.index_rebuilt));
   const SegmentPrefetcher::Segment segment{queue.id, load.segment};
   const std::uint64_t chunk_bytes = files.direct ? kDirectReadBytes : kCachedReadBytes;
   const bool ahead = files.direct && context_.reads_ahead;
-  const bool sequential = last_segment_ == segment && last_end_ == wanted->front().offset;
+  const bool sequential = last_segment_ == segment && last_end_ == wanted.front().offset;
   std::vector<QuarantineRecord> damaged;
-  std::span<const RecordLocation> rest(*wanted);
+  std::span<const RecordLocation> rest(wanted);
   std::span<const RecordLocation> chunk = next_chunk(segment, rest, chunk_bytes);
   while (!chunk.empty()) {
     SEGUE_RETURN_IF_ERROR(read_chunk(segment, *files.data, chunk));
@@ -60,7 +58,7 @@ Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& n
     chunk = next;
   }
   last_segment_ = segment;
-  last_end_ = wanted->back().end;
+  last_end_ = wanted.back().end;
   if (!damaged.empty()) {
     for (QuarantineRecord& record : damaged) record.queue_name = name;
     read.not_quarantined = quarantine_.set_aside(damaged);
@@ -76,15 +74,13 @@ Result<std::vector<IndexEntry>> SegmentReader::entries(QueueFiles& queue, OpenSe
   context_.log.warn(
       "index_damaged",
       {{"queue", queue.name_in_directory()}, {"queue_id", queue.id}, {"reason", read.status()}});
-  auto rebuilt = rebuild_index(*files.data, files.index.get(), queue.id, extent.segment.first,
-                               extent.records_end);
-  if (!rebuilt.is_ok()) return rebuilt.status();
-  if (rebuilt->entries.size() != extent.messages) return read;
-  SEGUE_RETURN_IF_ERROR(
-      write_index(*files.index, queue.id, extent.segment.first, rebuilt->entries));
+  SEGUE_ASSIGN_OR_RETURN(rebuilt, rebuild_index(*files.data, files.index.get(), queue.id,
+                                                extent.segment.first, extent.records_end));
+  if (rebuilt.entries.size() != extent.messages) return read;
+  SEGUE_RETURN_IF_ERROR(write_index(*files.index, queue.id, extent.segment.first, rebuilt.entries));
   files.index_unsynced = true;
   index_rebuilt = true;
-  const auto begin = rebuilt->entries.begin() + first;
+  const auto begin = rebuilt.entries.begin() + first;
   return std::vector<IndexEntry>(begin, begin + count);
 }
 
@@ -96,18 +92,18 @@ Result<std::vector<SegmentReader::RecordLocation>> SegmentReader::look_up(QueueF
   const std::uint32_t last = load.ranges.back().second;
   // Read one extra entry, if there is one: its offset marks the end of the previous record.
   const std::uint32_t count = std::min(last + 1, load.messages) - first;
-  auto index = entries(queue, files, {load.segment, load.messages, load.records_end}, first, count,
-                       index_rebuilt);
-  if (!index.is_ok()) return index.status();
+  SEGUE_ASSIGN_OR_RETURN(
+      index, entries(queue, files, {load.segment, load.messages, load.records_end}, first, count,
+                     index_rebuilt));
   std::vector<RecordLocation> wanted;
   for (const auto& [begin, end] : load.ranges) {
     for (std::uint32_t ordinal = begin; ordinal < end; ++ordinal) {
-      const IndexEntry& entry = (*index)[ordinal - first];
+      const IndexEntry& entry = index[ordinal - first];
       RecordLocation message;
       message.sequence = load.segment.first.next(entry.sequence_offset);
       message.offset = entry.data_offset;
-      message.end = ordinal + 1 - first < count ? (*index)[ordinal + 1 - first].data_offset
-                                                : load.records_end;
+      message.end =
+          ordinal + 1 - first < count ? index[ordinal + 1 - first].data_offset : load.records_end;
       message.body_bytes = entry.body_bytes;
       if (message.end < message.offset || message.end > load.records_end) {
         return Status(Code::kCorruption,
@@ -172,9 +168,8 @@ Status SegmentReader::read_now(File& data, std::span<const RecordLocation> wante
   chunk_.ahead = false;
   chunk_.bytes.clear();
   chunk_.bytes.resize(round_up_to_blocks(wanted.back().end - chunk_.begin));
-  auto read = data.read(chunk_.begin, chunk_.bytes.data(), chunk_.bytes.size());
-  if (!read.is_ok()) return read.status();
-  chunk_.bytes.resize(*read);
+  SEGUE_ASSIGN_OR_RETURN(read, data.read(chunk_.begin, chunk_.bytes.data(), chunk_.bytes.size()));
+  chunk_.bytes.resize(read);
   return {};
 }
 

@@ -22,9 +22,9 @@ Status SegmentWriter::begin_chunk(OpenSegment& files, std::uint64_t offset) {
     return {};
   }
   chunk_.resize(SegmentFiles::kBlock);
-  auto read = files.data->read(chunk_offset_, chunk_.data(), SegmentFiles::kBlock);
-  if (!read.is_ok()) return read.status();
-  if (*read < before) std::memset(chunk_.data() + *read, 0, before - *read);
+  SEGUE_ASSIGN_OR_RETURN(read,
+                         files.data->read(chunk_offset_, chunk_.data(), SegmentFiles::kBlock));
+  if (read < before) std::memset(chunk_.data() + read, 0, before - read);
   chunk_.resize(before);
   return {};
 }
@@ -86,10 +86,9 @@ Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
   const auto access = write.records_end - write.data_offset >= kLargeWriteBytes
                           ? SegmentFiles::Access::kLarge
                           : SegmentFiles::Access::kSmall;
-  auto opened = first ? files_.create(queue, write.segment, access)
-                      : files_.open(queue, write.segment, access);
-  if (!opened.is_ok()) return opened.status();
-  OpenSegment& files = **opened;
+  SEGUE_ASSIGN_OR_RETURN(opened, first ? files_.create(queue, write.segment, access)
+                                       : files_.open(queue, write.segment, access));
+  OpenSegment& files = *opened;
   entries_.clear();
   std::uint64_t index_offset =
       IndexEntry::file_offset(write.first_ordinal + progress.messages, write.timed);
@@ -124,9 +123,8 @@ Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
 }
 
 Status SegmentWriter::seal(QueueFiles& queue, SegmentName segment, const SegmentFooter& footer) {
-  auto opened = files_.open(queue, segment);
-  if (!opened.is_ok()) return opened.status();
-  OpenSegment& files = **opened;
+  SEGUE_ASSIGN_OR_RETURN(opened, files_.open(queue, segment));
+  OpenSegment& files = *opened;
   SEGUE_RETURN_IF_ERROR(begin_chunk(files, footer.records_end));
   footer.encode(chunk_.extend(SegmentFooter::kSize));
   SEGUE_RETURN_IF_ERROR(end_chunk(files));

@@ -13,10 +13,9 @@ bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
       std::min(plan.end - first, std::clamp(scanned, 512u, kEntriesPerStep));
   const auto entries = [&]() -> Result<std::vector<IndexEntry>> {
     if (!needs_index()) return std::vector<IndexEntry>(count);
-    auto opened = open_files.open(*files, plan.segment);
-    if (!opened.is_ok()) return opened.status();
-    return reader.entries(*files, **opened, {plan.segment, plan.end, plan.records_end}, first,
-                          count, index_rebuilt);
+    SEGUE_ASSIGN_OR_RETURN(opened, open_files.open(*files, plan.segment));
+    return reader.entries(*files, *opened, {plan.segment, plan.end, plan.records_end}, first, count,
+                          index_rebuilt);
   }();
   status = entries.status();
   if (!status.is_ok()) return true;

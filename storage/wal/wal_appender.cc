@@ -117,9 +117,8 @@ Status WalAppender::write_group(bool may_wait) {
 Status WalAppender::next_file() {
   // Sync before switching files, because only the log's last file may hold unsynced records.
   if (!is_synced()) SEGUE_RETURN_IF_ERROR(sync());
-  auto next = files_.take(stopping_);
-  if (!next) return next.status();
-  file_ = std::move(*next);
+  SEGUE_ASSIGN_OR_RETURN(next, files_.take(stopping_));
+  file_ = std::move(next);
   position_ = kWalBlock;
   first_in_file_ = next_sequence_;
   room_.store(file_.bytes - position_, std::memory_order_relaxed);

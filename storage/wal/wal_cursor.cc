@@ -20,8 +20,7 @@ Result<std::vector<ReplayedRecord>> WalCursor::read(const WalFileUse& file, LogI
   if (std::exchange(number_, file.number) != file.number) offset_ = kWalBlock;
   // Use a new reader each time, because a reader caches bytes that may since have been written.
   const std::string path = directory_ + "/" + wal_file_name(number_);
-  auto reader = WalReader::open(files_, path, number_, node_hash_);
-  if (!reader) return reader.status();
+  SEGUE_ASSIGN_OR_RETURN(reader, WalReader::open(files_, path, number_, node_hash_));
   const auto lost = [&] {
     return Status(Code::kCorruption,
                   fmt::format("{}: offset {}: record {} of shard {} cannot be read; check the disk",
@@ -31,17 +30,16 @@ Result<std::vector<ReplayedRecord>> WalCursor::read(const WalFileUse& file, LogI
   const std::uint64_t end = std::min(file.used_bytes, offset_ + kMaxWalScanBytes);
   std::vector<ReplayedRecord> records;
   for (std::size_t bytes = 0; offset_ < end && bytes <= max_bytes;) {
-    const auto group = (*reader)->group_at(offset_);
-    if (!group) return group.status();
-    if (!group->has_value()) return lost();
-    for (const WalGroupView::Record& record : (*group)->records) {
+    SEGUE_ASSIGN_OR_RETURN(group, reader->group_at(offset_));
+    if (!group.has_value()) return lost();
+    for (const WalGroupView::Record& record : group->records) {
       if (record.header.shard != shard_.value || record.header.index <= after.value) continue;
       if (record.header.index != after.next().value) return lost();
       after = after.next();
       records.push_back(record.copy());
       bytes += record.payload.size() + sizeof(ReplayedRecord);
     }
-    offset_ = (*group)->next_offset;
+    offset_ = group->next_offset;
   }
   return records;
 }

@@ -72,16 +72,13 @@ Status WalFiles::collect_spares(const RecoveredWal& recovered) {
     SEGUE_RETURN_IF_ERROR(
         files_.rename(path_of(wal_file_name(number)), path_of(wal_spare_name(number))));
   }
-  auto names = files_.list(options_.directory);
-  if (!names) return names.status();
+  SEGUE_ASSIGN_OR_RETURN(names, files_.list(options_.directory));
   std::map<std::string, std::uint64_t> sizes;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (!is_wal_spare_name(name)) continue;
-    auto file = files_.open(path_of(name), OpenMode::kRead);
-    if (!file) return file.status();
-    auto size = (*file)->size();
-    if (!size) return size.status();
-    sizes[name] = *size;
+    SEGUE_ASSIGN_OR_RETURN(file, files_.open(path_of(name), OpenMode::kRead));
+    SEGUE_ASSIGN_OR_RETURN(size, file->size());
+    sizes[name] = size;
   }
   // The disk may have filled up while the node was stopped, so start with the files that it has.
   const auto has_spare = [&](WalMode mode) {
@@ -228,21 +225,19 @@ Status WalFiles::recycle(const Released& file) {
 }
 
 Status WalFiles::prepare_one() {
-  auto spare = next_spare();
-  if (!spare) return spare.status();
+  SEGUE_ASSIGN_OR_RETURN(spare, next_spare());
   const std::uint64_t number = next_number_++;
-  const std::string spare_path = path_of(*spare);
+  const std::string spare_path = path_of(spare);
   const std::string path = path_of(wal_file_name(number));
-  auto file = open_file(spare_path);
-  if (!file) return file.status();
+  SEGUE_ASSIGN_OR_RETURN(file, open_file(spare_path));
 
   const WalFileHeader header{number, options_.node_hash, random_.next_u64(),
                              static_cast<std::uint32_t>(file_bytes(mode_) / kWalBlock)};
   AlignedBuffer block(kWalBlock);
   std::memset(block.data(), 0, kWalBlock);
   header.encode(block.data());
-  SEGUE_RETURN_IF_ERROR(write_bytes(**file, 0, {block.data(), kWalBlock}));
-  SEGUE_RETURN_IF_ERROR((*file)->sync());
+  SEGUE_RETURN_IF_ERROR(write_bytes(*file, 0, {block.data(), kWalBlock}));
+  SEGUE_RETURN_IF_ERROR(file->sync());
   // Rename only after the sync, so that every .wal file has an intact header.
   SEGUE_RETURN_IF_ERROR(files_.rename(spare_path, path));
   Spare taken = std::move(spares_.front());
@@ -286,9 +281,8 @@ Status WalFiles::drop_bad_spares() {
 }
 
 Status WalFiles::check_readable(const std::string& path) {
-  auto opened = open_file(path);
-  if (!opened) return opened.status();
-  const auto file = read_around_bad_blocks(std::move(*opened), refuse_bad_blocks);
+  SEGUE_ASSIGN_OR_RETURN(opened, open_file(path));
+  const auto file = read_around_bad_blocks(std::move(opened), refuse_bad_blocks);
   AlignedBuffer chunk(kWalChunkBytes);
   for (std::uint64_t at = 0; at < file_bytes(mode_); at += kWalChunkBytes) {
     const auto size = std::min<std::uint64_t>(kWalChunkBytes, file_bytes(mode_) - at);
@@ -300,9 +294,8 @@ Status WalFiles::check_readable(const std::string& path) {
 Status WalFiles::make_spare() {
   const std::string name = wal_spare_name(next_number_);
   const std::string path = path_of(name);
-  auto file = open_file(path);
-  if (!file) return file.status();
-  if (Status filled = fill(**file); !filled) {
+  SEGUE_ASSIGN_OR_RETURN(file, open_file(path));
+  if (Status filled = fill(*file); !filled) {
     // Free the space of the partial file. If that fails too, the next open() deletes it.
     static_cast<void>(files_.remove(path));
     return filled;

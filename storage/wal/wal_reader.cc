@@ -60,9 +60,8 @@ Status WalReader::open_file(FileSystem& files, WalReading reading, const OnBadBl
     }
     if (!file) return file.status();
     file_ = read_around_bad_blocks(std::move(*file), on_bad);
-    auto size = file_->size();
-    if (!size) return size.status();
-    size_ = *size;
+    SEGUE_ASSIGN_OR_RETURN(size, file_->size());
+    size_ = size;
     // Some file systems accept O_DIRECT on open but reject it on read.
     Status first = bytes(0, std::min(size_, kWalBlock)).status();
     if (first || mode != OpenMode::kReadDirect) return first;
@@ -74,25 +73,23 @@ Status WalReader::check_header(std::uint64_t node_hash) {
   if (size_ < WalFileHeader::kBytes) {
     return Status(Code::kCorruption, path_ + ": offset 0: the file header is truncated");
   }
-  auto raw = bytes(0, WalFileHeader::kBytes);
-  if (!raw) return raw.status();
-  auto header = WalFileHeader::decode(raw->data(), path_);
-  if (!header) return header.status();
-  if (header->node_hash != node_hash) {
+  SEGUE_ASSIGN_OR_RETURN(raw, bytes(0, WalFileHeader::kBytes));
+  SEGUE_ASSIGN_OR_RETURN(header, WalFileHeader::decode(raw.data(), path_));
+  if (header.node_hash != node_hash) {
     return Status(Code::kInvalidConfig, path_ +
                                             ": belongs to another node or cluster: move it out of "
                                             "this directory, or start the node that owns it");
   }
-  if (header->number != number_) {
+  if (header.number != number_) {
     return Status(Code::kCorruption,
                   fmt::format("{}: offset 16: the file name does not match file number {} in the "
                               "header. Rename the file to {}",
-                              path_, header->number, wal_file_name(header->number)));
+                              path_, header.number, wal_file_name(header.number)));
   }
   // Files are fully allocated before they are named .wal, so a crash cannot leave a short one.
-  const std::uint64_t preallocated = header->blocks * kWalBlock;
+  const std::uint64_t preallocated = header.blocks * kWalBlock;
   if (size_ < preallocated) missing_bytes_ = preallocated - size_;
-  seed_ = header->seed();
+  seed_ = header.seed();
   return Status::ok();
 }
 
@@ -104,11 +101,10 @@ Result<std::string_view> WalReader::bytes(std::uint64_t offset, std::uint64_t le
         wal_round_up(std::max(length, std::min(next_window_, size_ - offset)));
     window_.reserve(wanted, 0);
     window_bytes_ = 0;
-    auto got = file_->read(offset, window_.data(), wanted);
-    if (!got) return got.status();
+    SEGUE_ASSIGN_OR_RETURN(got, file_->read(offset, window_.data(), wanted));
     window_offset_ = offset;
-    window_bytes_ = *got;
-    if (*got < length) {
+    window_bytes_ = got;
+    if (got < length) {
       return Status(
           Code::kIoError,
           fmt::format("{}: read {} bytes at offset {}: the file was truncated while being read",
@@ -121,17 +117,15 @@ Result<std::string_view> WalReader::bytes(std::uint64_t offset, std::uint64_t le
 Result<std::optional<WalGroupView>> WalReader::group_at(std::uint64_t offset) {
   std::optional<WalGroupView> none;
   if (offset + WalGroupHeader::kBytes > size_) return none;
-  auto raw = bytes(offset, WalGroupHeader::kBytes);
-  if (!raw) return raw.status();
-  const auto header = WalGroupHeader::decode(raw->data(), seed_);
+  SEGUE_ASSIGN_OR_RETURN(raw, bytes(offset, WalGroupHeader::kBytes));
+  const auto header = WalGroupHeader::decode(raw.data(), seed_);
   if (!header || header->bytes < WalGroupHeader::kBytes || header->bytes > size_ - offset)
     return none;
-  auto group = bytes(offset, header->bytes);
-  if (!group) return group.status();
+  SEGUE_ASSIGN_OR_RETURN(group, bytes(offset, header->bytes));
   WalGroupView view;
   view.header = *header;
   view.next_offset = offset + wal_round_up(header->bytes);
-  if (!parse_records(*group, view)) return none;
+  if (!parse_records(group, view)) return none;
   return std::optional<WalGroupView>(std::move(view));
 }
 
@@ -153,18 +147,16 @@ bool WalReader::parse_records(std::string_view group, WalGroupView& view) const 
 Result<bool> WalReader::has_remains_at(std::uint64_t offset) {
   constexpr std::uint64_t kBoth = WalGroupHeader::kBytes + WalRecordHeader::kBytes;
   if (offset + kBoth > size_) return false;
-  auto raw = bytes(offset, kBoth);
-  if (!raw) return raw.status();
-  return !WalGroupHeader::decode(raw->data(), seed_) &&
-         WalRecordHeader::decode(raw->data() + WalGroupHeader::kBytes, seed_).has_value();
+  SEGUE_ASSIGN_OR_RETURN(raw, bytes(offset, kBoth));
+  return !WalGroupHeader::decode(raw.data(), seed_) &&
+         WalRecordHeader::decode(raw.data() + WalGroupHeader::kBytes, seed_).has_value();
 }
 
 Status WalReader::each_header(
     std::uint64_t offset, const std::function<void(std::uint64_t, const WalGroupHeader&)>& visit) {
   while (offset + WalGroupHeader::kBytes <= size_) {
-    auto raw = bytes(offset, WalGroupHeader::kBytes);
-    if (!raw) return raw.status();
-    const auto header = WalGroupHeader::decode(raw->data(), seed_);
+    SEGUE_ASSIGN_OR_RETURN(raw, bytes(offset, WalGroupHeader::kBytes));
+    const auto header = WalGroupHeader::decode(raw.data(), seed_);
     if (header) visit(offset, *header);
     const bool plausible =
         header && header->bytes >= WalGroupHeader::kBytes && header->bytes <= size_ - offset;

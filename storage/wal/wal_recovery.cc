@@ -26,10 +26,9 @@ class Recovery {
     std::size_t at = 0;
     while (at < numbers_.size()) {
       SEGUE_RETURN_IF_ERROR(read_file(at));
-      auto next = find_continuation(at + 1);
-      if (!next) return next.status();
-      if (*next == numbers_.size()) break;
-      at = *next;
+      SEGUE_ASSIGN_OR_RETURN(next, find_continuation(at + 1));
+      if (next == numbers_.size()) break;
+      at = next;
     }
     // Startup reads the WAL twice: first to verify it, then to replay it (kAgain). Only the first
     // pass needs to check the end of the WAL for damage.
@@ -91,24 +90,21 @@ Result<std::unique_ptr<WalReader>> Recovery::open(std::size_t at) {
 }
 
 Status Recovery::read_file(std::size_t at) {
-  auto reader = open(at);
-  if (!reader) return reader.status();
-  reader_ = std::move(*reader);
+  SEGUE_ASSIGN_OR_RETURN(reader, open(at));
+  reader_ = std::move(reader);
   offset_ = kWalBlock;
   Use file;
   file.use.number = numbers_[at];
   file.use.file_bytes = reader_->size();
   while (true) {
-    auto group = reader_->group_at(offset_);
-    if (!group) return group.status();
-    const bool next =
-        *group && (expected_ == 0 ? (*group)->header.first == (*group)->header.sequence
-                                  : (*group)->header.sequence == expected_);
+    SEGUE_ASSIGN_OR_RETURN(group, reader_->group_at(offset_));
+    const bool next = group && (expected_ == 0 ? group->header.first == group->header.sequence
+                                               : group->header.sequence == expected_);
     if (!next) break;
-    SEGUE_RETURN_IF_ERROR(take_group(**group, file.use));
-    file.last_group = (*group)->header.sequence;
+    SEGUE_RETURN_IF_ERROR(take_group(*group, file.use));
+    file.last_group = group->header.sequence;
     expected_ = file.last_group + 1;
-    offset_ = (*group)->next_offset;
+    offset_ = group->next_offset;
   }
   file.use.used_bytes = offset_;
   if (file.last_group != 0) used_.push_back(std::move(file));
@@ -120,11 +116,9 @@ Status Recovery::read_file(std::size_t at) {
 /// there is no such file.
 Result<std::size_t> Recovery::find_continuation(std::size_t from) {
   for (std::size_t at = from; at < numbers_.size(); ++at) {
-    auto reader = open(at);
-    if (!reader) return reader.status();
-    auto group = (*reader)->group_at(kWalBlock);
-    if (!group) return group.status();
-    if (*group && expected_ != 0 && (*group)->header.sequence == expected_) return at;
+    SEGUE_ASSIGN_OR_RETURN(reader, open(at));
+    SEGUE_ASSIGN_OR_RETURN(group, reader->group_at(kWalBlock));
+    if (group && expected_ != 0 && group->header.sequence == expected_) return at;
   }
   return numbers_.size();
 }
@@ -181,16 +175,14 @@ LogIndex Recovery::applied(ShardId shard) const {
 /// last valid group commit. Each header names the last group that was synced when it was written.
 /// The log is corrupt if a synced group is unreadable.
 Status Recovery::check_tail(std::size_t at) {
-  auto remains = reader_->has_remains_at(offset_);
-  if (!remains) return remains.status();
-  WalTornTail torn{reader_->path(), offset_, *remains ? 1u : 0u, *remains ? kWalBlock : 0};
+  SEGUE_ASSIGN_OR_RETURN(remains, reader_->has_remains_at(offset_));
+  WalTornTail torn{reader_->path(), offset_, remains ? 1u : 0u, remains ? kWalBlock : 0};
   std::string proof;
   std::unique_ptr<WalReader> later;
   for (std::size_t file = at; file < numbers_.size(); ++file) {
     if (file != at) {
-      auto reader = open(file);
-      if (!reader) return reader.status();
-      later = std::move(*reader);
+      SEGUE_ASSIGN_OR_RETURN(reader, open(file));
+      later = std::move(reader);
     }
     WalReader& reader = file == at ? *reader_ : *later;
     SEGUE_RETURN_IF_ERROR(reader.each_header(

@@ -114,13 +114,11 @@ void OptionTable::duration(std::chrono::milliseconds& target, Option option) {
   custom(std::move(option), [&target](std::string_view value) {
     const bool bare =
         !value.empty() && value.find_first_not_of("0123456789") == std::string_view::npos;
-    Result<std::chrono::milliseconds> duration =
-        parse_duration(std::string(value) + (bare ? "s" : ""));
-    if (!duration) return duration.status();
-    if (*duration > kMaxDuration) {
+    SEGUE_ASSIGN_OR_RETURN(duration, parse_duration(std::string(value) + (bare ? "s" : "")));
+    if (duration > kMaxDuration) {
       return usage_error(fmt::format("expected at most ten years, got {}", in_quotes(value)));
     }
-    target = *duration;
+    target = duration;
     return Status::ok();
   });
 }

@@ -57,9 +57,8 @@ class BenchCommand final : public Command {
     options.custom({"durability", 0, kDurabilityValue,
                     "sync, or a sync interval such as 50ms (default: the cluster setting)"},
                    [this](std::string_view value) {
-                     const Result<client::Value> parsed = parse_durability(value);
-                     if (!parsed) return parsed.status();
-                     const auto* ms = parsed->as<std::int64_t>();
+                     SEGUE_ASSIGN_OR_RETURN(parsed, parse_durability(value));
+                     const auto* ms = parsed.as<std::int64_t>();
                      load_.durability = ms == nullptr ? "sync" : std::to_string(*ms);
                      return Status::ok();
                    });

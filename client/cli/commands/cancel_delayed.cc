@@ -23,16 +23,14 @@ constexpr std::size_t kMaxRangesPerRequest = 10'000;
 Result<PositionRange> parse_positions(const std::string& text) {
   constexpr std::uint64_t kMaxPosition = std::numeric_limits<std::int64_t>::max();
   const std::size_t dots = text.find("..");
-  const Result<std::uint64_t> first = parse_number(text.substr(0, dots), 1, kMaxPosition);
-  if (!first) return first.status();
-  if (dots == std::string::npos) return PositionRange{*first, *first};
-  const Result<std::uint64_t> last = parse_number(text.substr(dots + 2), 1, kMaxPosition);
-  if (!last) return last.status();
-  if (*last < *first) {
+  SEGUE_ASSIGN_OR_RETURN(first, parse_number(text.substr(0, dots), 1, kMaxPosition));
+  if (dots == std::string::npos) return PositionRange{first, first};
+  SEGUE_ASSIGN_OR_RETURN(last, parse_number(text.substr(dots + 2), 1, kMaxPosition));
+  if (last < first) {
     return usage_error(
         fmt::format("invalid range '{}': the first position is greater than the last", text));
   }
-  return PositionRange{*first, *last};
+  return PositionRange{first, last};
 }
 
 class CancelDelayed final : public SessionCommand {
@@ -43,9 +41,8 @@ class CancelDelayed final : public SessionCommand {
     }
     if (all_) positions_.push_back({1, std::numeric_limits<std::int64_t>::max()});
     for (const std::string& text : texts_) {
-      const Result<PositionRange> range = parse_positions(text);
-      if (!range) return range.status();
-      positions_.push_back(*range);
+      SEGUE_ASSIGN_OR_RETURN(range, parse_positions(text));
+      positions_.push_back(range);
     }
     return Status::ok();
   }

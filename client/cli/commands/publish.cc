@@ -134,9 +134,8 @@ class PublishCommand final : public SessionCommand {
 
  private:
   Status set_deliver_at(std::string_view text) {
-    Result<std::chrono::sys_time<std::chrono::milliseconds>> time = parse_time(text);
-    if (!time) return time.status();
-    header_.properties.deliver_at = *time;
+    SEGUE_ASSIGN_OR_RETURN(time, parse_time(text));
+    header_.properties.deliver_at = time;
     return Status::ok();
   }
 

@@ -259,13 +259,12 @@ class UpCommand final : public Command {
     if (http_) endpoints.push_back("tcp://" + *http_);
     if (config_) {
       // Validate the configuration before creating any files.
-      const auto config = load_cluster_config(*config_, process_environment());
-      if (!config) return config.status();
-      SEGUE_RETURN_IF_ERROR(check_exposure(*config));
+      SEGUE_ASSIGN_OR_RETURN(config, load_cluster_config(*config_, process_environment()));
+      SEGUE_RETURN_IF_ERROR(check_exposure(config));
       // The readiness check connects as a client, so it needs the public key.
-      const std::string& key = config->security.router_key_file;
+      const std::string& key = config.security.router_key_file;
       if (!key.empty()) SEGUE_RETURN_IF_ERROR(read_public_keys(key + ".pub").status());
-      for (const RouterConfig& router : config->routers) endpoints.push_back(router.listen);
+      for (const RouterConfig& router : config.routers) endpoints.push_back(router.listen);
     }
     std::error_code error;
     data_dir_ = std::filesystem::absolute(data_dir_, error).lexically_normal().string();
@@ -325,19 +324,17 @@ class UpCommand final : public Command {
     plan.http_listen = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
     plan.amqp_listen = free_listen_address(endpoint_ ? 0 : kAmqpPort);
     plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
-    const Result<std::string> yaml = cluster_yaml(plan);
-    if (!yaml) return yaml.status();
+    SEGUE_ASSIGN_OR_RETURN(yaml, cluster_yaml(plan));
     // Validate the generated YAML before it overwrites the cluster.yaml of an earlier `segue up`.
-    const auto config =
-        parse_cluster_config(*yaml, "the generated cluster.yaml", process_environment());
-    if (!config) return config.status();
-    for (const NodeConfig& node : config->nodes) {
+    SEGUE_ASSIGN_OR_RETURN(
+        config, parse_cluster_config(yaml, "the generated cluster.yaml", process_environment()));
+    for (const NodeConfig& node : config.nodes) {
       if (!present.empty() && std::ranges::count(present, node.id) == 0)
         new_nodes_.push_back(node.id);
     }
     SEGUE_RETURN_IF_ERROR(create_cluster_key(data_dir_));
     std::ofstream file(config_path_, std::ios::binary | std::ios::trunc);
-    file << *yaml;
+    file << yaml;
     file.close();
     if (!file) return Status(Code::kIoError, "cannot write " + config_path_);
     return Status::ok();

@@ -158,12 +158,11 @@ Result<std::string> read_password(Console& console, const std::string& path) {
     const char* const typed = ::getpass("password: ");
     return checked_password("terminal input", typed == nullptr ? "" : typed);
   }
-  auto input = InputFile::open(console, path, "the password");
-  if (!input) return input.status();
+  SEGUE_ASSIGN_OR_RETURN(input, InputFile::open(console, path, "the password"));
   std::string text;
   for (std::string block;
        text.find('\n') == std::string::npos && text.size() <= kMaxPasswordBytes;) {
-    if (Status status = input->read(block); !status) return status;
+    SEGUE_RETURN_IF_ERROR(input.read(block));
     if (block.empty()) break;
     text += block;
   }

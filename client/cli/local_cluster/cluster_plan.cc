@@ -131,11 +131,9 @@ std::string free_listen_address(std::uint16_t port) {
 
 Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   std::vector<std::string> ids = nodes_with_data(plan.data_dir);
-  const auto added = new_node_ids(plan.data_dir, ids, plan.nodes);
-  if (!added) return added.status();
-  ids.insert(ids.end(), added->begin(), added->end());
-  const Result<std::string> entries = node_entries(plan.data_dir, ids, plan.metrics_port);
-  if (!entries) return entries.status();
+  SEGUE_ASSIGN_OR_RETURN(added, new_node_ids(plan.data_dir, ids, plan.nodes));
+  ids.insert(ids.end(), added.begin(), added.end());
+  SEGUE_ASSIGN_OR_RETURN(entries, node_entries(plan.data_dir, ids, plan.metrics_port));
   std::string out = kGeneratedHeader;
   out += "durability: sync\n";
   if (!fits_sockets(plan.data_dir)) out += "security:\n  cluster_key_file: cluster.key\n";
@@ -150,7 +148,7 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   if (!plan.http_listen.empty())
     out += fmt::format("    http_listen: {}\n", yaml_quoted(plan.http_listen));
   // The nodes come last, so that more can be appended.
-  return out + metrics_entry(plan.metrics_port, 0) + "nodes:\n" + *entries;
+  return out + metrics_entry(plan.metrics_port, 0) + "nodes:\n" + entries;
 }
 
 Status create_cluster_key(const std::string& data_dir) {
@@ -170,22 +168,20 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
                       " has no generated cluster.yaml; add the nodes to your own configuration "
                       "file and run `segue cluster apply`");
   }
-  const auto config = parse_cluster_config(*text, path, process_environment());
-  if (!config) return config.status();
+  SEGUE_ASSIGN_OR_RETURN(config, parse_cluster_config(*text, path, process_environment()));
   std::vector<std::string> ids;
-  for (const NodeConfig& node : config->nodes) {
+  for (const NodeConfig& node : config.nodes) {
     if (!was_removed(node)) ids.push_back(node.id);
   }
   auto added = new_node_ids(data_dir, ids, nodes);
   if (!added) return added;
   std::optional<std::uint16_t> metrics_port;
-  if (!config->routers.front().metrics_listen.empty()) metrics_port = 0;
-  const Result<std::string> entries = node_entries(data_dir, *added, metrics_port);
-  if (!entries) return entries.status();
+  if (!config.routers.front().metrics_listen.empty()) metrics_port = 0;
+  SEGUE_ASSIGN_OR_RETURN(entries, node_entries(data_dir, *added, metrics_port));
   SEGUE_RETURN_IF_ERROR(
-      parse_cluster_config(*text + *entries, path, process_environment()).status());
+      parse_cluster_config(*text + entries, path, process_environment()).status());
   std::ofstream file(path, std::ios::binary | std::ios::app);
-  file << *entries << std::flush;
+  file << entries << std::flush;
   if (!file) return Status(Code::kIoError, "cannot write " + path);
   return added;
 }

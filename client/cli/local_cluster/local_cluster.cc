@@ -111,9 +111,8 @@ Status LocalCluster::launch(Slot& slot, TimePoint now) {
   std::error_code error;
   const std::uintmax_t size = std::filesystem::file_size(slot.member.log, error);
   slot.log_start = error ? 0 : static_cast<std::streamoff>(size);
-  Result<ChildProcess> process = ChildProcess::start(slot.command);
-  if (!process) return process.status();
-  slot.process = std::move(*process);
+  SEGUE_ASSIGN_OR_RETURN(process, ChildProcess::start(slot.command));
+  slot.process = std::move(process);
   slot.member.pid = slot.process->pid();
   slot.started = now;
   return Status::ok();

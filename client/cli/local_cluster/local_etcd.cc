@@ -25,14 +25,13 @@ Result<std::string> find_etcd() {
 }  // namespace
 
 Result<LocalEtcd> LocalEtcd::prepare(const std::string& data_dir) {
-  const Result<std::string> program = find_etcd();
-  if (!program) return program.status();
+  SEGUE_ASSIGN_OR_RETURN(program, find_etcd());
   // etcd requires the form host:port, and uses it as a file name in its working directory.
   const std::string socket = "etcd-client:0";
   const std::string peer_socket = "etcd-peer:0";
   LocalEtcd etcd;
   etcd.url = "unix://" + data_dir + "/" + socket;
-  etcd.command.program = *program;
+  etcd.command.program = program;
   etcd.command.directory = data_dir;
   etcd.command.stale_files = {data_dir + "/" + socket, data_dir + "/" + peer_socket};
   etcd.command.arguments = {

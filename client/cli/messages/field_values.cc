@@ -44,9 +44,8 @@ std::string table_json(const client::Table& table) {
 }
 
 Result<client::Table> table_of(const JsonValue& json) {
-  const Result<FieldMap> fields = fields_of(json);
-  if (!fields) return fields.status();
-  return client::from_wire(*fields);
+  SEGUE_ASSIGN_OR_RETURN(fields, fields_of(json));
+  return client::from_wire(fields);
 }
 
 Status add_assignment(client::Table& table, std::string_view text) {

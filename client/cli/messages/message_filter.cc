@@ -114,9 +114,8 @@ struct MessageFilter::Parser {
     const std::size_t begin = at;
     if (take("header.")) {
       condition.field = "header";
-      Result<std::string> name = header_name();
-      if (!name) return name.status();
-      condition.name = std::move(*name);
+      SEGUE_ASSIGN_OR_RETURN(name, header_name());
+      condition.name = std::move(name);
     } else {
       const auto* const found = std::find_if(kFields.begin(), kFields.end(), [&](auto field) {
         const std::string_view rest = text.substr(at);
@@ -138,17 +137,15 @@ struct MessageFilter::Parser {
           at, condition.field == "header" ? "=VALUE, !=VALUE or the end" : "=VALUE or !=VALUE");
     }
     if (absent) return syntax_error(0, "!= instead of a leading '!' in a comparison");
-    Result<std::string> value_text = value(condition.text_only);
-    if (!value_text) return value_text.status();
-    condition.value = std::move(*value_text);
+    SEGUE_ASSIGN_OR_RETURN(value_text, value(condition.text_only));
+    condition.value = std::move(value_text);
     return condition;
   }
 };
 
 Status MessageFilter::add(std::string_view expression) {
-  Result<Condition> condition = Parser{expression}.parse();
-  if (!condition) return condition.status();
-  conditions_.push_back(std::move(*condition));
+  SEGUE_ASSIGN_OR_RETURN(condition, Parser{expression}.parse());
+  conditions_.push_back(std::move(condition));
   return Status::ok();
 }
 

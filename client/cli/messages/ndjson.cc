@@ -64,9 +64,8 @@ Status read_property(client::Properties& to, const std::string& name, const Json
     return Status::ok();
   }
   if (name == "delivery_mode" || name == "priority") {
-    const Result<std::int64_t> number = read_number(name, value, 0, name == "priority" ? 255 : 2);
-    if (!number) return number.status();
-    (name == "priority" ? to.priority : to.delivery_mode) = static_cast<std::uint32_t>(*number);
+    SEGUE_ASSIGN_OR_RETURN(number, read_number(name, value, 0, name == "priority" ? 255 : 2));
+    (name == "priority" ? to.priority : to.delivery_mode) = static_cast<std::uint32_t>(number);
     return Status::ok();
   }
   if (name == "expiration_ms") {
@@ -178,14 +177,13 @@ void write_body(JsonWriter& json, std::string_view body) {
 
 Result<client::Message> parse_message(std::string_view line,
                                       const client::MessageHeader& defaults) {
-  const Result<JsonValue> json = parse_json(line);
-  if (!json) return json.status();
-  if (!json->is_object()) return wrong_line("expected an object, got " + describe_type(*json));
-  if ((find_member(*json, "body") == nullptr) == (find_member(*json, "body_base64") == nullptr)) {
+  SEGUE_ASSIGN_OR_RETURN(json, parse_json(line));
+  if (!json.is_object()) return wrong_line("expected an object, got " + describe_type(json));
+  if ((find_member(json, "body") == nullptr) == (find_member(json, "body_base64") == nullptr)) {
     return wrong_line("exactly one of \"body\" and \"body_base64\" is required");
   }
   client::Message message{defaults, {}};
-  for (const auto& [name, value] : json->items()) {
+  for (const auto& [name, value] : json.items()) {
     SEGUE_RETURN_IF_ERROR(read_member(message, name, value));
   }
   return message;
