@@ -27,7 +27,7 @@ endif()
 
 segue_library(segue_common
   LIBRARIES segue_proto PkgConfig::ZMQ PkgConfig::XXHASH PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp
-            spdlog::spdlog Threads::Threads
+            fmt::fmt Threads::Threads
   COLD text process config catalog rules definitions)
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON)

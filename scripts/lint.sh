@@ -60,7 +60,7 @@ if ! $style_only; then
   say "clang-tidy over ${#files[@]} files"
   printf '%s\0' "${files[@]}" |
     xargs -0 -P "$jobs" -I{} clang-tidy --quiet {} -- -std=c++20 -I. -I{common,storage,client}/include \
-      -isystem build/release/common/proto -DSEGUE_VERSION='"0"' -DSPDLOG_COMPILED_LIB -DSPDLOG_FMT_EXTERNAL \
+      -isystem build/release/common/proto -DSEGUE_VERSION='"0"' \
       -march=native -Xclang -analyzer-config -Xclang mode=shallow,max-nodes=10000 || failed=1
 fi
 exit "$failed"
