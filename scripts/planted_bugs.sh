@@ -6,6 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
 
+[[ $* =~ ^(--check)?$ ]] || die "unknown arguments: $*" "the only option is --check"
 bugs=("$PWD"/tests/simulation/planted/*.patch)
 for bug in "${bugs[@]}"; do
   git apply --check "$bug" || die "$bug no longer applies" 'plant the same bug in the current code'
