@@ -7,7 +7,7 @@ option(SEGUE_FUZZ "Build the fuzz targets (needs Clang)" OFF)
 set(SEGUE_SANITIZE "" CACHE STRING "Sanitizers, as for -fsanitize=")
 # Most compile time goes into headers and templates, which a unity build processes once per batch.
 option(CMAKE_UNITY_BUILD "Compile source files in batches" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 48 CACHE STRING "Source files per batch")
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 64 CACHE STRING "Source files per batch")
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -18,7 +18,8 @@ add_library(segue_proto STATIC ${proto_sources})
 # The generated files define conflicting static names.
 set_target_properties(segue_proto PROPERTIES UNITY_BUILD OFF)
 target_include_directories(segue_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${proto_out}>)
-target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING})
+# Only one header per batch of messages passes through this code, and it is slow to compile.
+target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING} $<$<CONFIG:RelWithDebInfo>:-O1 -g0>)
 target_link_libraries(segue_proto PUBLIC protobuf::libprotobuf)
 if(SEGUE_SANITIZE MATCHES "thread")
   # Keeps class layouts compatible with the uninstrumented libprotobuf.
@@ -33,7 +34,8 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON)
 endif()
 # A separate object file keeps CLI11 out of the applications that link this library.
-set_source_files_properties(process/server_options.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(process/server_options.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+  COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Og>)
 # Public headers shared by the client and storage libraries.
 target_include_directories(segue_common PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)

@@ -2,5 +2,6 @@
 set(layers base peer dedupe log messages consumer queue shard paging retention delivery dead_letter
            host catalog transfer single_copy replication placement etcd tools)
 
-segue_library(segue_node_core LIBRARIES segue_storage segue_metrics CURL::libcurl COLD catalog etcd tools)
+segue_library(segue_node_core LIBRARIES segue_storage segue_metrics CURL::libcurl
+  COLD catalog transfer single_copy placement etcd tools)
 segue_program(segue-node segue_node_core)

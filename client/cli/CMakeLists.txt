@@ -2,4 +2,6 @@
 set(layers terminal args connection messages admin local_cluster load commands)
 
 segue_library(segue_cli_core LIBRARIES segue_client COLD args connection admin local_cluster commands)
+# This code mostly waits for the router, and -Og compiles faster than -O1.
+target_compile_options(segue_cli_core_cold PRIVATE $<$<CONFIG:RelWithDebInfo>:-Og>)
 segue_program(segue segue_cli_core)
