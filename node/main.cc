@@ -151,15 +151,17 @@ constexpr std::string_view kNoDirectoryAdvice =
     "path that this user can write to";
 
 /// Logs why the node did not start and returns the exit code.
-int report_start_failure(const Status& reason, ExitCode failure, const std::string& data_dir,
-                         const std::string& id, bool replicated, Logger& log) {
+int report_start_failure(const Status& reason, ExitCode failure, const ClusterConfig& config,
+                         const std::string& id, Logger& log) {
+  const std::string& data_dir = config.find_node(id)->data_dir;
   std::error_code ignored;
   const bool no_directory =
       failure == kExitStorage && !std::filesystem::is_directory(data_dir, ignored);
   log.error("node_not_started", {{"node", id}, {"reason", reason}});
   if (reason.code() == Code::kCorruption) {
-    const std::string advice = replicated ? std::string(kReplicaDamageAdvice)
-                                          : "segue check " + data_dir + std::string(kDamageAdvice);
+    const std::string advice = config.replication.enabled()
+                                   ? std::string(kReplicaDamageAdvice)
+                                   : "segue check " + data_dir + std::string(kDamageAdvice);
     log.error("startup_hint", {{"node", id}, {"advice", advice}});
   }
   if (no_directory) log.error("startup_hint", {{"node", id}, {"advice", kNoDirectoryAdvice}});
@@ -219,10 +221,7 @@ int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
     started = start();
   }
   signal_guard.reset();
-  if (!started.is_ok()) {
-    return report_start_failure(started, failure, self.data_dir, arguments.id,
-                                config.replication.enabled(), log);
-  }
+  if (!started.is_ok()) return report_start_failure(started, failure, config, arguments.id, log);
   definitions.clear();
   ConfigReloader reloader(ServerRole::kNode, arguments, config, log);
   node->run(reloader);

@@ -132,7 +132,7 @@ bool NodeProcess::has_missed_replication() {
   if (!stored || has_removed_marker(files_, self_)) return false;
   CatalogState catalog;
   catalog.reset(*stored, stored->last_index());
-  if (is_catalog_replicated(catalog)) return false;
+  if (is_replicated(catalog.placement(kCatalogCarrier))) return false;
   const auto is_own = [history = catalog.position().history](const auto& entry) {
     v1::ReplicaSet record;
     return history == 0 || (record.ParseFromString(entry.second) && record.history() == history);

@@ -184,8 +184,12 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
       .add(leads_catalog_);
   report.gauge("segue_node_catalog_current", "1 while the node has caught up with a live leader.")
       .add(catalog_is_current_);
-  std::uint64_t serving = replicas_.empty() ? shards_.serving : 0;
-  std::uint64_t unavailable = replicas_.empty() ? shards_.placed - shards_.serving : 0;
+  std::uint64_t serving = 0;
+  std::uint64_t unavailable = 0;
+  if (replicas_.empty()) {
+    serving = shards_.serving;
+    unavailable = shards_.placed - shards_.serving;
+  }
   for (const v1::ReplicaReport& replica : replicas_) {
     serving += replica.serving();
     unavailable += !replica.serving() && !replica.problem().empty();

@@ -93,7 +93,7 @@ bool is_under_replicated(const v1::ShardDescription& shard) {
 
 const std::string& home_of(const v1::ShardDescription& shard) {
   const std::string& home = shard.placement().home();
-  return has_replicas(shard) && !home.empty() ? home : shard.node();
+  return home.empty() ? shard.node() : home;  // a shard gets its home when it passes to etcd
 }
 
 MovePhase move_phase(const v1::ShardDescription& shard) {

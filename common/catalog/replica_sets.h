@@ -26,11 +26,6 @@ inline bool is_replicated(const v1::ShardPlacement& placement) {
   return placement.mode() >= v1::ShardPlacement::MODE_CONVERTED;
 }
 
-/// Returns true if the catalog's log continues in the log of kCatalogCarrier.
-inline bool is_catalog_replicated(const CatalogState& catalog) {
-  return is_replicated(catalog.placement(kCatalogCarrier));
-}
-
 /// Returns the node that should lead a replicated shard.
 inline const std::string& preferred_leader(const v1::ShardPlacement& placement) {
   return placement.has_move() ? placement.move().target() : placement.home();

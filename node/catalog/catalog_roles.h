@@ -25,7 +25,7 @@ class CatalogRoles {
     // A standalone leader keeps its role until it has stepped down, because its last entries, such
     // as the conversion itself, commit in its own WAL.
     if (standalone_.leads()) return standalone_;
-    if (etcd_decides_ || is_catalog_replicated(catalog_)) return replicated_;
+    if (etcd_decides_ || is_replicated(catalog_.placement(kCatalogCarrier))) return replicated_;
     return standalone_;
   }
   std::string leader_id() const { return replicated_.leader_id(); }

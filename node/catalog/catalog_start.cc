@@ -8,7 +8,7 @@
 namespace segue::node {
 
 bool CatalogStart::is_leader_of(const CatalogState& catalog) const {
-  if (is_catalog_replicated(catalog)) return false;
+  if (is_replicated(catalog.placement(kCatalogCarrier))) return false;
   return catalog.members().empty() ? leads : catalog.leader().id() == node_id;
 }
 

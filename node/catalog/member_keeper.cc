@@ -36,7 +36,8 @@ void MemberKeeper::on_tick(TimePoint now) {
   if (followers.empty() && member_nodes(state, {}).size() > 1) return;
   update_routers(now);
   // A replicated catalog needs no handover here, because the drain moves its shard away.
-  if (state.leader().state() == v1::NodeMember::STATE_DRAINING && !is_catalog_replicated(state))
+  if (state.leader().state() == v1::NodeMember::STATE_DRAINING &&
+      !is_replicated(state.placement(kCatalogCarrier)))
     hand_over(followers);
 }
 

@@ -225,8 +225,9 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   Shard& shard = parts_->recovering(record.shard);
-  const bool replicated = shard.replica.is_active() || EntryStamp::read(record.command.view());
-  SEGUE_RETURN_IF_ERROR(replicated ? shard.replica.replay(record) : shard.state.replay(record));
+  SEGUE_RETURN_IF_ERROR(shard.replica.is_active() || EntryStamp::read(record.command.view())
+                            ? shard.replica.replay(record)
+                            : shard.state.replay(record));
   parts_->open().producers.on_replayed();
   return {};
 }

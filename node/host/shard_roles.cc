@@ -45,8 +45,10 @@ std::optional<ShardStatus> ShardRoles::status(ShardId id) const {
   const ShardStateMachine& state = shard->state;
   ShardStatus result{state.serving(), state.epoch(), state.applied(), shard->last_index()};
   if (result.applied == result.last_index) result.seal = state.seal();
-  result.replicated = shard->replica.is_active();
-  if (result.replicated) result.applied = result.last_index = shard->replica.synced_wal_index();
+  if (shard->replica.is_active()) {
+    result.replicated = true;
+    result.applied = result.last_index = shard->replica.synced_wal_index();
+  }
   return result;
 }
 

@@ -69,9 +69,15 @@ void PlacementController::close() {
 // ---- Transfers
 
 std::optional<storage::ShardCopy> PlacementController::arriving_copy(ShardId shard) const {
-  const ShardMode mode = shard.value < modes_.size() ? modes_[shard.value] : ShardMode::kUnknown;
-  if (mode == ShardMode::kSingleCopy) return local_.arriving_copy(shard);
-  return mode == ShardMode::kReplicated ? replicator_->arriving_copy(shard) : std::nullopt;
+  if (shard.value >= modes_.size()) return std::nullopt;
+  switch (modes_[shard.value]) {
+    case ShardMode::kSingleCopy:
+      return local_.arriving_copy(shard);
+    case ShardMode::kReplicated:
+      return replicator_->arriving_copy(shard);
+    default:
+      return std::nullopt;
+  }
 }
 
 Status PlacementController::append(const storage::ReplayedRecord& entry) {

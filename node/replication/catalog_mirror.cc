@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -36,19 +37,29 @@ bool can_convert(const ReplicationContext& context, const CatalogState& catalog)
          });
 }
 
+/// Returns the mode in which the shards pass to etcd, or nothing if they must still wait.
+std::optional<v1::ShardPlacement::Mode> mode_to_start(const ReplicationContext& context,
+                                                      const CatalogState& catalog) {
+  const v1::ShardPlacement& carrier = catalog.placement(kCatalogCarrier);
+  if (carrier.mode() == v1::ShardPlacement::MODE_NEW) {
+    if (is_ready(context, carrier.node())) return v1::ShardPlacement::MODE_REPLICATED;
+  } else if (can_convert(context, catalog)) {
+    return v1::ShardPlacement::MODE_CONVERTED;
+  }
+  return std::nullopt;
+}
+
 void start_replication(const ReplicationContext& context, CatalogLeader& leader) {
   const CatalogState& catalog = leader.proposed_state();
-  const v1::ShardPlacement& carrier = catalog.placement(kCatalogCarrier);
-  const bool is_new = carrier.mode() == v1::ShardPlacement::MODE_NEW;
-  if (is_new ? !is_ready(context, carrier.node()) : !can_convert(context, catalog)) return;
+  const auto mode = mode_to_start(context, catalog);
+  if (!mode) return;
   std::vector<v1::CatalogChange> changes;
   for (const v1::ShardPlacement& placement : catalog.placements()) {
     v1::ShardPlacement& changed = change_placement(placement, changes);
-    changed.set_mode(is_new ? v1::ShardPlacement::MODE_REPLICATED
-                            : v1::ShardPlacement::MODE_CONVERTED);
+    changed.set_mode(*mode);
     changed.set_home(placement.node());
   }
-  leader.hand_over(std::string(carrier.node()), std::move(changes));
+  leader.hand_over(std::string(catalog.placement(kCatalogCarrier).node()), std::move(changes));
   if (!leader.has_resigned()) return;
   context.node.log.info("replication_started", {{"factor", context.config.factor}});
 }

@@ -59,10 +59,14 @@ bool ShardLeaders::is_available(ShardId shard) const {
   // The leader of a converted shard announces nothing until the shard has a record in etcd. It
   // serves its single copy meanwhile, so the shard is available.
   const v1::ShardPlacement& placement = catalog_.placement(shard);
-  if (placement.mode() == v1::ShardPlacement::MODE_CONVERTED) {
-    return !placement.has_replica_set() && problem(shard).empty();
+  switch (placement.mode()) {
+    case v1::ShardPlacement::MODE_SINGLE:
+      return true;
+    case v1::ShardPlacement::MODE_CONVERTED:
+      return !placement.has_replica_set() && problem(shard).empty();
+    default:
+      return false;
   }
-  return placement.mode() == v1::ShardPlacement::MODE_SINGLE;
 }
 
 std::string ShardLeaders::problem(ShardId shard) const {

@@ -317,8 +317,12 @@ void write_shards(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
       json.field("copied_bytes", shard.report().copied_bytes());
       json.field("total_bytes", shard.report().total_bytes());
     }
-    if (shard.has_report() || has_replicas(shard)) json.field("problem", problem_of(shard));
-    if (has_replicas(shard)) write_replication(json, shard);
+    if (has_replicas(shard)) {
+      json.field("problem", problem_of(shard));
+      write_replication(json, shard);
+    } else if (shard.has_report()) {
+      json.field("problem", problem_of(shard));
+    }
     json.end_object();
   }
   json.end_array();
