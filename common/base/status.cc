@@ -69,6 +69,7 @@ Code code_from_number(std::uint32_t number) {
 struct Status::Details {
   std::string message;
   std::shared_ptr<const v1::ErrorCause> cause;
+  std::optional<std::uint64_t> offset = {};
 };
 
 Status::Status(Code code, std::string message) : Status(code, std::move(message), nullptr) {}
@@ -84,6 +85,18 @@ const std::string& Status::message() const {
 
 const v1::ErrorCause* Status::cause() const {
   return details_ == nullptr ? nullptr : details_->cause.get();
+}
+
+std::optional<std::uint64_t> Status::offset() const {
+  return details_ == nullptr ? std::nullopt : details_->offset;
+}
+
+Status Status::at_offset(std::optional<std::uint64_t> position) const {
+  SEGUE_CHECK(details_ != nullptr);
+  Status result = *this;
+  result.details_ =
+      std::make_shared<Details>(Details{details_->message, details_->cause, position});
+  return result;
 }
 
 bool Status::operator==(const Status& other) const {

@@ -65,11 +65,10 @@ Result<std::string> read_catalog_file(FileSystem& files, const std::string& path
 }
 
 Status damaged(const std::string& path, std::size_t offset, const std::string& what) {
-  return Status(
-      Code::kCorruption,
-      fmt::format(
-          "{}: {} at offset {}; the catalog is damaged: replace it with a copy from another node",
-          path, what, offset));
+  return Status(Code::kCorruption, fmt::format("{}: {} at offset {}; the catalog is damaged: "
+                                               "replace it with a copy from another node",
+                                               path, what, offset))
+      .at_offset(offset);
 }
 
 /// Applies the committed frames of a SQLite WAL to the database image.

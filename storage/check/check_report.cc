@@ -2,7 +2,6 @@
 
 #include <fmt/core.h>
 
-#include <charconv>
 #include <string_view>
 
 #include "storage/io/file_system.h"
@@ -12,19 +11,6 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint64_t kProgressBytes = 8u << 20;
-
-/// Returns the number after the first "offset " in an error message.
-std::optional<std::uint64_t> offset_in(std::string_view message) {
-  constexpr std::string_view kWord = "offset ";
-  const std::size_t at = message.find(kWord);
-  if (at == std::string_view::npos) return {};
-  message.remove_prefix(at + kWord.size());
-  std::uint64_t offset = 0;
-  const auto [end, error] =
-      std::from_chars(message.data(), message.data() + message.size(), offset);
-  if (error != std::errc() || end == message.data()) return {};
-  return offset;
-}
 
 }  // namespace
 
@@ -61,7 +47,7 @@ void CheckReport::problem(const std::string& file, const Status& status) {
       finding.what.erase(0, end + 2);
     }
   }
-  finding.offset = offset_in(finding.what);
+  finding.offset = status.offset();
   add(std::move(finding));
 }
 

@@ -31,7 +31,8 @@ constexpr std::size_t kSegmentBytes = 40;
 constexpr std::uint32_t kSealedFlag = 1;
 
 Status corrupt(std::size_t offset, const std::string& problem) {
-  return Status(Code::kCorruption, fmt::format("damaged at offset {}: {}", offset, problem));
+  return Status(Code::kCorruption, fmt::format("damaged at offset {}: {}", offset, problem))
+      .at_offset(offset);
 }
 
 /// A bounds-checked cursor over the encoded list of queues and segments.
@@ -191,10 +192,12 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
 
 Status wrong_shard_error(const std::string& path, ShardId shard) {
   return Status(
-      Code::kCorruption,
-      fmt::format("{}: belongs to shard {} (see offset 12); shard directories or checkpoints were "
-                  "moved or swapped. Move the checkpoint and its queues back to shards/{}",
-                  path, shard.value, shard.value));
+             Code::kCorruption,
+             fmt::format(
+                 "{}: belongs to shard {} (see offset 12); shard directories or checkpoints were "
+                 "moved or swapped. Move the checkpoint and its queues back to shards/{}",
+                 path, shard.value, shard.value))
+      .at_offset(12);
 }
 
 Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& path) {
@@ -203,7 +206,8 @@ Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& pa
   SEGUE_ASSIGN_OR_RETURN(bytes, read_bytes(*file, 0, size));
   auto checkpoint = Checkpoint::decode(bytes);
   if (!checkpoint.is_ok()) {
-    return Status(checkpoint.status().code(), path + ": " + checkpoint.status().message());
+    return Status(checkpoint.status().code(), path + ": " + checkpoint.status().message())
+        .at_offset(checkpoint.status().offset());
   }
   return checkpoint;
 }

@@ -94,7 +94,8 @@ Status refuse_bad_blocks(const BadBlocks& bad) {
   return Status(Code::kCorruption,
                 fmt::format("{}: offset {}: the disk cannot read {} (Input/output error): it has "
                             "bad sectors or is failing",
-                            bad.path, bad.offsets.front(), counted(bad.offsets.size(), "block")));
+                            bad.path, bad.offsets.front(), counted(bad.offsets.size(), "block")))
+      .at_offset(bad.offsets.front());
 }
 
 OnBadBlocks tolerate_bad_blocks(Logger& log) {

@@ -29,7 +29,8 @@ std::string bytes_at(const char* action, std::size_t size, std::uint64_t offset)
 
 Status unreadable(const std::string& path, std::size_t size, std::uint64_t offset) {
   return Status(Code::kCorruption,
-                system_error(path, bytes_at("read", size, offset), EIO).message());
+                system_error(path, bytes_at("read", size, offset), EIO).message())
+      .at_offset(offset);
 }
 
 }  // namespace
@@ -62,7 +63,9 @@ Result<std::size_t> PosixFile::read(std::uint64_t offset, char* to, std::size_t 
         ::pread(descriptor_.get(), to + done, size - done, static_cast<off_t>(offset + done));
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EIO) return unreadable(path(), size - done, offset + done);
-    if (got < 0) return system_error(path(), bytes_at("read", size - done, offset + done), errno);
+    if (got < 0)
+      return system_error(path(), bytes_at("read", size - done, offset + done), errno)
+          .at_offset(offset + done);
     if (got == 0) break;
     done += static_cast<std::size_t>(got);
     const std::size_t part = done % kDirectAlignment;

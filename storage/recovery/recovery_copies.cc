@@ -57,20 +57,24 @@ Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::s
   SEGUE_ASSIGN_OR_RETURN(data, context.files.open(path, OpenMode::kRead));
   SEGUE_ASSIGN_OR_RETURN(size, data->size());
   constexpr std::uint64_t kMinFileBytes = SegmentHeader::kSize + SegmentFooter::kSize;
-  if (size < kMinFileBytes) return damaged(path, fmt::format("is truncated at offset {}", size));
+  if (size < kMinFileBytes)
+    return damaged(path, fmt::format("is truncated at offset {}", size)).at_offset(size);
   SEGUE_ASSIGN_OR_RETURN(head, read_bytes(*data, 0, SegmentHeader::kSize));
   const std::uint64_t end = size - SegmentFooter::kSize;
   SEGUE_ASSIGN_OR_RETURN(foot, read_bytes(*data, end, SegmentFooter::kSize));
   const auto header = SegmentHeader::decode(head);
-  if (!header.is_ok()) return damaged(path, header.status().message() + " at offset 0");
+  if (!header.is_ok())
+    return damaged(path, header.status().message() + " at offset 0").at_offset(0);
   const auto footer = SegmentFooter::decode(foot);
   if (!footer.is_ok()) {
-    return damaged(path, fmt::format("{} at offset {}", footer.status().message(), end));
+    return damaged(path, fmt::format("{} at offset {}", footer.status().message(), end))
+        .at_offset(end);
   }
   if (header->queue != queue || header->first != name.first || footer->queue != queue ||
       footer->records_end != end || footer->first != name.first || footer->last < name.first ||
       header->replaced_last < footer->last || header->replaced_first != name.first) {
-    return damaged(path, "the header at offset 0 does not match the file name or the footer");
+    return damaged(path, "the header at offset 0 does not match the file name or the footer")
+        .at_offset(0);
   }
   FoundCopy copy;
   copy.segment = {name.first,       name.generation,  footer->last, size,
@@ -170,12 +174,12 @@ Result<std::optional<HeaderName>> names_another_segment(FileSystem& files, const
 }
 
 Status hidden_copy_error(const std::string& path) {
-  return Status(
-      Code::kCorruption,
-      fmt::format(
-          "{}: the header at offset 0 belongs to another segment, and the file hides a copy of the "
-          "expected segment. Restore the correct file, or move this one out of the directory",
-          path));
+  return Status(Code::kCorruption, fmt::format("{}: the header at offset 0 belongs to another "
+                                               "segment, and the file hides a copy of the "
+                                               "expected segment. Restore the correct file, or "
+                                               "move this one out of the directory",
+                                               path))
+      .at_offset(0);
 }
 
 }  // namespace segue::storage

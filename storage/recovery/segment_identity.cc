@@ -14,11 +14,12 @@ namespace {
 Status misplaced_segment_error(const std::string& path, std::uint64_t offset,
                                const std::string& identity, const QueueFiles& queue) {
   return Status(
-      Code::kCorruption,
-      fmt::format(
-          "{}: is {} (see offset {}), but was found under this name in the directory of queue {}. "
-          "Files were moved or swapped; move them back. Run segue check for details",
-          path, identity, offset, queue.id.value));
+             Code::kCorruption,
+             fmt::format("{}: is {} (see offset {}), but was found under this name in the "
+                         "directory of queue {}. "
+                         "Files were moved or swapped; move them back. Run segue check for details",
+                         path, identity, offset, queue.id.value))
+      .at_offset(offset);
 }
 
 /// Checks that the first record, if it is readable, lies within the segment's sequence range.

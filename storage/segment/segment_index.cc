@@ -28,7 +28,8 @@ constexpr int kMaxFlippedBits = 8;
 
 Status damaged(const File& index, std::uint64_t offset, const char* problem) {
   return Status(Code::kCorruption,
-                fmt::format("{}: {} at offset {}", index.path(), problem, offset));
+                fmt::format("{}: {} at offset {}", index.path(), problem, offset))
+      .at_offset(offset);
 }
 
 /// Returns the earliest offset at which the record can end in the data file. The exact offset is

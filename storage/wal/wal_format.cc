@@ -49,7 +49,7 @@ void WalFileHeader::encode(char* to) const {
 
 Result<WalFileHeader> WalFileHeader::decode(const char* from, const std::string& path) {
   if (load_le<std::uint64_t>(from) != kFileMagic || !is_sealed(from, kBytes, 0)) {
-    return Status(Code::kCorruption, path + ": offset 0: the file header is damaged");
+    return Status(Code::kCorruption, path + ": offset 0: the file header is damaged").at_offset(0);
   }
   const auto version = load_le<std::uint32_t>(from + 8);
   if (version != kWalVersion) {

@@ -33,7 +33,8 @@ Result<std::unique_ptr<WalReader>> WalReader::open(FileSystem& files, const std:
   return Status(Code::kCorruption,
                 fmt::format("{}: offset {}: the file is truncated; expected at least {} bytes. "
                             "Restore it from a backup",
-                            path, reader->size_, reader->size_ + reader->missing_bytes_));
+                            path, reader->size_, reader->size_ + reader->missing_bytes_))
+      .at_offset(reader->size_);
 }
 
 Result<std::unique_ptr<WalReader>> WalReader::open_damaged(FileSystem& files,
@@ -71,7 +72,8 @@ Status WalReader::open_file(FileSystem& files, WalReading reading, const OnBadBl
 
 Status WalReader::check_header(std::uint64_t node_hash) {
   if (size_ < WalFileHeader::kBytes) {
-    return Status(Code::kCorruption, path_ + ": offset 0: the file header is truncated");
+    return Status(Code::kCorruption, path_ + ": offset 0: the file header is truncated")
+        .at_offset(0);
   }
   SEGUE_ASSIGN_OR_RETURN(raw, bytes(0, WalFileHeader::kBytes));
   SEGUE_ASSIGN_OR_RETURN(header, WalFileHeader::decode(raw.data(), path_));
@@ -84,7 +86,8 @@ Status WalReader::check_header(std::uint64_t node_hash) {
     return Status(Code::kCorruption,
                   fmt::format("{}: offset 16: the file name does not match file number {} in the "
                               "header. Rename the file to {}",
-                              path_, header.number, wal_file_name(header.number)));
+                              path_, header.number, wal_file_name(header.number)))
+        .at_offset(16);
   }
   // Files are fully allocated before they are named .wal, so a crash cannot leave a short one.
   const std::uint64_t preallocated = header.blocks * kWalBlock;
@@ -105,10 +108,11 @@ Result<std::string_view> WalReader::bytes(std::uint64_t offset, std::uint64_t le
     window_offset_ = offset;
     window_bytes_ = got;
     if (got < length) {
-      return Status(
-          Code::kIoError,
-          fmt::format("{}: read {} bytes at offset {}: the file was truncated while being read",
-                      path_, length, offset));
+      return Status(Code::kIoError,
+                    fmt::format(
+                        "{}: read {} bytes at offset {}: the file was truncated while being read",
+                        path_, length, offset))
+          .at_offset(offset);
     }
   }
   return std::string_view(window_.data() + (offset - window_offset_), length);

@@ -127,10 +127,11 @@ Status Recovery::take_group(const WalGroupView& group, WalFileUse& use) {
   for (const WalGroupView::Record& record : group.records) {
     const WalRecordHeader& header = record.header;
     if (header.type != WalRecordHeader::kCommand) {
-      return Status(
-          Code::kInvalidConfig,
-          fmt::format("{}: unknown record type {}: use the newer Segue release that wrote it",
-                      location(), header.type));
+      return Status(Code::kInvalidConfig,
+                    fmt::format(
+                        "{}: unknown record type {}: use the newer Segue release that wrote it",
+                        location(), header.type))
+          .at_offset(offset_);
     }
     SEGUE_RETURN_IF_ERROR(check_index(header));
     const ShardId shard(header.shard);
@@ -163,7 +164,8 @@ Status Recovery::check_index(const WalRecordHeader& record) const {
                                            "files are. Restore them from a backup";
   return Status(Code::kCorruption,
                 fmt::format("{}: shard {} continues with index {} after {}: {}", location(),
-                            record.shard, record.index, needed, cause));
+                            record.shard, record.index, needed, cause))
+      .at_offset(offset_);
 }
 
 LogIndex Recovery::applied(ShardId shard) const {
@@ -204,7 +206,8 @@ Status Recovery::check_tail(std::size_t at) {
     return Status(Code::kCorruption,
                   fmt::format("{}: the log is damaged here: group {} is missing, but it was synced "
                               "before the group in {} was written",
-                              location(), expected_, proof));
+                              location(), expected_, proof))
+        .at_offset(offset_);
   }
   if (torn.dropped_groups > 0) result_.torn = std::move(torn);
   return Status::ok();

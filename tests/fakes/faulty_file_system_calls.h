@@ -74,9 +74,10 @@ class FaultyFileSystem::OpenFile final : public File {
     if (!block) return Status::ok();
     std::uint64_t& times = inode_->bad_blocks[*block];
     if (times != ~0ull && --times == 0) inode_->bad_blocks.erase(*block);
-    return error(
-        otherwise, path(),
-        fmt::format("read {} bytes at offset {}: Input/output error (simulated)", size, offset));
+    return error(otherwise, path(),
+                 fmt::format("read {} bytes at offset {}: Input/output error (simulated)", size,
+                             offset))
+        .at_offset(offset);
   }
   Status usable() const {
     if (incarnation_ == owner_.incarnation_) return Status::ok();

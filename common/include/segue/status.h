@@ -65,6 +65,10 @@ class [[nodiscard]] Status {
   const std::string& message() const;
   /// Returns the machine-readable cause of a protocol error, or null if it has none.
   const v1::ErrorCause* cause() const;
+  /// Returns the position in a file at which damage or a failed read was found, if it is known.
+  std::optional<std::uint64_t> offset() const;
+  /// Returns this error with the given offset().
+  Status at_offset(std::optional<std::uint64_t> position) const;
   /// Returns "OK", or the code and message, such as "NOT_FOUND: no queue 'a'".
   std::string to_string() const;
 
