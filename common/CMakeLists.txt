@@ -11,15 +11,15 @@ foreach(proto ${protos})
     OUTPUT ${proto_out}/segue/v1/${stem}.pb.cc ${proto_out}/segue/v1/${stem}.pb.h
     COMMAND ${CMAKE_COMMAND} -E make_directory ${proto_out}
     COMMAND protobuf::protoc --cpp_out=${proto_out} -I ${CMAKE_CURRENT_SOURCE_DIR}/proto ${proto}
-    DEPENDS ${protos} COMMENT "protoc ${stem}.proto")
+    # Every generated file defines these two static names, which would conflict in a unity build.
+    COMMAND sed -i -E "s/\\b(schemas|file_default_instances)\\b/${stem}_\\1/g" ${proto_out}/segue/v1/${stem}.pb.cc
+    DEPENDS ${protos} COMMENT "protoc ${stem}.proto" VERBATIM)
   list(APPEND proto_sources ${proto_out}/segue/v1/${stem}.pb.cc)
 endforeach()
 add_library(segue_proto STATIC ${proto_sources})
-# The generated files define conflicting static names.
-set_target_properties(segue_proto PROPERTIES UNITY_BUILD OFF)
 target_include_directories(segue_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${proto_out}>)
 # Only one header per batch of messages passes through this code, and it is slow to compile.
-target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING} $<$<CONFIG:RelWithDebInfo>:-O1 -g0>)
+target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING} ${SEGUE_COLD_OPTIONS})
 target_link_libraries(segue_proto PUBLIC protobuf::libprotobuf)
 if(SEGUE_SANITIZE MATCHES "thread")
   # Keeps class layouts compatible with the uninstrumented libprotobuf.

@@ -90,9 +90,9 @@ void ClusterRequests::forward(const RequestContext& context, const std::string& 
                               v1::QueueRequest query) {
   Node* const node = nodes_.find(id);
   if (node == nullptr) {
-    return context.fail(
-        Code::kNotFound, id,
-        fmt::format("node {} is not a member of the cluster; see `segue status`", in_quotes(id)));
+    return context.fail(Code::kNotFound, id,
+                        fmt::format("node {} is not a member of the cluster; see `segue node list`",
+                                    in_quotes(id)));
   }
   const bool is_backup = query.has_backup();
   requests_.send(*node, std::move(query),

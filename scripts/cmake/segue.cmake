@@ -1,9 +1,11 @@
-# segue_library(NAME LIBRARIES library... [COLD subfolder...])
+set(SEGUE_COLD_OPTIONS "$<$<CONFIG:RelWithDebInfo>:-O1;-g0>")
+
+# segue_library(NAME LIBRARIES library... [COLD name...])
 #
 # Builds a static library from all sources below the current folder, except main.cc, examples/ and
 # subfolders that have a CMakeLists.txt of their own.
-# COLD lists subfolders that no message passes through. Release builds compile them with -O1, which
-# shortens the build.
+# COLD lists subfolders, and files without their extension, that no message passes through. Release
+# builds compile them with SEGUE_COLD_OPTIONS, which shortens the build.
 function(segue_library name)
   cmake_parse_arguments(arg "" "" "LIBRARIES;COLD" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cc)
@@ -16,12 +18,12 @@ function(segue_library name)
   if(arg_COLD)
     list(JOIN arg_COLD "|" cold)
     set(cold_sources ${sources})
-    list(FILTER cold_sources INCLUDE REGEX "^(${cold})/")
-    list(FILTER sources EXCLUDE REGEX "^(${cold})/")
+    list(FILTER cold_sources INCLUDE REGEX "^(${cold})[/.]")
+    list(FILTER sources EXCLUDE REGEX "^(${cold})[/.]")
     add_library(${name}_cold OBJECT ${cold_sources})
     target_link_libraries(${name}_cold PRIVATE ${arg_LIBRARIES} segue_options)
     target_include_directories(${name}_cold PRIVATE include)
-    target_compile_options(${name}_cold PRIVATE ${SEGUE_HARDENING} $<$<CONFIG:RelWithDebInfo>:-O1>)
+    target_compile_options(${name}_cold PRIVATE ${SEGUE_HARDENING} ${SEGUE_COLD_OPTIONS})
     list(APPEND sources $<TARGET_OBJECTS:${name}_cold>)
   endif()
   add_library(${name} STATIC ${sources})
@@ -33,7 +35,7 @@ endfunction()
 function(segue_program name)
   add_executable(${name} main.cc)
   target_link_libraries(${name} PRIVATE ${ARGN} segue_options)
-  target_compile_options(${name} PRIVATE ${SEGUE_HARDENING} $<$<CONFIG:RelWithDebInfo>:-O1>)
+  target_compile_options(${name} PRIVATE ${SEGUE_HARDENING} ${SEGUE_COLD_OPTIONS})
   target_link_options(${name} PRIVATE -pie)
   install(TARGETS ${name} RUNTIME DESTINATION bin)
 endfunction()
