@@ -104,8 +104,12 @@ Status each_policy(RequestSender& session, bool is_operator, const OnlyName& nam
   v1::ListPolicies& next = *request.mutable_list_policies();
   next.set_is_operator(is_operator);
   if (name) next.set_name(*name);
+  // An older router ignores `is_operator`, and lists the ordinary policies.
+  const Visit<v1::PolicyDefinition> filtered = [&](const auto& policy) {
+    return policy.is_operator() == is_operator ? visit(policy) : Status();
+  };
   return visit_pages(session, request, &v1::Reply::list_policies_ok, &v1::ListPoliciesOk::policies,
-                     visit, [&](const auto& last) { next.set_after(last.name()); });
+                     filtered, [&](const auto& last) { next.set_after(last.name()); });
 }
 
 v1::ListQueues queue_definitions(const OnlyName& name) {
