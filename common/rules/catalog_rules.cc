@@ -287,10 +287,16 @@ Status check_nesting(const v1::CatalogOperation& operation) {
     }
   }
   const std::string bytes = operation.SerializeAsString();
-  google::protobuf::io::CodedInputStream input(reinterpret_cast<const std::uint8_t*>(bytes.data()),
-                                               static_cast<int>(bytes.size()));
-  input.SetRecursionLimit(kMaxOperationNesting);
-  if (v1::CatalogOperation().ParseFromCodedStream(&input)) return {};
+  const auto parses = [&bytes](int levels) {
+    google::protobuf::io::CodedInputStream input(
+        reinterpret_cast<const std::uint8_t*>(bytes.data()), static_cast<int>(bytes.size()));
+    input.SetRecursionLimit(levels);
+    return v1::CatalogOperation().ParseFromCodedStream(&input);
+  };
+  if (parses(kMaxOperationNesting)) return {};
+  // An operation that was read from a file has not been parsed yet, so it can have this fault too.
+  if (!parses(10 * kMaxOperationNesting))
+    return Status(Code::kPreconditionFailed, "a name or value is not valid UTF-8");
   return Status(Code::kPreconditionFailed,
                 "the arguments are nested too deeply; use at most 24 levels of tables and arrays");
 }

@@ -56,7 +56,8 @@ class CatalogRules {
 };
 
 /// Returns PRECONDITION_FAILED if the operation's tables and arrays are nested so deeply that a
-/// frame or log entry which contains them could not be parsed, or if they are far too large.
+/// frame or log entry which contains them could not be parsed, if they are far too large, or if a
+/// string is not UTF-8.
 Status check_nesting(const v1::CatalogOperation& operation);
 
 }  // namespace segue

@@ -388,5 +388,11 @@ TEST(CatalogChecks, EscapesNamesInErrorMessages) {
   EXPECT_LT(quoted_name(std::string(10'000, 'x')).size(), 400u);
 }
 
+TEST(CheckNesting, ReportsInvalidTextAsSuch) {
+  v1::CatalogOperation operation;
+  operation.set_delete_user("caf\xe9");
+  EXPECT_EQ(check_nesting(operation).message(), "a name or value is not valid UTF-8");
+}
+
 }  // namespace
 }  // namespace segue
