@@ -160,7 +160,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
       catalog_requests.send_waiting();
     }
     // A former leader may be cut off from the other nodes, so get the next changes from them too.
-    if (catalog_leader.can_fail_over()) follower.follow_all_if_leaderless();
+    if (leaders.can_fail_over(kCatalogCarrier)) follower.follow_all_if_leaderless();
     renew_catalog_lease();
   }
 
@@ -338,7 +338,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->delivery.on_node_down(*node);
   components_->routes.on_node_down(*node);
   // The nodes that take over its shards will report the same bytes, which must not count twice.
-  if (components_->catalog_leader.can_fail_over()) components_->usage.forget_node(id);
+  if (components_->leaders.can_fail_over(kCatalogCarrier)) components_->usage.forget_node(id);
 }
 
 Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,

@@ -75,8 +75,7 @@ std::optional<v1::CatalogOutcome> CatalogRequests::no_op_outcome(
 }
 
 TimePoint CatalogRequests::leader_deadline() const {
-  return time_.now +
-         (tracker_.can_fail_over() ? std::max(leader_wait_, timeout_ * 3 / 4) : leader_wait_);
+  return time_.now + tracker_.leadership().catalog_wait(leader_wait_, timeout_);
 }
 
 void CatalogRequests::send_to(Node& leader, Pending& pending) {
@@ -89,18 +88,17 @@ void CatalogRequests::on_reply(const Node& node, v1::CatalogReply& reply) {
   const auto found = pending_.find(reply.request_id());
   if (found == pending_.end() || found->second.sent_to != &node) return;
   if (reply.not_leader()) {
-    // A leader that loses its lease also returns operations that it has already logged. They may
-    // still commit, so a later timeout must not claim that nothing has changed.
-    if (tracker_.can_fail_over()) found->second.may_be_applied = true;
     tracker_.forget(node);
-    return take_back(found->second);
+    return take_back(found->second, Interruption::kLeaderChanged);
   }
   const Callback callback = std::move(found->second.callback);
   pending_.erase(found);
   callback(*reply.mutable_outcome());
 }
 
-void CatalogRequests::take_back(Pending& pending) {
+void CatalogRequests::take_back(Pending& pending, Interruption why) {
+  // A later timeout must not claim that nothing has changed.
+  if (tracker_.leadership().may_have_applied(why)) pending.may_be_applied = true;
   pending.sent_to = nullptr;
   pending.overdue_at.reset();
   pending.deadline = leader_deadline();
@@ -120,8 +118,7 @@ void CatalogRequests::send_waiting() {
 void CatalogRequests::on_node_down(Node& node) {
   for (auto& [id, pending] : pending_) {
     if (pending.sent_to != &node) continue;
-    take_back(pending);
-    pending.may_be_applied = true;
+    take_back(pending, Interruption::kLinkLost);
     if (++pending.links_lost == kMaxLinksLost) pending.deadline = time_.now;
   }
 }
@@ -131,15 +128,16 @@ void CatalogRequests::abandon_former_leader(const Node& leader) {
                                    [](const auto& one) { return one.second.sent_to != nullptr; });
   if (oldest == pending_.end() || oldest->second.sent_to == &leader) return;
   Pending& pending = oldest->second;
-  if (!pending.overdue_at) pending.overdue_at = time_.now + kFormerLeaderWait;
-  if (time_.now < *pending.overdue_at) return;
+  if (!pending.overdue_at) {
+    pending.overdue_at = tracker_.leadership().former_leader_deadline(time_.now);
+  }
+  if (!pending.overdue_at || time_.now < *pending.overdue_at) return;
   pending.sent_to->channel->reset(Status(
       Code::kCatalogUnavailable, "it does not answer, and has lost the catalog to another node"));
 }
 
 void CatalogRequests::on_tick() {
-  const Node* leader = tracker_.leader();
-  if (leader != nullptr && tracker_.can_fail_over()) abandon_former_leader(*leader);
+  if (const Node* leader = tracker_.leader()) abandon_former_leader(*leader);
   send_waiting();
   std::vector<std::pair<Callback, v1::CatalogOutcome>> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {

@@ -71,7 +71,7 @@ class CatalogRequests {
   void abandon_former_leader(const Node& leader);
   void send_to(Node& leader, Pending& pending);
   /// Takes `pending` from a node that is down or no longer leads, to wait for the next leader.
-  void take_back(Pending& pending);
+  void take_back(Pending& pending, Interruption why);
   /// Returns the outcome of a declare or bind that changes nothing, or nullopt for any other
   /// operation.
   std::optional<v1::CatalogOutcome> no_op_outcome(const v1::CatalogOperation& operation);

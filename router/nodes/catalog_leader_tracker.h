@@ -42,8 +42,8 @@ class CatalogLeaderTracker {
   bool any_stale() const;
   /// Returns the id of the latest leader, even if it is down. `configured` leads an empty catalog.
   std::string leader_id(const std::string& configured) const;
-  /// Returns true if another node can take the catalog over without the help of its leader.
-  bool can_fail_over() const { return shards_.can_fail_over(kCatalogCarrier); }
+  /// Returns the rules of the catalog's current mode.
+  const Leadership& leadership() const { return shards_.leadership(kCatalogCarrier); }
   /// Returns why no node accepts catalog changes, and what to do about it.
   std::string problem() const;
 
@@ -51,8 +51,6 @@ class CatalogLeaderTracker {
   enum class Claim { kValid, kStale };
 
   bool has_claim(const Node& node, Claim claim) const;
-  /// Returns true if another node has taken over kCatalogCarrier from `node`.
-  bool is_replaced(const Node& node) const;
 
   const CatalogState& catalog_;
   NodeTable& nodes_;

@@ -12,11 +12,6 @@ namespace segue::router {
 
 namespace {
 
-/// Returns true if repeating the request could hide from the client what the first attempt did.
-bool removes_messages(const v1::QueueRequest& request) {
-  return request.has_purge() || request.has_cancel_delayed() || request.get().no_ack();
-}
-
 constexpr const char* kMayHaveRun = "; the request may have been executed";
 
 }  // namespace
@@ -114,9 +109,8 @@ void NodeRequests::on_route_switched(const ShardRoute& route) {
   std::vector<std::pair<std::uint64_t, Callback>> lost;
   for (auto& [id, pending] : pending_) {
     if (pending.route != &route) continue;
-    // Before a handover, a leader answers every request that it has executed, so the others can be
-    // resent. A leader that failed may not have, so a request that removes messages must fail.
-    if (pending.sent && route.can_fail_over() && removes_messages(pending.request)) {
+    if (pending.sent &&
+        !route.leadership().may_resend(pending.request, Interruption::kLeaderChanged)) {
       lost.emplace_back(id, std::move(pending.callback));
     }
     pending.sent = false;
@@ -137,8 +131,8 @@ void NodeRequests::on_node_down(Node& node) {
     if (pending.node != &node || !pending.sent) {
       ++at;
     } else if ((pending.options.idempotent && pending.options.wait_for_node) ||
-               (pending.route != nullptr && pending.route->can_fail_over() &&
-                !removes_messages(pending.request))) {
+               (pending.route != nullptr &&
+                pending.route->leadership().may_resend(pending.request, Interruption::kLinkLost))) {
       pending.sent = false;
       ++at;
     } else {
@@ -159,8 +153,7 @@ bool NodeRequests::awaits_route(const Pending& pending) const {
   // The request waits only for the pause of a move or a failover. A much longer pause counts as an
   // outage.
   const TimePoint since = route->paused() ? route->paused_at : pending.node->last_frame_at;
-  if (route->can_fail_over()) return time_.now < since + timeout_ / 2;
-  return pending.node->up && time_.now < since + timeout_ / 4;
+  return time_.now < since + route->leadership().request_wait(*pending.node, timeout_);
 }
 
 bool NodeRequests::has_expired(const Pending& pending) const {

@@ -1,12 +1,143 @@
 #include "router/nodes/shard_leaders.h"
 
+#include <fmt/core.h>
+
+#include <algorithm>
+
 #include "common/catalog/replica_sets.h"
 
 namespace segue::router {
 
+namespace {
+
+// How long a leader that has been replaced may take to send its last replies. After that it counts
+// as frozen or cut off.
+constexpr Duration kFormerLeaderWait = std::chrono::milliseconds(500);
+
+/// The catalog names the leader. Also applies to a new cluster until its replication starts.
+class SingleCopyLeadership final : public Leadership {
+ public:
+  ShardLeader leader(const v1::ShardPlacement& record) const override {
+    return {record.node(), record.epoch()};
+  }
+  bool serves_unannounced(const v1::ShardPlacement& record, const std::string&) const override {
+    return recorded_problem(record).empty();
+  }
+  std::string recorded_problem(const v1::ShardPlacement& record) const override {
+    if (record.mode() != v1::ShardPlacement::MODE_NEW) return "";
+    return "replication starts when every node is running and has reached etcd";
+  }
+  v1::ShardAttach::Step first_step(const Node*, const Node*) const override {
+    return v1::ShardAttach::STEP_LEAVE;
+  }
+  std::optional<TimePoint> former_leader_deadline(TimePoint) const override { return std::nullopt; }
+  Duration request_wait(const Node& node, Duration timeout) const override {
+    return node.up ? timeout / 4 : Duration::zero();
+  }
+  // Before a handover, a leader answers every request that it has executed.
+  bool may_resend(const v1::QueueRequest&, Interruption why) const override {
+    return why == Interruption::kLeaderChanged;
+  }
+
+  std::string catalog_leader(const std::string& recorded, const Node*) const override {
+    return recorded;
+  }
+  bool has_lost_catalog(const Node&) const override { return false; }
+  Duration catalog_wait(Duration shortest, Duration) const override { return shortest; }
+  bool may_have_applied(Interruption why) const override { return why == Interruption::kLinkLost; }
+  std::string catalog_problem(bool stale) const override {
+    if (!stale) return "";
+    return "the catalog leader lost its data or has an old copy: nothing can be declared, bound or "
+           "deleted until you run it once with --recover-catalog "
+           "(docs/how-to/recover-the-catalog.md)";
+  }
+};
+
+const SingleCopyLeadership kSingleCopyLeadership;
+
+}  // namespace
+
+/// The highest epoch that the catalog or any node has ever named decides who leads, so that a
+/// failover does not depend on the catalog leader.
+class ShardLeaders::Replicated final : public Leadership {
+ public:
+  explicit Replicated(const ShardLeaders& shards) : shards_(shards) {}
+
+  void raise(const std::string& node, std::uint64_t epoch) {
+    if (highest_.node.empty() || epoch > highest_.epoch) highest_ = {node, epoch};
+  }
+
+  ShardLeader leader(const v1::ShardPlacement& record) const override {
+    return highest_.epoch >= record.epoch() ? highest_ : ShardLeader{record.node(), record.epoch()};
+  }
+  bool serves_unannounced(const v1::ShardPlacement& record,
+                          const std::string& problem) const override {
+    // The router's catalog may not have the conversion yet.
+    if (record.mode() == v1::ShardPlacement::MODE_SINGLE) return true;
+    // The leader of a converted shard serves its single copy until the shard has a record in etcd.
+    return record.mode() == v1::ShardPlacement::MODE_CONVERTED && !record.has_replica_set() &&
+           problem.empty();
+  }
+  v1::ShardAttach::Step first_step(const Node* from, const Node* to) const override {
+    // A node that leads again may already be working on publishes in its new epoch. It answers all
+    // of them, so leaving and resending would only create duplicates.
+    return from == to ? v1::ShardAttach::STEP_JOIN : v1::ShardAttach::STEP_LEAVE;
+  }
+  std::optional<TimePoint> former_leader_deadline(TimePoint replaced_at) const override {
+    return replaced_at + kFormerLeaderWait;
+  }
+  Duration request_wait(const Node&, Duration timeout) const override { return timeout / 2; }
+  bool may_resend(const v1::QueueRequest& request, Interruption) const override {
+    // A leader that failed may have executed the request. Repeating one that removes messages would
+    // hide from the client what the first attempt did.
+    return !request.has_purge() && !request.has_cancel_delayed() && !request.get().no_ack();
+  }
+
+  std::string catalog_leader(const std::string&, const Node* connected) const override {
+    return connected != nullptr ? connected->id : shards_.of(kCatalogCarrier).node;
+  }
+  bool has_lost_catalog(const Node& node) const override {
+    const Node* latest = shards_.nodes_.find(shards_.of(kCatalogCarrier).node);
+    if (latest == &node) return false;
+    // A node that still claims the shard has missed the failover. One that does not may be handing
+    // the shard over, so let it finish its requests until its successor leads the catalog.
+    return shards_.claims(node, kCatalogCarrier) ||
+           (latest != nullptr && latest->up && latest->state.leads_catalog());
+  }
+  Duration catalog_wait(Duration shortest, Duration timeout) const override {
+    return std::max(shortest, timeout * 3 / 4);
+  }
+  // A leader that loses its lease also returns operations that it has logged, and they may commit.
+  bool may_have_applied(Interruption) const override { return true; }
+  std::string catalog_problem(bool stale) const override {
+    if (stale) {
+      return fmt::format(
+          "the catalog leader lacks changes that this router has seen; if shard {} was given a "
+          "leader by force, or the cluster was restored, restart the routers",
+          kCatalogCarrier.value);
+    }
+    const std::string reason = shards_.problem(kCatalogCarrier);
+    if (reason.empty()) return "";
+    return fmt::format(
+        "nothing can be declared, bound or deleted while shard {}, which stores the catalog, is "
+        "not served: {}",
+        kCatalogCarrier.value, reason);
+  }
+
+ private:
+  const ShardLeaders& shards_;
+  ShardLeader highest_;
+};
+
+ShardLeaders::ShardLeaders(const CatalogState& catalog, NodeTable& nodes)
+    : catalog_(catalog), nodes_(nodes) {}
+
+ShardLeaders::~ShardLeaders() = default;
+
 void ShardLeaders::raise(ShardId shard, const std::string& node, std::uint64_t epoch) {
-  Leader& leader = replicated_[shard];
-  if (leader.node.empty() || epoch > leader.epoch) leader = {node, epoch};
+  std::unique_ptr<Replicated>& entry = replicated_[shard];
+  if (entry == nullptr) entry = std::make_unique<Replicated>(*this);
+  entry->raise(node, epoch);
 }
 
 void ShardLeaders::on_node_state(const Node& node) {
@@ -23,16 +154,14 @@ void ShardLeaders::on_node_state(const Node& node) {
 void ShardLeaders::on_catalog_changed() {
   for (const v1::ShardPlacement& placement : catalog_.placements()) {
     if (!is_replicated(placement)) continue;
-    raise(ShardId(static_cast<std::uint16_t>(placement.shard())), placement.node(),
-          placement.epoch());
+    raise(placed_shard(placement), placement.node(), placement.epoch());
   }
 }
 
-ShardLeaders::Leader ShardLeaders::of(ShardId shard) const {
-  const v1::ShardPlacement& placement = catalog_.placement(shard);
+const Leadership& ShardLeaders::leadership(ShardId shard) const {
   const auto found = replicated_.find(shard);
-  if (found != replicated_.end() && found->second.epoch >= placement.epoch()) return found->second;
-  return {placement.node(), placement.epoch()};
+  if (found == replicated_.end()) return kSingleCopyLeadership;
+  return *found->second;
 }
 
 bool ShardLeaders::can_fail_over(ShardId shard) const {
@@ -56,17 +185,7 @@ bool ShardLeaders::is_available(ShardId shard) const {
   if (const v1::ShardNotice* claim = leader_notice(shard)) return claim->problem().empty();
   const Node* node = nodes_.find(of(shard).node);
   if (node == nullptr || !node->up) return false;
-  // The leader of a converted shard announces nothing until the shard has a record in etcd. It
-  // serves its single copy meanwhile, so the shard is available.
-  const v1::ShardPlacement& placement = catalog_.placement(shard);
-  switch (placement.mode()) {
-    case v1::ShardPlacement::MODE_SINGLE:
-      return true;
-    case v1::ShardPlacement::MODE_CONVERTED:
-      return !placement.has_replica_set() && problem(shard).empty();
-    default:
-      return false;
-  }
+  return leadership(shard).serves_unannounced(catalog_.placement(shard), problem(shard));
 }
 
 std::string ShardLeaders::problem(ShardId shard) const {
@@ -80,9 +199,7 @@ std::string ShardLeaders::problem(ShardId shard) const {
     if (newest == nullptr || found->epoch() > newest->epoch()) newest = found;
   }
   if (newest != nullptr) return newest->problem();
-  return catalog_.placement(shard).mode() == v1::ShardPlacement::MODE_NEW && !can_fail_over(shard)
-             ? "replication starts when every node is running and has reached etcd"
-             : "";
+  return leadership(shard).recorded_problem(catalog_.placement(shard));
 }
 
 bool ShardLeaders::claims(const Node& node, ShardId shard) const {

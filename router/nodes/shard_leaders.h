@@ -1,42 +1,36 @@
 #pragma once
 
-#include <chrono>
-#include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 
-#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/catalog/catalog_state.h"
+#include "router/nodes/leadership.h"
 #include "router/nodes/node_table.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
 
-/// How long a leader that has been replaced may take to send its last replies. After that it counts
-/// as frozen or cut off, and its link is reset.
-inline constexpr Duration kFormerLeaderWait = std::chrono::milliseconds(500);
-
-/// Knows which node leads each shard. For a single copy, the catalog decides. For a replicated
-/// shard, the highest epoch that the catalog or any node has ever named decides, so that a failover
-/// does not depend on the catalog leader. Not thread-safe.
+/// Knows which node leads each shard, and chooses the shard's Leadership. A shard is replicated for
+/// good once the catalog says so or a node announces that it leads the shard. Not thread-safe.
 class ShardLeaders {
  public:
-  struct Leader {
-    std::string node;
-    std::uint64_t epoch = 0;
-  };
-
   /// The references must outlive this object.
-  ShardLeaders(const CatalogState& catalog, NodeTable& nodes) : catalog_(catalog), nodes_(nodes) {}
+  ShardLeaders(const CatalogState& catalog, NodeTable& nodes);
+  ~ShardLeaders();
 
   /// Reads the announcements in `node.state`. Call whenever that changes.
   void on_node_state(const Node& node);
   /// Call after the catalog has advanced.
   void on_catalog_changed();
 
+  /// Returns the rules of the shard's current mode.
+  const Leadership& leadership(ShardId shard) const;
   /// Returns the shard's latest leader, which may be down. Its id is empty for an unknown shard.
-  Leader of(ShardId shard) const;
+  ShardLeader of(ShardId shard) const {
+    return leadership(shard).leader(catalog_.placement(shard));
+  }
   /// Returns true if another node can take the shard over without the help of its leader.
   bool can_fail_over(ShardId shard) const;
   /// Returns true if the shard's leader is connected and has not reported that it cannot serve.
@@ -47,6 +41,8 @@ class ShardLeaders {
   bool claims(const Node& node, ShardId shard) const;
 
  private:
+  class Replicated;
+
   void raise(ShardId shard, const std::string& node, std::uint64_t epoch);
   /// Returns the current announcement of a connected node, or null.
   const v1::ShardNotice* notice(const Node* node, ShardId shard) const;
@@ -55,7 +51,7 @@ class ShardLeaders {
 
   const CatalogState& catalog_;
   NodeTable& nodes_;
-  std::map<ShardId, Leader> replicated_;
+  std::map<ShardId, std::unique_ptr<Replicated>> replicated_;
   std::map<std::string, std::map<ShardId, v1::ShardNotice>> notices_;  // by node id
 };
 

@@ -39,7 +39,7 @@ const ShardRoute& ShardRoutes::of(ShardId shard) {
   if (added) {
     route.shard = shard;
     route.leaders = &leaders_;
-    const ShardLeaders::Leader leader = leaders_.of(shard);
+    const ShardLeader leader = leaders_.of(shard);
     route.node_id = leader.node;
     route.node = nodes_.find(route.node_id);
     route.epoch = leader.epoch;
@@ -132,9 +132,7 @@ void ShardRoutes::follow_leaders() {
     const Node* leader = nodes_.find(id);
     if (leader == nullptr || route.phase == ShardRoute::Phase::kLeaving) continue;
     if (leader == route.node && epoch == route.epoch) continue;
-    if (leader == route.node && route.can_fail_over()) {
-      // The node may already be working on publishes in its new epoch. It answers all of them, so
-      // leaving and resending would only create duplicates.
+    if (route.leadership().first_step(route.node, leader) == v1::ShardAttach::STEP_JOIN) {
       route.epoch = epoch;
       if (leader->up) on_not_leader(route);
       continue;
@@ -151,8 +149,9 @@ void ShardRoutes::follow_leaders() {
 
 void ShardRoutes::on_tick() {
   for (const auto& [shard, route] : routes_) {
-    if (route.phase != ShardRoute::Phase::kLeaving || !route.can_fail_over()) continue;
-    if (time_.now < route.left_at + kFormerLeaderWait) continue;
+    if (route.phase != ShardRoute::Phase::kLeaving) continue;
+    const auto deadline = route.leadership().former_leader_deadline(route.left_at);
+    if (!deadline || time_.now < *deadline) continue;
     route.node->channel->reset(Status(
         Code::kShardUnavailable,
         fmt::format("it does not answer, and has lost shard {} to another node", shard.value)));

@@ -33,7 +33,7 @@ struct ShardRoute {
 
   bool paused() const { return phase != Phase::kOpen; }
   bool usable() const { return !paused() && node != nullptr && node->up; }
-  bool can_fail_over() const { return leaders->can_fail_over(shard); }
+  const Leadership& leadership() const { return leaders->leadership(shard); }
   /// Returns the reason why the route is not usable.
   std::string problem() const;
 };

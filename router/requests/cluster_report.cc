@@ -121,7 +121,7 @@ void ClusterReport::add_shards(v1::ClusterStatusOk& status) const {
     v1::ShardDescription& description = *status.add_shards();
     description.set_shard(number);
     *description.mutable_placement() = catalog_.state().placement(shard);
-    const ShardLeaders::Leader leader = leaders_.of(shard);
+    const ShardLeader leader = leaders_.of(shard);
     description.set_node(leader.node);
     description.mutable_placement()->set_node(leader.node);
     description.mutable_placement()->set_epoch(leader.epoch);

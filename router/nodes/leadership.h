@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "common/base/clock.h"
+#include "router/nodes/node_table.h"
+#include "segue/v1/peer.pb.h"
+
+namespace segue::router {
+
+struct ShardLeader {
+  std::string node;
+  std::uint64_t epoch = 0;
+};
+
+/// Why a request that was sent will not be answered.
+enum class Interruption { kLeaderChanged, kLinkLost };
+
+/// Holds the differences between a shard with a single copy, which only its leader can hand over,
+/// and a replicated shard, which can fail over. ShardLeaders chooses the implementation.
+class Leadership {
+ public:
+  virtual ~Leadership() = default;
+
+  /// Returns the latest leader of the shard whose record in the catalog is `record`.
+  virtual ShardLeader leader(const v1::ShardPlacement& record) const = 0;
+  /// Returns true if a connected leader serves the shard although it does not announce it.
+  virtual bool serves_unannounced(const v1::ShardPlacement& record,
+                                  const std::string& problem) const = 0;
+  /// Returns why the shard is not served, judging only by its record, or "".
+  virtual std::string recorded_problem(const v1::ShardPlacement&) const { return ""; }
+  /// Returns how a route starts to follow the shard into a new epoch.
+  virtual v1::ShardAttach::Step first_step(const Node* from, const Node* to) const = 0;
+  /// Returns when to reset the link to a replaced leader that still owes replies, if ever.
+  virtual std::optional<TimePoint> former_leader_deadline(TimePoint replaced_at) const = 0;
+  /// Returns how long a request with this `timeout` waits while `leader` does not serve the shard.
+  virtual Duration request_wait(const Node& leader, Duration timeout) const = 0;
+  virtual bool may_resend(const v1::QueueRequest& request, Interruption why) const = 0;
+
+  // ---- The catalog, which has the same mode as kCatalogCarrier
+
+  /// Returns the id of the catalog's latest leader, given the catalog's own record and the
+  /// `connected` node that leads it, which may be null.
+  virtual std::string catalog_leader(const std::string& recorded, const Node* connected) const = 0;
+  /// Returns true if `node` has lost the catalog, even if it says otherwise.
+  virtual bool has_lost_catalog(const Node& node) const = 0;
+  /// Returns how long an operation with this `timeout` waits for a catalog leader.
+  virtual Duration catalog_wait(Duration shortest, Duration timeout) const = 0;
+  virtual bool may_have_applied(Interruption why) const = 0;
+  /// Returns why no node accepts catalog changes, or "" if the leader is merely unreachable.
+  virtual std::string catalog_problem(bool stale) const = 0;
+};
+
+}  // namespace segue::router
