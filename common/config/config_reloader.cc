@@ -64,7 +64,8 @@ std::optional<std::size_t> own_element(const ConfigKey& key, const ClusterConfig
 
 /// Takes back the edits that go too far for keys which can otherwise be reloaded.
 void hold_back(const ClusterConfig& running, const LimitsConfig& at_start, ClusterConfig& edited,
-               std::vector<std::string>& need_restart) {
+               ReloadPlan& plan) {
+  std::vector<std::string>& need_restart = plan.need_restart;
   // Sockets and flow-control windows were sized for these two limits.
   for (const auto& [key, limit] :
        {std::pair("limits.max_message_bytes", &LimitsConfig::max_message_bytes),
@@ -73,11 +74,17 @@ void hold_back(const ClusterConfig& running, const LimitsConfig& at_start, Clust
     edited.limits.*limit = at_start.*limit;
     need_restart.emplace_back(key);
   }
-  // The leases that other nodes hold rely on this timeout.
-  auto& timeout = edited.replication.failure_timeout;
-  if (running.replication.enabled() && timeout != running.replication.failure_timeout) {
-    timeout = running.replication.failure_timeout;
-    need_restart.emplace_back("replication.failure_timeout");
+  if (running.replication.enabled()) {
+    if (!edited.replication.enabled()) {
+      plan.refusal =
+          "replication cannot be turned off; restore replication.etcd.endpoints, and "
+          "set replication.factor to 1 to keep one copy of each shard";
+    }
+    // The leases that other nodes hold rely on this timeout.
+    const auto timeout = running.replication.failure_timeout;
+    if (std::exchange(edited.replication.failure_timeout, timeout) != timeout) {
+      need_restart.emplace_back("replication.failure_timeout");
+    }
   }
   // Encryption stays on or off, because the addresses that it protects do not change either.
   const SecurityConfig& before = running.security;
@@ -131,7 +138,7 @@ ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
                        const LimitsConfig& at_start, const std::string& id) {
   ReloadPlan plan{running};
   if (running.find_node(id) == nullptr) edited.replication = running.replication;  // a router
-  hold_back(running, at_start, edited, plan.need_restart);
+  hold_back(running, at_start, edited, plan);
   ClusterConfig scratch = running;
   for (const ConfigKey& key : config_keys()) {
     const auto from = own_element(key, edited, id);
@@ -163,14 +170,8 @@ void ConfigReloader::poll(const Apply& apply) {
 
 Status ConfigReloader::reload(const Apply& apply) {
   SEGUE_ASSIGN_OR_RETURN(edited, load_server_config(role_, arguments_));
-  if (role_ == ServerRole::kNode && config_.replication.enabled() &&
-      !edited.replication.enabled()) {
-    return {Code::kInvalidConfig,
-            fmt::format("{}: replication cannot be turned off; restore replication.etcd.endpoints, "
-                        "and set replication.factor to 1 to keep one copy of each shard",
-                        arguments_.config)};
-  }
   ReloadPlan plan = plan_reload(config_, std::move(edited), at_start_, arguments_.id);
+  if (!plan.refusal.empty()) return {Code::kInvalidConfig, arguments_.config + ": " + plan.refusal};
   SEGUE_RETURN_IF_ERROR(apply(plan.config));
   copy_reloaded(plan.config, config_);
   log_.set_level(server_log_level(config_, arguments_));

@@ -18,6 +18,8 @@ struct ReloadPlan {
   /// The keys that take a new value, and the changed keys that keep their old value.
   std::vector<std::string> applied = {};
   std::vector<std::string> need_restart = {};
+  /// If not empty, why no part of the edit may be applied.
+  std::string refusal = {};
 };
 
 /// Decides which settings of `edited` the server `id` takes over. `at_start` holds the limits that

@@ -45,7 +45,7 @@ bool is_valid_succession(const v1::ShardPlacement& current, const v1::ShardPlace
 /// Returns the node that has the shard if no move is pending. Plans ignore failovers, because the
 /// leadership returns to the shard's home by itself.
 const std::string& home_of(const v1::ShardPlacement& record) {
-  return is_replicated(record) ? record.home() : record.node();
+  return record.home().empty() ? record.node() : record.home();
 }
 
 std::vector<MovePlanner::Shard> shards_to_plan(const CatalogState& state,

@@ -135,23 +135,34 @@ std::string shard_state(const v1::ShardDescription& shard) {
   return is_under_replicated(shard) ? "DEGRADED" : "up";
 }
 
+std::vector<std::string> basic_cells(const v1::ClusterStatusOk&,
+                                     const v1::ShardDescription& shard) {
+  return {std::to_string(shard.shard()), shard.node(), shard_state(shard), grouped(shard.queues())};
+}
+
+std::vector<std::string> cells_with_replicas(const v1::ClusterStatusOk& cluster,
+                                             const v1::ShardDescription& shard) {
+  std::vector<std::string> row = basic_cells(cluster, shard);
+  row.push_back(home_of(shard));
+  row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(shard), ",")));
+  row.push_back(lag_cell(cluster, shard));
+  return row;
+}
+
 /// Returns a table with a row per shard. `moves` adds the sizes and the progress of moves.
 Table shard_table(const v1::ClusterStatusOk& cluster, bool moves) {
   constexpr auto kRight = Table::Align::kRight;
-  const bool replicated = std::ranges::any_of(cluster.shards(), has_replicas);
-  std::vector<Table::Column> columns{
-      {"SHARD", kRight}, {replicated ? "LEADER" : "NODE"}, {"STATE"}, {"QUEUES", kRight}};
-  if (replicated) columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
+  std::vector<Table::Column> columns{{"SHARD", kRight}, {"NODE"}, {"STATE"}, {"QUEUES", kRight}};
+  auto* cells = basic_cells;
+  if (std::ranges::any_of(cluster.shards(), has_replicas)) {
+    columns[1] = {"LEADER"};
+    columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
+    cells = cells_with_replicas;
+  }
   if (moves) columns.insert(columns.end(), {{"SIZE", kRight}, {"MOVE"}});
   Table table(std::move(columns));
   for (const v1::ShardDescription& shard : cluster.shards()) {
-    std::vector<std::string> row{std::to_string(shard.shard()), shard.node(), shard_state(shard),
-                                 grouped(shard.queues())};
-    if (replicated) {
-      row.push_back(home_of(shard));
-      row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(shard), ",")));
-      row.push_back(lag_cell(cluster, shard));
-    }
+    std::vector<std::string> row = cells(cluster, shard);
     if (moves) {
       row.push_back(shard.has_report() ? human_bytes(shard.report().bytes()) : "-");
       row.push_back(move_cell(shard));

@@ -22,6 +22,12 @@ client::Error unknown_member(const std::string& node) {
                                    printable(node)));
 }
 
+/// Checks the precondition of both remedies. All shards change their mode together.
+client::Status check_uses_etcd(const v1::ClusterStatusOk& cluster) {
+  if (std::ranges::all_of(cluster.shards(), has_replicas)) return {};
+  return unsafe_remedy("the cluster is not replicated");
+}
+
 /// One node's copy of a replicated shard.
 struct ShardCopy {
   std::string node;
@@ -88,8 +94,8 @@ client::Status check_forced_leader(const v1::ClusterStatusOk& cluster, std::uint
     return unsafe_remedy(fmt::format("there is no shard {}; the cluster has {}, numbered from 0",
                                      shard, counted(cluster.shards().size(), "shard")));
   }
+  if (auto checked = check_uses_etcd(cluster); !checked) return checked;
   const v1::ShardDescription& described = cluster.shards()[shard];
-  if (!has_replicas(described)) return unsafe_remedy("the cluster is not replicated");
   if (described.available()) {
     return unsafe_remedy(
         fmt::format("shard {} is served by node {}; use `segue shard move` to change its leader",
@@ -154,10 +160,10 @@ client::Result<RecoveryPlan> plan_recovery(const v1::ClusterStatusOk& cluster,
   for (const std::string& node : lost) {
     if (find_node(cluster, node) == nullptr) return unknown_member(node);
   }
+  if (const auto checked = check_uses_etcd(cluster); !checked) return checked.error();
   RecoveryPlan plan;
   std::set<std::string> answered;
   for (const v1::ShardDescription& shard : cluster.shards()) {
-    if (!has_replicas(shard)) return unsafe_remedy("the cluster is not replicated");
     const v1::ReplicaSet& record = newest_replica_set(shard);
     if (record.version() > 0) plan.records.push_back(record);
     for (const v1::ReplicaReport& report : shard.replicas()) answered.insert(report.node());
