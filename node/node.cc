@@ -91,7 +91,9 @@ Status Node::start(std::optional<FetchedCatalog> first_catalog) {
   SEGUE_RETURN_IF_ERROR(check_replication_settings());
   configure_replication(environment_.config);
   distrust_restored_placement();
-  distrust_repaired_copies();
+  if (storage::was_repaired(environment_.files, self_.data_dir)) {
+    replicator_->distrust_copies("a repair has changed the data directory");
+  }
   placement_->step();
   return {};
 }
@@ -233,11 +235,15 @@ Status Node::load_catalog() {
 
 void Node::assemble() {
   create_placement();
+  const auto end_transfers = [this](ShardId shard) {
+    placement_->end_transfers(shard);
+    replicator_->abandon_rebuild(shard);
+  };
   replicator_ = std::make_unique<Replicator>(
       environment_.config.shards,
-      ReplicationParts{placement_->context(), *placement_, memory_.replicas(), *catalog_, links_,
-                       environment_.clock});
-  placement_->set_replicator(*replicator_);
+      ReplicationParts{placement_->context(), etcd_records_, end_transfers, memory_.replicas(),
+                       *catalog_, links_, environment_.clock});
+  placement_->incoming().add_owner(*replicator_);
   dispatch_ = std::make_unique<PeerDispatch>(
       PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, links_});
   links_.set_handler(*dispatch_);
@@ -288,7 +294,7 @@ void Node::create_placement() {
           {std::move(options), memory_.shards(), opened_.disk->copies(), *opened_.disk, connect_,
            reply, clock_, environment_.random, environment_.log},
           *placement_store_},
-      config.shards, environment_.joins);
+      etcd_records_, config.shards, environment_.joins);
 }
 
 void Node::distrust_restored_placement() {
@@ -301,17 +307,6 @@ void Node::distrust_restored_placement() {
     opened_.disk->run_in_background([this, marker] { (void)environment_.files.remove(marker); },
                                     [this] { environment_.log.info("placement_confirmed"); });
   });
-}
-
-void Node::distrust_repaired_copies() {
-  if (!replicator_->is_active() || !storage::was_repaired(environment_.files, self_.data_dir)) {
-    return;
-  }
-  for (std::uint16_t shard = 0; shard < environment_.config.shards; ++shard) {
-    if (ReplicaLog* log = memory_.replicas().log(ShardId(shard))) {
-      log->note_defect({"a repair has changed the data directory"});
-    }
-  }
 }
 
 void Node::connect_dead_letters() {

@@ -66,10 +66,7 @@ class Node {
   NodeCatalog& catalog() { return *catalog_; }
   MemoryDataCenter& memory() { return memory_; }
   PlacementController& placement() { return *placement_; }
-  /// Returns null unless the node is configured for replication.
-  const Replicator* replicator() const {
-    return replicator_->is_active() ? replicator_.get() : nullptr;
-  }
+  Replicator& replicator() { return *replicator_; }
   const LinkServer& links() const { return links_; }
 
   /// Returns the options for a link from this node, without the target's id and endpoint.
@@ -90,8 +87,6 @@ class Node {
   void configure_replication(const ClusterConfig& config);
   /// If the data directory was restored from a backup, makes its shards wait for a current catalog.
   void distrust_restored_placement();
-  /// If the data directory was repaired, has its copies rebuilt wherever another one is in sync.
-  void distrust_repaired_copies();
 
   Environment environment_;
   NodePlatform& platform_;
@@ -108,6 +103,8 @@ class Node {
   bool recovering_ = false;
   std::unique_ptr<NodeCatalog> catalog_;
   std::unique_ptr<CatalogPlacement> placement_store_;
+  PlacementRecords etcd_records_{environment_.config.shards, clock_, environment_.random,
+                                 environment_.log};
   std::unique_ptr<PlacementController> placement_;
   std::unique_ptr<Replicator> replicator_;
   std::unique_ptr<PeerDispatch> dispatch_;

@@ -9,12 +9,10 @@
 #include <string_view>
 #include <utility>
 
-#include "common/catalog/replica_sets.h"
 #include "common/config/config_security.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
-#include "common/text/number_format.h"
 #include "node/catalog/first_start.h"
 #include "node/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
@@ -127,33 +125,11 @@ std::unique_ptr<RecordStore> NodeProcess::open_record_store(const ClusterConfig&
                                      [this] { wakeup_.signal(); });
 }
 
-bool NodeProcess::has_missed_replication() {
-  const Result<PackedEntries> stored = peek_catalog(self_.data_dir + "/catalog.db");
-  if (!stored || has_removed_marker(files_, self_)) return false;
-  CatalogState catalog;
-  catalog.reset(*stored, stored->last_index());
-  if (is_replicated(catalog.placement(kCatalogCarrier))) return false;
-  const auto is_own = [history = catalog.position().history](const auto& entry) {
-    v1::ReplicaSet record;
-    return history == 0 || (record.ParseFromString(entry.second) && record.history() == history);
-  };
-  EtcdClient etcd(config_.replication.etcd, config_.cluster);
-  for (Status reported;;) {
-    const Result<StoredRecords> records = etcd.exchange({});
-    if (records) return std::ranges::any_of(*records, is_own);
-    if (std::exchange(reported, records.status()) != records.status()) {
-      log_.warn("etcd_unreachable", {{"reason", reported}});
-      log_.flush();
-    }
-    pause_first_start(reported, std::chrono::milliseconds(100));
-  }
-}
-
-Status NodeProcess::start(ExitCode& failure) {
+Status NodeProcess::start(const StartupPolicy& policy, ExitCode& failure) {
   // Listen before recovery, which can take longer than a liveness probe waits.
   failure = kExitUnavailable;
   SEGUE_RETURN_IF_ERROR(exporter_.listen(http_, self_.metrics_listen, log_));
-  const Status opened = open_data();
+  const Status opened = open_data(policy);
   failure = failure_of(opened);
   SEGUE_RETURN_IF_ERROR(opened);
   failure = kExitUnavailable;
@@ -167,12 +143,13 @@ Status NodeProcess::recover(bool accept_loss, ExitCode& failure) {
   return recovered;
 }
 
-Status NodeProcess::open_data() {
+Status NodeProcess::open_data(const StartupPolicy& policy) {
   if (storage::is_partly_set_aside(files_, self_.data_dir)) {
     SEGUE_RETURN_IF_ERROR(storage::set_data_aside(files_, self_.data_dir));
   }
   Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
-  if (config_.replication.enabled() && has_missed_replication()) {
+  const auto pause = std::bind_front(&NodeProcess::pause_first_start, this);
+  if (policy.has_missed_replication(self_, files_, log_, pause)) {
     log_.info("joining_replicated_cluster",
               {{"detail",
                 "etcd has records of this cluster, so this node gets its data from the others; to "
@@ -188,8 +165,7 @@ Status NodeProcess::open_data() {
     }
     CatalogFetcher fetcher = catalog_fetcher();
     const bool leads = config_.catalog_leader == self_.id;
-    first_catalog = check_first_start(files_, self_, leads, fetcher,
-                                      std::bind_front(&NodeProcess::pause_first_start, this));
+    first_catalog = check_first_start(files_, self_, leads, fetcher, pause);
     if (!first_catalog) return first_catalog.status();
   }
   exporter_.on_starting("recovering the data directory");
@@ -298,14 +274,7 @@ void NodeProcess::run(ConfigReloader& reloader) {
 
 std::string NodeProcess::readiness_problem() {
   if (node_.reactor().is_stopping()) return "shutting down";
-  const Replicator* replicator = node_.replicator();
-  if (replicator == nullptr) return "";
-  // The records in the node's own log may be outdated. A later outage of etcd does not matter.
-  has_reached_etcd_ = has_reached_etcd_ || replicator->records().is_reachable();
-  if (!has_reached_etcd_) return "waiting for etcd: " + replicator->records().problem();
-  // This makes a rolling update wait until the next node can stop without stopping a shard.
-  const std::uint64_t behind = count_out_of_sync(replicator->reports());
-  return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";
+  return node_.replicator().readiness_problem();
 }
 
 void NodeProcess::sleep() {

@@ -14,6 +14,7 @@
 #include "node/catalog/catalog_fetcher.h"
 #include "node/node.h"
 #include "node/node_platform.h"
+#include "node/startup_policy.h"
 
 namespace segue::node {
 
@@ -27,7 +28,7 @@ class NodeProcess final : private NodePlatform {
 
   /// Recovers the data, loads the catalog and starts listening. On error, sets `failure` to the
   /// process's exit code.
-  Status start(ExitCode& failure);
+  Status start(const StartupPolicy& policy, ExitCode& failure);
   /// Replaces the catalog with another node's copy. Call instead of start(). Without `accept_loss`,
   /// fails if the data directory is empty or anything would be discarded.
   Status recover(bool accept_loss, ExitCode& failure);
@@ -45,7 +46,7 @@ class NodeProcess final : private NodePlatform {
   Result<PackedEntries> peek_catalog(const std::string& path) override;
   Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
 
-  Status open_data();
+  Status open_data(const StartupPolicy& policy);
   Status recover_data(bool accept_loss);
   CatalogFetcher catalog_fetcher() const;
   /// Waits between attempts to fetch the catalog. If the cluster has refused this node, passes
@@ -60,9 +61,6 @@ class NodeProcess final : private NodePlatform {
   std::string readiness_problem();
   Status reload(const ClusterConfig& config);
   std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) override;
-  /// Returns true if etcd has records of this cluster, but the node's catalog is empty or predates
-  /// them. Blocks until etcd answers, unless the catalog is replicated.
-  bool has_missed_replication();
 
   const ClusterConfig& config_;
   const NodeConfig& self_;
@@ -79,7 +77,6 @@ class NodeProcess final : private NodePlatform {
   ZmqServerTransport transport_;
   bool bound_ = false;
   bool accepts_loss_ = false;
-  bool has_reached_etcd_ = false;
   metrics::Histogram wal_syncs_;
   Node node_;
   http::Mailbox mailbox_;

@@ -36,13 +36,11 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
       shards_(node.placement().statistics()),
       leads_catalog_(node.catalog().leads()),
       catalog_is_current_(node.catalog().is_current()),
-      accepted_links_(node.links().accepted_links()) {
+      accepted_links_(node.links().accepted_links()),
+      replication_(node.replicator().statistics()),
+      replicas_(node.replicator().reports()) {
   for (std::size_t kind = 0; kind < links_.size(); ++kind) {
     links_[kind] = node.links().count_links(static_cast<v1::PeerKind>(kind));
-  }
-  if (const Replicator* replicator = node.replicator()) {
-    replication_ = replicator->statistics();
-    replicas_ = replicator->reports();
   }
 }
 

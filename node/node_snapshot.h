@@ -58,8 +58,8 @@ class NodeSnapshot final : public metrics::Snapshot {
   const bool catalog_is_current_;
   const std::uint64_t accepted_links_;
   std::array<std::size_t, v1::PeerKind_ARRAYSIZE> links_{};
-  std::optional<ReplicationStatistics> replication_;
-  std::vector<v1::ReplicaReport> replicas_;  // empty until this node has a replicated shard
+  const std::optional<ReplicationStatistics> replication_;
+  const std::vector<v1::ReplicaReport> replicas_;  // empty until this node has a replicated shard
 
   QueueId visited_through_{0};
   std::uint64_t queues_ = 0;

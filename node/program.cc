@@ -20,8 +20,8 @@
 #include "common/protocol/protobuf_setup.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/first_administrator.h"
-#include "node/damaged_data.h"
 #include "node/node_process.h"
+#include "node/startup_policy.h"
 #include "node/startup_signal_guard.h"
 #include "node/tools/backup_run.h"
 #include "node/tools/data_check_run.h"
@@ -139,32 +139,21 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
   return problem.empty() ? std::nullopt : std::optional(fail(kExitUsage, problem));
 }
 
-constexpr std::string_view kDamageAdvice =
-    " lists all damage. Restore the node's data directory from a backup, or fix it with segue "
-    "check --repair (add --dry-run to preview); see docs/how-to/check-and-repair.md";
-
-constexpr std::string_view kReplicaDamageAdvice =
-    "start the other nodes and etcd, and then this node again. If `segue shard list` shows another "
-    "in-sync replica with intact data for every shard, you can also empty this node's data "
-    "directory. Otherwise see docs/how-to/check-and-repair.md";
-
 constexpr std::string_view kNoDirectoryAdvice =
     "the data directory cannot be created: set storage.data_dir, or the node's own data_dir, to a "
     "path that this user can write to";
 
 /// Logs why the node did not start and returns the exit code.
 int report_start_failure(const Status& reason, ExitCode failure, const ClusterConfig& config,
-                         const std::string& id, Logger& log) {
+                         const StartupPolicy& policy, const std::string& id, Logger& log) {
   const std::string& data_dir = config.find_node(id)->data_dir;
   std::error_code ignored;
   const bool no_directory =
       failure == kExitStorage && !std::filesystem::is_directory(data_dir, ignored);
   log.error("node_not_started", {{"node", id}, {"reason", reason}});
   if (reason.code() == Code::kCorruption) {
-    const std::string advice = config.replication.enabled()
-                                   ? std::string(kReplicaDamageAdvice)
-                                   : "segue check " + data_dir + std::string(kDamageAdvice);
-    log.error("startup_hint", {{"node", id}, {"advice", advice}});
+    log.error("startup_hint",
+              {{"node", id}, {"advice", policy.damage_advice(*config.find_node(id))}});
   }
   if (no_directory) log.error("startup_hint", {{"node", id}, {"advice", kNoDirectoryAdvice}});
   log.flush();
@@ -173,10 +162,10 @@ int report_start_failure(const Status& reason, ExitCode failure, const ClusterCo
 
 /// Returns the definitions to apply at startup.
 Result<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
+                                                          const StartupPolicy& policy,
                                                           const Arguments& arguments) {
   // Only a node that may start as the catalog leader reads the definitions files.
-  if (!arguments.id.empty() && arguments.id != config.catalog_leader &&
-      !config.replication.enabled()) {
+  if (!arguments.id.empty() && !policy.may_lead_catalog(arguments.id)) {
     return std::vector<DefinitionsDocument>();
   }
   std::vector<std::string> paths = config.definitions;
@@ -186,8 +175,8 @@ Result<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& c
   return load_definitions_documents(paths, *documents);
 }
 
-int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
-        const Arguments& arguments) {
+int run(ClusterConfig& config, const StartupPolicy& policy,
+        std::vector<DefinitionsDocument> definitions, const Arguments& arguments) {
   configure_allocator(config.find_node(arguments.id)->memory_limit);
   // With fewer descriptors, the node could not even create its sockets and open its log.
   constexpr std::uint64_t kMinDescriptors = 64;
@@ -207,11 +196,12 @@ int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
   const auto start = [&] {
     node.emplace(Node::Environment{config, arguments.id, definitions, files, clock, random, log},
                  context, signals);
-    return recovers ? node->recover(arguments.accept_data_loss, failure) : node->start(failure);
+    return recovers ? node->recover(arguments.accept_data_loss, failure)
+                    : node->start(policy, failure);
   };
   const auto discard_data = [&](const std::string& reason) {
     node.reset();  // unlocks the data directory
-    return !recovers && discard_damaged_data(config, self, reason, files, clock, log);
+    return !recovers && policy.discard_damaged_data(self, reason, files, clock, log);
   };
 
   std::optional<StartupSignalGuard> signal_guard(std::in_place, signals, log);
@@ -223,7 +213,8 @@ int run(ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
     started = start();
   }
   signal_guard.reset();
-  if (!started.is_ok()) return report_start_failure(started, failure, config, arguments.id, log);
+  if (!started.is_ok())
+    return report_start_failure(started, failure, config, policy, arguments.id, log);
   definitions.clear();
   ConfigReloader reloader(ServerRole::kNode, arguments, config, log);
   node->run(reloader);
@@ -254,13 +245,14 @@ int run_program(int argc, char** argv) {
   ConfigReloader::block_signal();
   auto config = load_server_config(ServerRole::kNode, arguments);
   if (!config) return fail(kExitConfig, config.status().message());
-  auto definitions = load_definitions(*config, arguments);
+  const std::unique_ptr<StartupPolicy> policy = StartupPolicy::create(*config);
+  auto definitions = load_definitions(*config, *policy, arguments);
   if (!definitions) return fail(kExitConfig, definitions.status().message());
   if (arguments.check) {
     std::printf("%s is valid: %s\n", arguments.config.c_str(), config->summary().c_str());
     return kExitOk;
   }
-  return run(*config, std::move(*definitions), arguments);
+  return run(*config, *policy, std::move(*definitions), arguments);
 }
 
 }  // namespace segue::node

@@ -32,10 +32,11 @@ bool CatalogLeadership::holds_back(TimePoint now) const {
          stale_detector_.holds_back(now);
 }
 
-void CatalogLeadership::on_tick(TimePoint now) {
+void CatalogLeadership::on_tick(CatalogRole& role, TimePoint now) {
   if (leader_.has_resigned()) return;
   leader_.on_tick(now);
-  if (is_current(now) && !holds_back(now)) members_.on_tick(now);
+  if (!is_current(now) || holds_back(now)) return;
+  if (const auto successor = members_.on_tick(now)) role.on_draining(leader_, *successor);
 }
 
 bool CatalogLeadership::has_pending_work() const {

@@ -43,7 +43,7 @@ class CatalogLeadership {
   bool holds_back(TimePoint now) const;
 
   /// See the functions of the same names in NodeCatalog.
-  void on_tick(TimePoint now);
+  void on_tick(CatalogRole& role, TimePoint now);
   bool has_pending_work() const;
   void propose(TimePoint now);
 

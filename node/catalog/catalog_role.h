@@ -43,6 +43,8 @@ class CatalogRole {
   virtual Result<std::unique_ptr<CommandLog>> open_log() = 0;
   /// Call when `leader` has started on that log. Returns the detector that watches over it.
   virtual StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) = 0;
+  /// Call on each tick while this node is draining and `successor` could take over from `leader`.
+  virtual void on_draining(CatalogLeader& leader, const std::string& successor) = 0;
   /// Makes `leader` resign if it must. Returns true once it has no entries left to wait for. The
   /// caller must then destroy it. `missed_handover` means that another node has a higher term.
   virtual bool step_down(CatalogLeader& leader, bool missed_handover) = 0;

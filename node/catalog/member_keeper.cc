@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <tuple>
 
-#include "common/catalog/replica_sets.h"
-
 namespace segue::node {
 namespace {
 
@@ -27,18 +25,16 @@ std::vector<v1::CatalogChange> MemberKeeper::first_members(const Options& option
   return changes;
 }
 
-void MemberKeeper::on_tick(TimePoint now) {
+std::optional<std::string> MemberKeeper::on_tick(TimePoint now) {
   const CatalogState& state = leader_.proposed_state();
   const std::vector<v1::NodeMember> followers = caught_up_members();
   previous_index_ = feed_.state().index();
   // Change nothing while no other node follows. This node may have been restored from an old copy,
   // and a change would then fork the catalog.
-  if (followers.empty() && member_nodes(state, {}).size() > 1) return;
+  if (followers.empty() && member_nodes(state, {}).size() > 1) return std::nullopt;
   update_routers(now);
-  // A replicated catalog needs no handover here, because the drain moves its shard away.
-  if (state.leader().state() == v1::NodeMember::STATE_DRAINING &&
-      !is_replicated(state.placement(kCatalogCarrier)))
-    hand_over(followers);
+  if (state.leader().state() != v1::NodeMember::STATE_DRAINING) return std::nullopt;
+  return choose_successor(followers);
 }
 
 std::vector<v1::NodeMember> MemberKeeper::caught_up_members() const {
@@ -74,7 +70,8 @@ void MemberKeeper::update_routers(TimePoint now) {
   if (routers != recorded) leader_.record({routers_change(routers)});
 }
 
-void MemberKeeper::hand_over(const std::vector<v1::NodeMember>& candidates) {
+std::optional<std::string> MemberKeeper::choose_successor(
+    const std::vector<v1::NodeMember>& candidates) const {
   const auto rank = [this](const v1::NodeMember& member) {
     return std::tuple(member.state() != v1::NodeMember::STATE_ACTIVE,
                       member.id() != options_.catalog_leader, member.id());
@@ -82,9 +79,9 @@ void MemberKeeper::hand_over(const std::vector<v1::NodeMember>& candidates) {
   const auto best =
       std::min_element(candidates.begin(), candidates.end(),
                        [&](const auto& a, const auto& b) { return rank(a) < rank(b); });
-  if (best != candidates.end() && best->state() == v1::NodeMember::STATE_ACTIVE) {
-    leader_.hand_over(best->id());
-  }
+  if (best == candidates.end() || best->state() != v1::NodeMember::STATE_ACTIVE)
+    return std::nullopt;
+  return best->id();
 }
 
 }  // namespace segue::node

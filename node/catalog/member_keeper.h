@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,9 +16,8 @@ namespace segue::node {
 /// The routers and catalog followers that are connected to this node.
 using CatalogPeers = std::map<PeerId, PeerIdentity>;
 
-/// Makes the membership changes that no operator requests. Keeps the list of routers, and hands the
-/// catalog leadership over when the leader is draining. Runs on the catalog leader. Reactor thread
-/// only.
+/// Makes the membership changes that no operator requests. Keeps the list of routers, and chooses a
+/// successor when the leader is draining. Runs on the catalog leader. Reactor thread only.
 class MemberKeeper {
  public:
   /// The cluster as the configuration file describes it.
@@ -36,14 +36,15 @@ class MemberKeeper {
   /// Returns the changes that record the configured nodes and routers in a new catalog.
   static std::vector<v1::CatalogChange> first_members(const Options& options);
 
-  /// Call about every 100 ms, while the leader's catalog is known to be current.
-  void on_tick(TimePoint now);
+  /// Call about every 100 ms, while the leader's catalog is known to be current. Returns the
+  /// node that should take over, if the leader is draining and one is ready.
+  std::optional<std::string> on_tick(TimePoint now);
 
  private:
   /// Returns the members that have applied the catalog as of the previous tick.
   std::vector<v1::NodeMember> caught_up_members() const;
   void update_routers(TimePoint now);
-  void hand_over(const std::vector<v1::NodeMember>& candidates);
+  std::optional<std::string> choose_successor(const std::vector<v1::NodeMember>& candidates) const;
 
   const Options options_;
   CatalogLeader& leader_;

@@ -300,7 +300,7 @@ void NodeCatalog::on_tick(TimePoint now) {
   search_for_leader(now);
   if (!leads()) return;
   if (parts_.memory.awaits_routers()) leadership_->leader().keep_waiting_for_routers(now);
-  leadership_->on_tick(now);
+  leadership_->on_tick(role(), now);
 }
 
 void NodeCatalog::propose(TimePoint now) {

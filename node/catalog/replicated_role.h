@@ -33,6 +33,8 @@ class ReplicatedRole final : public CatalogRole {
   bool poll(CatalogLeader* leader, TimePoint now) override;
   Result<std::unique_ptr<CommandLog>> open_log() override;
   StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) override;
+  /// Does nothing, because the drain moves the catalog's shard away.
+  void on_draining(CatalogLeader& /*leader*/, const std::string& /*successor*/) override {}
   bool step_down(CatalogLeader& leader, bool missed_handover) override;
 
  private:

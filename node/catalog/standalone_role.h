@@ -33,6 +33,9 @@ class StandaloneRole final : public CatalogRole {
   Status check_stored_queues() const override;
   Result<std::unique_ptr<CommandLog>> open_log() override;
   StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) override;
+  void on_draining(CatalogLeader& leader, const std::string& successor) override {
+    leader.hand_over(successor);
+  }
   bool step_down(CatalogLeader& leader, bool missed_handover) override;
 
  private:

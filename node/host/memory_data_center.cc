@@ -225,9 +225,9 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   Shard& shard = parts_->recovering(record.shard);
-  SEGUE_RETURN_IF_ERROR(shard.replica.is_active() || EntryStamp::read(record.command.view())
-                            ? shard.replica.replay(record)
-                            : shard.state.replay(record));
+  // The first stamped record is where the shard was converted.
+  ShardLog& log = EntryStamp::read(record.command.view()) ? shard.replica : shard.log();
+  SEGUE_RETURN_IF_ERROR(log.replay(record));
   parts_->open().producers.on_replayed();
   return {};
 }
@@ -243,12 +243,10 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
   for (const storage::Committed& end : log_ends) {
     if (end.shard == kCatalogLogId) continue;
     Shard& shard = parts.recovering(end.shard);
-    shard.replica.finish_replay(end.up_to);
-    if (!shard.replica.is_active()) shard.state.finish_replay(end.up_to);
+    shard.log().finish_replay(end.up_to);
+    shard.replica.finish_replay(end.up_to);  // a later conversion continues the same WAL
   }
-  for (const auto& [id, shard] : parts.open().shards.all()) {
-    if (shard->replica.is_active()) shard->replica.check_missing_files();
-  }
+  for (const auto& [id, shard] : parts.open().shards.all()) shard->log().check_missing_files();
   parts.gate.check_disk(parts.open().disk.stats(), now);
   parts.open().subscriptions.start();
 }
@@ -269,14 +267,13 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   const QueueId id{definition.id()};
   // Ids from kQueueIdLimit up are reserved for priority and delay sub-queues.
   if (id.value >= kQueueIdLimit) return;
-  ShardStateMachine& machine = parts.open().shards.at(shard).state;
+  Shard& owner = parts.open().shards.at(shard);
+  ShardStateMachine& machine = owner.state;
   SEGUE_CHECK(machine.serving());
   Queue& queue = *machine.add_lane(id).as_queue();
   const bool first_time = !queue.defined;
   const QueueSettings before = std::exchange(queue.settings, settings_of(definition));
-  // Replicas must agree on every queue, so they log and sync all of them (docs/decisions/0039).
-  const QueueDurability durability =
-      machine.is_replicated() ? QueueDurability::kSync : parts.durability_of(definition);
+  const QueueDurability durability = owner.log().durability(parts.durability_of(definition));
   machine.define(queue, definition.name(), durability, definition.auto_delete(),
                  parts.queues.totals_of(definition.vhost()));
   parts.unused.touch(queue);

@@ -7,24 +7,11 @@
 #include "common/base/ids.h"
 #include "common/base/status.h"
 #include "node/log/shard_commands.h"
+#include "node/shard/shard_log.h"
 #include "segue/v1/shard_handover.pb.h"
 #include "storage/api/disk_data_center.h"
 
 namespace segue::node {
-
-/// The role and log position of an open shard.
-struct ShardStatus {
-  /// True from ShardHost::lead() until ShardHost::seal(). Otherwise the shard is a follower.
-  bool serving = false;
-  /// The placement epoch of the last committed EpochStartCommand, or 0 if there is none.
-  std::uint64_t epoch = 0;
-  LogIndex applied = {};     // the last entry that has committed on this node
-  LogIndex last_index = {};  // the last entry that was submitted to this node's WAL
-  /// Set if the last applied entry is a seal, which is then synced. Survives restarts.
-  std::optional<SealCommand> seal = {};
-  /// True if the shard has a ReplicaLog. `applied` is then the last synced WAL record.
-  bool replicated = false;
-};
 
 /// Opens and closes a node's shards and changes their roles. Knows nothing about placement.
 ///

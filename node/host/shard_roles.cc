@@ -28,27 +28,32 @@ class ReplicaProposals final : public CommandLog {
   Shard& shard_;
 };
 
-bool handover_matches(const v1::ShardHandover& handover, const ShardStateMachine& state) {
-  const bool follows_seal = state.seal() && handover.seal_index() == state.applied().value;
-  if (!follows_seal && !state.is_replicated()) return false;
+bool follows_seal(const v1::ShardHandover& handover, const ShardStateMachine& state) {
+  return state.seal() && handover.seal_index() == state.applied().value;
+}
+
+bool matches_queues(const v1::ShardHandover& handover, const ShardStateMachine& state) {
   return std::all_of(handover.lanes().begin(), handover.lanes().end(), [&](const auto& saved) {
     const Lane* lane = state.find_lane(QueueId{saved.id()});
     return lane == nullptr || lane->messages.can_resume(saved);
   });
 }
 
+void warn_of_ignored_handover(Logger& log, ShardId shard) {
+  log.warn("handover_ignored", {{"shard", shard},
+                                {"reason", "it does not match the shard's log"},
+                                {"effect", "the shard starts as after a restart"}});
+}
+
 }  // namespace
 
 std::optional<ShardStatus> ShardRoles::status(ShardId id) const {
-  const Shard* shard = parts_.shards.find(id);
+  Shard* shard = parts_.shards.find(id);
   if (shard == nullptr) return std::nullopt;
   const ShardStateMachine& state = shard->state;
-  ShardStatus result{state.serving(), state.epoch(), state.applied(), shard->last_index()};
-  if (result.applied == result.last_index) result.seal = state.seal();
-  if (shard->replica.is_active()) {
-    result.replicated = true;
-    result.applied = result.last_index = shard->replica.synced_wal_index();
-  }
+  ShardStatus result{state.serving(), state.epoch()};
+  if (state.applied() == shard->last_index()) result.seal = state.seal();
+  shard->log().describe(result);
   return result;
 }
 
@@ -100,12 +105,7 @@ Status ShardRoles::append_to_replica(const storage::ReplayedRecord& entry) {
 }
 
 void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
-  Shard* shard = parts_.shards.find(id);
-  if (shard == nullptr) return;
-  if (shard->replica.is_active()) return shard->replica.on_synced(up_to);
-  if (shard->state.following()) return shard->move_target.on_committed(up_to);
-  shard->leader.on_committed(up_to);
-  stop_logging_transient_if_idle(*shard);
+  if (Shard* shard = parts_.shards.find(id)) shard->log().on_synced(up_to);
 }
 
 // ---- Starting to serve
@@ -126,22 +126,24 @@ Status ShardRoles::lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover
     SEGUE_RETURN_IF_ERROR(shard.leader.propose(command, true));
   }
   end_export(id);
-  start_serving(shard, handover);
+  if (handover != nullptr && !follows_seal(*handover, state)) {
+    warn_of_ignored_handover(parts_.context.log, id);
+    handover = nullptr;
+  }
+  start_serving(shard, handover, 0);
   return {};
 }
 
-void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover) {
+void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover,
+                               std::uint64_t min_dead_number) {
   const ShardId id = shard.state.id();
-  if (handover != nullptr && !handover_matches(*handover, shard.state)) {
-    parts_.context.log.warn("handover_ignored",
-                            {{"shard", id},
-                             {"reason", "it does not match the shard's log"},
-                             {"effect", "the shard starts as after a restart"}});
+  if (handover != nullptr && !matches_queues(*handover, shard.state)) {
+    warn_of_ignored_handover(parts_.context.log, id);
     handover = nullptr;
   }
   shard.transient_id = handover != nullptr ? handover->transient_id() : next_transient_id_++;
   shard.serving_since_ms = parts_.context.clock.wall_ms;
-  shard.state.start_serving(handover);
+  shard.state.start_serving(handover, min_dead_number);
   if (policies_ != nullptr) policies_->add_shard(id);
   if (catalog_loaded_) reconcile(shard);
   const v1::ShardHandover& unlogged =
@@ -210,16 +212,7 @@ void ShardRoles::end_export(ShardId id) {
   Shard& shard = parts_.shards.at(id);
   shard.throttled = false;
   shard.leader.set_listener({});
-  stop_logging_transient_if_idle(shard);
-}
-
-// Waits until no command is pending, because an unlogged change would otherwise overtake a logged
-// change of the same queue.
-void ShardRoles::stop_logging_transient_if_idle(Shard& shard) {
-  if (!shard.state.serving() || shard.leader.has_listener()) return;
-  if (!shard.leader.has_pending() && !shard.settler.has_unflushed()) {
-    shard.state.log_transient(false);
-  }
+  shard.single_copy.stop_logging_transient_if_idle();
 }
 
 Result<v1::ShardHandover> ShardRoles::seal(ShardId id, const SealCommand& seal) {
@@ -264,7 +257,8 @@ void ShardRoles::resume(ShardId id, const v1::ShardHandover* handover) {
   Shard& shard = parts_.shards.at(id);
   SEGUE_CHECK(shard.replica.applied() == shard.replica.last().index);
   shard.leader.start(std::make_unique<ReplicaProposals>(shard));
-  start_serving(shard, handover);
+  // A forced leader may lack the dead-letter numbers that its predecessor used.
+  start_serving(shard, handover, first_dead_number_at(parts_.context.clock.wall_ms));
 }
 
 std::optional<v1::ShardHandover> ShardRoles::pause(ShardId id) {

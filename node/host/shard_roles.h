@@ -71,13 +71,13 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   void on_committed(ShardId id, LogIndex up_to);
 
  private:
-  void start_serving(Shard& shard, const v1::ShardHandover* handover);
+  void start_serving(Shard& shard, const v1::ShardHandover* handover,
+                     std::uint64_t min_dead_number);
   v1::ShardHandover stop_serving(Shard& shard);
   void answer_unknown(ShardId id, const DeferredReply& deferred);
   /// Reports lost messages, and deletes the queues that the catalog did not define.
   void reconcile(Shard& shard);
   void report_lost_messages(ShardId id);
-  void stop_logging_transient_if_idle(Shard& shard);
 
   const Parts parts_;
   PolicySource* policies_ = nullptr;

@@ -1,49 +1,35 @@
 #include "node/placement/placement_controller.h"
 
-#include <algorithm>
 #include <utility>
 
-#include "node/replication/replicator.h"
+#include "common/catalog/replica_sets.h"
 
 namespace segue::node {
 
-PlacementController::PlacementController(SingleCopyContext context, std::uint32_t shard_count,
-                                         bool joins)
-    : context_(std::move(context)), joins_(joins), modes_(shard_count) {
-  update_modes();
+PlacementController::PlacementController(SingleCopyContext context, const PlacementRecords& etcd,
+                                         std::uint32_t shard_count, bool joins)
+    : context_(std::move(context)), etcd_(etcd), shard_count_(shard_count), joins_(joins) {
+  incoming_.add_owner(local_);
+  assign_shards();
 }
 
-// ---- Modes
-
-ShardMode PlacementController::decide_mode(ShardId shard) const {
-  if (replicator_ != nullptr && replicator_->records().find(shard)) return ShardMode::kReplicated;
-  // The catalog may predate the conversion, for example on an old disk image. Serving a single copy
-  // on its word would give the shard two leaders, so any other evidence comes first.
-  if (joins_ || context_.host.status(shard).value_or(ShardStatus()).replicated) {
-    return ShardMode::kAwaitingRecord;
-  }
-  if (shard.value >= context_.store.records().size()) return ShardMode::kUnknown;
-  return context_.record(shard).mode() == v1::ShardPlacement::MODE_SINGLE
-             ? ShardMode::kSingleCopy
-             : ShardMode::kAwaitingRecord;
-}
-
-void PlacementController::update_modes() {
-  for (std::size_t number = 0; number < modes_.size(); ++number) {
+void PlacementController::assign_shards() {
+  for (std::uint32_t number = 0; number < shard_count_; ++number) {
     const ShardId shard(static_cast<std::uint16_t>(number));
-    modes_[number] = decide_mode(shard);
-    if (modes_[number] == ShardMode::kSingleCopy) {
+    const bool in_catalog = number < context_.store.records().size();
+    // The catalog may predate the conversion, for example on an old disk image. Serving a single
+    // copy on its word would give the shard two leaders, so any other evidence comes first.
+    if (joins_ || etcd_.find(shard) != nullptr ||
+        context_.host.status(shard).value_or(ShardStatus()).replicated ||
+        (in_catalog && context_.record(shard).mode() != v1::ShardPlacement::MODE_SINGLE)) {
+      needs_etcd_ = true;
+    } else if (in_catalog) {
       context_.shards.insert(shard);
       local_.review(shard);
-    } else if (context_.shards.erase(shard) > 0) {
-      outgoing_.abandon(shard);
+      continue;
     }
+    if (context_.shards.erase(shard) > 0) outgoing_.abandon(shard);
   }
-}
-
-bool PlacementController::needs_etcd() const {
-  return std::ranges::any_of(modes_,
-                             [](ShardMode mode) { return mode >= ShardMode::kAwaitingRecord; });
 }
 
 // ---- Event loop
@@ -52,8 +38,7 @@ void PlacementController::step() {
   context_.store.step();
   const bool changed = has_new_records();
   seen_ = context_.store.position().index;
-  const std::size_t etcd_records = replicator_ != nullptr ? replicator_->records().count() : 0;
-  if (std::exchange(seen_etcd_records_, etcd_records) != etcd_records || changed) update_modes();
+  if (std::exchange(seen_etcd_records_, etcd_.count()) != etcd_.count() || changed) assign_shards();
   // An attempt that a record has ended must let go of its shard before the shard changes its role.
   outgoing_.step();
   incoming_.step();
@@ -66,33 +51,9 @@ void PlacementController::close() {
   incoming_.close();
 }
 
-// ---- Transfers
-
-std::optional<storage::ShardCopy> PlacementController::arriving_copy(ShardId shard) const {
-  if (shard.value >= modes_.size()) return std::nullopt;
-  switch (modes_[shard.value]) {
-    case ShardMode::kSingleCopy:
-      return local_.arriving_copy(shard);
-    case ShardMode::kReplicated:
-      return replicator_->arriving_copy(shard);
-    default:
-      return std::nullopt;
-  }
-}
-
-Status PlacementController::append(const storage::ReplayedRecord& entry) {
-  return modes_.at(entry.shard.value) == ShardMode::kReplicated ? replicator_->append(entry)
-                                                                : context_.host.append(entry);
-}
-
-void PlacementController::keep_handover(ShardId shard, v1::ShardHandover handover) {
-  local_.keep_handover(shard, std::move(handover));
-}
-
 void PlacementController::end_transfers(ShardId shard) {
   incoming_.abandon(shard);
   outgoing_.abandon(shard);
-  if (replicator_ != nullptr) replicator_->abandon_rebuild(shard);
 }
 
 // ---- Reports

@@ -1,42 +1,30 @@
 #pragma once
 
 #include <cstdint>
-#include <vector>
 
+#include "node/replication/placement_records.h"
 #include "node/single_copy/local_shards.h"
 #include "node/single_copy/outgoing_moves.h"
 #include "node/transfer/incoming_transfers.h"
 
 namespace segue::node {
 
-class Replicator;
-
-/// Names the protocol that decides where a shard is served.
-enum class ShardMode {
-  kUnknown,     // the node has no catalog yet, so nothing touches the shard
-  kSingleCopy,  // LocalShards and OutgoingMoves follow the record in the catalog
-  /// The catalog no longer decides, but no record from etcd is known yet. The shard's Replica
-  /// creates or awaits one. A copy that is already being served keeps serving until then.
-  kAwaitingRecord,
-  kReplicated,  // the shard's Replica follows the record in etcd
-};
-
-/// Gives each shard to one of the two protocols, so that neither has to ask about the other. Runs
-/// the single-copy protocol (docs/design/shard-moves.md), and receives the transfers of both.
-/// Reactor thread only.
-class PlacementController final : public TransferOwner {
+/// Takes a shard from the single-copy protocol as soon as anything shows that etcd decides for it,
+/// so that neither protocol has to ask about the other. The shard's Replica then creates or awaits
+/// its record, and a copy that is being served keeps serving until then. Runs the single-copy
+/// protocol (docs/design/shard-moves.md), and receives the transfers of both. Reactor thread only.
+class PlacementController {
  public:
   /// `joins` means that the cluster is known to be replicated, whatever the node's catalog says.
-  /// The objects in `context` must outlive the controller. Call close() before stopping the disk,
-  /// and stop the disk before destroying the controller.
-  PlacementController(SingleCopyContext context, std::uint32_t shard_count, bool joins = false);
+  /// `etcd` and the objects in `context` must outlive the controller. Call close() before stopping
+  /// the disk, and stop the disk before destroying the controller.
+  PlacementController(SingleCopyContext context, const PlacementRecords& etcd,
+                      std::uint32_t shard_count, bool joins = false);
   PlacementController(const PlacementController&) = delete;
   PlacementController& operator=(const PlacementController&) = delete;
 
-  /// Sets the owner of the replicated shards, which must outlive the event loop.
-  void set_replicator(Replicator& replicator) { replicator_ = &replicator; }
   /// Returns true if any shard has left the single-copy protocol, so that the node needs etcd.
-  bool needs_etcd() const;
+  bool needs_etcd() const { return needs_etcd_; }
 
   /// Does all the work that is due. Call once per loop iteration, between polling and flushing the
   /// disk.
@@ -48,11 +36,8 @@ class PlacementController final : public TransferOwner {
   /// Abandons the running transfers. step() must not be called afterwards.
   void close();
 
-  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const override;
-  Status append(const storage::ReplayedRecord& entry) override;
-  void keep_handover(ShardId shard, v1::ShardHandover handover) override;
-  void on_transfer_ended(ShardId shard) override { local_.review(shard); }
-  void end_transfers(ShardId shard) override;
+  /// Ends any move of the shard from this node, and any transfer of it to this node.
+  void end_transfers(ShardId shard);
 
   TransferContext& context() { return context_; }
   IncomingTransfers& incoming() { return incoming_; }
@@ -72,15 +57,16 @@ class PlacementController final : public TransferOwner {
   Statistics statistics() const;
 
  private:
-  ShardMode decide_mode(ShardId shard) const;
-  void update_modes();
+  /// Decides which shards belong to the single-copy protocol.
+  void assign_shards();
 
   SingleCopyContext context_;
+  const PlacementRecords& etcd_;
+  const std::uint32_t shard_count_;
   const bool joins_;
-  std::vector<ShardMode> modes_;  // by shard; only update_modes() changes them
-  Replicator* replicator_ = nullptr;
+  bool needs_etcd_ = false;
   LocalShards local_{context_};
-  IncomingTransfers incoming_{context_, *this};
+  IncomingTransfers incoming_{context_};
   OutgoingMoves outgoing_{context_, local_};
   CatalogIndex seen_;
   std::size_t seen_etcd_records_ = 0;

@@ -25,13 +25,22 @@ bool is_ready(const ReplicationContext& context, const std::string& node) {
   return node == context.self() || (link != nullptr && link->state().replicates());
 }
 
+/// Returns true if the configuration asks for replicas that the catalog does not have yet.
+bool awaits_conversion(const ReplicationContext& context) {
+  return context.config.factor > 1 && !is_replicated(context.placement(kCatalogCarrier));
+}
+
+std::optional<std::string> find_unready_member(const ReplicationContext& context) {
+  for (const auto& [id, endpoint] : context.catalog.members()) {
+    if (!is_ready(context, id)) return id;
+  }
+  return std::nullopt;
+}
+
 // Converts only when every node is ready and no move is running. A node without the replication
 // settings could not follow, and only the single-copy protocol can finish a move that it began.
 bool can_convert(const ReplicationContext& context, const CatalogState& catalog) {
-  for (const auto& [id, endpoint] : context.catalog.members()) {
-    if (!is_ready(context, id)) return false;
-  }
-  return context.config.factor > 1 &&
+  return awaits_conversion(context) && !find_unready_member(context) &&
          std::ranges::none_of(catalog.placements(), [](const v1::ShardPlacement& placement) {
            return placement.has_move() || !placement.previous_node().empty();
          });
@@ -87,16 +96,12 @@ void copy_records(const ReplicationContext& context, CatalogLeader& leader) {
 }  // namespace
 
 std::string conversion_problem(const ReplicationContext& context) {
-  if (context.config.factor == 1 || context.catalog.position().is_empty() ||
-      is_replicated(context.placement(kCatalogCarrier))) {
-    return {};
-  }
-  for (const auto& [id, endpoint] : context.catalog.members()) {
-    if (is_ready(context, id)) continue;
+  if (!awaits_conversion(context) || context.catalog.position().is_empty()) return {};
+  if (const std::optional<std::string> id = find_unready_member(context)) {
     return fmt::format(
         "replication has not started: node {} must run with the replication settings, and reach "
         "etcd",
-        id);
+        *id);
   }
   return "replication has not started yet; it waits for shard moves to end";
 }

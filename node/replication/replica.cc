@@ -176,7 +176,7 @@ void Replica::drop_unlisted_copy() {
   }
   changing_copy_ = true;
   counted_damage_ = false;
-  context_.transfers.end_transfers(shard_);
+  context_.end_transfers(shard_);
   context_.node.drop_copy(shard_, record()->version(),
                           [this](const Status&) { changing_copy_ = false; });
 }
@@ -248,7 +248,7 @@ Status Replica::force_leader() {
   forcing_ = true;
   if (changing_copy_ || !context_.records.can_swap(shard_)) return {};
   if (log == nullptr) {
-    context_.transfers.end_transfers(shard_);
+    context_.end_transfers(shard_);
     create_copy(context_.node.random.next_u64() | 1, record()->version() + 1);
     return {};
   }
@@ -286,7 +286,7 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
   const auto copy = context_.node.copies.copy(shard_);
   if (append.create_copy() != 0 && append.create_copy() == awaited_copy() &&
       (!copy || copy->dropped)) {
-    context_.transfers.end_transfers(shard_);
+    context_.end_transfers(shard_);
     create_copy(append.create_copy(), current->version());
   }
   v1::AppendReply reply = reply_to(append, v1::AppendReply::RESULT_NO_COPY);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -11,7 +12,6 @@
 #include "node/replication/placement_records.h"
 #include "node/replication/replica_link.h"
 #include "node/transfer/transfer_context.h"
-#include "node/transfer/transfer_owner.h"
 
 namespace segue::node {
 
@@ -46,7 +46,9 @@ struct ReplicationStatistics {
 /// The collaborators of Replicator.
 struct ReplicationParts {
   TransferContext& node;
-  TransferOwner& transfers;
+  PlacementRecords& records;
+  /// Ends any transfer of a shard from or to this node. Call before replacing or dropping a copy.
+  std::function<void(ShardId)> end_transfers;
   ReplicaHost& host;
   NodeCatalog& catalog;
   LinkServer& server;
@@ -56,7 +58,6 @@ struct ReplicationParts {
 
 /// The collaborators, settings and state that the parts of Replicator share.
 struct ReplicationContext : ReplicationParts {
-  PlacementRecords& records;
   ReplicationConfig config = {};
   ReplicationTimeouts timeouts = {};
   std::map<std::string, std::string> zones = {};  // by node id, from the configuration

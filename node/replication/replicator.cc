@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/catalog/replica_sets.h"
+#include "common/text/number_format.h"
 #include "node/replication/catalog_mirror.h"
 
 namespace segue::node {
@@ -22,9 +23,7 @@ ShardId shard_number(std::uint32_t number) {
 }  // namespace
 
 Replicator::Replicator(std::uint32_t shard_count, ReplicationParts parts)
-    : shard_count_(shard_count),
-      records_(shard_count, parts.node.clock, parts.node.random, parts.node.log),
-      context_{parts, records_} {}
+    : shard_count_(shard_count), records_(parts.records), context_{std::move(parts)} {}
 
 void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store) {
   context_.config = config.replication;
@@ -35,6 +34,7 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
   if (is_active()) return;
   context_.timeouts.failure = config.replication.failure_timeout;
   next_tick_ = {};
+  awaits_etcd_ = true;
   leader_peers_.resize(shard_count_);
   read_other_sources();
   for (std::uint32_t number = 0; number < shard_count_; ++number) {
@@ -47,6 +47,12 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
       SEGUE_CHECK(context_.node.host.open({shard, {}, {}, {}}).is_ok());
     }
     if (const ReplicaLog* log = context_.host.log(shard)) records_.learn(log->newest_record());
+  }
+}
+
+void Replicator::distrust_copies(const std::string& reason) {
+  for (std::uint32_t shard = 0; shard < replicas_.size(); ++shard) {
+    if (ReplicaLog* log = context_.host.log(shard_number(shard))) log->note_defect({reason});
   }
 }
 
@@ -236,6 +242,7 @@ TimePoint Replicator::next_timer() const {
 // ---- Snapshots
 
 std::optional<storage::ShardCopy> Replicator::arriving_copy(ShardId shard) const {
+  if (records_.find(shard) == nullptr) return std::nullopt;
   const std::uint64_t copy = replicas_.at(shard.value).awaited_copy();
   if (copy == 0) return std::nullopt;
   return storage::ShardCopy{copy, records_.find(shard)->version()};
@@ -419,12 +426,22 @@ std::vector<v1::ReplicaReport> Replicator::reports() const {
   return described;
 }
 
-ReplicationStatistics Replicator::statistics() const {
+std::optional<ReplicationStatistics> Replicator::statistics() const {
+  if (!is_active()) return std::nullopt;
   ReplicationStatistics current = context_.counted;
   current.retained_bytes = context_.host.logs().retained_bytes;
   current.etcd_reachable = records_.is_reachable();
   current.frozen_shards = records_.frozen_shards();
   return current;
+}
+
+std::string Replicator::readiness_problem() {
+  // The records in the node's own log may be outdated. A later outage of etcd does not matter.
+  if (records_.is_reachable()) awaits_etcd_ = false;
+  if (awaits_etcd_) return "waiting for etcd: " + records_.problem();
+  // This makes a rolling update wait until the next node can stop without stopping a shard.
+  const std::uint64_t behind = count_out_of_sync(reports());
+  return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";
 }
 
 std::uint64_t count_out_of_sync(const std::vector<v1::ReplicaReport>& replicas) {

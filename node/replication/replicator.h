@@ -11,13 +11,14 @@
 
 #include "node/replication/rebuild.h"
 #include "node/replication/replica.h"
+#include "node/transfer/transfer_owner.h"
 
 namespace segue::node {
 
 /// Runs the replicas of one node: passes messages, records and timers to them, and sends their
 /// output in batches. See docs/design/replication.md. It is idle until configure() gives it a
 /// store. Reactor thread only.
-class Replicator {
+class Replicator final : public TransferOwner {
  public:
   /// The objects in `parts` must outlive the replicator. Call close() before stopping the disk, and
   /// stop the disk before destroying the replicator.
@@ -26,9 +27,9 @@ class Replicator {
   /// Adopts the replication settings and zones of `config`. `store` replaces the current one unless
   /// it is null.
   void configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store);
-  bool is_active() const { return !replicas_.empty(); }
   const ReplicationConfig& config() const { return context_.config; }
-  const PlacementRecords& records() const { return records_; }
+  /// Has each of this node's copies rebuilt, wherever another one is in sync.
+  void distrust_copies(const std::string& reason);
 
   // ---- Event loop
 
@@ -57,10 +58,10 @@ class Replicator {
   Status on_requests(PeerId peer, const std::string& requests, const SharedBytes& bytes);
   Status override_placement(const v1::OverridePlacement& request);
 
-  // ---- Transfers. See TransferOwner. The first two require that the shard has a record.
+  // ---- Transfers
 
-  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const;
-  Status append(const storage::ReplayedRecord& entry) {
+  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const override;
+  Status append(const storage::ReplayedRecord& entry) override {
     return context_.host.append_to_replica(entry);
   }
   /// Stops sending a snapshot of `shard`, if this node is doing so.
@@ -70,7 +71,10 @@ class Replicator {
 
   void describe(v1::NodeState& state) const;
   std::vector<v1::ReplicaReport> reports() const;
-  ReplicationStatistics statistics() const;
+  /// Returns nullopt while the replicator is idle.
+  std::optional<ReplicationStatistics> statistics() const;
+  /// Returns why the replicas keep the node from being ready, or an empty string.
+  std::string readiness_problem();
 
  private:
   /// A node that sends requests to this one.
@@ -81,6 +85,7 @@ class Replicator {
     std::uint64_t reported_bytes = 0;
   };
 
+  bool is_active() const { return !replicas_.empty(); }
   Replica* find(std::uint32_t shard);
   void on_replies(const std::string& node, const v1::ReplicationReplies& replies);
   void tick();
@@ -96,7 +101,7 @@ class Replicator {
   void end_rebuild();
 
   const std::uint32_t shard_count_;
-  PlacementRecords records_;
+  PlacementRecords& records_;
   ReplicationContext context_;
   std::deque<Replica> replicas_;  // by shard
   std::map<PeerId, Caller> callers_;
@@ -109,7 +114,8 @@ class Replicator {
   TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store
   TimePoint had_space_at_{};
   std::optional<TimePoint> leaving_since_;
-  TimePoint busy_at_{};  // when a shard last delayed the shutdown
+  TimePoint busy_at_{};       // when a shard last delayed the shutdown
+  bool awaits_etcd_ = false;  // from the first store until etcd has answered
   bool was_ready_ = false;
   bool health_changed_ = false;
   bool state_changed_ = false;

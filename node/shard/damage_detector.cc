@@ -5,8 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/catalog/replica_sets.h"
-
 namespace segue::node {
 namespace {
 
@@ -41,8 +39,7 @@ void DamageDetector::load(QueueId queue, Sequence from, Sequence through, std::s
 
 bool DamageDetector::on_damage(const storage::SegmentDamage& damage) {
   Shard* shard = shards_.find(damage.shard);
-  if (shard == nullptr || !shard->replica.is_active()) return false;
-  if (shard->state.serving() && count_in_sync(shard->replica.newest_record()) < 2) return false;
+  if (shard == nullptr || !shard->log().is_replaceable()) return false;
   const std::uint64_t copy = copy_id(damage.shard);
   const auto known = std::ranges::find_if(known_, [&](const Known& earlier) {
     return earlier.queue == damage.queue && earlier.first <= damage.last &&

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "common/catalog/replica_sets.h"
 #include "node/log/replay_loss_tracking.h"
 
 namespace segue::node {
@@ -96,6 +97,11 @@ bool ReplicaLog::matches(LogPosition other) const {
 
 Duration ReplicaLog::sync_stalled_for(TimePoint now) const {
   return wal_synced_ < wal_end_ ? now - sync_progress_at_ : Duration::zero();
+}
+
+void ReplicaLog::describe(ShardStatus& status) const {
+  status.replicated = true;
+  status.applied = status.last_index = wal_synced_;
 }
 
 void ReplicaLog::release_catalog(CatalogIndex saved) {
@@ -282,6 +288,10 @@ void ReplicaLog::rewrite_stalled_tail() {
 }
 
 // ---- Damage
+
+bool ReplicaLog::is_replaceable() const {
+  return !state_.serving() || count_in_sync(newest_record_) >= 2;
+}
 
 void ReplicaLog::note_defect(Defect found) {
   if (!damage_.empty() || (defect_ && !found.hidden)) return;

@@ -9,6 +9,7 @@
 
 #include "node/log/entry_stamp.h"
 #include "node/shard/shard_leader.h"
+#include "node/shard/shard_log.h"
 #include "node/shard/shard_state_machine.h"
 
 namespace segue::node {
@@ -29,7 +30,7 @@ struct ReplicaLogs {
 /// An entry's index is the same on all replicas. Its WAL index is local, and only grows: a record
 /// that repeats an index with another epoch replaces the entries from that index on
 /// (docs/decisions/0038). Reactor thread only.
-class ReplicaLog {
+class ReplicaLog final : public ShardLog {
  public:
   struct Entry {
     LogPosition position;
@@ -48,7 +49,7 @@ class ReplicaLog {
   ReplicaLog(ShardStateMachine& state, ShardLeader& leader, const ShardContext& context,
              ReplicaLogs& shared)
       : state_(state), leader_(leader), context_(context), shared_(shared) {}
-  ~ReplicaLog() { shared_.retained_bytes -= retained_bytes(); }
+  ~ReplicaLog() override { shared_.retained_bytes -= retained_bytes(); }
   ReplicaLog(const ReplicaLog&) = delete;
   ReplicaLog& operator=(const ReplicaLog&) = delete;
 
@@ -65,11 +66,10 @@ class ReplicaLog {
   /// Continues after the checkpoint that the state machine has just restored.
   void restore();
   /// Adds a record from the WAL, and applies the entries that it shows to be committed.
-  Status replay(const storage::ReplayedRecord& record);
-  /// Ends recovery. `end` is the shard's last WAL index.
-  void finish_replay(LogIndex end);
-  /// Notes a defect if messages were lost with a segment file. Call after the last replay().
-  void check_missing_files();
+  Status replay(const storage::ReplayedRecord& record) override;
+  void finish_replay(LogIndex end) override;
+  /// Notes a defect if messages were lost with a segment file.
+  void check_missing_files() override;
 
   // ---- Positions
 
@@ -90,7 +90,7 @@ class ReplicaLog {
   bool matches(LogPosition position) const;
   /// Returns how long the WAL has synced nothing although entries were waiting.
   Duration sync_stalled_for(TimePoint now) const;
-  LogIndex synced_wal_index() const { return wal_synced_; }
+  void describe(ShardStatus& status) const override;
 
   /// Returns the newest record that was ever in this log. Its version is 0 if there is none.
   const v1::ReplicaSet& newest_record() const { return newest_record_; }
@@ -114,8 +114,12 @@ class ReplicaLog {
   /// invalid, leaves a gap or contradicts a committed entry, and SHARD_BLOCKED if the WAL is full.
   Status append(const SharedBytes& command, const SharedBytes& bodies);
 
-  /// Reports that the WAL has synced the shard's records through `index`.
-  void on_synced(LogIndex index);
+  /// Replicas must agree on every queue, so they log and sync all of them (docs/decisions/0039).
+  QueueDurability durability(QueueDurability /*requested*/) const override {
+    return QueueDurability::kSync;
+  }
+
+  void on_synced(LogIndex index) override;
   /// Reports that the entries through `index` are committed. Applies those that are synced here.
   void commit(std::uint64_t index);
   /// Frees the applied entries through `index`, and further ones if memory is short. An `urgent`
@@ -127,6 +131,7 @@ class ReplicaLog {
 
   // ---- Damage
 
+  bool is_replaceable() const override;
   /// Marks this copy as unusable, so that it is rebuilt from another replica.
   void set_damaged(std::string reason);
   /// Returns the reason, or an empty string.

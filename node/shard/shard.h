@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 
 #include "node/shard/move_target_log.h"
@@ -9,6 +8,7 @@
 #include "node/shard/shard_publisher.h"
 #include "node/shard/shard_settler.h"
 #include "node/shard/shard_state_machine.h"
+#include "node/shard/single_copy_log.h"
 
 namespace segue::node {
 
@@ -21,10 +21,16 @@ struct Shard {
         leader(state, context),
         replica(state, leader, context, logs),
         publisher(state, leader, context),
-        settler(leader, context) {}
+        settler(leader, context),
+        single_copy(state, move_target, leader, settler) {}
 
+  /// Returns the log that is in effect. Do not keep the result, because a conversion changes it.
+  ShardLog& log() {
+    if (replica.is_active()) return replica;
+    return single_copy;
+  }
   /// Returns the index of the last entry that was submitted to this node's WAL.
-  LogIndex last_index() const { return std::max(move_target.last_index(), leader.last_index()); }
+  LogIndex last_index() const { return single_copy.last_index(); }
 
   ShardStateMachine state;
   MoveTargetLog move_target;
@@ -32,6 +38,7 @@ struct Shard {
   ReplicaLog replica;
   ShardPublisher publisher;
   ShardSettler settler;
+  SingleCopyLog single_copy;
 
   /// Changes whenever the transient queues start empty. They include it in the producer id of their
   /// dead letters, because they may then reuse dead-letter numbers.

@@ -188,14 +188,11 @@ void ShardStateMachine::become(Role next) {
   role_ = next;
 }
 
-void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
+void ShardStateMachine::start_serving(const v1::ShardHandover* handover,
+                                      std::uint64_t min_dead_number) {
   become(Role::kServing);
   log_transient(false);
-  first_dead_number_ = std::max(context_.first_dead_number, next_dead_number_);
-  // A forced leader may lack the numbers that its predecessor used.
-  if (is_replicated()) {
-    first_dead_number_ = std::max(first_dead_number_, first_dead_number_at(context_.clock.wall_ms));
-  }
+  first_dead_number_ = std::max({context_.first_dead_number, next_dead_number_, min_dead_number});
   for (Lane* lane : lanes_) {
     context_.queues.unhide(*lane);
     lane->handed_over = handover != nullptr;

@@ -67,8 +67,9 @@ class ShardStateMachine {
   bool serving() const { return role_ == Role::kServing; }
   bool following() const { return role_ == Role::kFollowing; }
   /// Makes the messages ready. `handover` must be valid, or null to start as after a restart. Each
-  /// queue then needs a call to define().
-  void start_serving(const v1::ShardHandover* handover);
+  /// queue then needs a call to define(). New dead letters get numbers of at least
+  /// `min_dead_number`.
+  void start_serving(const v1::ShardHandover* handover, std::uint64_t min_dead_number = 0);
   /// Hides the queues and moves their unlogged state into `handover`. They must have no consumers.
   void stop_serving(v1::ShardHandover& handover);
   /// Forgets the effects of this node's uncommitted proposals. Requires stop_serving().

@@ -37,6 +37,7 @@ void LocalShards::step() {
 }
 
 std::optional<storage::ShardCopy> LocalShards::arriving_copy(ShardId shard) const {
+  if (!context_.shards.contains(shard)) return std::nullopt;
   const v1::ShardPlacement& record = context_.record(shard);
   if (record.move().target() != context_.options.node_id) return std::nullopt;
   return storage::ShardCopy{record.move().copy(), record.version()};

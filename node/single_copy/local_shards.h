@@ -6,12 +6,13 @@
 #include <string>
 
 #include "node/single_copy/single_copy_context.h"
+#include "node/transfer/transfer_owner.h"
 
 namespace segue::node {
 
 /// Makes this node's single copies agree with the placement records. This is the only class that
 /// starts serving one or deletes one, at startup as well as after a move. Reactor thread only.
-class LocalShards {
+class LocalShards final : public TransferOwner {
  public:
   /// `context` must outlive this object. Stop the disk before destroying it.
   explicit LocalShards(SingleCopyContext& context) : context_(context) {}
@@ -22,9 +23,14 @@ class LocalShards {
   void step();
 
   /// Returns the copy that a move to this node may create. Its id is 0 while the move is queued.
-  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const;
+  std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const override;
+  Status append(const storage::ReplayedRecord& entry) override {
+    return context_.host.append(entry);
+  }
   /// Keeps the unlogged state of a sealed shard until this node serves or deletes the shard.
-  void keep_handover(ShardId shard, v1::ShardHandover handover);
+  void keep_handover(ShardId shard, v1::ShardHandover handover) override;
+  void on_transfer_ended(ShardId shard) override { review(shard); }
+
   /// Returns why this node must not serve a shard that is placed on it, or OK. SHARD_UNAVAILABLE
   /// means that it waits for the store, and CORRUPTION that the operator must act.
   Status why_not_served(const v1::ShardPlacement& record) const;

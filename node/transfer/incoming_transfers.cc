@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "common/base/utf8.h"
@@ -27,8 +28,9 @@ void IncomingTransfers::forget(PeerId peer) {
 
 void IncomingTransfers::end_attempt() {
   const ShardId shard = learner_->shard();
+  TransferOwner& owner = learner_->owner();
   learner_.reset();
-  owner_.on_transfer_ended(shard);
+  owner.on_transfer_ended(shard);
 }
 
 void IncomingTransfers::abandon(ShardId shard) {
@@ -53,19 +55,22 @@ void IncomingTransfers::admit_next() {
   while (!learner_ && !offers_.empty()) {
     const auto [peer, offer] = *offers_.begin();
     offers_.erase(peer);
-    if (const Status checked = check_offer(offer); !checked) {
-      refuse(peer, checked);
+    const Result<TransferOwner*> owner = check_offer(offer);
+    if (!owner) {
+      refuse(peer, owner.status());
       continue;
     }
     source_ = peer;
     reported_.clear();
-    learner_.emplace(context_, owner_, ShardId(static_cast<std::uint16_t>(offer.shard())));
+    learner_.emplace(context_, **owner, ShardId(static_cast<std::uint16_t>(offer.shard())));
   }
 }
 
-Status IncomingTransfers::check_offer(const v1::TransferOffer& offer) const {
+Result<TransferOwner*> IncomingTransfers::check_offer(const v1::TransferOffer& offer) const {
   const ShardId shard(static_cast<std::uint16_t>(offer.shard()));
-  if (offer.shard() >= kMaxShards || !owner_.arriving_copy(shard)) {
+  const auto owner = std::ranges::find_if(
+      owners_, [shard](const TransferOwner* one) { return one->arriving_copy(shard).has_value(); });
+  if (offer.shard() >= kMaxShards || owner == owners_.end()) {
     return Status(Code::kStaleEpoch, fmt::format("shard {} is not moving here", offer.shard()));
   }
   const auto copy = context_.copies.copy(shard);
@@ -74,7 +79,7 @@ Status IncomingTransfers::check_offer(const v1::TransferOffer& offer) const {
                   fmt::format("an earlier copy of shard {} has not been deleted yet", shard.value));
   }
   const std::uint64_t available = context_.available_bytes();
-  if (offer.bytes() < available) return {};
+  if (offer.bytes() < available) return *owner;
   return Status(Code::kNoSpace,
                 fmt::format("shard {} needs {}, but only {} is free above free_disk_limit; free "
                             "disk space or choose another node",

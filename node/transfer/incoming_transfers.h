@@ -3,6 +3,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "node/transfer/shard_learner.h"
 
@@ -12,9 +13,11 @@ namespace segue::node {
 /// Reactor thread only.
 class IncomingTransfers {
  public:
-  /// The references must outlive this object.
-  IncomingTransfers(TransferContext& context, TransferOwner& owner)
-      : context_(context), owner_(owner) {}
+  /// `context` must outlive this object.
+  explicit IncomingTransfers(TransferContext& context) : context_(context) {}
+
+  /// Admits the shards that `owner` expects. It must outlive the event loop.
+  void add_owner(TransferOwner& owner) { owners_.push_back(&owner); }
 
   /// Handles an untrusted message. An invalid one ends its sender's attempt.
   void on_message(PeerId peer, const v1::Transfer& transfer, const SharedBytes& bytes);
@@ -28,13 +31,14 @@ class IncomingTransfers {
   void close() { learner_.reset(); }
 
  private:
-  Status check_offer(const v1::TransferOffer& offer) const;
+  /// Returns the owner that expects the shard, or why the offer must be refused.
+  Result<TransferOwner*> check_offer(const v1::TransferOffer& offer) const;
   void admit_next();
   void end_attempt();
   void refuse(PeerId peer, const Status& reason);
 
   TransferContext& context_;
-  TransferOwner& owner_;
+  std::vector<TransferOwner*> owners_;
   std::map<PeerId, v1::TransferOffer> offers_;
   std::optional<ShardLearner> learner_;
   PeerId source_;         // the peer that feeds `learner_`

@@ -29,6 +29,7 @@ class ShardLearner {
   /// Returns true if the attempt has begun and the shard's record no longer names it.
   bool is_obsolete() const { return copy_ != 0 && !is_expected(copy_); }
   ShardId shard() const { return shard_; }
+  TransferOwner& owner() const { return owner_; }
 
  private:
   enum class Phase { kAccepted, kCopying, kInstalling, kFollowing };

@@ -44,12 +44,13 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
                                           catalog_random_,
                                           logger.logger()},
                                          placement_store_.emplace(*catalog, clock)},
-                       0);
+                       etcd_records_, 0);
     return catalog;
   }
 
   FakeNetwork leader_network_;
   SeededRandom catalog_random_{2};
+  PlacementRecords etcd_records_{0, clock, catalog_random_, logger.logger()};
   std::optional<CatalogPlacement> placement_store_;
   std::optional<PlacementController> placement_;
 };
@@ -63,7 +64,7 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   FakeNetwork network;
   LinkServer links({}, network, logger.logger());
   Replicator replicator(
-      0, {placement_->context(), *placement_, center->replicas(), *catalog, links, clock});
+      0, {placement_->context(), etcd_records_, {}, center->replicas(), *catalog, links, clock});
   PeerDispatch dispatch({*center, *catalog, *placement_, replicator, *output});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
@@ -86,7 +87,7 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   stored.reset({}, CatalogIndex(1));
   const auto catalog = load_follower(stored, links);
   Replicator replicator(
-      0, {placement_->context(), *placement_, center->replicas(), *catalog, links, clock});
+      0, {placement_->context(), etcd_records_, {}, center->replicas(), *catalog, links, clock});
   PeerDispatch dispatch({*center, *catalog, *placement_, replicator, links});
   links.set_handler(dispatch);
   declare(1);

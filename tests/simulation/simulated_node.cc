@@ -50,8 +50,9 @@ void SimulatedNode::start() {
   on_step_();
 }
 
-/// Imitates discard_damaged_data(), which starts over once no in-sync set relies on the node. If
-/// that does not happen, the operator follows the node's advice and empties the directory.
+/// Imitates StartupPolicy::discard_damaged_data(), which starts over once no in-sync set relies on
+/// the node. If that does not happen, the operator follows the node's advice and empties the
+/// directory.
 void SimulatedNode::discard_damaged_directory() {
   bool needed = false;
   for (std::uint16_t shard = 0; shard < config_.shards; ++shard)
@@ -84,8 +85,8 @@ std::uint64_t SimulatedNode::copy_id(ShardId shard) const {
 }
 
 v1::ReplicaReport SimulatedNode::report(ShardId shard) const {
-  if (!is_up() || node_->replicator() == nullptr) return {};
-  for (const v1::ReplicaReport& one : node_->replicator()->reports()) {
+  if (!is_up()) return {};
+  for (const v1::ReplicaReport& one : node_->replicator().reports()) {
     if (one.shard() == shard.value) return one;
   }
   return {};

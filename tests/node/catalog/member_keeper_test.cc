@@ -27,7 +27,7 @@ class MemberKeeperTest : public testing::Test {
     for (const auto& [id, peer] : peers_) {
       if (peer.id != lagging_) feed_.on_applied(id, state_.index());
     }
-    keeper_.on_tick(now_);
+    if (const auto successor = keeper_.on_tick(now_)) leader_.hand_over(*successor);
     leader_.end_iteration();
     leader_.on_committed(log_.last_index());
   }

@@ -231,7 +231,7 @@ class MoveWorld : public testing::Test {
                            },
                            clock, random, logger.logger()},
                           store},
-        1);
+        etcd_records, 1);
   }
 
   /// Runs one loop iteration of both nodes, which takes 5 ms.
@@ -270,6 +270,7 @@ class MoveWorld : public testing::Test {
   SeededRandom random{1};
   CaptureLogger logger;
   OneRecordStore store;
+  PlacementRecords etcd_records{1, clock, random, logger.logger()};
   v1::ShardPlacement& record = store.stored[0];
   v1::TransferStatus last_reply;
   Side b{"b"};

@@ -230,7 +230,7 @@ TEST_F(PlacementControllerTest, NeitherSendsNorAcceptsAMoveOfAConvertedShard) {
   request_move();
   run_for(std::chrono::seconds(1));
   EXPECT_TRUE(a.serves());
-  EXPECT_FALSE(b.placement->arriving_copy(ShardId(0)));
+  EXPECT_FALSE(b.placement->local().arriving_copy(ShardId(0)));
   EXPECT_EQ(record.move().copy(), 0u);
 }
 
