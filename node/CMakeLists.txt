@@ -3,5 +3,5 @@ set(layers base peer dedupe log messages consumer queue shard paging retention d
            host catalog transfer single_copy replication placement etcd tools)
 
 segue_library(segue_node_core LIBRARIES segue_storage segue_metrics CURL::libcurl
-  COLD catalog transfer single_copy placement etcd tools damaged_data node node_snapshot program)
+  COLD catalog transfer single_copy placement etcd tools node node_snapshot program startup_policy)
 segue_program(segue-node segue_node_core)
