@@ -90,10 +90,11 @@ class LogReader {
     std::size_t at = kLogHeader;
     for (; at + kFrameHeader + page_ <= log_.size(); at += kFrameHeader + page_) {
       const std::string_view frame = std::string_view(log_).substr(at, kFrameHeader + page_);
-      if (!is_current(at)) break;
       checksum.add(frame.substr(0, 8));
       checksum.add(frame.substr(kFrameHeader));
       if (!checksum.matches(frame, 16)) break;
+      // The checksum omits the salt. SQLite would take this frame for a stale one, and ignore it.
+      if (!is_current(at)) return damaged(path_, at, "corrupt salt in a frame");
       pages_[big_endian(frame, 0)] = at + kFrameHeader;
       const std::uint32_t pages = big_endian(frame, 4);
       if (pages > 0 && !commit(pages)) {
