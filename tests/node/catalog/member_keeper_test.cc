@@ -77,6 +77,8 @@ TEST_F(MemberKeeperTest, HandsOverOnlyToAnActiveNodeThatHasCaughtUp) {
   lagging_ = "n3";
   connect_nodes();
   drain("n2");
+  tick();  // commits a change that n3 does not apply
+  tick();
   drain("n1");
   tick();
   EXPECT_FALSE(leader_.has_resigned());
