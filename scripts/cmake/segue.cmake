@@ -29,6 +29,10 @@ function(segue_library name)
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} PRIVATE $<BUILD_INTERFACE:segue_options>)
   target_compile_options(${name} PRIVATE ${SEGUE_HARDENING})
+  if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
+    # A second batch would repeat the work on the library's headers.
+    set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+  endif()
 endfunction()
 
 # segue_program(NAME library...) builds and installs the program in the current folder's main.cc.
