@@ -119,7 +119,7 @@ Status decide_delete_vhost(const CatalogState& state, const std::string& name,
                            CatalogDecision& decision) {
   decision.entity = name;
   if (name == kDefaultVhost) {
-    return Status(Code::kAccessRefused, "cannot delete the default virtual host '/'");
+    return Status(Code::kAccessRefused, "the default virtual host '/' must always exist");
   }
   const v1::VhostDefinition* const vhost = state.find_vhost(name);
   if (vhost == nullptr || vhost->closing()) return {};
