@@ -20,7 +20,7 @@ class ReplicatedRole final : public CatalogRole {
 
   /// See NodeCatalog::set_carrier_leader(). Returns true if either node has changed.
   bool set_carrier_leader(const std::string& node, const std::string& source);
-  /// Returns the node that leads as far as this node knows, in either mode. It may be down.
+  /// Returns the last known catalog leader, which may be down. Also works without replication.
   std::string leader_id() const;
 
   Step::Action on_loaded(TimePoint now) override;

@@ -57,7 +57,7 @@ struct TransferContext {
   std::uint64_t shard_bytes(ShardId shard) const {
     return copies.bytes(shard) + (host.status(shard) ? host.unstored_bytes(shard) : 0);
   }
-  /// Returns the disk space that further shards may use.
+  /// Returns the free disk space above free_disk_limit, which an incoming shard must fit into.
   std::uint64_t available_bytes() const {
     return std::max(disk.stats().free_bytes, options.free_disk_limit) - options.free_disk_limit;
   }

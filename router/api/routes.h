@@ -15,7 +15,7 @@ struct RouteMatch {
   std::string allowed_methods;  // those of the routes with the path, separated by commas
 };
 
-/// Finds the operation for a request. Requires that the URL's first segment is "api". Thread-safe.
+/// Finds the route for an HTTP request. Requires a URL that starts with /api/. Thread-safe.
 RouteMatch find_route(std::string_view method, const Url& url);
 
 // The API's operations, by subject. openapi.yaml describes each of them.

@@ -37,6 +37,7 @@ class Leadership {
   virtual std::optional<TimePoint> former_leader_deadline(TimePoint replaced_at) const = 0;
   /// Returns how long a request with this `timeout` waits while `leader` does not serve the shard.
   virtual Duration request_wait(const Node& leader, Duration timeout) const = 0;
+  /// Returns true if `request` is safe to send again after it went unanswered.
   virtual bool may_resend(const v1::QueueRequest& request, Interruption why) const = 0;
 
   // ---- The catalog, which has the same mode as kCatalogCarrier
@@ -48,6 +49,7 @@ class Leadership {
   virtual bool has_lost_catalog(const Node& node) const = 0;
   /// Returns how long an operation with this `timeout` waits for a catalog leader.
   virtual Duration catalog_wait(Duration shortest, Duration timeout) const = 0;
+  /// Returns true if an unanswered catalog operation may have taken effect.
   virtual bool may_have_applied(Interruption why) const = 0;
   /// Returns why no node accepts catalog changes, or "" if the leader is merely unreachable.
   virtual std::string catalog_problem(bool stale) const = 0;

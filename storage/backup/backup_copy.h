@@ -14,7 +14,7 @@
 
 namespace segue::storage {
 
-/// A file to be copied into a BackupTarget. It may grow during the copy.
+/// A file to copy into a BackupTarget. A running node may append to the file during the copy.
 struct BackupSource {
   static constexpr std::uint64_t kAll = std::numeric_limits<std::uint64_t>::max();
 

@@ -18,7 +18,7 @@ namespace {
 
 /// The format version, stored in `PRAGMA user_version`.
 constexpr std::uint64_t kCatalogVersion = 7;
-/// Opening a file of this version for writing converts it.
+/// The oldest readable version. CatalogDb::open() converts such a file to kCatalogVersion.
 constexpr std::uint64_t kOldestCatalogVersion = 6;
 /// Identifies a SQLite file as a Segue catalog ("SGCT"). Stored in `PRAGMA application_id`.
 constexpr std::uint64_t kCatalogApplicationId = 0x53474354;

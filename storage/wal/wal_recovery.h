@@ -57,7 +57,7 @@ struct WalRecoveryOptions {
   /// to that index are not replayed and may be missing. For a shard not in this map, the log may
   /// start at any index.
   std::map<ShardId, LogIndex> applied;
-  /// If false, the records of the shards in `applied` are verified but not replayed.
+  /// If false, replays only the logs that `applied` omits, such as the catalog's. Verifies all.
   bool replays_known_shards = true;
   WalReading reading = WalReading::kPastCache;
 };

@@ -67,7 +67,7 @@ class [[nodiscard]] Status {
   const v1::ErrorCause* cause() const;
   /// Returns the position in a file at which damage or a failed read was found, if it is known.
   std::optional<std::uint64_t> offset() const;
-  /// Returns this error with the given offset().
+  /// Returns a copy of this error whose offset() is `position`. Requires an error, not success.
   Status at_offset(std::optional<std::uint64_t> position) const;
   /// Returns "OK", or the code and message, such as "NOT_FOUND: no queue 'a'".
   std::string to_string() const;
