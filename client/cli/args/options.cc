@@ -8,6 +8,7 @@
 
 #include "common/base/utf8.h"
 #include "common/config/config_values.h"
+#include "common/text/parse_integer.h"
 
 namespace segue::cli {
 
@@ -95,9 +96,10 @@ void OptionTable::number(std::optional<std::uint64_t>& target, Option option, st
 
 void OptionTable::number(std::int32_t& target, Option option) {
   custom(std::move(option), [&target](std::string_view text) {
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), target);
-    if (error == std::errc() && end == text.data() + text.size()) return Status::ok();
-    return usage_error("expected a 32-bit integer, got " + in_quotes(text));
+    const auto parsed = parse_integer<std::int32_t>(text);
+    if (!parsed) return usage_error("expected a 32-bit integer, got " + in_quotes(text));
+    target = *parsed;
+    return Status::ok();
   });
 }
 
