@@ -23,6 +23,12 @@ struct MemoryShares {
   /// The metadata above which declares and consumers are refused, and above which publishes are.
   std::uint64_t high_metadata_bytes() const { return capacity() / 8 * 5; }
   std::uint64_t max_metadata_bytes() const { return capacity() / 4 * 3; }
+  /// The ranges in which one queue may track its dead letters and retry backoffs, and one consumer
+  /// its unacknowledged messages. Each takes about 256 bytes. The limit is a quarter of the unused
+  /// metadata, so it shrinks as others use theirs (Choudhury and Hahne's dynamic threshold, 1998).
+  std::uint64_t max_ranges() const {
+    return 1024 + (high_metadata_bytes() - std::min(metadata, high_metadata_bytes())) / 4 / 256;
+  }
 
   // ---- shares of the memory for messages
 

@@ -59,6 +59,7 @@ class Unacked {
   /// Returns the queue of the oldest delivery. Requires !empty().
   QueueId first_queue() const { return runs_.begin()->second.queue; }
   std::uint64_t count() const { return count_; }
+  std::size_t ranges() const { return runs_.size(); }
   std::uint64_t bytes() const { return bytes_; }
   const std::map<std::uint64_t, Run>& by_number() const { return runs_; }
 

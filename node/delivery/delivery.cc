@@ -39,10 +39,20 @@ void Delivery::end_iteration() {
   for (Queue* queue : served) queues_.ready().add(*queue);
 }
 
+void Delivery::on_tick() {
+  for (const QueueId id : std::exchange(paused_, {})) {
+    if (Queue* queue = queues_.find_queue(id)) queues_.wake(*queue);
+  }
+}
+
 bool Delivery::serve(Queue& queue) {
   queue_messages_ = 0;
   queue_bytes_ = 0;
   bool more = gets_.serve(queue);
+  if (queue.waiting_ranges() > subscriptions_.max_ranges()) {
+    paused_.insert(queue.messages.id());
+    more = false;
+  }
   slice_ = slice_for(queue);
   if (queue.groups) {
     more = more && serve_groups(queue);
@@ -67,6 +77,12 @@ bool Delivery::has_room() const {
   return queue_messages_ < kQueueMessages && queue_bytes_ < kQueueBytes;
 }
 
+bool Delivery::pause_if_scattered(Queue& queue, Consumer& consumer) {
+  if (consumer.unacked().ranges() <= subscriptions_.max_ranges()) return false;
+  queue.readers->ring.withdraw(consumer);
+  return true;
+}
+
 std::uint64_t Delivery::slice_for(Queue& queue) {
   const std::uint64_t group = queue.readers ? queue.readers->ring.front_group_size() : 0;
   if (group <= 1) return kQueueMessages;
@@ -78,6 +94,7 @@ std::uint64_t Delivery::slice_for(Queue& queue) {
 bool Delivery::serve_slice(Queue& queue) {
   ConsumerRing& ring = queue.readers->ring;
   Consumer& consumer = *ring.front();
+  if (pause_if_scattered(queue, consumer)) return true;
   const auto [lane, max_count] = queue.next_turn();
   const std::uint64_t limit =
       std::min({slice_, kQueueMessages - queue_messages_, std::uint64_t{max_count}});
@@ -191,6 +208,7 @@ bool Delivery::serve_groups(Queue& queue) {
 }
 
 bool Delivery::serve_group_slice(Queue& queue, Consumer& consumer) {
+  if (pause_if_scattered(queue, consumer)) return true;
   const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
   const GroupReader::Next found = group_reader_.next_for(
       queue, consumer, static_cast<std::uint32_t>(limit), kQueueBytes - queue_bytes_);

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -33,6 +34,8 @@ class Delivery {
         group_reader_(shards) {}
 
   void end_iteration();
+  /// Checks again the queues that had too many waiting messages.
+  void on_tick();
 
  private:
   struct Open {
@@ -51,6 +54,8 @@ class Delivery {
   bool serve_groups(Queue& queue);
   bool serve_group_slice(Queue& queue, Consumer& consumer);
   bool has_room() const;
+  /// Withholds deliveries until its next settle if the consumer has too many unacknowledged ranges.
+  bool pause_if_scattered(Queue& queue, Consumer& consumer);
   void suspend(Queue& queue, Consumer& consumer);
   void deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run);
   /// Numbers the messages and adds them to the consumer's frame, sending it whenever it is full.
@@ -67,6 +72,7 @@ class Delivery {
   QueueGets& gets_;
   const LoopTime& clock_;
   GroupReader group_reader_;
+  std::set<QueueId> paused_;  // the queues above Subscriptions::max_ranges()
   /// Frames under construction, one per consumer. Only the first `open_count_` are in use.
   std::vector<Open> open_;
   std::size_t open_count_ = 0;

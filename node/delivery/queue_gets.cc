@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "node/base/status_error.h"
@@ -11,14 +12,23 @@ namespace segue::node {
 
 void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
                        const v1::QueueGet& get) {
-  if (subscriptions_.find_for_gets(peer, get.consumer(), queue) == nullptr) {
-    v1::QueueReply reply;
-    reply.set_request_id(request_id);
-    *reply.mutable_error() = status_error(
-        Code::kNotAllowed, "",
-        fmt::format("get: consumer number {} is already used by a subscription or on another shard",
-                    get.consumer()));
-    return output_.queue_reply(peer, std::move(reply), {});
+  const Consumer* consumer = subscriptions_.find_for_gets(peer, get.consumer(), queue);
+  if (consumer == nullptr) {
+    return fail(peer, request_id,
+                status_error(Code::kNotAllowed, "",
+                             fmt::format("get: consumer number {} is already used by a "
+                                         "subscription or on another shard",
+                                         get.consumer())));
+  }
+  if (!get.no_ack() &&
+      std::max<std::uint64_t>(consumer->unacked().ranges(), queue.waiting_ranges()) >
+          subscriptions_.max_ranges()) {
+    return fail(peer, request_id,
+                status_error(Code::kResourceError, queue.display_name(),
+                             fmt::format("queue {} has no memory to track more scattered messages; "
+                                         "acknowledge earlier ones, and check that the dead-letter "
+                                         "target accepts messages",
+                                         queue.display_name())));
   }
   unused_.touch(queue);
   queues_.make_readers(queue).gets.push_back({peer, request_id, get.consumer(), get.no_ack()});
@@ -86,12 +96,17 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
 void QueueGets::end_gets_of(Queue& queue) {
   if (!queue.readers) return;
   for (const WaitingGet& get : std::exchange(queue.readers->gets, {})) {
-    v1::QueueReply reply;
-    reply.set_request_id(get.request_id);
-    *reply.mutable_error() = status_error(Code::kNotFound, queue.display_name(),
-                                          "queue " + queue.display_name() + " was deleted");
-    output_.queue_reply(get.peer, std::move(reply), {});
+    fail(get.peer, get.request_id,
+         status_error(Code::kNotFound, queue.display_name(),
+                      "queue " + queue.display_name() + " was deleted"));
   }
+}
+
+void QueueGets::fail(PeerId peer, std::uint64_t request_id, v1::Error error) {
+  v1::QueueReply reply;
+  reply.set_request_id(request_id);
+  *reply.mutable_error() = std::move(error);
+  output_.queue_reply(peer, std::move(reply), {});
 }
 
 }  // namespace segue::node

@@ -36,6 +36,7 @@ class QueueGets {
  private:
   LaneMessages::Next next(Lane& lane, Consumer& consumer);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
+  void fail(PeerId peer, std::uint64_t request_id, v1::Error error);
 
   QueueTable& queues_;
   ShardTable& shards_;

@@ -59,7 +59,8 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   work.delivered = consumer->next_number() - 1;
   std::size_t initial_budget = kImmediateSettleRanges;
   if (consumer->tasks().empty() && advance(*consumer, work, initial_budget)) {
-    return subscriptions_.after_change(*consumer);
+    return work.evicts ? subscriptions_.evict(*consumer, work.error)
+                       : subscriptions_.after_change(*consumer);
   }
   const std::size_t ranges = std::max<std::size_t>(work.tags.size(), 1);
   backlog_ += ranges;
@@ -71,12 +72,13 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
           waiting_.erase(consumer);
         if (!advance(*consumer, *remainder, budget)) return false;
         backlog_ -= ranges;
+        if (remainder->evicts) subscriptions_.evict(*consumer, remainder->error);
         return true;
       });
 }
 
 bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget) {
-  for (; work.next < work.tags.size(); ++work.next) {
+  for (; work.next < work.tags.size() && !work.evicts; ++work.next) {
     if (budget > 0 && settle_next(consumer, work, budget)) continue;
     if (work.confirm_id == 0 || !work.sync) return false;
     work.shard->settler.sync_removals();
@@ -124,9 +126,28 @@ bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
 
 void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget) {
   std::vector<Unacked::Run> runs;
+  const std::size_t ranges_before = consumer.unacked().ranges();
   work.settled += subscriptions_.take(consumer, numbers, budget, runs);
   settle_runs(runs, work);
   consumer.trim_ack_deadlines();
+
+  // Deliveries stop at max_ranges(), but a consumer without a prefetch limit may already hold
+  // millions of messages. Only such a consumer can double that number of ranges.
+  const bool split = consumer.unacked().ranges() > ranges_before;
+  const v1::Outcome outcome = work.tags[work.next].outcome;
+  if (runs.empty() || (!split && outcome == v1::OUTCOME_ACK)) return;
+  const Lane* lane = queues_.find(runs.front().queue);
+  if (lane == nullptr) return;
+  const std::uint64_t ranges =
+      std::max<std::uint64_t>(split ? consumer.unacked().ranges() : 0,
+                              outcome == v1::OUTCOME_ACK ? 0 : lane->parent->waiting_ranges());
+  if (ranges <= 2 * subscriptions_.max_ranges()) return;
+  work.evicts = true;
+  work.error = fmt::format(
+      "queue {} has no memory to track more scattered messages, so the consumer's unacknowledged "
+      "messages were requeued; set a prefetch limit, and check that the dead-letter target accepts "
+      "messages",
+      lane->display_name());
 }
 
 bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,

@@ -51,6 +51,7 @@ class SettleHandler {
     /// Set if this request changed a durable queue. The reply then waits for the shard to commit.
     Shard* shard = nullptr;
     bool sync = false;
+    bool evicts = false;  // the consumer has caused too many ranges, and `error` reports that
     std::string error{};  // error text for the first range of tags that could not be settled
   };
 

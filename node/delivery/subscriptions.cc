@@ -364,13 +364,24 @@ std::map<std::uint64_t, std::shared_ptr<Consumer>> Subscriptions::consumers_of(
 }
 
 void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard) {
-  for (const auto& [number, consumer] : consumers_of(peer, shard)) {
-    leave_queue(*consumer, true);
-    leave_line(*consumer);
-    // A failure inside the broker must not use up a message's delivery limit.
-    requeue_all(*consumer, 0);
-    forget(*consumer);
-  }
+  for (const auto& [number, consumer] : consumers_of(peer, shard)) interrupt(*consumer);
+}
+
+void Subscriptions::interrupt(Consumer& consumer) {
+  leave_queue(consumer, true);
+  leave_line(consumer);
+  // A failure inside the broker must not use up a message's delivery limit.
+  requeue_all(consumer, 0);
+  forget(consumer);
+}
+
+void Subscriptions::evict(Consumer& consumer, const std::string& reason) {
+  const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
+  log_.warn("consumer_evicted", {{"consumer", consumer.number()}, {"reason", reason}});
+  // A session's gets have no subscription to cancel, and their delivery numbers must continue.
+  if (consumer.for_gets()) return requeue_all(consumer, 0);
+  refuse(consumer.peer(), consumer.number(), "", Status(Code::kResourceError, reason));
+  interrupt(consumer);
 }
 
 void Subscriptions::resume(PeerId peer, ShardId shard) {

@@ -118,6 +118,12 @@ class Subscriptions {
   void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues, bool unseen = false);
   void end_requeue(const PausedQueues& queues);
 
+  /// See MemoryShares::max_ranges(). A queue or consumer with more ranges gets no deliveries.
+  std::uint64_t max_ranges() const { return memory_.shares().max_ranges(); }
+  /// Cancels a consumer whose settles would exhaust the memory, and requeues its deliveries. May
+  /// destroy `consumer`.
+  void evict(Consumer& consumer, const std::string& reason);
+
   /// Reschedules the consumer after its credit or unsettled messages have changed. Destroys it if
   /// it is cancelled and has nothing left to settle.
   void after_change(Consumer& consumer);
@@ -149,6 +155,8 @@ class Subscriptions {
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
   void unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms);
+  /// Ends the consumer for a cause inside the broker. The caller must keep it alive.
+  void interrupt(Consumer& consumer);
   void leave_queue(Consumer& consumer, bool interrupted);
   /// Removes the consumer from the single-active-consumer list, promoting the next one if it was
   /// active.

@@ -459,6 +459,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.auto_delete.on_tick();
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
+  open.delivery.on_tick();
   open.read_ahead.on_tick();
   open.spiller.on_tick();
   open.producers.on_tick(wall_ms);

@@ -30,6 +30,7 @@ class DeadLetters {
   bool empty() const { return by_sequence_.empty(); }
   /// Returns the number of messages.
   std::uint64_t count() const { return count_; }
+  std::size_t ranges() const { return by_sequence_.size(); }
 
   /// Adds the messages in `range`, skipping those already present. The range's dead-letter numbers
   /// must not be in use.

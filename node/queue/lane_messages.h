@@ -80,6 +80,11 @@ class LaneMessages {
   /// Returns the number of message ranges that are being removed without delivery, such as expired
   /// messages. A range counts until the log commits its removal.
   std::size_t pending_removal_ranges() const { return sets_->removing.ranges().size(); }
+  /// Returns the number of ranges of messages that wait for a dead-letter target or a retry.
+  std::uint64_t waiting_ranges() const {
+    return sets_->dead.ranges() + sets_->dying.ranges().size() + sets_->backoff.spans().size();
+  }
+  std::size_t ranges_at_back() const { return sets_->back.messages().ranges().size(); }
   /// Returns the total body size of the ready messages. Returns 0 if track_ready_bytes() has not
   /// enabled this counter.
   std::uint64_t ready_bytes() const { return ready_bytes_; }

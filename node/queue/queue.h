@@ -128,6 +128,7 @@ struct Queue : Lane {
     each_lane([&](const Lane& lane) { sum += lane.messages.dead().count(); });
     return sum;
   }
+  std::uint64_t waiting_ranges() const { return total_of<&LaneMessages::waiting_ranges>(); }
   std::uint64_t ready_bytes() const { return total_of<&LaneMessages::ready_bytes>(); }
   /// Returns how long the oldest ready message of any priority has been in the queue, or 0 if none
   /// is ready. A message whose arrival time is unknown counts from `unknown_arrival_ms`.

@@ -145,7 +145,9 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
   const auto& limit = lane.queue_settings().delivery_limit;
   const RetryBackoff& retry = lane.queue_settings().retry;
   const bool backs_off = backoff_ms == 0 && retry.any() && !lane.groups;
-  const bool at_back = requested && lane.queue_settings().requeues_at_back;
+  // Messages at the back let newer ones pass, so nothing else would limit their ranges.
+  const bool at_back = requested && lane.queue_settings().requeues_at_back &&
+                       lane.messages.ranges_at_back() < context_.memory.shares().max_ranges();
   if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms, at_back);
   const auto count_at = [&](std::uint64_t sequence) {
     return lane.messages.history().delivery_count(Sequence{sequence});
