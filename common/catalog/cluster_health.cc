@@ -123,9 +123,9 @@ const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::st
 std::size_t replicas_on(const v1::ClusterStatusOk& cluster, std::string_view node) {
   return static_cast<std::size_t>(std::ranges::count_if(cluster.shards(), [&](const auto& shard) {
     // The catalog refuses to remove a node as long as its own copy of the record lists that node.
-    return has_replicas(shard) &&
-           (home_of(shard) == node || find_replica(newest_replica_set(shard), node) != nullptr ||
-            find_replica(shard.placement().replica_set(), node) != nullptr);
+    return shard.placement().home() == node ||
+           find_replica(newest_replica_set(shard), node) != nullptr ||
+           find_replica(shard.placement().replica_set(), node) != nullptr;
   }));
 }
 
