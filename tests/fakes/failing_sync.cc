@@ -5,6 +5,8 @@
 //
 //  - SEGUE_TEST_SYNC_FAILS: syncs fail with EIO while the control file exists.
 //  - SEGUE_TEST_SYNC_WAITS: syncs block while another process holds an flock() on the control file.
+//
+// SEGUE_TEST_SYNC_DELAY names a file that holds the microseconds to add to every sync.
 
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -15,6 +17,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <ctime>
 
 namespace {
 
@@ -35,7 +38,20 @@ bool is_targeted(const char* variable, int descriptor, bool waits = false) {
   return targeted;
 }
 
+void delay_sync() {
+  const char* control_path = std::getenv("SEGUE_TEST_SYNC_DELAY");
+  const int file = control_path == nullptr ? -1 : open(control_path, O_RDONLY | O_CLOEXEC);
+  if (file < 0) return;
+  char text[32] = {};
+  const long microseconds = read(file, text, sizeof text - 1) > 0 ? std::atol(text) : 0;
+  close(file);
+  timespec left{microseconds / 1'000'000, microseconds % 1'000'000 * 1'000};
+  while (microseconds > 0 && nanosleep(&left, &left) != 0 && errno == EINTR) {
+  }
+}
+
 int faulty_sync(const char* name, int descriptor) {
+  delay_sync();
   is_targeted("SEGUE_TEST_SYNC_WAITS", descriptor, true);
   if (is_targeted("SEGUE_TEST_SYNC_FAILS", descriptor)) {
     errno = EIO;

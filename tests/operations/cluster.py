@@ -86,11 +86,12 @@ class Cluster:
     replicated with that factor, and `etcd` is its etcd server.
 
     With `host`, the processes use TCP on that address instead of Unix sockets. With
-    `production_defaults`, the shard count, file sizes and limits are not reduced for speed.
+    `production_defaults`, the shard count, file sizes and limits are not reduced for speed. With
+    `slow_disks`, delay_syncs() can slow the nodes' disks down.
     """
 
     def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None, host=None,
-                 production_defaults=False):
+                 production_defaults=False, slow_disks=False):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
         self.processes = {}
@@ -118,6 +119,10 @@ class Cluster:
         for key, value in (settings or {}).items():
             self.config[key] = self.config.get(key, {}) | value if isinstance(value, dict) else value
         directory.mkdir(parents=True)
+        self._sync_library = directory / "failing_sync.so" if slow_disks else None
+        if slow_disks:
+            subprocess.run(["c++", "-shared", "-fPIC", "-o", self._sync_library,
+                            SOURCE / "tests/fakes/failing_sync.cc", "-ldl"], check=True)
         if replicas:
             self.configure_replication(replicas)
         self.write_config()
@@ -144,8 +149,12 @@ class Cluster:
         if (self.directory / f"{name}.log").exists():
             with open(self.directory / f"{name}.earlier.log", "a") as earlier:
                 earlier.write(self.log(name))
+        environment = dict(os.environ)
+        if self._sync_library and name.startswith("n"):
+            environment |= {"LD_PRELOAD": self._sync_library, "SEGUE_TEST_SYNC_DELAY": self.directory / f"{name}.delay",
+                            "ASAN_OPTIONS": environment.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
         with open(self.directory / f"{name}.log", "w") as log:
-            self.processes[name] = subprocess.Popen(self.command(name), stderr=log)
+            self.processes[name] = subprocess.Popen(self.command(name), stderr=log, env=environment)
 
     def start_all(self):
         for entry in self.config["nodes"] + self.config["routers"]:
@@ -173,6 +182,12 @@ class Cluster:
 
     def resume(self, name):
         self.processes[name].send_signal(signal.SIGCONT)
+
+    def delay_syncs(self, node, seconds):
+        """Adds a delay to each of a node's syncs from now on, also after a restart. Requires `slow_disks`."""
+        assert self._sync_library
+        (self.directory / "next.delay").write_text(str(round(seconds * 1e6)))
+        (self.directory / "next.delay").replace(self.directory / f"{node}.delay")
 
     def restart(self, name):
         """Stops a process cleanly, and starts it again without waiting for it."""
