@@ -195,6 +195,10 @@ replication:
   # How long a node may be unreachable before its replicas are rebuilt on other nodes.
   # Unit: duration. From 1s to 365d. Default: 10m.
   replace_after: 10m
+  # How much WAL each node keeps for replicas that are away, so that they need no snapshot. A node
+  # keeps less if its disk is short of space.
+  # Unit: bytes. From 0 to 16TiB. Default: 16GiB.
+  held_wal_bytes: 16GiB
   etcd:
     # Client URL of each etcd member, as http://host:port, https://host:port or unix:///path.
     # Setting this key turns replication on, which cannot be undone. By default each shard has one

@@ -105,6 +105,8 @@ struct ReplicationConfig {
   std::chrono::milliseconds failure_timeout{1500};
   // How long a node may be unreachable before its replicas are rebuilt on other nodes.
   std::chrono::milliseconds replace_after{std::chrono::minutes(10)};
+  // The disk space for WAL files that are kept only for replicas that are behind.
+  std::uint64_t held_wal_bytes = 16ull << 30;
   EtcdConfig etcd;
 
   bool enabled() const { return !etcd.endpoints.empty(); }

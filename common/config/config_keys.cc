@@ -192,6 +192,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"replication.replace_after", kDuration, false, "10m", kSecond, 365 * kDay, "",
      "How long a node may be unreachable before its replicas are rebuilt on other nodes.",
      SEGUE_FIELD(replication.replace_after)},
+    {"replication.held_wal_bytes", kSize, false, "16GiB", 0, 16 * kTiB, "",
+     "How much WAL each node keeps for replicas that are away, so that they need no snapshot. A "
+     "node keeps less if its disk is short of space.",
+     SEGUE_FIELD(replication.held_wal_bytes)},
     {"replication.etcd.endpoints", kUrls, false, "", kNone, kNone, "",
      "Client URL of each etcd member, as http://host:port, https://host:port or unix:///path. "
      "Setting this key turns replication on, which cannot be undone. By default each shard has one "

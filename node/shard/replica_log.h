@@ -80,11 +80,13 @@ class ReplicaLog final : public ShardLog {
   std::uint64_t synced() const { return synced_; }
   /// Returns the last applied index. It is committed.
   std::uint64_t applied() const { return applied_; }
-  /// Requires `base().index <= index <= last().index`.
+  /// Returns the index after which all entries are in memory or in the WAL.
+  std::uint64_t oldest() const;
+  /// Requires `oldest() <= index <= last().index`.
   LogPosition position(std::uint64_t index) const;
   /// Requires `base().index < index <= last().index`.
   const Entry& entry(std::uint64_t index) const { return slot(index).entry; }
-  /// Returns the size of the entries in memory after `index`.
+  /// Returns the approximate size of the entries after `index` and oldest().
   std::uint64_t bytes_after(std::uint64_t index) const;
   /// Returns true if this log is known to agree, up to `position`, with a leader that has it.
   bool matches(LogPosition position) const;
@@ -125,6 +127,9 @@ class ReplicaLog final : public ShardLog {
   /// Frees the applied entries through `index`, and further ones if memory is short. An `urgent`
   /// log may use memory that the others may not.
   void trim(std::uint64_t index, bool urgent);
+  /// Has `held` keep the WAL records of the entries that trim() was not allowed to free, and
+  /// advances oldest() past those that are gone.
+  void hold_history(storage::HeldLog& held);
   /// Writes a tail that has not committed for a while to the WAL again, so that a checkpoint can
   /// release the older WAL files.
   void rewrite_stalled_tail();
@@ -180,6 +185,7 @@ class ReplicaLog final : public ShardLog {
   std::uint64_t synced_ = 0;
   std::uint64_t committed_ = 0;
   std::uint64_t applied_ = 0;
+  std::uint64_t keep_after_ = 0;  // the highest index passed to trim()
   LogIndex wal_end_;
   LogIndex wal_synced_;
   TimePoint sync_progress_at_{};

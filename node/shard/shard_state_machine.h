@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "node/dedupe/producer_dedupe.h"
-#include "node/log/entry_stamp.h"
+#include "node/log/log_history.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_context.h"
 #include "segue/v1/shard_handover.pb.h"
@@ -27,6 +27,7 @@ struct ReplicaState {
   v1::ReplicaSet record;
   /// The applied catalog entries that may be missing from this node's catalog.db, in order.
   std::deque<CatalogCommand> catalog;
+  LogHistory history;  // differs between replicas
 };
 
 /// The state of one shard: its queues and its producer deduplication table. A queue consists of

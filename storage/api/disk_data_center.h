@@ -27,6 +27,8 @@ class Logger;
 
 namespace segue::storage {
 
+class HeldLog;
+
 /// A segment that a checkpoint lists but whose .data file no longer exists. This is normal if all
 /// its messages were settled after the checkpoint. Otherwise, messages were lost.
 struct MissingSegment {
@@ -54,6 +56,8 @@ struct RecoveredShard {
 class DiskDataCenter : public DiskLog, public MessageStore, public DiskMaintenance {
  public:
   virtual ShardCopies& copies() = 0;
+  /// Returns null if the log cannot be kept for other nodes.
+  virtual HeldLog* held_log() { return nullptr; }
   /// Waits for all pending work and closes the files. Must be the last call.
   virtual void stop() = 0;
 };

@@ -48,7 +48,8 @@ struct BackupState {
 };
 
 struct DiskStats {
-  std::uint64_t wal_bytes = 0;  // size of the WAL files that cannot be recycled yet
+  std::uint64_t wal_bytes = 0;       // size of the WAL files that cannot be recycled yet
+  std::uint64_t held_wal_bytes = 0;  // size of further files that are kept only for other nodes
   /// The size of the WAL from its oldest uncheckpointed record to its end.
   std::uint64_t wal_bytes_since_checkpoint = 0;
   /// Increases when the WAL is idle, and a checkpoint of all changed shards would let it shrink.
