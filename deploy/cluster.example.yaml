@@ -199,6 +199,10 @@ replication:
   # keeps less if its disk is short of space.
   # Unit: bytes. From 0 to 16TiB. Default: 16GiB.
   held_wal_bytes: 16GiB
+  # Copy rate at which a node rebuilds a replica of a shard that has too few in sync. 0 means no
+  # limit.
+  # Unit: bytes. From 0 to 1TiB. Default: 256MiB.
+  recovery_bytes_per_second: 256MiB
   etcd:
     # Client URL of each etcd member, as http://host:port, https://host:port or unix:///path.
     # Setting this key turns replication on, which cannot be undone. By default each shard has one

@@ -107,6 +107,8 @@ struct ReplicationConfig {
   std::chrono::milliseconds replace_after{std::chrono::minutes(10)};
   // The disk space for WAL files that are kept only for replicas that are behind.
   std::uint64_t held_wal_bytes = 16ull << 30;
+  // The rate limit for rebuilding a replica that a shard lacks. 0 means no limit.
+  std::uint64_t recovery_bytes_per_second = 256ull << 20;
   EtcdConfig etcd;
 
   bool enabled() const { return !etcd.endpoints.empty(); }

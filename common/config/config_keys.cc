@@ -196,6 +196,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "How much WAL each node keeps for replicas that are away, so that they need no snapshot. A "
      "node keeps less if its disk is short of space.",
      SEGUE_FIELD(replication.held_wal_bytes)},
+    {"replication.recovery_bytes_per_second", kSize, false, "256MiB", 0, kTiB, "",
+     "Copy rate at which a node rebuilds a replica of a shard that has too few in sync. 0 means no "
+     "limit.",
+     SEGUE_FIELD(replication.recovery_bytes_per_second)},
     {"replication.etcd.endpoints", kUrls, false, "", kNone, kNone, "",
      "Client URL of each etcd member, as http://host:port, https://host:port or unix:///path. "
      "Setting this key turns replication on, which cannot be undone. By default each shard has one "

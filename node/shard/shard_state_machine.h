@@ -28,6 +28,10 @@ struct ReplicaState {
   /// The applied catalog entries that may be missing from this node's catalog.db, in order.
   std::deque<CatalogCommand> catalog;
   LogHistory history;  // differs between replicas
+  /// The first applied entry of each recent epoch, oldest first.
+  std::deque<LogPosition> epoch_starts;
+  /// The last applied epoch that began with a single copy, because it was forced or converted.
+  std::uint64_t forced_epoch = 0;
 };
 
 /// The state of one shard: its queues and its producer deduplication table. A queue consists of

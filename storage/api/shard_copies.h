@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/base/bytes.h"
@@ -21,8 +22,16 @@ struct ShardCopy {
   std::uint64_t id = 0;
   std::uint64_t version = 0;  // of the placement record that created or dropped the copy
   bool dropped = false;       // true for a tombstone, which has no data and no id
+  bool set_aside = false;     // true if only an operator may have the copy deleted
 
   bool operator==(const ShardCopy&) const = default;
+};
+
+/// A segment file, or the start of one, that an unfinished import has received.
+struct StagedFile {
+  std::string path;  // relative to the shard's directory
+  std::uint64_t bytes = 0;
+  std::uint64_t checksum = 0;
 };
 
 /// A part of a shard's snapshot.
@@ -49,6 +58,9 @@ class ShardExport {
  public:
   virtual ~ShardExport() = default;
 
+  /// Takes the untrusted list of the receiver's files. Those that match this node's files are not
+  /// sent again, and the others are removed. Requires that read() has not been called.
+  virtual void continue_from(std::vector<StagedFile> files) = 0;
   /// Reads the next chunk of about `max_bytes`. Fails with the error of a failed checkpoint or
   /// read, or with CORRUPTION if a file is lost. Must not be called after the last chunk.
   virtual void read(std::size_t max_bytes, std::function<void(Result<SnapshotChunk>)> done) = 0;
@@ -59,10 +71,10 @@ class ShardExport {
                         std::function<void(Result<std::vector<ReplayedRecord>>)> done) = 0;
 };
 
-/// Stages and installs a snapshot. The shard is a tombstone until install() succeeds.
+/// Stages a snapshot beside the shard's current copy, and installs it once that has been dropped.
 ///
-/// Every error is final. Destruction cancels the callbacks and is allowed inside one. It also
-/// deletes the files, unless install() has reported success.
+/// Every error is final, and deletes the staged files. Destruction cancels the callbacks and is
+/// allowed inside one. It keeps the staged files, so that a later import can continue from them.
 class ShardImport {
  public:
   virtual ~ShardImport() = default;
@@ -70,9 +82,12 @@ class ShardImport {
   /// Verifies and writes the next chunk. Calls may overlap and complete in order; the caller limits
   /// their number. Fails with NO_SPACE, IO_ERROR, or CORRUPTION for an invalid chunk.
   virtual void write(SharedBytes chunk, std::function<void(Status)> done) = 0;
-  /// Makes the copy durable and opens its segments. May be called once, while writes are pending.
-  /// Afterwards, the shard's log continues at RecoveredShard::applied + 1. Fails like write(), also
-  /// if the snapshot is incomplete.
+  /// Checks the snapshot and makes its files durable. May be called once, while writes are pending.
+  /// Fails like write(), also if the snapshot is incomplete.
+  virtual void verify(std::function<void(Status)> done) = 0;
+  /// Makes the snapshot the shard's copy, whose log continues at RecoveredShard::applied + 1.
+  /// Requires that verify() has succeeded. Fails with PRECONDITION_FAILED if the shard has a copy
+  /// that was not dropped.
   virtual void install(std::function<void(Result<RecoveredShard>)> done) = 0;
 };
 
@@ -99,13 +114,25 @@ class ShardCopies {
   /// does not report tombstones as shards. The caller must have stopped using the shard, and must
   /// not drop its queues. Pending storage calls still complete. Retry after an error.
   virtual void drop(ShardId shard, std::uint64_t version, std::function<void(Status)> done) = 0;
+  /// Like drop(), but turns the copy's files into staged files, unless there are some already.
+  virtual void recycle(ShardId shard, std::uint64_t version, std::function<void(Status)> done) = 0;
+  /// Durably sets ShardCopy::set_aside, which set_copy() clears. Requires a copy.
+  virtual void set_aside(ShardId shard, std::function<void(Status)> done) = 0;
+
+  /// Reads the shard's staged files for ShardExport::continue_from(), and deletes those that it
+  /// does not list. The result is set when that is done; releasing it cancels the work. Requires
+  /// that the shard is not being imported.
+  virtual std::shared_ptr<const std::optional<std::vector<StagedFile>>> list_staged(
+      ShardId shard) = 0;
+  /// Deletes the shard's staged files. Cheap if there are none. Does nothing while they are being
+  /// listed or imported.
+  virtual void discard_staged(ShardId shard) = 0;
 
   /// Starts an export, which may keep up to `max_held_wal_bytes` of WAL files from being recycled.
   /// Requires that no other export exists.
   virtual std::unique_ptr<ShardExport> export_shard(ShardId shard,
                                                     std::uint64_t max_held_wal_bytes) = 0;
-  /// Starts an import. It fails with PRECONDITION_FAILED if the shard has a copy that was not
-  /// dropped. The shard must not be imported, dropped or set again while the import exists.
+  /// Starts an import, which adds to the staged files. Requires that no other import exists.
   virtual std::unique_ptr<ShardImport> import_shard(ShardId shard, std::uint64_t id,
                                                     std::uint64_t version) = 0;
 };

@@ -16,6 +16,7 @@ class ExportHandle final : public ShardExport {
   explicit ExportHandle(std::shared_ptr<ExportTask>& task) : task_(task) {}
   ~ExportHandle() override { std::exchange(task_, nullptr)->close(); }
 
+  void continue_from(std::vector<StagedFile>) override {}
   void read(std::size_t max_bytes, std::function<void(Result<SnapshotChunk>)> done) override {
     task_->read(max_bytes, std::move(done));
   }
@@ -38,6 +39,7 @@ class ImportHandle final : public ShardImport {
   void write(SharedBytes chunk, std::function<void(Status)> done) override {
     task_->write(std::move(chunk), std::move(done));
   }
+  void verify(std::function<void(Status)> done) override { done({}); }
   void install(std::function<void(Result<RecoveredShard>)> done) override {
     task_->install(std::move(done));
   }
@@ -63,6 +65,24 @@ void FileShardCopies::set_copy(ShardId shard, std::uint64_t id, std::uint64_t ve
 void FileShardCopies::drop(ShardId shard, std::uint64_t version, std::function<void(Status)> done) {
   changes_.drop(shard, version, std::move(done));
 }
+
+void FileShardCopies::recycle(ShardId shard, std::uint64_t version,
+                              std::function<void(Status)> done) {
+  changes_.drop(shard, version, std::move(done));
+}
+
+void FileShardCopies::set_aside(ShardId shard, std::function<void(Status)> done) {
+  ShardCopy marked = context_.table.file(shard).copy;
+  marked.set_aside = true;
+  changes_.set_copy(shard, marked, std::move(done));
+}
+
+std::shared_ptr<const std::optional<std::vector<StagedFile>>> FileShardCopies::list_staged(
+    ShardId) {
+  return std::make_shared<std::optional<std::vector<StagedFile>>>(std::in_place);
+}
+
+void FileShardCopies::discard_staged(ShardId) {}
 
 std::unique_ptr<ShardExport> FileShardCopies::export_shard(ShardId shard,
                                                            std::uint64_t max_held_wal_bytes) {

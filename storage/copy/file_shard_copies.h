@@ -23,6 +23,10 @@ class FileShardCopies final : public ShardCopies {
   void set_copy(ShardId shard, std::uint64_t id, std::uint64_t version,
                 std::function<void(Status)> done) override;
   void drop(ShardId shard, std::uint64_t version, std::function<void(Status)> done) override;
+  void recycle(ShardId shard, std::uint64_t version, std::function<void(Status)> done) override;
+  void set_aside(ShardId shard, std::function<void(Status)> done) override;
+  std::shared_ptr<const std::optional<std::vector<StagedFile>>> list_staged(ShardId shard) override;
+  void discard_staged(ShardId shard) override;
   std::unique_ptr<ShardExport> export_shard(ShardId shard,
                                             std::uint64_t max_held_wal_bytes) override;
   std::unique_ptr<ShardImport> import_shard(ShardId shard, std::uint64_t id,

@@ -432,6 +432,19 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
       done({});
     });
   }
+  void recycle(ShardId shard, std::uint64_t version, std::function<void(Status)> done) override {
+    drop(shard, version, std::move(done));
+  }
+  void set_aside(ShardId shard, std::function<void(Status)> done) override {
+    start([=, this] {
+      copies_[shard].set_aside = true;
+      done({});
+    });
+  }
+  std::shared_ptr<const std::optional<std::vector<StagedFile>>> list_staged(ShardId) override {
+    return std::make_shared<std::optional<std::vector<StagedFile>>>(std::in_place);
+  }
+  void discard_staged(ShardId) override {}
   /// Transfers are not faked. Test them with the real engine on a FaultyFileSystem.
   std::unique_ptr<ShardExport> export_shard(ShardId, std::uint64_t) override { return nullptr; }
   std::unique_ptr<ShardImport> import_shard(ShardId, std::uint64_t, std::uint64_t) override {

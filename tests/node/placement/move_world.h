@@ -119,6 +119,15 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
     commands.clear();
     pending_.push_back([done] { done({}); });
   }
+  void recycle(ShardId shard, std::uint64_t version, std::function<void(Status)> done) override {
+    drop(shard, version, std::move(done));
+  }
+  void set_aside(ShardId, std::function<void(Status)>) override { ADD_FAILURE(); }
+  std::shared_ptr<const std::optional<std::vector<storage::StagedFile>>> list_staged(
+      ShardId) override {
+    return std::make_shared<std::optional<std::vector<storage::StagedFile>>>(std::in_place);
+  }
+  void discard_staged(ShardId) override {}
   std::unique_ptr<storage::ShardExport> export_shard(ShardId, std::uint64_t) override {
     return std::make_unique<Stream>(*this, storage::ShardCopy());
   }
@@ -133,6 +142,7 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
     Stream(ModelShard& owner, storage::ShardCopy created) : shard(owner), imported(created) {}
     ~Stream() override { shard.pending_.clear(); }
 
+    void continue_from(std::vector<storage::StagedFile>) override {}
     void read(std::size_t max_bytes,
               std::function<void(Result<storage::SnapshotChunk>)> done) override {
       const bool last = left == 0;
@@ -148,6 +158,9 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
       shard.pending_.push_back([=, this] { done(Records{shard.entry(after.next())}); });
     }
     void write(SharedBytes, std::function<void(Status)> done) override {
+      shard.pending_.push_back([done] { done({}); });
+    }
+    void verify(std::function<void(Status)> done) override {
       shard.pending_.push_back([done] { done({}); });
     }
     void install(std::function<void(Result<storage::RecoveredShard>)> done) override {
