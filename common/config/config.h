@@ -105,6 +105,8 @@ struct ReplicationConfig {
   std::chrono::milliseconds failure_timeout{1500};
   // How long a node may be unreachable before its replicas are rebuilt on other nodes.
   std::chrono::milliseconds replace_after{std::chrono::minutes(10)};
+  // The delay of a disk or link below which a node never counts as slow.
+  std::chrono::milliseconds slow_threshold{15};
   // The disk space for WAL files that are kept only for replicas that are behind.
   std::uint64_t held_wal_bytes = 16ull << 30;
   // The rate limit for rebuilding a replica that a shard lacks. 0 means no limit.

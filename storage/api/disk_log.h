@@ -21,6 +21,11 @@ class DiskLog {
   /// Starts writing all queued records as one group commit. If the log is idle, a small group is
   /// written and synced on the calling thread, which is faster than waking the WAL thread.
   virtual void flush() = 0;
+  /// Leaves all later writes to the WAL thread, so that a slow disk cannot block flush().
+  virtual void stop_writing_inline() = 0;
+  /// Starts a write and a sync that change no record, if the log is idle. They count in timings().
+  virtual void probe() = 0;
+  virtual LogTimings timings() const = 0;
 
   /// Runs the callbacks of all finished storage work. Returns the new commit index of each shard
   /// that has advanced since the last call. Call after flush() and whenever DiskOptions::wakeup

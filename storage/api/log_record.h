@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 
 namespace segue::storage {
@@ -37,6 +38,14 @@ struct ReplayedRecord {
 struct Committed {
   ShardId shard;
   LogIndex up_to;
+};
+
+/// The time that the WAL's thread has spent on writing and syncing since the WAL was opened.
+struct LogTimings {
+  std::uint64_t writes = 0;  // finished group commits and probes
+  std::uint64_t bytes = 0;
+  Duration total{0};
+  Duration unfinished{0};  // the age of the write in progress, which `total` leaves out
 };
 
 }  // namespace segue::storage

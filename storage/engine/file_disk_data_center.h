@@ -39,6 +39,9 @@ class FileDiskDataCenter final : public DiskDataCenter {
 
   Status append(LogRecord record) override;
   void flush() override;
+  void stop_writing_inline() override { wal_->stop_writing_inline(); }
+  void probe() override { wal_->probe(); }
+  LogTimings timings() const override { return wal_->timings(); }
   std::vector<Committed> poll() override;
   void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
              std::function<void(Status)> done) override;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "storage/io/aligned_buffer.h"
 #include "storage/wal/wal_format.h"
 
 namespace segue::storage {
@@ -133,6 +134,15 @@ Status WalAppender::sync() {
   SEGUE_RETURN_IF_ERROR(synced);
   synced_.store(next_sequence_ - 1, std::memory_order_relaxed);
   return Status::ok();
+}
+
+Status WalAppender::write_probe() {
+  if (!group_fits(kWalBlock)) return Status::ok();
+  AlignedBuffer block(kWalBlock);
+  std::fill_n(block.data(), kWalBlock, '\0');
+  const std::string_view zeros(block.data(), kWalBlock);
+  const Status written = file_.file->write(position_, std::span(&zeros, 1));
+  return written.code() == Code::kNoSpace ? Status::ok() : written;
 }
 
 Status WalAppender::write_mark() {

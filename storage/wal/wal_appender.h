@@ -63,6 +63,9 @@ class WalAppender {
   ///
   /// Does nothing if the file is full and no preallocated file is ready.
   Status write_mark();
+  /// Writes zeros to the block after the end of the log, so that the next sync has to reach the
+  /// disk. Uses up no space, and does nothing if the file or the disk is full.
+  Status write_probe();
 
   /// Returns false if the disk was full at startup and no file has been opened since.
   bool has_file() const { return file_.file != nullptr; }

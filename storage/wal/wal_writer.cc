@@ -144,8 +144,22 @@ void WalWriter::flush() {
   if (!write_inline()) hand_over();
 }
 
+void WalWriter::probe() {
+  if (writing_ && in_flight_ == 0 && queued_.empty() && !files_.is_short_of_space()) {
+    hand_over(/*switches_file=*/false, /*probes=*/true);
+  }
+}
+
+LogTimings WalWriter::timings() const {
+  LogTimings current = timings_;
+  const TimePoint since = writing_since_.load(std::memory_order_relaxed);
+  if (since != TimePoint::max()) current.unfinished = clock_.now() - since;
+  return current;
+}
+
 bool WalWriter::write_inline() {
-  if (queued_bytes_ > options_.inline_bytes || has_only_acks(queued_)) return false;
+  if (!writes_inline_ || queued_bytes_ > options_.inline_bytes || has_only_acks(queued_))
+    return false;
   if (options_.may_write && !options_.may_write()) return false;
   drain_reports();
   if (in_flight_ > 0 || failed_.load(std::memory_order_relaxed) || !try_own()) return false;
@@ -195,10 +209,10 @@ void WalWriter::follow_load() {
   }
 }
 
-void WalWriter::hand_over(bool switches_file) {
+void WalWriter::hand_over(bool switches_file, bool probes) {
   flush_wanted_ = in_flight_ >= kMaxInFlight;
   if (flush_wanted_) return;
-  Handover handover{std::move(queued_), queued_bytes_ + kWalBlock, switches_file};
+  Handover handover{std::move(queued_), queued_bytes_ + kWalBlock, switches_file, probes};
   flight_bytes_ += handover.bytes;
   ++in_flight_;
   queued_ = {};
@@ -209,6 +223,7 @@ void WalWriter::hand_over(bool switches_file) {
 
 void WalWriter::write_without_thread() {
   std::vector<Handover> taken;
+  if (in_flight_ > 0) note_writing();  // a refusal by may_write() stands for a slow disk
   if (in_flight_ > 0 && (stopped_ || options_.may_write()) && take_handovers(taken)) {
     write_handovers(taken);
     if (!stop_status_) fail(stop_status_);
@@ -238,6 +253,9 @@ void WalWriter::drain_reports() {
   while (reports_.pop(report)) {
     in_flight_ -= report.handovers;
     flight_bytes_ -= report.bytes;
+    ++timings_.writes;
+    timings_.bytes += report.bytes;
+    timings_.total += report.took;
     take_report(report);
   }
 }
@@ -464,7 +482,9 @@ bool WalWriter::take_handovers(std::vector<Handover>& taken) {
 void WalWriter::write_handovers(const std::vector<Handover>& taken) {
   if (failed_.load() || !stop_status_) return;
   Report report;
+  note_writing();
   const Status status = write_records(taken, report);
+  report.took = clock_.now() - writing_since_.exchange(TimePoint::max(), std::memory_order_relaxed);
   if (status.code() == Code::kNoSpace) {
     stop_status_ = status;
     return;
@@ -483,6 +503,8 @@ Status WalWriter::write_records(const std::vector<Handover>& taken, Report& repo
   bool sync = false;
   for (const Handover& handover : taken) {
     if (handover.switches_file) SEGUE_RETURN_IF_ERROR(appender_.switch_file(report.progress));
+    if (handover.probes) SEGUE_RETURN_IF_ERROR(appender_.write_probe());
+    sync = sync || handover.probes;
     for (const LogRecord& record : handover.records) {
       SEGUE_RETURN_IF_ERROR(appender_.add(record, report.progress));
       sync = sync || record.sync;
@@ -514,6 +536,11 @@ Status WalWriter::sync_log() {
   if (options_.synced) options_.synced(clock_.now() - began);
   unsynced_since_.reset();
   return Status::ok();
+}
+
+void WalWriter::note_writing() {
+  if (writing_since_.load(std::memory_order_relaxed) != TimePoint::max()) return;
+  writing_since_.store(clock_.now(), std::memory_order_relaxed);
 }
 
 void WalWriter::note_unsynced() {

@@ -71,6 +71,10 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Starts writing the queued records as one group commit. If no other write is in progress, a
   /// small group may be written and synced on the calling thread.
   void flush();
+  /// See DiskLog.
+  void stop_writing_inline() { writes_inline_ = false; }
+  void probe();
+  LogTimings timings() const;
   /// Returns the commit index of each shard that has committed records since the last call. The
   /// result is sorted by shard. Also retries a flush() that was postponed because the WAL thread
   /// was behind.
@@ -132,12 +136,14 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
     std::vector<LogRecord> records;
     std::uint64_t bytes = 0;
     bool switches_file = false;  // before the records are written
+    bool probes = false;
   };
   /// The WAL thread's reply to the reactor after writing the records of one or more flush() calls.
   struct Report {
     std::vector<WalFileProgress> progress;
     std::uint64_t handovers = 0;
     std::uint64_t bytes = 0;
+    Duration took{0};
   };
 
   /// The end of one shard's records in the log.
@@ -158,7 +164,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   Status check_space(std::uint64_t bytes, bool uses_reserve) const;
   std::uint64_t room() const;
   bool write_inline();
-  void hand_over(bool switches_file = false);
+  void hand_over(bool switches_file = false, bool probes = false);
   /// Adapts the files to the load, and leaves the current one if it has the wrong size.
   void follow_load();
   /// Does the work of the WAL thread, for a writer that has none.
@@ -190,6 +196,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   bool try_own() { return !owned_.exchange(true, std::memory_order_acquire); }
   void disown();
   Status sync_log();
+  void note_writing();
   void note_unsynced();
   void fail(const Status& status);
 
@@ -225,6 +232,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   WalLoad load_;
   bool reserving_ = options_.reserving;
   std::uint64_t shrink_requests_ = 0;
+  LogTimings timings_;
+  bool writes_inline_ = true;
   bool held_ = false;
   bool stopped_ = false;
 
@@ -235,6 +244,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Avoids waking the reactor more than once for unread reports. The WAL thread sets this flag
   /// when it wakes the reactor. The reactor clears it before reading `reports_`.
   std::atomic<bool> report_waits_{false};
+  /// When the WAL thread began its current write, or max() if there is none.
+  std::atomic<TimePoint> writing_since_{TimePoint::max()};
 
   // owned_ is a lock for the members below. The WAL thread takes it to write or sync, and the
   // reactor takes it to write a small group commit itself.

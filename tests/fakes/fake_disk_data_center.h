@@ -146,6 +146,10 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
     return {};
   }
 
+  void stop_writing_inline() override {}
+  void probe() override {}
+  LogTimings timings() const override { return {}; }
+
   void flush() override {
     ++flushes_;
     std::move(queued_.begin(), queued_.end(), std::back_inserter(written_));
