@@ -316,6 +316,7 @@ void Node::connect_dead_letters() {
   options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);
   options.hash_ring_bytes = MemoryShares{self_.memory_limit}.hash_ring_bytes();
   options.catalog_is_current = [this] { return catalog_->is_current(); };
+  options.find_record = [this](ShardId shard) { return etcd_records_.find(shard); };
   dead_letters_ = std::make_unique<DeadLetterLinks>(std::move(options), catalog_->state(),
                                                     memory_.dead_letter_listener(), connect_,
                                                     environment_.random, environment_.log);

@@ -112,8 +112,13 @@ std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost,
   return catalog_.index();
 }
 
+const std::string& DeadLetterLinks::leader_of(ShardId shard) const {
+  const v1::ReplicaSet* record = options_.find_record(shard);
+  return record != nullptr ? record->leader() : catalog_.node_of(shard);
+}
+
 DeadLetterLinks::Peer* DeadLetterLinks::peer_of(ShardId shard) {
-  const std::string& node = catalog_.node_of(shard);
+  const std::string& node = leader_of(shard);
   const auto known = peers_.find(node);
   if (known != peers_.end()) return known->second.get();
   const std::string endpoint = node_endpoint(catalog_, options_.nodes, node);
@@ -129,11 +134,11 @@ bool DeadLetterLinks::reachable(ShardId shard) {
   Peer* peer = peer_of(shard);
   if (peer == nullptr || !peer->link().is_up()) return false;
   std::string& last_node = last_nodes_[shard];
-  if (last_node == catalog_.node_of(shard)) return true;
+  if (last_node == leader_of(shard)) return true;
   // The shard has moved. New batches must not overtake those that its old node is about to refuse.
   const auto previous = peers_.find(last_node);
   if (previous != peers_.end() && previous->second->awaits_confirm(shard)) return false;
-  last_node = catalog_.node_of(shard);
+  last_node = leader_of(shard);
   return true;
 }
 

@@ -28,6 +28,9 @@ class DeadLetterLinks final : public DeadLetterTransport {
     NodeLink::Options link;
     std::size_t hash_ring_bytes = CompiledExchanges::kDefaultCacheBytes;
     std::function<bool()> catalog_is_current = [] { return true; };
+    /// Returns this node's record of a replicated shard, or null. It names a new leader sooner than
+    /// the catalog, which may itself be unavailable.
+    std::function<const v1::ReplicaSet*(ShardId)> find_record = [](ShardId) { return nullptr; };
   };
 
   /// The references must outlive this object.
@@ -56,6 +59,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
  private:
   class Peer;
 
+  const std::string& leader_of(ShardId shard) const;
   Peer* peer_of(ShardId shard);
   /// Closes the links to nodes that were removed or have another endpoint.
   void drop_outdated_peers(TimePoint now);
