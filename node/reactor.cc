@@ -104,6 +104,7 @@ void Reactor::report_state() {
       std::chrono::duration_cast<std::chrono::milliseconds>(now_ - started_).count()));
   reported_blocked_ = parts_.memory.blocked();
   for (const std::string& router : parts_.links.connected_routers()) state.add_routers(router);
+  parts_.links.lost_routers().describe(parts_.catalog.state().routers(), now_, state);
   reported_leading_ = parts_.catalog.leads();
   state.set_leads_catalog(reported_leading_);
   reported_reaching_leader_ = parts_.catalog.reaches_leader();

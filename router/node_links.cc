@@ -26,6 +26,7 @@ NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& 
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;
   options.reconnect_max = config.timeouts.reconnect_max;
+  options.announces_reconnects = true;
   return options;
 }
 
@@ -99,7 +100,7 @@ TimePoint NodeLinks::next_timer() const {
 }
 
 void NodeLinks::close(TimePoint now) {
-  for (const auto& [id, node] : links_) node->link().close(now);
+  for (const auto& [id, node] : links_) node->link().close(now, /*leaves=*/true);
 }
 
 }  // namespace segue::router

@@ -26,7 +26,7 @@ class NodeLinks {
   bool poll(TimePoint now);
   /// Returns the latest time at which poll() must be called again.
   TimePoint next_timer() const;
-  /// Closes all links permanently.
+  /// Closes all links permanently, and announces that the router leaves the cluster.
   void close(TimePoint now);
   std::size_t size() const { return links_.size(); }
 

@@ -13,6 +13,7 @@
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"
 #include "router/catalog/catalog_view.h"
+#include "router/catalog/departed_routers.h"
 #include "router/catalog/exclusive_queues.h"
 #include "router/catalog/queue_lookup.h"
 #include "router/catalog/vhost_usage.h"
@@ -99,6 +100,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
                  {topology, queues, delivery, lists, cluster, connections}, audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
+        departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
                       audit),
         core(core_options(config, shares),
@@ -153,6 +155,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 {"node_ahead_ms", node.clock_skew_ms},
                 {"advice", "delays and TTLs will be inexact; synchronize the clocks"}});
     }
+    departed.on_node_state(node);
     leaders.on_node_state(node);
     routes.follow_leaders();
     if (catalog_leader.on_node_state(node)) {
@@ -202,6 +205,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   SessionRequests connections;
   RequestPath requests;
   ExclusiveQueues exclusive;
+  DepartedRouters departed;
   Authenticator authenticator;
   SessionCore core;
   ClientServer server;
@@ -311,6 +315,7 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   components_->leaders.on_node_state(*node);
   components_->catalog_leader.on_node_up(*node);
   components_->follower.on_node_up(*node);
+  components_->departed.on_node_up(*node);
   components_->routes.on_node_up(*node);
   // Notify the publish path before the request paths, so that resent publishes reach the node ahead
   // of newer requests such as a purge.
@@ -397,6 +402,7 @@ void Router::on_tick() {
   components_->publish.shards().on_tick();
   components_->delivery.on_tick();
   components_->exclusive.on_tick();
+  components_->departed.on_tick();
   components_->memory.on_tick();
   components_->catalog_requests.set_memory_limit(components_->memory.limit());
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());

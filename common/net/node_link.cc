@@ -181,7 +181,11 @@ void NodeLink::go_down(const Status& reason, const std::string& why, TimePoint n
   if (state_ != State::kHello && state_ != State::kUp) return;
   const bool was_up = state_ == State::kUp;
   handshake_failed_ = transport_.handshake_failed();
-  transport_.close(false);
+  v1::PeerFrame notice;
+  notice.mutable_heartbeat();
+  notice.set_reconnects(true);
+  transport_.close(options_.announces_reconnects && transport_.broken().empty() &&
+                   send_last(notice, now));
   state_ = State::kWaiting;
   // Reset the backoff only if the link stayed up for at least the last backoff, so that a flapping
   // link retries ever more slowly.
@@ -205,14 +209,19 @@ Duration NodeLink::next_backoff() {
   return Duration(static_cast<Duration::rep>(half + random_.below(half + 1)));
 }
 
-void NodeLink::close(TimePoint now) {
+bool NodeLink::send_last(v1::PeerFrame& frame, TimePoint now) {
+  frame.mutable_link()->set_epoch(link_->epoch());
+  frame.mutable_link()->set_sequence(link_->stamp(now));
+  return transport_.send(frame.SerializeAsString(), {});
+}
+
+void NodeLink::close(TimePoint now, bool leaves) {
   if (state_ == State::kHello || state_ == State::kUp) {
     v1::PeerFrame frame;
     frame.mutable_close()->set_code(static_cast<std::uint32_t>(Code::kConnectionForced));
     frame.mutable_close()->set_text("the process is shutting down");
-    frame.mutable_link()->set_epoch(link_->epoch());
-    frame.mutable_link()->set_sequence(link_->stamp(now));
-    transport_.send(frame.SerializeAsString(), {});
+    frame.set_leaves(leaves);
+    send_last(frame, now);
     transport_.close(true);
   }
   state_ = State::kClosed;

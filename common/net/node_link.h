@@ -78,6 +78,9 @@ class NodeLink {
     Duration heartbeat = std::chrono::seconds(1);
     Duration reconnect_min = std::chrono::milliseconds(50);
     Duration reconnect_max = std::chrono::seconds(2);
+    /// Sends PeerFrame.reconnects before dropping a connection, so that the node does not take the
+    /// end of the connection for the end of this process.
+    bool announces_reconnects = false;
   };
 
   /// The referenced objects must outlive the link. The first poll() starts connecting.
@@ -114,8 +117,9 @@ class NodeLink {
 
   /// Drops the connection, for example after a protocol error, and schedules a reconnect.
   void reset(const Status& reason, TimePoint now) { go_down(reason, reason.message(), now); }
-  /// Sends Close and shuts the link down permanently. Does not call on_down().
-  void close(TimePoint now);
+  /// Sends Close and shuts the link down permanently. Does not call on_down(). For `leaves`, see
+  /// PeerFrame.leaves.
+  void close(TimePoint now, bool leaves = false);
 
  private:
   enum class State { kWaiting, kHello, kUp, kClosed };
@@ -124,6 +128,8 @@ class NodeLink {
   void on_message(WireMessage& message, TimePoint now);
   void on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now);
   void on_timers(TimePoint now);
+  /// Sends the connection's last frame. Returns false if the transport refuses it.
+  bool send_last(v1::PeerFrame& frame, TimePoint now);
   bool transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies, TimePoint now);
   /// These reset the link. `event` completes a sentence about the node, such as "does not answer".
   void fail(Code code, const std::string& event, TimePoint now);

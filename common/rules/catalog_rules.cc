@@ -11,6 +11,7 @@
 #include "common/protocol/sharding.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/member_rules.h"
 #include "common/rules/placement_rules.h"
 #include "common/rules/policy_rules.h"
 #include "common/rules/quota_rules.h"
@@ -358,6 +359,8 @@ Status CatalogRules::dispatch(const CatalogState& state, const v1::CatalogOperat
       return decide_swap_placement(state, operation.swap_placement(), decision);
     case v1::CatalogOperation::kChangeCluster:
       return decide_change_cluster(state, operation.change_cluster(), decision);
+    case v1::CatalogOperation::kRouterGone:
+      return remove_gone_router(state, operation.router_gone(), decision.changes);
     case v1::CatalogOperation::KIND_NOT_SET:
       break;
   }

@@ -116,6 +116,22 @@ Status check_is_member(const MemberMap& members, const std::string& node) {
                             quoted_name(node)));
 }
 
+Status router_is_connected(const std::string& router) {
+  return Status(Code::kPreconditionFailed,
+                fmt::format("router {} is still connected to the cluster; stop it instead",
+                            quoted_name(router)));
+}
+
+Status remove_gone_router(const CatalogState& state, const v1::RouterGoneOp& gone,
+                          std::vector<v1::CatalogChange>& changes) {
+  if (gone.router().empty()) return Status(Code::kPreconditionFailed, "the router's id is empty");
+  v1::RouterMembers routers = state.routers();
+  if (!gone.has_incarnation() && routers.mutable_endpoints()->erase(gone.router()) > 0) {
+    *changes.emplace_back().mutable_routers_set() = routers;
+  }
+  return {};
+}
+
 Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChange& change) {
   MemberMap members = state.members();
   for (const std::string& node : change.remove()) {

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
@@ -19,5 +20,12 @@ Status check_node_address(const v1::NodeMember& node);
 
 /// Returns NOT_FOUND if `node` is unknown or was removed.
 Status check_is_member(const MemberMap& members, const std::string& node);
+
+/// Returns the error for an attempt to declare a connected router gone.
+Status router_is_connected(const std::string& router);
+/// Appends the change that `gone` makes to the list of routers, if any. The catalog leader deletes
+/// the router's queues separately, because they may be many.
+Status remove_gone_router(const CatalogState& state, const v1::RouterGoneOp& gone,
+                          std::vector<v1::CatalogChange>& changes);
 
 }  // namespace segue

@@ -281,6 +281,7 @@ Status CatalogLeader::execute(const v1::CatalogOperation& operation, Reply reply
     batch_.replies.push_back(std::move(waiter));
     return decision.status;
   }
+  if (operation.has_router_gone()) on_router_gone(operation.router_gone());
   waiter.outcome.set_created(decision.created);
   waiter.outcome.set_updated(decision.updated);
   if (operation.has_change_cluster()) *waiter.outcome.mutable_plan() = std::move(decision.plan);
@@ -520,7 +521,15 @@ void CatalogLeader::abandon() {
 
 void CatalogLeader::router_up(const std::string& router, std::uint64_t incarnation) {
   routers_down_since_.erase(router);
-  delete_queues_of(router, incarnation, "the router was restarted");
+  delete_queues_of(router, "the router was restarted",
+                   [incarnation](std::uint64_t owner) { return owner != incarnation; });
+}
+
+void CatalogLeader::on_router_gone(const v1::RouterGoneOp& gone) {
+  const bool died = gone.has_incarnation();
+  delete_queues_of(gone.router(),
+                   died ? "the router's connections were closed" : "the router left the cluster",
+                   [&](std::uint64_t owner) { return !died || owner == gone.incarnation(); });
 }
 
 void CatalogLeader::on_tick(TimePoint now) {
@@ -530,15 +539,16 @@ void CatalogLeader::on_tick(TimePoint now) {
   }
   std::erase_if(routers_down_since_, [&](const auto& router) {
     if (now - router.second < options_.router_grace) return false;
-    delete_queues_of(router.first, 0, "the router did not reconnect in time");
+    delete_queues_of(router.first, "the router did not reconnect in time",
+                     [](std::uint64_t) { return true; });
     return true;
   });
 }
 
-void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
-                                     const char* reason) {
+void CatalogLeader::delete_queues_of(const std::string& router, const char* reason,
+                                     const std::function<bool(std::uint64_t)>& has_ended) {
   for (const v1::QueueDefinition* queue : proposed_state_.queues_owned_by(router)) {
-    if (queue->owner().router_incarnation() == except_incarnation) continue;
+    if (!has_ended(queue->owner().router_incarnation())) continue;
     orphans_.push_back({QueueId(queue->id()), reason});
   }
   delete_orphans();

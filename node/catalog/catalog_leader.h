@@ -162,8 +162,10 @@ class CatalogLeader {
   void answer(const std::vector<PendingReply>& replies);
   Status propose();
   void fail_batch(const Status& reason);
-  void delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
-                        const char* reason);
+  /// Deletes the exclusive queues of the router's incarnations that `has_ended` accepts.
+  void delete_queues_of(const std::string& router, const char* reason,
+                        const std::function<bool(std::uint64_t)>& has_ended);
+  void on_router_gone(const v1::RouterGoneOp& gone);
 
   Options options_;
   CommandLog& log_;

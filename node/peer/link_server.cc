@@ -62,6 +62,7 @@ struct LinkServer::Peer {
   PeerOutbox outbox;
   bool dirty = false;
   bool failed = false;
+  bool reconnects = false;  // see PeerFrame.reconnects
   TimePoint state_sent_at{};
   /// Received frames that wait until this node's catalog catches up with the sender's, oldest
   /// first.
@@ -104,7 +105,8 @@ void LinkServer::on_message(WireMessage& message) {
   Peer* peer = found == by_route_.end() ? nullptr : peers_.at(found->second).get();
   if (message.disconnected) {
     if (peer == nullptr) return;
-    return fail(*peer, Status(Code::kConnectionForced, "the connection ended"), Notify::kNobody);
+    return fail(*peer, Status(Code::kConnectionForced, "the connection ended"), Notify::kNobody,
+                message.evicted || peer->reconnects ? LinkEnding::kOther : LinkEnding::kClosed);
   }
   v1::PeerFrame* frame = parse(message);
   if (frame == nullptr) {
@@ -221,6 +223,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   peers_.emplace(id, std::move(created));
   by_route_[message.peer] = id;
   transport_.set_logged_in(message.peer, true);
+  if (hello.kind() == v1::PEER_KIND_ROUTER) lost_routers_.on_up(hello.id());
 
   log_.info("peer_up", {{"kind", kind_name(hello.kind())}, {"peer", hello.id()}});
   handler_->on_peer_up(id, peer.identity);
@@ -230,7 +233,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
 void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame) {
   if (frame.has_close()) {
     fail(peer, Status(code_from_number(frame.close().code()), "the peer closed the link"),
-         Notify::kNobody);
+         Notify::kNobody, frame.leaves() ? LinkEnding::kLeft : LinkEnding::kOther);
     peer.identity.expires_at.reset();
     return;
   }
@@ -239,6 +242,7 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
     fail(peer, Status(Code::kStaleEpoch, "frames were lost in transit"), Notify::kPeer);
     return;
   }
+  peer.reconnects = frame.reconnects();
   if (frame.has_heartbeat() || refuse_other_catalog(peer, frame)) return;
   if (must_wait(peer, frame)) {
     hold(peer, std::move(message));
@@ -330,7 +334,8 @@ void LinkServer::on_timers(TimePoint now) {
     const std::string& route = peer->route;
     peer->link.watch_bytes(now, [&] { return transport_.received_bytes(route); });
     if (peer->link.expired(now)) {
-      fail(*peer, Status(Code::kTimeout, "the peer missed its heartbeats"), Notify::kPeer);
+      fail(*peer, Status(Code::kTimeout, "the peer missed its heartbeats"), Notify::kPeer,
+           LinkEnding::kSilence);
     } else if (peer->link.heartbeat_due(now)) {
       peer->state_sent_at = now;
       v1::NodeFrame frame;
@@ -438,9 +443,10 @@ void LinkServer::send_close(const std::string& route, std::uint64_t epoch, const
   transport_.send(route, frame.SerializeAsString(), {});
 }
 
-void LinkServer::fail(Peer& peer, const Status& reason, Notify notify) {
+void LinkServer::fail(Peer& peer, const Status& reason, Notify notify, LinkEnding ending) {
   if (peer.failed) return;
   peer.failed = true;
+  peer.identity.ending = ending;
   peer.identity.expires_at = peer.link.expires_at();
   failed_.push_back(peer.id);
   log_.info("peer_down", {{"kind", kind_name(peer.identity.kind)},
@@ -459,6 +465,7 @@ void LinkServer::reap() {
       peers_.erase(found);
       by_route_.erase(peer->route);
       transport_.set_logged_in(peer->route, false);
+      if (peer->identity.kind == v1::PEER_KIND_ROUTER) lost_routers_.on_lost(peer->identity, now_);
       handler_->on_peer_lost(id, peer->identity);
     }
   }

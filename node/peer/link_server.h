@@ -15,6 +15,7 @@
 #include "common/net/link.h"
 #include "common/net/listener.h"
 #include "common/process/logging.h"
+#include "node/peer/lost_routers.h"
 #include "node/peer/peer_handler.h"
 #include "node/peer/peer_outbox.h"
 #include "node/peer/peer_output.h"
@@ -78,6 +79,7 @@ class LinkServer final : public PeerOutput {
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Returns the ids of the connected routers.
   std::vector<std::string> connected_routers() const;
+  LostRouters& lost_routers() { return lost_routers_; }
   std::size_t count_links(v1::PeerKind kind) const;
   /// Returns the number of links accepted since the node started.
   std::uint64_t accepted_links() const { return last_peer_; }
@@ -124,7 +126,8 @@ class LinkServer final : public PeerOutput {
   void send_close(const std::string& route, std::uint64_t epoch, const Status& reason);
   /// Marks the peer's link as failed. The Peer object stays valid until reap() removes it, so this
   /// is safe to call while iterating over the peers.
-  void fail(Peer& peer, const Status& reason, Notify notify);
+  void fail(Peer& peer, const Status& reason, Notify notify,
+            LinkEnding ending = LinkEnding::kOther);
   void reap();
   PeerOutbox* outbox(PeerId id);
 
@@ -136,6 +139,7 @@ class LinkServer final : public PeerOutput {
   CatalogPosition applied_;
   bool awaits_handler_ = false;  // a held frame waits for PeerHandler::prepare()
   v1::NodeState state_;
+  LostRouters lost_routers_;
   std::uint64_t last_peer_ = 0;
   std::map<PeerId, std::unique_ptr<Peer>> peers_;
   std::unordered_map<std::string, PeerId> by_route_;

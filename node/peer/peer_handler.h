@@ -12,6 +12,14 @@
 
 namespace segue::node {
 
+/// How a link has ended.
+enum class LinkEnding {
+  kOther,    // an error, or a reconnect
+  kSilence,  // the peer missed its heartbeats
+  kClosed,   // the peer's side closed or reset the connection without notice
+  kLeft,     // see PeerFrame.leaves
+};
+
 /// Identifies the process at the other end of a link.
 struct PeerIdentity {
   v1::PeerKind kind = v1::PEER_KIND_UNSPECIFIED;
@@ -24,6 +32,7 @@ struct PeerIdentity {
   /// Set for on_peer_lost(), unless the peer has closed the link. Until this time, the peer may
   /// believe that the link is up.
   std::optional<TimePoint> expires_at = {};
+  LinkEnding ending = LinkEnding::kOther;  // set for on_peer_lost()
 };
 
 /// Receives peer events from LinkServer. Called on the reactor thread, never from within a

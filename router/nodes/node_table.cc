@@ -35,6 +35,13 @@ std::string Node::unreachable() const {
   return fmt::format("node {} is not reachable: {}", id, down_reason);
 }
 
+const v1::LostRouter* Node::find_lost_router(const std::string& router) const {
+  for (const v1::LostRouter& lost : state.lost_routers()) {
+    if (up && lost.id() == router) return &lost;
+  }
+  return nullptr;
+}
+
 Node& NodeTable::add(std::string id, std::string endpoint, NodeChannel& channel) {
   auto earlier = removed_.extract(id);
   auto node = earlier ? std::move(earlier.mapped()) : std::make_unique<Node>();
@@ -54,6 +61,12 @@ void NodeTable::remove(const std::string& id) {
 Node* NodeTable::find(std::string_view id) {
   const auto found = nodes_.find(id);
   return found == nodes_.end() ? nullptr : found->second.get();
+}
+
+bool NodeTable::any_reaches_router(const std::string& router) const {
+  return std::ranges::any_of(nodes_, [&](const auto& node) {
+    return node.second->up && std::ranges::count(node.second->state.routers(), router) > 0;
+  });
 }
 
 bool NodeTable::any_congested() const {

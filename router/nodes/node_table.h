@@ -36,6 +36,8 @@ struct Node {
   bool measure_clock_skew(std::int64_t wall_ms);
   /// Returns a message such as "node n3 is not reachable: <reason> (tcp://n3:7101)".
   std::string unreachable() const;
+  /// Returns how the node lost `router`, or null if the node is down or has no such report.
+  const v1::LostRouter* find_lost_router(const std::string& router) const;
 };
 
 /// Owns the state of all nodes. Node pointers stay valid for the table's lifetime. Not
@@ -50,6 +52,8 @@ class NodeTable {
   Node* find(std::string_view id);
   /// Returns true if the link to any node is congested.
   bool any_congested() const;
+  /// Returns true if a connected node has a link to `router`.
+  bool any_reaches_router(const std::string& router) const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
   /// Sends the frames queued for every connected node.
   void flush(const CatalogState& catalog);

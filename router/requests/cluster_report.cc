@@ -58,6 +58,12 @@ std::vector<RouterConfig> ClusterReport::current_routers() const {
 
 void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
   for (const RouterConfig& router : current_routers()) {
+    // The catalog forgets a router only a moment after it has left.
+    const bool has_left = std::ranges::any_of(nodes_.all(), [&](const auto& node) {
+      const v1::LostRouter* lost = node.second->find_lost_router(router.id);
+      return lost != nullptr && lost->ending() == v1::LostRouter::ENDING_LEFT;
+    });
+    if (has_left && router.id != router_id_ && !nodes_.any_reaches_router(router.id)) continue;
     v1::RouterDescription& description = *status.add_routers();
     description.set_id(router.id);
     description.set_endpoint(router.endpoint);

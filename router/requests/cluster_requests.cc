@@ -119,6 +119,7 @@ void ClusterRequests::override_placement(const RequestContext& context,
 
 void ClusterRequests::change_cluster(const RequestContext& context,
                                      const v1::ClusterChange& change) {
+  if (!change.remove_router().empty()) return remove_router(context, change);
   for (const v1::NodeMember& node : change.add()) {
     if (const Status valid = check_node_address(node); !valid) return context.fail(valid, "");
   }
@@ -127,6 +128,31 @@ void ClusterRequests::change_cluster(const RequestContext& context,
   // must not make the router open connections first.
   if (change.dry_run() || context.provisional_login()) return submit(context, shared);
   probe(context, shared, 0);
+}
+
+void ClusterRequests::remove_router(const RequestContext& context,
+                                    const v1::ClusterChange& change) {
+  const std::string& id = change.remove_router();
+  v1::ClusterChange others = change;
+  others.clear_remove_router();
+  if (others.ByteSizeLong() > 0) {
+    return context.fail(Code::kPreconditionFailed, id,
+                        "the removal of a router cannot be combined with other fields");
+  }
+  if (!catalog_.routers().endpoints().contains(id)) {
+    return context.fail(
+        Code::kNotFound, id,
+        fmt::format("the cluster has no router {}; see `segue status`", in_quotes(id)));
+  }
+  if (nodes_.any_reaches_router(id)) return context.fail(router_is_connected(id), id);
+  v1::CatalogOperation operation;
+  operation.mutable_router_gone()->set_router(id);
+  topology_.change(context, std::move(operation), [context](const v1::CatalogOutcome& outcome) {
+    v1::Reply reply;
+    reply.set_catalog_index(outcome.index());
+    reply.mutable_change_cluster_ok();
+    context.reply(std::move(reply));
+  });
 }
 
 void ClusterRequests::probe(const RequestContext& context, const SharedChange& change, int next) {

@@ -47,6 +47,7 @@ class ClusterRequests {
   void forward(const RequestContext& context, const std::string& id, v1::QueueRequest query);
   /// Calls `done` with the reports of the nodes that answered.
   void collect_reports(std::function<void(const Reports&)> done);
+  void remove_router(const RequestContext& context, const v1::ClusterChange& change);
   /// Checks the nodes to add, one at a time from position `next`, and then calls submit().
   void probe(const RequestContext& context, const SharedChange& change, int next);
   void submit(const RequestContext& context, const SharedChange& change);

@@ -11,6 +11,7 @@ CommandEntry status_command();
 CommandEntry top_command();
 std::vector<CommandEntry> connection_commands();
 std::vector<CommandEntry> node_commands();
+CommandEntry router_remove_command();
 std::vector<CommandEntry> shard_commands();
 CommandEntry force_leader_command();
 CommandEntry rebalance_command();

@@ -20,6 +20,7 @@ std::vector<CommandEntry> all_commands() {
        import_command()},
       definitions_commands(),
       node_commands(),
+      {router_remove_command()},
       shard_commands(),
       {force_leader_command(), rebalance_command(), cluster_apply_command(),
        cluster_recover_command(), segments_command()},

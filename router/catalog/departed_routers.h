@@ -1,0 +1,46 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "common/base/loop_time.h"
+#include "common/config/config.h"
+#include "common/process/logging.h"
+#include "router/catalog/catalog_requests.h"
+#include "router/catalog/catalog_view.h"
+#include "router/nodes/node_table.h"
+
+namespace segue::router {
+
+/// Reports other routers that have stopped or died to the catalog leader, which then deletes their
+/// exclusive queues. A router does this because it hears from every node, and one node cannot tell
+/// a dead router from a broken link (docs/decisions/0058). Not thread-safe.
+class DepartedRouters {
+ public:
+  /// The references must outlive this object.
+  DepartedRouters(std::string self, const TimeoutsConfig& timeouts, const CatalogView& catalog,
+                  NodeTable& nodes, CatalogRequests& leader, const LoopTime& time, Logger& log);
+
+  void on_node_up(const Node& node);
+  void on_node_state(const Node& node);
+  void on_tick();
+
+ private:
+  /// Returns the report to send, or nullopt if the router may be alive or left nothing to delete.
+  std::optional<v1::RouterGoneOp> judge(const std::string& router);
+
+  const std::string self_;
+  const Duration grace_;  // the time in which a live router reconnects
+  const CatalogView& catalog_;
+  NodeTable& nodes_;
+  CatalogRequests& leader_;
+  const LoopTime& time_;
+  Logger& log_;
+  std::map<std::string, TimePoint> state_at_;  // by node: when its latest state arrived
+  std::map<std::string, TimePoint> seen_at_;   // by router: when a node last listed it
+  TimePoint node_up_at_{};
+  TimePoint next_check_{};
+};
+
+}  // namespace segue::router
