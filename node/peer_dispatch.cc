@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/rules/member_rules.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {
@@ -15,7 +16,7 @@ void PeerDispatch::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 }
 
 void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
-  parts_.memory.on_peer_lost(peer);
+  parts_.memory.on_peer_lost(peer, identity.ending);
   parts_.placement.incoming().forget(peer);
   parts_.replicator.on_peer_lost(peer);
   parts_.catalog.on_peer_lost(peer, identity);
@@ -53,7 +54,11 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       for (const auto& command : frame.consumers().commands()) {
         parts_.memory.on_consumer_command(peer, command);
       }
-      if (frame.consumers().resumed()) parts_.memory.on_consumers_resumed(peer);
+      if (frame.consumers().resumed()) {
+        const auto& pending = frame.consumers().pending_shards();
+        parts_.memory.on_consumers_resumed(
+            peer, {pending.data(), static_cast<std::size_t>(pending.size())});
+      }
       return {};
     case v1::PeerFrame::kSettles:
       for (const auto& settle : frame.settles().settles()) parts_.memory.on_settle(peer, settle);
@@ -181,6 +186,13 @@ Status PeerDispatch::check_request(PeerId peer, const v1::CatalogOperation& oper
   }
   if (operation.has_swap_placement() && find_node(peer) == nullptr) {
     return Status(Code::kAccessRefused, "only a node can swap a placement record");
+  }
+  const std::string& gone = operation.router_gone().router();
+  const auto is_gone_router = [&](const auto& other) {
+    return other.second.kind == v1::PEER_KIND_ROUTER && other.second.id == gone;
+  };
+  if (operation.has_router_gone() && std::ranges::any_of(parts_.catalog.peers(), is_gone_router)) {
+    return router_is_connected(gone);
   }
   return {};
 }

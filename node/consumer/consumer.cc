@@ -62,6 +62,8 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_counts_headers(counts_headers_);
   terms.set_pauses_on_timeout(pauses_on_timeout_);
   terms.set_session(session_);
+  terms.set_subscribed_ms(subscribed_ms_);
+  terms.set_activated_ms(activated_ms_);
   moved.set_number(number_);
   moved.set_for_gets(for_gets());
   moved.set_stopped(stopped_);

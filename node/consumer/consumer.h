@@ -38,8 +38,11 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   PeerId peer() const { return peer_; }
   std::uint64_t number() const { return number_; }
   ShardId shard() const { return shard_; }
-  /// Orders the consumers of a single-active-consumer queue. 0 on other queues.
+  /// Orders the consumers of a single-active-consumer queue by arrival. 0 on other queues.
   std::uint64_t line_position() const { return line_position_; }
+  /// See v1::Subscribed. Both are 0 unless the queue has a single active consumer.
+  std::int64_t subscribed_ms() const { return subscribed_ms_; }
+  std::int64_t activated_ms() const { return activated_ms_; }
 
   /// Fills in everything except `router`, for the shard's next leader.
   void save(v1::MovedConsumer& moved) const;
@@ -173,6 +176,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::list<Consumer*>::iterator wait_position_{};
   Queue* in_line_of_ = nullptr;
   std::uint64_t line_position_ = 0;
+  std::int64_t subscribed_ms_ = 0;
+  std::int64_t activated_ms_ = 0;
   bool in_ring_ = false;
   std::list<Consumer*>::iterator ring_position_{};
 };

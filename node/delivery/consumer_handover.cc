@@ -15,6 +15,8 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queu
     v1::MovedConsumer& moved = *state.add_consumers();
     moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
     consumer->save(moved);
+    const Queue* queue = consumer->in_line_of();
+    moved.set_role_undecided(queue != nullptr && !queue->readers->is_decided);
   }
   for (Queue* queue : queues) {
     queue->readers.reset();
@@ -47,6 +49,9 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
                              ? *subscriptions_.find_for_gets(peer, moved.number(), *queue)
                              : subscriptions_.add(peer, moved.number(), *queue, moved.terms());
     consumer.restore(moved);
+    // The active consumer comes first, so the others cannot take its role.
+    if (consumer.in_line_of() != nullptr && !moved.handed_over() && !moved.role_undecided())
+      queue->readers->is_decided = true;
     restore_unacked(consumer, moved, restored);
     if (moved.for_gets() || !moved.stopped()) continue;
     queue->readers->remove(consumer);

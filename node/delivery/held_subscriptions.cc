@@ -2,66 +2,34 @@
 
 #include <algorithm>
 #include <iterator>
-#include <limits>
 
 namespace segue::node {
 
-namespace {
-
-/// Returns the time at which the consumer first subscribed. For a new consumer, returns the maximum
-/// value so that it sorts last.
-std::int64_t since(const HeldSubscriptions::Commands& commands) {
-  const std::int64_t ms = commands.front().second.subscribe().subscribed_ms();
-  return ms > 0 ? ms : std::numeric_limits<std::int64_t>::max();
-}
-
-}  // namespace
-
 void HeldSubscriptions::add(PeerId peer, const v1::ConsumerCommand& subscribe) {
-  positions_[{peer, subscribe.consumer()}] = held_.size();
-  held_.push_back({{peer, subscribe}});
+  by_consumer_[{peer, subscribe.consumer()}] = &held_.emplace_back(Commands{{peer, subscribe}});
 }
 
 bool HeldSubscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& command) {
-  const auto position = positions_.find({peer, command.consumer()});
-  if (position == positions_.end()) return false;
-  held_[position->second].emplace_back(peer, command);
+  const auto found = by_consumer_.find({peer, command.consumer()});
+  if (found == by_consumer_.end()) return false;
+  found->second->emplace_back(peer, command);
   return true;
 }
 
 void HeldSubscriptions::on_peer_lost(PeerId peer) {
-  resumed_.erase(peer);
-  std::erase_if(positions_, [&](const auto& position) {
-    if (position.first.first != peer) return false;
-    held_[position.second].clear();
+  take([peer](PeerId sender, const v1::ConsumerCommand&) { return sender == peer; });
+}
+
+HeldSubscriptions::Commands HeldSubscriptions::take(
+    const std::function<bool(PeerId, const v1::ConsumerCommand&)>& selects) {
+  Commands all;
+  held_.remove_if([&](Commands& commands) {
+    const auto& [peer, subscribe] = commands.front();
+    if (!selects(peer, subscribe)) return false;
+    by_consumer_.erase({peer, subscribe.consumer()});
+    std::ranges::move(commands, std::back_inserter(all));
     return true;
   });
-}
-
-HeldSubscriptions::Commands HeldSubscriptions::extract(ShardId shard) {
-  Commands all;
-  for (Commands& commands : held_) {
-    if (commands.empty()) continue;
-    const auto& [peer, subscribe] = commands.front();
-    if (!subscribe.has_shard() || subscribe.shard() != shard.value) continue;
-    positions_.erase({peer, subscribe.consumer()});
-    std::move(commands.begin(), commands.end(), std::back_inserter(all));
-    commands.clear();
-  }
-  return all;
-}
-
-HeldSubscriptions::Commands HeldSubscriptions::take_if_over(TimePoint now) {
-  Commands all;
-  if (!holds() || (resumed_.size() < routers_ && now < until_)) return all;
-  routers_ = 0;
-  positions_.clear();
-  std::erase_if(held_, [](const Commands& commands) { return commands.empty(); });
-  std::stable_sort(held_.begin(), held_.end(),
-                   [](const Commands& a, const Commands& b) { return since(a) < since(b); });
-  for (Commands& commands : std::exchange(held_, {})) {
-    std::move(commands.begin(), commands.end(), std::back_inserter(all));
-  }
   return all;
 }
 

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <set>
 
 #include "node/base/status_error.h"
 
@@ -14,14 +15,28 @@ v1::Error not_leader_error(std::uint32_t shard) {
 }
 
 void ShardGate::on_peer_up(PeerId peer, const PeerIdentity& identity) {
-  if (identity.kind == v1::PEER_KIND_ROUTER) routers_[peer] = identity;
+  if (identity.kind != v1::PEER_KIND_ROUTER) return;
+  routers_[peer] = identity;
+  subscriptions_.awaited().on_router_up(peer, identity.id);
 }
 
-void ShardGate::on_peer_lost(PeerId peer) {
+void ShardGate::on_peer_lost(PeerId peer, LinkEnding ending) {
   const auto of_peer = [&](const auto& entry) { return entry.first.second == peer; };
   std::erase_if(closed_, of_peer);
   std::erase_if(joins_, of_peer);
-  routers_.erase(peer);
+  const auto router = routers_.extract(peer);
+  if (router.empty()) return;
+  subscriptions_.awaited().on_router_lost(peer, ending);
+  if (ending != LinkEnding::kLeft) subscriptions_.interrupt(peer, std::nullopt, router.mapped().id);
+}
+
+void ShardGate::on_resumed(PeerId peer, std::span<const std::uint32_t> pending_shards) {
+  const std::set<std::uint32_t> pending(pending_shards.begin(), pending_shards.end());
+  // A closed route has returned the router's subscriptions, so they come with STEP_RESUME instead.
+  subscriptions_.awaited().on_restored(peer, [&](ShardId shard) {
+    return !pending.contains(shard.value) && !closed_.contains({shard, peer});
+  });
+  subscriptions_.end_waits();
 }
 
 // ---- Returning items
@@ -79,7 +94,10 @@ void ShardGate::on_attach(const Route& route, const v1::QueueRequest& request) {
     if (shards_.find_serving(shard) != nullptr) return join(route, request);
     joins_[route] = request;
   } else if (request.attach().step() == v1::ShardAttach::STEP_RESUME) {
-    if (!closed_.contains(route)) subscriptions_.resume(peer, shard);
+    if (closed_.contains(route)) return;
+    subscriptions_.resume(peer, shard);
+    subscriptions_.awaited().on_restored(peer, [&](ShardId other) { return other == route.first; });
+    subscriptions_.end_waits();
   } else {
     joins_.erase(route);
     v1::QueueReply reply;
@@ -99,7 +117,8 @@ void ShardGate::join(const Route& route, const v1::QueueRequest& request) {
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
   reply.set_consumers_kept(origin != 0 && origin == request.attach().link_id());
-  if (!reply.consumers_kept()) subscriptions_.interrupt(route.second, route.first);
+  if (!reply.consumers_kept())
+    subscriptions_.interrupt(route.second, route.first, routers_[route.second].id);
   output_.queue_reply(route.second, std::move(reply), {});
 }
 
@@ -120,6 +139,7 @@ v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queu
       return_request(get.peer, get.request_id, shard.value);
   }
   v1::DeliveryState state;
+  subscriptions_.awaited().move_to(shard, state);
   for (const PeerId peer : handover_.take(shard, queues, state)) {
     v1::MovedRouter& router = *state.add_routers();
     router.set_id(routers_[peer].id);
@@ -134,7 +154,11 @@ v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queu
   return state;
 }
 
-void ShardGate::serve(ShardId shard, const v1::DeliveryState& state) {
+void ShardGate::restore(ShardId shard, const v1::DeliveryState& state) {
+  for (const v1::QueueReservation& moved : state.reservations()) {
+    subscriptions_.awaited().reserve(shard, QueueId{moved.queue_id()}, moved.router(),
+                                     moved.has_role());
+  }
   std::vector<PeerId> peers;
   for (const v1::MovedRouter& moved : state.routers()) {
     const auto found = std::find_if(routers_.begin(), routers_.end(), [&](const auto& router) {
@@ -146,9 +170,25 @@ void ShardGate::serve(ShardId shard, const v1::DeliveryState& state) {
     if (found != routers_.end()) close({shard, found->first}, moved.link_id());
   }
   handover_.restore(shard, state, peers);
-  for (const PeerId peer : peers) {
-    if (!routers_.contains(peer)) subscriptions_.on_peer_lost(peer);
+  for (std::size_t i = 0; i < peers.size(); ++i) {
+    if (routers_.contains(peers[i])) continue;
+    const std::string& id = state.routers(static_cast<int>(i)).id();
+    const bool has_restarted =
+        std::ranges::any_of(routers_, [&](const auto& router) { return router.second.id == id; });
+    if (!has_restarted) subscriptions_.interrupt(peers[i], shard, id);
+    subscriptions_.on_peer_lost(peers[i]);
   }
+}
+
+void ShardGate::serve(ShardId shard, const v1::DeliveryState* state) {
+  if (state == nullptr || state->awaits_routers()) {
+    subscriptions_.awaited().await_all(shard);
+    // A router that does not use the shard would otherwise never report that it has no consumers.
+    v1::ConsumerEvent roll_call;
+    roll_call.set_roll_call(true);
+    for (const auto& [peer, router] : routers_) output_.consumer_event(peer, roll_call);
+  }
+  if (state != nullptr) restore(shard, *state);
   auto waiting = joins_.lower_bound({shard, PeerId{0}});
   for (; waiting != joins_.end() && waiting->first.first == shard;
        waiting = joins_.erase(waiting)) {

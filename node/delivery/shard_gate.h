@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -32,7 +33,9 @@ class ShardGate {
         handover_(queues, subscriptions) {}
 
   void on_peer_up(PeerId peer, const PeerIdentity& identity);
-  void on_peer_lost(PeerId peer);
+  void on_peer_lost(PeerId peer, LinkEnding ending);
+  /// Handles ConsumerCommands.resumed.
+  void on_resumed(PeerId peer, std::span<const std::uint32_t> pending_shards);
 
   /// Returns true if the caller must execute the item. Otherwise it has been dealt with.
   bool admits(PeerId peer, const v1::ConsumerCommand& command);
@@ -46,8 +49,8 @@ class ShardGate {
   /// Removes and returns the consumers of a shard that stops serving. `queues` are its queues.
   v1::DeliveryState stop(ShardId shard, const std::vector<Queue*>& queues);
   /// Restores the consumers of a shard that has started serving, and lets waiting routers join.
-  /// Requeues the deliveries of routers that are not connected. `state` is empty if it was lost.
-  void serve(ShardId shard, const v1::DeliveryState& state);
+  /// Requeues the deliveries of routers that are not connected. `state` is null if it was lost.
+  void serve(ShardId shard, const v1::DeliveryState* state);
 
  private:
   using Route = std::pair<ShardId, PeerId>;
@@ -56,6 +59,7 @@ class ShardGate {
   bool check_open(PeerId peer, std::uint32_t shard);
   /// Returns the id of the link on which the route's consumers were last used, or 0.
   std::uint64_t origin_of(const Route& route);
+  void restore(ShardId shard, const v1::DeliveryState& state);
   void close(const Route& route, std::uint64_t origin);
   void return_command(PeerId peer, const v1::ConsumerCommand& command);
   void on_attach(const Route& route, const v1::QueueRequest& request);

@@ -43,30 +43,34 @@ Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number, const 
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
-  if (!held_.holds() || !must_wait(peer, command)) handle_command(peer, command);
+  if (held_.handle_command(peer, command)) return;
+  must_wait(command) ? held_.add(peer, command) : handle_command(peer, command);
 }
 
-// Postpones subscriptions after a node restart, until the routers have restored their consumers.
-// Returns true if `command` was postponed. Without the wait, another consumer could take the place
-// of an exclusive or single active consumer.
-bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
-  if (held_.handle_command(peer, command)) return true;
-  if (!command.has_subscribe()) return false;
-  const Queue* queue = queues_.find_queue(QueueId{command.subscribe().queue_id()});
+bool Subscriptions::must_wait(const v1::ConsumerCommand& command) {
+  const v1::Subscribe& terms = command.subscribe();
+  if (!command.has_subscribe() || terms.subscribed_ms() > 0) return false;
+  const Queue* queue = queues_.find_queue(QueueId{terms.queue_id()});
   if (queue == nullptr) return false;
-  const bool restored = command.subscribe().subscribed_ms() > 0;
-  if (restored && !queue->settings.single_active_consumer) return false;
-  held_.add(peer, command);
-  return true;
+  const ShardId shard = queue->messages.shard();
+  return terms.exclusive() ? awaited_.awaits_consumer(shard, queue->messages.id())
+                           : awaited_.awaits_role(shard, queue->messages.id());
 }
 
-void Subscriptions::take_held() {
-  for (const auto& [peer, command] : held_.take_if_over(clock_.now)) handle_command(peer, command);
+void Subscriptions::end_waits() {
+  if (!awaited_.end_waits()) return;
+  for (const QueueId id : std::exchange(undecided_, {})) {
+    if (Queue* queue = queues_.find_queue(id); queue != nullptr && queue->readers)
+      offer_active(*queue);
+  }
+  const auto may_proceed = [this](PeerId, const auto& subscribe) { return !must_wait(subscribe); };
+  for (const auto& [peer, command] : held_.take(may_proceed)) handle_command(peer, command);
 }
 
-void Subscriptions::on_resumed(PeerId peer) {
-  held_.on_resumed(peer);
-  take_held();
+HeldSubscriptions::Commands Subscriptions::extract_held(ShardId shard) {
+  return held_.take([shard](PeerId, const v1::ConsumerCommand& subscribe) {
+    return subscribe.has_shard() && subscribe.shard() == shard.value;
+  });
 }
 
 void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& command) {
@@ -150,11 +154,18 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
   } else {
     queue->readers->ring.offer(consumer);
   }
-  v1::ConsumerEvent event;
-  event.set_consumer(number);
-  event.mutable_subscribed();
-  output_.consumer_event(peer, std::move(event));
+  // If the consumer has become active, offer_active() has answered already.
+  if (queue->readers->active != &consumer || !queue->readers->is_decided)
+    report_subscribed(consumer);
   queues_.wake(*queue);
+}
+
+void Subscriptions::report_subscribed(const Consumer& consumer) {
+  v1::ConsumerEvent event;
+  event.set_consumer(consumer.number());
+  event.mutable_subscribed()->set_subscribed_ms(consumer.subscribed_ms());
+  event.mutable_subscribed()->set_activated_ms(consumer.activated_ms());
+  output_.consumer_event(consumer.peer(), std::move(event));
 }
 
 Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
@@ -164,7 +175,9 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   consumer = std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
   consumer->subscribe(queue, terms);
   consumer->attach_budget(of.budget, terms.session());
-  queues_.make_readers(queue).add(*consumer, queue.settings.single_active_consumer);
+  QueueReaders& readers = queues_.make_readers(queue);
+  readers.add(*consumer);
+  if (queue.settings.single_active_consumer) readers.join_line(*consumer, terms, clock_.wall_ms);
   return *consumer;
 }
 
@@ -184,12 +197,21 @@ void Subscriptions::offer_active(Queue& queue) {
   QueueReaders& readers = *queue.readers;
   if (readers.active == nullptr) return;
   Consumer* const first = readers.line.begin()->second;
-  if (queue.settings.preempts_by_priority && readers.active != first) {
+  if (queue.settings.preempts_by_priority && readers.active->priority() < first->priority()) {
     readers.ring.withdraw(*readers.active);
     readers.active->end_wait();
     if (queue.groups) queue.groups->on_stopped(*readers.active);
     if (!readers.active->unacked().empty()) return;
     readers.active = first;
+    readers.is_decided = false;
+  }
+  if (!readers.is_decided) {
+    if (awaited_.awaits_role(queue.messages.shard(), queue.messages.id())) {
+      undecided_.insert(queue.messages.id());
+      return;
+    }
+    readers.decide(clock_.wall_ms);
+    report_subscribed(*readers.active);
   }
   if (!readers.active->stopped()) offer(queue, *readers.active);
 }
@@ -270,7 +292,7 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
 }
 
 void Subscriptions::on_tick() {
-  take_held();
+  end_waits();
   if (!retimed_.empty()) {
     for (const auto& [id, peer] : peers_) {
       for (const auto& [number, consumer] : peer.consumers) restart_deadlines(*consumer);
@@ -350,7 +372,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
 
 void Subscriptions::on_peer_lost(PeerId peer) {
   held_.on_peer_lost(peer);
-  interrupt(peer, std::nullopt);
+  interrupt(peer, std::nullopt, "");
   peers_.erase(peer);
 }
 
@@ -363,8 +385,15 @@ std::map<std::uint64_t, std::shared_ptr<Consumer>> Subscriptions::consumers_of(
   return found;
 }
 
-void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard) {
-  for (const auto& [number, consumer] : consumers_of(peer, shard)) interrupt(*consumer);
+void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard,
+                              const std::string& router) {
+  for (const auto& [number, consumer] : consumers_of(peer, shard)) {
+    if (const Queue* queue = consumer->queue(); queue != nullptr && !router.empty()) {
+      awaited_.reserve(consumer->shard(), queue->messages.id(), router,
+                       consumer->exclusive() || queue->readers->active == consumer.get());
+    }
+    interrupt(*consumer);
+  }
 }
 
 void Subscriptions::interrupt(Consumer& consumer) {
@@ -387,6 +416,8 @@ void Subscriptions::evict(Consumer& consumer, const std::string& reason) {
 void Subscriptions::resume(PeerId peer, ShardId shard) {
   for (const auto& [number, consumer] : consumers_of(peer, shard)) {
     consumer->resume();
+    // The router ignores what this node reports before the router has joined the shard.
+    if (consumer->activated_ms() > 0) report_subscribed(*consumer);
     if (!consumer->stopped()) after_change(*consumer);
   }
 }

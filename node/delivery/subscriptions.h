@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -15,6 +16,7 @@
 #include "node/base/memory_budget.h"
 #include "node/consumer/ack_deadlines.h"
 #include "node/consumer/consumer.h"
+#include "node/delivery/awaited_routers.h"
 #include "node/delivery/held_subscriptions.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/queue_table.h"
@@ -50,31 +52,30 @@ class Subscriptions {
         memory_(memory),
         clock_(clock),
         log_(log),
-        held_(limits.routers) {}
+        awaited_(limits.routers, clock) {}
 
-  /// Starts postponing new subscriptions until the routers have restored the consumers that existed
-  /// before this node restarted.
-  void start() { held_.start(clock_.now); }
+  /// Postpones a new subscription while it could displace a consumer that awaited() expects back.
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
-  /// Records that the router has restored all its consumers.
-  void on_resumed(PeerId peer);
+  AwaitedRouters& awaited() { return awaited_; }
+  /// Continues with the subscriptions and single active consumers whose wait is over.
+  void end_waits();
   /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
   /// Changes Limits::peer_sessions.
   void set_peer_sessions(std::uint64_t sessions);
-  void expect_routers(std::size_t routers) { held_.expect_routers(routers); }
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
   void end_consumers_of(Queue& queue);
 
   /// Ends the peer's consumers of one shard, or of all, because of a failure inside the broker.
-  void interrupt(PeerId peer, std::optional<ShardId> shard);
+  /// Reserves their queues for `router`, unless that is empty.
+  void interrupt(PeerId peer, std::optional<ShardId> shard, const std::string& router);
   /// Restarts deliveries to the peer's consumers that came with `shard`.
   void resume(PeerId peer, ShardId shard);
   /// Gives up the shard's consumers, in their order of precedence as single active consumers. The
   /// caller must remove them from their queues.
   std::vector<std::shared_ptr<Consumer>> extract(ShardId shard);
-  HeldSubscriptions::Commands extract_held(ShardId shard) { return held_.extract(shard); }
+  HeldSubscriptions::Commands extract_held(ShardId shard);
   /// Subscribes a consumer without any checks, reply or delivery. Requires an unused `number`.
   Consumer& add(PeerId peer, std::uint64_t number, Queue& queue, const v1::Subscribe& terms);
 
@@ -149,9 +150,10 @@ class Subscriptions {
   /// Returns the peer's consumers by number, so that the log does not depend on hash table order.
   std::map<std::uint64_t, std::shared_ptr<Consumer>> consumers_of(PeerId peer,
                                                                   std::optional<ShardId> shard);
-  bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
+  bool must_wait(const v1::ConsumerCommand& command);
   bool has_memory_for_consumer(const Queue& queue) const;
-  void take_held();
+  /// Sends Subscribed, which states the consumer's role.
+  void report_subscribed(const Consumer& consumer);
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
   void unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms);
@@ -164,7 +166,8 @@ class Subscriptions {
   /// Adds the consumer to its queue's round-robin if it has credit, and otherwise removes it.
   void offer(Queue& queue, Consumer& consumer);
   /// Offers the single active consumer. If a consumer of higher priority is to replace it,
-  /// withholds deliveries until it has settled the earlier ones, and then replaces it.
+  /// withholds deliveries until it has settled the earlier ones, and then replaces it. Gives the
+  /// role to nobody while its former holder may return.
   void offer_active(Queue& queue);
   /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
   /// warning if `timed_out` is set. Ranges after `last_counted` keep their delivery counts. May
@@ -202,7 +205,9 @@ class Subscriptions {
   std::map<PeerId, Peer> peers_;
   /// Keeps consumers with unfinished tasks alive, even after their peer disconnects.
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;
+  AwaitedRouters awaited_;
   HeldSubscriptions held_;
+  std::set<QueueId> undecided_;  // queues whose choice of an active consumer waits for `awaited_`
 };
 
 }  // namespace segue::node

@@ -248,7 +248,6 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
   }
   for (const auto& [id, shard] : parts.open().shards.all()) shard->log().check_missing_files();
   parts.gate.check_disk(parts.open().disk.stats(), now);
-  parts.open().subscriptions.start();
 }
 
 ShardHost& MemoryDataCenter::shards() {
@@ -395,7 +394,7 @@ void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerComman
 }
 
 void MemoryDataCenter::expect_routers(std::size_t routers) {
-  parts_->open().subscriptions.expect_routers(routers);
+  parts_->open().subscriptions.awaited().expect_routers(routers);
   parts_->absence.expect_routers(routers);
 }
 
@@ -409,9 +408,10 @@ void MemoryDataCenter::limit_deliveries(PeerId peer, std::uint64_t bytes) {
   parts_->open().subscriptions.limit_deliveries(peer, bytes);
 }
 
-void MemoryDataCenter::on_consumers_resumed(PeerId peer) {
+void MemoryDataCenter::on_consumers_resumed(PeerId peer,
+                                            std::span<const std::uint32_t> pending_shards) {
   parts_->absence.on_router_resumed(peer);
-  parts_->open().subscriptions.on_resumed(peer);
+  parts_->open().traffic.on_resumed(peer, pending_shards);
 }
 
 void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
@@ -428,9 +428,9 @@ void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   parts_->open().traffic.on_peer_up(peer, identity);
 }
 
-void MemoryDataCenter::on_peer_lost(PeerId peer) {
+void MemoryDataCenter::on_peer_lost(PeerId peer, LinkEnding ending) {
   parts_->absence.on_peer_lost(peer);
-  parts_->open().traffic.on_peer_lost(peer);
+  parts_->open().traffic.on_peer_lost(peer, ending);
   parts_->open().subscriptions.on_peer_lost(peer);
   std::erase_if(parts_->open().refusing, [&](const auto& route) { return route.first == peer; });
 }

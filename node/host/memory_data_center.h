@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -54,8 +55,7 @@ class MemoryDataCenter {
     std::uint64_t peer_delivery_bytes = 512ull << 20;
     /// The maximum number of client sessions per router.
     std::uint64_t peer_sessions = 10'000;
-    /// The number of routers in the cluster. After a restart, the node briefly waits for all of
-    /// them to resubscribe their consumers.
+    /// The number of routers in the cluster. See AwaitedRouters and AbsenceClock.
     std::size_t routers = 0;
     /// How long one unreachable router suspends the automatic deletion of queues.
     Duration router_absence = std::chrono::minutes(15);
@@ -122,8 +122,8 @@ class MemoryDataCenter {
 
   void on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
-  /// Called when a router has reconnected and finished resubscribing its consumers.
-  void on_consumers_resumed(PeerId peer);
+  /// Called when a router has resubscribed its consumers, except those of `pending_shards`.
+  void on_consumers_resumed(PeerId peer, std::span<const std::uint32_t> pending_shards = {});
   /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
   /// Changes the options of the same names. Call only after restore().
@@ -135,7 +135,7 @@ class MemoryDataCenter {
   /// Records who the peer is, so that its consumers can move between nodes.
   void on_peer_up(PeerId peer, const PeerIdentity& identity);
   /// Cancels the peer's consumers and requeues their unsettled messages.
-  void on_peer_lost(PeerId peer);
+  void on_peer_lost(PeerId peer, LinkEnding ending = LinkEnding::kOther);
   /// Returns true while time must not count as a client's absence. See AbsenceClock.
   bool awaits_routers() const;
 

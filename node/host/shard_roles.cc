@@ -153,7 +153,7 @@ void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover,
     if (lane == nullptr || lane->as_queue() == nullptr || !saved.deleting()) continue;
     parts_.auto_delete.request_deletion(*lane->as_queue(), "requested before its shard moved");
   }
-  parts_.traffic.serve(id, unlogged.delivery());
+  parts_.traffic.serve(id, handover != nullptr ? &handover->delivery() : nullptr);
 }
 
 void ShardRoles::on_catalog_loaded() {

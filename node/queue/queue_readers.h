@@ -1,8 +1,10 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <tuple>
 #include <utility>
 
 #include "node/consumer/consumer.h"
@@ -35,19 +37,35 @@ struct QueueReaders {
   ///
   /// A cancelled consumer may stay until it has settled its deliveries. Its successor then receives
   /// any requeued messages before newer ones.
-  std::map<std::pair<std::int64_t, std::uint64_t>, Consumer*> line;
+  using LineKey = std::tuple<std::int64_t, std::int64_t, std::uint64_t>;
+  std::map<LineKey, Consumer*> line;
   Consumer* active = nullptr;  // a member of `line`, unless that is empty
+  /// False while `active` is only the best candidate so far, and receives no messages.
+  bool is_decided = false;
   std::deque<WaitingGet> gets;
 
-  void add(Consumer& consumer, bool single_active) {
+  void add(Consumer& consumer) {
     if (consumers.insert_or_assign({consumer.peer(), consumer.number()}, &consumer).second) {
       ++node_consumers_;
     }
-    if (!single_active) return;
+  }
+  /// Adds `consumer` to `line`. One that returns after a failure gets its former position, and its
+  /// former role unless that has been given to another consumer.
+  void join_line(Consumer& consumer, const v1::Subscribe& terms, std::int64_t now_ms) {
     consumer.in_line_of_ = consumer.queue();
     consumer.line_position_ = ++last_position_;
+    consumer.subscribed_ms_ =
+        terms.subscribed_ms() > 0 ? observe(terms.subscribed_ms()) : next_time(now_ms);
+    consumer.activated_ms_ = is_decided ? 0 : observe(terms.activated_ms());
     line[key_of(consumer)] = &consumer;
-    if (active == nullptr) active = &consumer;
+    if (is_decided) return;
+    if (active == nullptr || consumer.activated_ms_ > active->activated_ms_) active = &consumer;
+    if (active->activated_ms_ == 0) active = line.begin()->second;
+  }
+  /// Gives the role to `active`.
+  void decide(std::int64_t now_ms) {
+    is_decided = true;
+    active->activated_ms_ = next_time(now_ms);
   }
   /// Unsubscribes `consumer`. In a single-active-consumer queue, it keeps its position until
   /// leave_line() is called.
@@ -58,7 +76,9 @@ struct QueueReaders {
   void leave_line(Consumer& consumer) {
     line.erase(key_of(consumer));
     consumer.in_line_of_ = nullptr;
-    if (active == &consumer) active = line.empty() ? nullptr : line.begin()->second;
+    if (active != &consumer) return;
+    active = line.empty() ? nullptr : line.begin()->second;
+    is_decided = false;
   }
   /// Detaches the active and standby consumers from this queue. They can outlive a deleted queue,
   /// so they must not keep a pointer to it.
@@ -69,11 +89,22 @@ struct QueueReaders {
   }
 
  private:
-  static std::pair<std::int64_t, std::uint64_t> key_of(const Consumer& consumer) {
-    return {-std::int64_t{consumer.priority()}, consumer.line_position_};
+  static LineKey key_of(const Consumer& consumer) {
+    return {-std::int64_t{consumer.priority()}, consumer.subscribed_ms_, consumer.line_position_};
+  }
+  /// Returns a time from a peer, limited so that next_time() cannot overflow.
+  std::int64_t observe(std::int64_t time_ms) {
+    time_ms = std::clamp<std::int64_t>(time_ms, 0, INT64_MAX / 2);
+    latest_ms_ = std::max(latest_ms_, time_ms);
+    return time_ms;
+  }
+  /// Returns a time after those of all consumers, even if they stem from another node's clock.
+  std::int64_t next_time(std::int64_t now_ms) {
+    return latest_ms_ = std::max(latest_ms_ + 1, now_ms);
   }
 
   std::uint64_t last_position_ = 0;
+  std::int64_t latest_ms_ = 0;
   std::uint64_t& node_consumers_;
 };
 

@@ -35,6 +35,7 @@ class AbsenceClock {
   }
   /// Records that a router has connected and restored its consumers.
   void on_router_resumed(PeerId peer) {
+    if (connected_.contains(peer)) return;
     if (connected_.empty()) give_up_at_ = loop_now_ + router_absence_;
     if (lost_any_) clients_back_at_ = loop_now_ + kClientReconnectTime;
     connected_.insert(peer);

@@ -509,7 +509,7 @@ void DeliveryPath::deliver(Consumer& consumer, v1::NodeDelivery& delivery,
 }
 
 void DeliveryPath::subscribed(Consumer& consumer) {
-  consumer.subscribe.set_subscribed_ms(time_.wall_ms);
+  if (consumer.subscribe.subscribed_ms() == 0) consumer.subscribe.set_subscribed_ms(time_.wall_ms);
   v1::Reply reply;
   reply.mutable_consume_ok()->set_consumer(consumer.number);
   reply.mutable_consume_ok()->set_queue(catalog_.queue_name(consumer.queue));
@@ -519,6 +519,10 @@ void DeliveryPath::subscribed(Consumer& consumer) {
 void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& events) {
   for (const v1::ConsumerEvent& event : events.events()) {
     if (routes_.take_returned(node, event)) continue;
+    if (event.roll_call()) {
+      node.outbox.consumers_resumed(routes_.not_open_to(node));
+      continue;
+    }
     if (event.has_settle_ok() && event.settle_ok().confirm_id() != 0) {
       confirms_.on_settle_ok(node, event.settle_ok());
       continue;
@@ -535,8 +539,11 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
     }
     if (event.has_cancelled()) {
       ended(consumer->id, event.cancelled());
-    } else if (event.has_subscribed() && consumer->consume_request) {
-      subscribed(*consumer);
+    } else if (event.has_subscribed()) {
+      const v1::Subscribed& role = event.subscribed();
+      consumer->subscribe.set_activated_ms(role.activated_ms());
+      if (role.subscribed_ms() > 0) consumer->subscribe.set_subscribed_ms(role.subscribed_ms());
+      if (consumer->consume_request) subscribed(*consumer);
     }
   }
 }
@@ -565,7 +572,7 @@ void DeliveryPath::on_timed_out(ConsumerId id, const v1::TimedOut& event) {
 
 void DeliveryPath::on_node_up(Node& node) {
   resubscribe(node);
-  node.outbox.consumers_resumed();
+  node.outbox.consumers_resumed(routes_.not_open_to(node));
 }
 
 void DeliveryPath::resubscribe(const Node& node) {

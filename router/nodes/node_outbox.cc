@@ -59,8 +59,11 @@ void NodeOutbox::consumer_command(v1::ConsumerCommand command, CatalogIndex requ
   *frame.frame.mutable_consumers()->add_commands() = std::move(command);
 }
 
-void NodeOutbox::consumers_resumed() {
-  frame_for(Kind::kConsumers, 0, {}).frame.mutable_consumers()->set_resumed(true);
+void NodeOutbox::consumers_resumed(const std::vector<ShardId>& pending) {
+  v1::ConsumerCommands& commands = *frame_for(Kind::kConsumers, 0, {}).frame.mutable_consumers();
+  commands.set_resumed(true);
+  commands.clear_pending_shards();
+  for (const ShardId shard : pending) commands.add_pending_shards(shard.value);
 }
 
 void NodeOutbox::settle(v1::PeerSettle settle) {

@@ -22,8 +22,8 @@ class NodeOutbox {
   void publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
                CatalogIndex required_index, std::uint64_t pairs = 0);
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
-  /// Notifies the node that the router has resubscribed all its consumers after a reconnect.
-  void consumers_resumed();
+  /// Notifies the node that the router has resubscribed its consumers, except on `pending` shards.
+  void consumers_resumed(const std::vector<ShardId>& pending);
   void settle(v1::PeerSettle settle);
   void queue_request(v1::QueueRequest request, CatalogIndex required_index);
   void catalog_request(v1::CatalogRequest request);

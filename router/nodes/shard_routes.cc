@@ -52,6 +52,14 @@ ShardRoutes::Entry* ShardRoutes::find(const Node& node, std::uint64_t shard) {
   return found != routes_.end() && found->second.node == &node ? &found->second : nullptr;
 }
 
+std::vector<ShardId> ShardRoutes::not_open_to(const Node& node) const {
+  std::vector<ShardId> shards;
+  for (const auto& [shard, route] : routes_) {
+    if (route.node != &node || route.paused()) shards.push_back(shard);
+  }
+  return shards;
+}
+
 // ---- consumer commands and settles
 
 void ShardRoutes::send(const ShardRoute& route, v1::ConsumerCommand command,

@@ -76,6 +76,9 @@ class ShardRoutes {
     return of(ShardId(static_cast<std::uint16_t>(queue.shard())));
   }
 
+  /// Returns the shards in use whose traffic does not go to `node` at the moment.
+  std::vector<ShardId> not_open_to(const Node& node) const;
+
   /// Sends the item now, or when the route reopens. Drops it if the node is down.
   void send(const ShardRoute& route, v1::ConsumerCommand command, CatalogIndex required_index = {});
   void send(const ShardRoute& route, v1::PeerSettle settle);

@@ -1,5 +1,4 @@
-#include "node/delivery/held_subscriptions.h"
-
+#include "node/delivery/awaited_routers.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
 namespace segue::node {
@@ -20,17 +19,28 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
     definitions.back() = single;
     open();
     publish(numbered(3), {1, 2});
+    connect(kRouter, "r1");
+    connect(kOther, "r2");
+  }
+
+  void connect(PeerId peer, const std::string& router) {
+    center->on_peer_up(peer, {.kind = v1::PEER_KIND_ROUTER, .id = router});
+  }
+  void resume_all() {
+    center->on_consumers_resumed(kRouter);
+    center->on_consumers_resumed(kOther);
   }
 
   /// Subscribes a consumer. `since` is the time of its original subscription, or 0 if it is new.
   void subscribe_since(PeerId peer, std::uint64_t consumer, std::uint64_t queue, std::int64_t since,
-                       bool exclusive = false) {
+                       bool exclusive = false, std::int64_t activated = 0) {
     v1::ConsumerCommand command;
     command.set_consumer(consumer);
     command.mutable_subscribe()->set_queue_id(queue);
     command.mutable_subscribe()->set_prefetch_count(1);
     command.mutable_subscribe()->set_subscribed_ms(since);
     command.mutable_subscribe()->set_exclusive(exclusive);
+    command.mutable_subscribe()->set_activated_ms(activated);
     center->on_consumer_command(peer, command);
   }
   /// Returns "subscribed", an error code, or an empty string if the consumer has no reply yet.
@@ -83,10 +93,55 @@ TEST_F(HeldSubscriptionsTest, WaitForMissingRouterTimesOut) {
   subscribe_since(kOther, 6, 2, 1000);
   center->on_consumers_resumed(kOther);
   tick();
-  EXPECT_EQ(reply_to(kOther, 5) + reply_to(kOther, 6), "");
-  tick(HeldSubscriptions::kMaxHoldTime);
-  EXPECT_EQ(reply_to(kOther, 5), "subscribed");
+  EXPECT_EQ(reply_to(kOther, 5), "");
+  EXPECT_TRUE(output->deliveries.empty());
+  tick(AwaitedRouters::kMaxWait);
+  run_until_idle();
+  EXPECT_EQ(take_bodies(5, kOther), numbered(1));
+  EXPECT_EQ(take_bodies(6, kOther), numbered(1));
+}
+
+TEST_F(HeldSubscriptionsTest, TheLatestActiveConsumerPrecedesOlderOnes) {
+  subscribe_since(kOther, 5, 2, 1000);
+  subscribe_since(kRouter, 1, 2, 3000, false, 5000);
+  subscribe_since(kOther, 6, 2, 2000, false, 4000);
+  resume_all();
+  run_until_idle();
+  EXPECT_EQ(take_bodies(1), numbered(1));
+}
+
+TEST_F(HeldSubscriptionsTest, AShardThatTheRouterHasYetToJoinKeepsWaiting) {
+  subscribe_since(kOther, 5, 1, 0);
+  center->on_consumers_resumed(kOther);
+  center->on_consumers_resumed(kRouter, std::vector<std::uint32_t>{kShard});
+  EXPECT_EQ(reply_to(kOther, 5), "");
+}
+
+TEST_F(HeldSubscriptionsTest, ALostLinkHoldsOnlyWhatWouldDisplaceItsConsumers) {
+  resume_all();
+  tick(AwaitedRouters::kMaxWait);
+  subscribe_since(kRouter, 1, 1, 0);
+  subscribe_since(kRouter, 2, 2, 0);
+  subscribe_since(kOther, 7, 2, 0);
+  center->on_peer_lost(kRouter, LinkEnding::kClosed);
+  subscribe_since(kOther, 5, 1, 0, true);
+  subscribe_since(kOther, 6, 1, 0);
+  run_until_idle();
+  EXPECT_EQ(reply_to(kOther, 5), "");
   EXPECT_EQ(reply_to(kOther, 6), "subscribed");
+  EXPECT_EQ(take_bodies(7, kOther), Bodies());
+  tick(AwaitedRouters::kReservation);
+  run_until_idle();
+  EXPECT_EQ(reply_to(kOther, 5), "403");
+  EXPECT_EQ(take_bodies(7, kOther), numbered(1));
+}
+
+TEST_F(HeldSubscriptionsTest, NothingWaitsForARouterThatHasLeft) {
+  resume_all();
+  subscribe_since(kRouter, 1, 1, 0, true);
+  center->on_peer_lost(kRouter, LinkEnding::kLeft);
+  subscribe_since(kOther, 5, 1, 0, true);
+  EXPECT_EQ(reply_to(kOther, 5), "subscribed");
 }
 
 TEST_F(HeldSubscriptionsTest, CommandsApplyToHeldSubscriptions) {
@@ -95,7 +150,8 @@ TEST_F(HeldSubscriptionsTest, CommandsApplyToHeldSubscriptions) {
   unsubscribe(5, false, kOther);
   subscribe_since(kRouter, 1, 1, 0, true);
   center->on_peer_lost(kRouter);
-  center->on_consumers_resumed(PeerId{3});  // the router reconnected with a new peer id
+  connect(PeerId{3}, "r1");
+  center->on_consumers_resumed(PeerId{3});
   center->on_consumers_resumed(kOther);
   run_until_idle();
   EXPECT_EQ(reply_to(kRouter, 1), "");

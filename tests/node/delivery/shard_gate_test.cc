@@ -17,6 +17,7 @@ class ShardGateTest : public MemoryDataCenterTest, public PolicySource {
     define(1);
     (*definitions[0].mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
     center->add_queue(definitions[0]);
+    center->on_consumers_resumed(kRouter);
     publish(numbered(3), {1});
     subscribe(1, 1, {.prefetch = 1});
     run_until_idle();
@@ -100,7 +101,7 @@ TEST_F(ShardGateTest, RequeuesWithoutCountingIfTheRouterUsedAnotherLink) {
   unseal();
   EXPECT_FALSE(join(kLink + 1));
   subscribe(1, 1);
-  run_until_idle();
+  attach(v1::ShardAttach::STEP_RESUME);
   EXPECT_EQ(take(1).at(0), (SeenMessage{"m1", true, 0, 1, "key"}));
 }
 

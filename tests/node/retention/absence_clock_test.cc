@@ -19,8 +19,10 @@ class ClientAbsence : public MemoryDataCenterTest {
     (*definitions.back().mutable_arguments())["x-expires"].set_int_value(1000);
     define(2, true, true);
     open();
-    center->on_consumers_resumed(kRouter);
-    center->on_consumers_resumed(kSecondRouter);
+    for (const PeerId peer : {kRouter, kSecondRouter}) {
+      center->on_peer_up(peer, {.kind = v1::PEER_KIND_ROUTER, .id = std::to_string(peer.value)});
+      center->on_consumers_resumed(peer);
+    }
     subscribe(1, 1);
     subscribe(2, 2);
   }
