@@ -7,13 +7,14 @@ namespace segue::simulation {
 
 constexpr std::uint32_t kClientHeartbeatMs = 800;
 
-Client::Client(World& world, Network& network, Ledger& ledger, std::string name)
-    : Host(world, std::move(name)), ledger_(ledger), network_(network) {
+Client::Client(World& world, Network& network, Ledger& ledger, std::string name, std::string router)
+    : Host(world, std::move(name)), ledger_(ledger), network_(network), router_(std::move(router)) {
   wake();
 }
 
 void Client::connect() {
-  transport_ = network_.connect(*this, endpoint_of(world_.one_in(2) ? "r1" : "r2"));
+  const char* const any = world_.one_in(2) ? "r1" : "r2";
+  transport_ = network_.connect(*this, endpoint_of(router_.empty() ? any : router_));
   SEGUE_CHECK(transport_->open().is_ok());
   link_.emplace(world_.random().next_u64() | 1, kClientHeartbeatMs * 1ms, now());
   v1::ClientFrame frame;

@@ -18,8 +18,8 @@ namespace segue::simulation {
 /// session after any failure.
 class Client : public Host {
  public:
-  /// `name` is also the producer id.
-  Client(World& world, Network& network, Ledger& ledger, std::string name);
+  /// `name` is also the producer id. If `router` is not empty, uses only that router.
+  Client(World& world, Network& network, Ledger& ledger, std::string name, std::string router = {});
 
  protected:
   using OnReply = std::function<void(const v1::Reply&)>;
@@ -46,6 +46,7 @@ class Client : public Host {
   std::string receive();
 
   Network& network_;
+  const std::string router_;
   std::unique_ptr<LinkTransport> transport_;
   std::optional<Link> link_;
   bool open_ = false;

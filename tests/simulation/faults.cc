@@ -25,9 +25,16 @@ std::vector<Faults::Kind> Faults::all_kinds() {
          node.set_wall_clock_error(world_.one_in(2) ? time : -time);
        }},
       {"router_crash",
-       [this](Node&, Duration) { world_.pick(cluster_.routers()).crash(world_.one_in(2)); }},
+       [this](Node&, Duration) {
+         world_.record("router_disturbed");
+         world_.pick(cluster_.routers()).crash(world_.one_in(2));
+       }},
       {"pause", [this](Node&, Duration time) { any_server().pause(time); }},
-      {"bad_connections", [this](Node&, Duration) { network_.disturb(any_server()); }},
+      {"bad_connections",
+       [this](Node&, Duration) {
+         world_.record("router_disturbed");
+         network_.disturb(any_server());
+       }},
       {"partition", [this](Node&, Duration time) { isolate(any_server(), time); }},
   };
 }
@@ -126,7 +133,10 @@ void Faults::inject() {
 
 Host& Faults::any_server() {
   Host* host = &world_.pick(cluster_.nodes());
-  if (world_.one_in(3)) host = &world_.pick(cluster_.routers());
+  if (world_.one_in(3)) {
+    host = &world_.pick(cluster_.routers());
+    world_.record("router_disturbed");
+  }
   world_.trace("fault", "affects " + host->id());
   return *host;
 }
@@ -139,6 +149,7 @@ void Faults::isolate(const Host& host, Duration duration) {
   };
   for (const Host& other : cluster_.nodes()) cut(other);
   for (const Host& other : cluster_.routers()) cut(other);
+  world_.record("router_disturbed");
 }
 
 }  // namespace segue::simulation

@@ -49,6 +49,21 @@ const QueuePlan& Simulation::add_queue(const QueuePlan& queue) {
   return queues_.back();
 }
 
+void Simulation::start_contest() {
+  for (std::uint16_t shard = 0; shard < Cluster::kShards; ++shard) {
+    contested_.push_back({name_on(ShardId(shard)), world_.one_in(2)});
+    v1::Request request;
+    v1::QueueDeclare& declare = *request.mutable_queue_declare();
+    declare.set_name(contested_.back().name);
+    declare.set_durable(true);
+    if (contested_.back().single_active)
+      (*declare.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
+    ask(request);
+  }
+  for (const Host& router : cluster_.routers())
+    role_clients_.emplace_back(world_, network_, ledger_, router.id(), contested_);
+}
+
 v1::Reply Simulation::ask(const v1::Request& request) {
   operator_.ask(request);
   run_until("a request succeeds", [this] { return operator_.is_idle(); });
@@ -77,6 +92,7 @@ std::string Simulation::browse(const std::string& queue) {
 
 void Simulation::run_random() {
   const Duration half = cluster_.layout().factor > 0 ? 3s : 2s;
+  start_contest();
   if (!world_.one_in(5)) faults_.start();
   if (cluster_.layout().converts) world_.after(world_.up_to(2s), [this] { convert(); });
   operator_.start_changes();
@@ -132,6 +148,7 @@ void Simulation::finish() {
   }
   if (replicated) compare_replicas();
   for (Consumer& consumer : consumers_) consumer.finish();
+  for (RoleClient& client : role_clients_) client.finish();
   operator_.watch_queues([](const v1::QueueDescription& queue) {
     return queue.ready() + queue.unacked() + queue.delayed() + queue.dead_lettering() == 0;
   });

@@ -11,6 +11,7 @@
 #include "tests/simulation/faults.h"
 #include "tests/simulation/operator.h"
 #include "tests/simulation/producer.h"
+#include "tests/simulation/role_client.h"
 
 namespace segue::simulation {
 
@@ -35,6 +36,8 @@ class Simulation {
 
   /// Declares a queue, and then lets the clients use it.
   const QueuePlan& add_queue(const QueuePlan& queue);
+  /// Declares a contested queue on each shard, and lets a client on each router compete for them.
+  void start_contest();
   /// Returns an unused name of a queue on `shard`.
   std::string name_on(ShardId shard);
   /// Repeats the request until it succeeds.
@@ -69,6 +72,8 @@ class Simulation {
   Operator operator_{world_, network_, ledger_, cluster_};
   std::deque<Producer> producers_;
   std::deque<Consumer> consumers_;
+  std::vector<ContestedQueue> contested_;
+  std::deque<RoleClient> role_clients_;
   int names_ = 0;
 };
 
