@@ -2,8 +2,8 @@
 """Checks a clients' history against Segue's guarantees: checker.py HISTORY_FILE
 
 The checker knows nothing of the cluster or the faults. A history has one JSON object per line, in the order in which
-the clients saw the events. A message is a `queue` and a `number`. Each queue has one consumer, and one producer that
-numbers its messages in ascending order.
+the clients saw the events. A message is a `queue` and a `number`. Each queue has one consumer that may receive
+messages, and one producer that numbers them in ascending order.
 
     publish  message, checksum               the producer is about to send the message
     confirm  message                         the broker confirmed the publish
@@ -12,6 +12,7 @@ numbers its messages in ascending order.
     declare  name                            the broker confirmed the creation of an exchange
     delete   name                            the broker confirmed its deletion
     lookup   name, found                     the broker reported whether it exists
+    role     queue, text                     an exclusive or single active consumer lost its role
     error    operation, code, text           an operation failed; the exchange `name` may have been deleted
     end                                      the queues are empty, and all operations have ended
 """
@@ -76,6 +77,8 @@ def check(history):
         elif kind == "lookup":
             if exists.get(event["name"], event["found"]) != event["found"]:
                 violate("catalog change lost")
+        elif kind == "role":
+            violate("consumer role lost")
         elif kind == "error" and is_unconfirmed_ack(event):
             kind = "unconfirmed_ack"
         elif kind == "error":

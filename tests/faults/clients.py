@@ -7,8 +7,11 @@ import random
 import threading
 import time
 import zlib
+from typing import NamedTuple
 
 import segue
+
+from amqp_clients import AmqpClients
 
 PUBLISH_INTERVAL = 0.05
 DECLARE_INTERVAL = 0.1
@@ -18,20 +21,35 @@ BACKLOG_AGE = 8
 EXCHANGES = 40
 
 
+class ShardQueues(NamedTuple):
+    """The names of a shard's queues. AmqpClients uses the last three."""
+
+    live: str
+    backlog: str
+    exclusive: str
+    kept: str
+    active: str
+
+
 class Clients:
     """Runs the clients on one thread. checker.py describes the events in the history.
 
-    `queues` has a pair of names for each shard: a live queue, which is consumed at once, and a backlog queue. One
-    producer per shard publishes to both. Each queue has one consumer, which uses the other router.
+    `queues` has the ShardQueues of each shard. One native producer per shard publishes to the live queue, which is
+    consumed at once, and to the backlog queue. Each has one consumer, which uses the other router.
     """
 
-    def __init__(self, routers, queues, history_file):
+    def __init__(self, routers, amqp_routers, queues, history_file):
         self._routers, self._queues = routers, queues
         self._history = open(history_file, "w")
         self._stopping = False
         self._tasks = set()
         # For each activity, the time at which its latest successful operation began.
-        self._served = dict.fromkeys(["catalog", *itertools.product(("publish", "consume"), range(len(queues)))], 0.0)
+        self._served = dict.fromkeys(
+            ["catalog", *itertools.product(("publish", "consume", "amqp-publish"), range(len(queues))),
+             *(("amqp-consume", name) for shard in queues for name in (shard.exclusive, shard.active))], 0.0)
+        self._amqp = AmqpClients(amqp_routers, queues, self._record, self._served)
+        #: Set this while a fault may pause the catalog for longer than a router holds a request.
+        self.repeats_catalog_requests = False
         self._thread = threading.Thread(target=lambda: asyncio.run(self._run()), daemon=True)
         self._thread.start()
 
@@ -46,7 +64,8 @@ class Clients:
         return not self._thread.is_alive()
 
     def _record(self, event, **fields):
-        self._history.write(json.dumps({"event": event, "time": round(time.monotonic(), 4), **fields}) + "\n")
+        if not self._history.closed:
+            self._history.write(json.dumps({"event": event, "time": round(time.monotonic(), 4), **fields}) + "\n")
 
     def _record_error(self, operation, error, **fields):
         code = segue.ErrorCode(error.code).name if isinstance(error, segue.Error) else type(error).__name__
@@ -71,13 +90,15 @@ class Clients:
     async def _run(self):
         writers = [self._spawn("declare", self._change_catalog())]
         consumers = []
-        for shard, (live, backlog) in enumerate(self._queues):
+        await self._amqp.start()
+        for shard, (live, backlog, *_) in enumerate(self._queues):
             writers.append(self._spawn("publish", self._produce(await self._connect(shard), shard)))
             connection = await self._connect(shard + 1)
             for queue in (live, backlog):
                 consumers.append(await connection.consume(queue, prefetch=200 if queue == live else 20))
                 self._spawn("consume", self._consume(connection, consumers[-1], shard, queue), queue=queue)
         await asyncio.gather(*writers)
+        await self._amqp.stop_publishing()
         for queue in itertools.chain(*self._queues):
             while (status := await connection.queue_status(queue)).ready or status.unacked:
                 await asyncio.sleep(0.05)
@@ -97,7 +118,7 @@ class Clients:
         for number in itertools.count():
             if self._stopping:
                 break
-            for queue in self._queues[shard]:
+            for queue in self._queues[shard][:2]:
                 message, began = {"queue": queue, "number": number}, time.monotonic()
                 body = f"{number} {began} ".encode() + random.randbytes(random.randrange(1000))
                 self._record("publish", **message, checksum=zlib.crc32(body))
@@ -109,7 +130,7 @@ class Clients:
         await asyncio.gather(*unconfirmed)
 
     async def _consume(self, connection, consumer, shard, queue):
-        live = queue == self._queues[shard][0]
+        live = queue == self._queues[shard].live
 
         async def acknowledge(delivery, message, published):
             await connection.ack_confirmed(delivery)
@@ -129,9 +150,20 @@ class Clients:
         """Declares exchanges. Looks each one up some rounds later, deletes it, and later looks it up again."""
         connection = await self._connect(0)
 
+        async def request(call, name, **options):
+            for attempt in itertools.count():
+                try:
+                    return await call(name, **options)
+                except segue.Error as error:
+                    if attempt and call == connection.delete_exchange and error.code == segue.ErrorCode.NOT_FOUND:
+                        return None  # an earlier attempt has taken effect
+                    if not self.repeats_catalog_requests or error.code != segue.ErrorCode.CATALOG_UNAVAILABLE:
+                        raise
+                await asyncio.sleep(DECLARE_INTERVAL)
+
         async def look_up(name):
             try:
-                await connection.declare_exchange(name, passive=True)
+                await request(connection.declare_exchange, name, passive=True)
                 self._record("lookup", name=name, found=True)
             except segue.Error as error:
                 if error.code != segue.ErrorCode.NOT_FOUND:
@@ -143,11 +175,11 @@ class Clients:
                 break
             began = time.monotonic()
             try:
-                await connection.declare_exchange(f"x{number}")
+                await request(connection.declare_exchange, f"x{number}")
                 self._record("declare", name=f"x{number}")
                 if number >= EXCHANGES:
                     await look_up(old := f"x{number - EXCHANGES}")
-                    await connection.delete_exchange(old)
+                    await request(connection.delete_exchange, old)
                     self._record("delete", name=old)
                 if number >= 2 * EXCHANGES:
                     await look_up(f"x{number - 2 * EXCHANGES}")

@@ -14,7 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from faults import KINDS
+from faults import GROUPS, KINDS
 from summary import markdown, summarize
 
 HERE = Path(__file__).resolve().parent
@@ -31,18 +31,27 @@ def parse_arguments():
             raise ValueError
         return int(text)
 
+    def seconds(text):
+        if not 0 < float(text) <= 60:
+            raise ValueError
+        return float(text)
+
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: random")
     parser.add_argument("--rounds", type=positive, default=4, help="the total number of faults (default: 4)")
     parser.add_argument("--clusters", type=positive, default=1, help="clusters that run at a time (default: 1)")
     parser.add_argument("--nodes", type=int, choices=(3, 4), default=3, help="nodes per cluster (default: 3)")
-    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS), metavar="KIND",
-                        help=f"the faults to choose from (default: all of {', '.join(KINDS)})")
+    parser.add_argument("--kinds", nargs="+", choices=[*KINDS, *GROUPS], default=list(KINDS), metavar="KIND",
+                        help=f"the faults to choose from, or the groups {' and '.join(GROUPS)} "
+                        f"(default: all of {', '.join(KINDS)})")
+    parser.add_argument("--delays", nargs=2, type=seconds, metavar=("MIN", "MAX"),
+                        help="the range of the slow faults' delays, in seconds (default: depends on the fault)")
     parser.add_argument("--output", type=Path, help="a new directory for the summary, histories and logs "
                         "(default: a temporary directory, which is kept only after a failure)")
     options = parser.parse_args()
     if options.output and options.output.exists():
         parser.error(f"{options.output} already exists")
+    options.kinds = [kind for name in options.kinds for kind in GROUPS.get(name, [name])]
     return options
 
 
@@ -79,7 +88,8 @@ def main():
                                     "PATH": os.environ["PATH"] + ":/usr/sbin"}
         trials = list(pool.map(
             lambda i: run_trial(output / f"seed-{options.seed + i}", environment, seed=options.seed + i,
-                                rounds=len(range(i, options.rounds, count)), nodes=options.nodes, kinds=options.kinds),
+                                rounds=len(range(i, options.rounds, count)), nodes=options.nodes, kinds=options.kinds,
+                                slowness=options.delays),
             range(count)))
 
     run = {name: getattr(options, name) for name in ("seed", "rounds", "clusters", "nodes")}

@@ -63,6 +63,8 @@ def test_allowed(history):
     ("client error", [error("publish", "SHARD_UNAVAILABLE")]),
     ("client error", [error("ack", "PRECONDITION_FAILED")]),
     ("client error", [{"event": "declare", "name": "x"}, error("catalog", "TIMEOUT", name="x"), *catalog(found=False)]),
+    ("client error", [error("amqp-publish", "Nack")]),
+    ("consumer role lost", [{"event": "role", "queue": "q", "text": "a consumer was cancelled"}]),
     ("unknown event", [{"event": "confirmed"}]),
 ])
 def test_violation(rule, history):

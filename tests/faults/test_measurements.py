@@ -11,6 +11,13 @@ def test_the_seed_determines_the_faults():
     assert {fault.kind for fault in faults} == set(KINDS)
 
 
+def test_delays_cover_their_range():
+    delays = sorted(fault.slowness for fault in plan(1, 500, ["slow-disk"], 4))
+    assert 0.05 <= delays[0] < 0.06 and 2.3 < delays[-1] <= 2.5
+    assert max(after / before for before, after in zip(delays, delays[1:])) < 1.1
+    assert {fault.slowness for fault in plan(1, 20, ["slow-disk", "kill"], 4, (1.2, 1.2))} == {1.2, None}
+
+
 def test_a_pause_counts_in_full_for_the_period_in_which_it_ends():
     history = [{"event": "confirm", "queue": "live", "time": time} for time in (0, 1, 4, 5, 6)]
     pauses = Pauses([*history, {"event": "confirm", "queue": "backlog", "time": 2}], ["live"])

@@ -18,7 +18,7 @@ class Testbed(Cluster):
     """
 
     def __init__(self, directory, nodes):
-        super().__init__(directory, nodes=nodes, routers=2, settings={
+        super().__init__(directory, nodes=nodes, routers=2, slow_disks=True, settings={
             "shards": SHARDS,
             # Small files make checkpoints, WAL recycling and garbage collection frequent.
             "storage": {"wal_file_bytes": "1MiB", "wal_reserve_bytes": "1MiB", "checkpoint_wal_bytes": "4MiB",
@@ -27,10 +27,14 @@ class Testbed(Cluster):
             "security": {"insecure": True},
         })
         self.nodes, self.routers = ([entry["id"] for entry in self.config[role]] for role in ("nodes", "routers"))
+        self.etcd_members = ETCD_MEMBERS
         self.machines = ETCD_MEMBERS + self.nodes + self.routers
         self.network = Network(self.machines)
         for entry in self.config["nodes"] + self.config["routers"]:
             entry["endpoint"] = f"tcp://{self.network.address[entry['id']]}:5680"
+        self.amqp_addresses = [(self.network.address[name], 5672) for name in self.routers]
+        for entry, (host, port) in zip(self.config["routers"], self.amqp_addresses):
+            entry["amqp_listen"] = f"{host}:{port}"
         for entry in self.config["nodes"]:
             entry["data_dir"] = str(self.data_dir(entry["id"]))
         self.config["replication"] = {"factor": 3, "etcd": {"endpoints": [self._url(name) for name in ETCD_MEMBERS]}}
@@ -80,6 +84,8 @@ class Testbed(Cluster):
     def heal(self):
         """Ends every fault, and starts the processes that are not running. Does not wait for them."""
         self.network.heal()
+        for name in self.nodes:
+            self.delay_syncs(name, 0)
         for name in self.machines:
             (self._disk(name) / "filler").unlink(missing_ok=True)
             if name in self.processes:

@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 import checker
-from clients import Clients
+from clients import Clients, ShardQueues
 from cluster import TIMEOUT, eventually
 from faults import KINDS, plan
 from pauses import Pauses
@@ -18,6 +18,15 @@ from testbed import ETCD_MEMBERS, SHARDS, Testbed
 
 # The least time for which a lasting fault stays. It exceeds the failure timeout, so that the nodes have reacted.
 HOLD = 2.0
+# A slow fault stays longer, so that the nodes have also had time to compare their speeds.
+SLOW_HOLD = 8.0
+# The time within which every client must be served while a lasting fault stays. It is several times what a failover
+# takes, so that a busy machine does not exceed it.
+LIVENESS_BOUND = 12
+
+
+class NotServed(AssertionError):
+    """The clients were not served in time, although a fault had left enough healthy nodes."""
 
 
 def log(text):
@@ -25,26 +34,45 @@ def log(text):
 
 
 def declare_queues(bed):
-    """Declares queues until each shard has two, and returns the pairs of names."""
-    queues = [[] for _ in range(SHARDS)]
-    for number in itertools.count():
-        queue = json.loads(bed.segue("queue", "declare", f"q{number}", "--json", "--timeout", "60s"))
-        queues[queue["shard"]].append(queue["name"])
-        if all(len(names) >= 2 for names in queues):
-            return [names[:2] for names in queues]
+    """Returns the ShardQueues of each shard."""
+
+    def declare(prefix, count, *options):
+        """Declares queues until each shard has `count`."""
+        queues = [[] for _ in range(SHARDS)]
+        for number in itertools.count():
+            queue = json.loads(bed.segue("queue", "declare", f"{prefix}{number}", *options, "--json", "--timeout=60s"))
+            queues[queue["shard"]].append(queue["name"])
+            if all(len(names) >= count for names in queues):
+                return [names[:count] for names in queues]
+
+    return [ShardQueues(*plain, *active) for plain, active in
+            zip(declare("q", 4), declare("active", 1, "--argument", "x-single-active-consumer=true"))]
 
 
-def wait_until_served(bed, clients, when):
+def wait_until_served(bed, clients, when, bound=TIMEOUT / 2, error=AssertionError):
     """Waits until every client has completed an operation that begins from now on."""
     since = time.monotonic()
 
     def probe():
         bed.check_processes()
         waiting = clients.waiting(since)
-        assert not waiting or time.monotonic() < since + TIMEOUT / 2, f"not served {when}: {waiting}"
+        if waiting and time.monotonic() > since + bound:
+            raise error(f"not served for {bound:.0f} s {when}: {waiting}")
         return not waiting
 
-    eventually(probe)
+    eventually(probe, bound + TIMEOUT)
+
+
+def check_liveness(bed, clients, fault):
+    """Keeps a lasting fault for its time, and fails if any client is not served for too long meanwhile."""
+    bound = LIVENESS_BOUND + KINDS[fault.kind].unavoidable_delays * (fault.slowness or 0)
+    end = time.monotonic() + (SLOW_HOLD if fault.slowness else HOLD)
+    when = f"during {fault.kind}" + (f" with {fault.slowness} s" if fault.slowness else "")
+    while True:
+        is_last = time.monotonic() >= end
+        wait_until_served(bed, clients, when, bound, NotServed)
+        if is_last:
+            return
 
 
 def run_round(bed, clients, fault, shards):
@@ -54,10 +82,12 @@ def run_round(bed, clients, fault, shards):
     record = dataclasses.asdict(fault) | dataclasses.asdict(victims) | {"leaders": [each["node"] for each in shards]}
     log(f"injecting {json.dumps(record)}")
     record["injected"] = time.monotonic()
-    KINDS[fault.kind].inject(bed, victims)
-    time.sleep(HOLD if fault.duration is None else fault.duration)
+    clients.repeats_catalog_requests = not KINDS[fault.kind].quick
+    fault.inject(bed, victims)
     if fault.duration is None:
-        wait_until_served(bed, clients, f"during {fault.kind}")
+        check_liveness(bed, clients, fault)
+    else:
+        time.sleep(fault.duration)
     log("healing")
     record["healed"] = time.monotonic()
     bed.heal()
@@ -68,7 +98,7 @@ def run_round(bed, clients, fault, shards):
     return record, shards
 
 
-def run(directory, seed, rounds, nodes, kinds):
+def run(directory, seed, rounds, nodes, kinds, slowness):
     """Returns the trial's result. The rounds stop at the first one from which the cluster does not recover."""
     bed = Testbed(directory / "cluster", nodes)
     bed.heal()
@@ -76,17 +106,18 @@ def run(directory, seed, rounds, nodes, kinds):
     shards = bed.wait_until_in_sync()
     queues = declare_queues(bed)
     history = directory / "history.ndjson"
-    clients = Clients([bed.endpoint(router) for router in bed.routers], queues, history)
+    clients = Clients([bed.endpoint(router) for router in bed.routers], bed.amqp_addresses, queues, history)
     records, violations = [], []
     try:
         wait_until_served(bed, clients, "at the start")
-        for fault in plan(seed, rounds, kinds, SHARDS):
+        for fault in plan(seed, rounds, kinds, SHARDS, slowness):
             record, shards = run_round(bed, clients, fault, shards)
             records.append(record)
     except AssertionError as error:
         traceback.print_exc()
         bed.spawn("shard", "list", "--json", stdout=None).wait()
-        violations.append(checker.Violation("no recovery", f"round {len(records) + 1}: {error}"))
+        rule = "liveness" if isinstance(error, NotServed) else "no recovery"
+        violations.append(checker.Violation(rule, f"round {len(records) + 1}: {error}"))
         bed.heal()
     log("draining")
     ended = time.monotonic()
@@ -100,7 +131,7 @@ def run(directory, seed, rounds, nodes, kinds):
     violations += found
     if violations:
         bed.save_disks()
-    pauses = Pauses(checker.read(history), [live for live, _ in queues])
+    pauses = Pauses(checker.read(history), [shard.live for shard in queues])
     for record, end in zip(records, [record["injected"] for record in records[1:]] + [ended]):
         record["pauses"] = pauses.between(record["injected"], end)
     return {"seed": seed, "rounds": records, "counts": counts, "violations": [each._asdict() for each in violations]}
