@@ -3,8 +3,10 @@
 #include <unistd.h>
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "common/process/log_output.h"
@@ -22,6 +24,14 @@ class NullLogSink final : public LogSink {
 
 std::string format_log_line(const LogEvent& event, LogFormat format) {
   return format == LogFormat::kJson ? format_json(event) : format_text(event);
+}
+
+std::optional<std::uint64_t> shard_field(std::span<const LogField> fields) {
+  const auto found = std::ranges::find(fields, std::string_view("shard"), &LogField::name);
+  const auto* number =
+      found == fields.end() ? nullptr : std::get_if<std::uint64_t>(&found->value.variant());
+  if (number == nullptr || *number >= kMaxShards) return std::nullopt;
+  return *number;
 }
 
 class StandardErrorSink final : public LogSink {
@@ -59,7 +69,8 @@ std::string_view log_level_name(LogLevel level) {
   return kLevelNames.at(static_cast<std::size_t>(level));
 }
 
-/// Limits how many log events with the same name are written per second.
+/// Limits how many log events with the same name are written per second. The first one about each
+/// shard does not count, because one failure or restart changes all shards at once.
 class Logger::RateLimits {
  public:
   struct Decision {
@@ -71,13 +82,13 @@ class Logger::RateLimits {
 
   explicit RateLimits(std::uint32_t per_second) : per_second_(per_second) {}
 
-  Decision admit(std::string_view event, TimePoint now) {
+  Decision admit(std::string_view event, std::optional<std::uint64_t> shard, TimePoint now) {
     if (per_second_ == 0) return {};
     auto found = windows_.find(event);
     if (found == windows_.end()) {
       // Track at most kMaxNames event names, to bound memory. Further names are not rate-limited.
       if (windows_.size() >= kMaxNames) return {};
-      found = windows_.emplace(std::string(event), Window{now, 0, 0}).first;
+      found = windows_.emplace(std::string(event), Window{now, 0, 0, {}}).first;
     }
     Window& window = found->second;
     Decision decision;
@@ -85,7 +96,9 @@ class Logger::RateLimits {
       decision.suppressed_before = std::exchange(window.suppressed, 0);
       window.start = now;
       window.written = 0;
+      window.shards.clear();
     }
+    if (shard && window.shards.insert(*shard).second) return decision;
     decision.write = window.written < per_second_;
     decision.write ? ++window.written : ++window.suppressed;
     return decision;
@@ -107,6 +120,7 @@ class Logger::RateLimits {
     TimePoint start;
     std::uint64_t written;
     std::uint64_t suppressed;
+    std::set<std::uint64_t> shards;
   };
 
   const std::uint32_t per_second_;
@@ -125,7 +139,7 @@ Logger::~Logger() {
 
 void Logger::write(LogLevel level, std::string_view event, std::span<const LogField> fields) {
   const std::lock_guard lock(mutex_);
-  const RateLimits::Decision decision = limits_->admit(event, clock_.now());
+  const RateLimits::Decision decision = limits_->admit(event, shard_field(fields), clock_.now());
   const std::int64_t wall_ms = clock_.wall_ms();
   if (decision.suppressed_before > 0) {
     write_suppressed(wall_ms, event, decision.suppressed_before);

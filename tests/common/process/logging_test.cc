@@ -129,6 +129,15 @@ TEST(LogRateLimit, AppliesPerEventName) {
   EXPECT_EQ(log.lines().size(), 2u);
 }
 
+TEST(LogRateLimit, AllowsOneEventPerShard) {
+  CaptureLogger log(1);
+  for (int round = 0; round < 2; ++round) {
+    for (std::uint16_t shard = 0; shard < 32; ++shard)
+      log.logger().info("replica_out_of_sync", {{"shard", ShardId(shard)}});
+  }
+  EXPECT_EQ(log.lines().size(), 33u);
+}
+
 TEST(LogRateLimit, FlushReportsSuppressedEvents) {
   CaptureLogger log(1);
   log.logger().info("a");
