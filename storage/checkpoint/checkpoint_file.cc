@@ -223,9 +223,8 @@ Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::
     checkpoint = std::move(read);
   }
   if ((checkpoint ? checkpoint->applied : LogIndex{0}) >= file.log_start) return checkpoint;
-  return Status(Code::kCorruption, path +
-                                       ": is missing, or predates the shard's move to this node. "
-                                       "Restore it from a backup, or run segue check --repair");
+  return Status(Code::kCorruption,
+                path + ": is missing, or predates the shard's move to this node");
 }
 
 }  // namespace segue::storage

@@ -30,9 +30,7 @@ Result<CopyFile> parse_copy_file(const std::string& path, std::string_view text)
   const auto shift = take_number_line<std::uint64_t>(lines, "index shift: ");
   if (!format || !shard || !id || !version || !dropped || !log_start || !shift) {
     return Status(Code::kCorruption,
-                  path +
-                      ": is damaged. Restore it from a backup taken after the shard last moved, or "
-                      "see docs/reference/storage-format.md#copy");
+                  path + ": is damaged; see docs/reference/storage-format.md#copy");
   }
   return CopyFile{ShardId{*shard}, {*id, *version, *dropped != 0}, LogIndex{*log_start}, *shift};
 }

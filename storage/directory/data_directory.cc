@@ -34,10 +34,11 @@ std::string format_identity(const Identity& identity) {
 }
 
 Result<Identity> parse_identity(const std::string& path, std::string_view text) {
-  const Status corrupt(Code::kCorruption,
-                       path +
-                           ": is damaged: it fails its checksum. Restore it from a backup, or "
-                           "correct it using another node's identity file as a guide");
+  const Status corrupt(
+      Code::kCorruption,
+      path +
+          ": is damaged: it fails its checksum. Another node's identity file shows the "
+          "format");
   const auto lines = checked_lines(text);
   if (!lines) return corrupt;
   std::string_view rest = *lines;

@@ -46,8 +46,7 @@ struct Source {
 Status damaged(const std::string& path, const std::string& problem) {
   return Status(Code::kCorruption,
                 fmt::format("{}: {}. The file is a compacted copy whose source segments may have "
-                            "been deleted. Restore it from a backup, or run segue check --repair "
-                            "to salvage its messages or fall back to the sources",
+                            "been deleted",
                             path, problem));
 }
 

@@ -214,7 +214,7 @@ void SegmentRecovery::report_short_data(QueueFiles& queue, const CheckpointSegme
                                            {"path", queue.data_path(listed.name())},
                                            {"bytes", bytes},
                                            {"expected", listed.data_bytes},
-                                           {"messages_lost", lost}});
+                                           {"damaged_messages", lost}});
 }
 
 Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegment& listed,

@@ -23,8 +23,8 @@ constexpr std::string_view kMarksTitle = "segue-log-ends ";
 constexpr std::string_view kLastFile = "last file: ";
 constexpr std::string_view kShardLine = "shard ";
 constexpr const char* kLostWalHint =
-    "Files were removed, damaged or replaced by older copies. Nothing has been deleted; restore "
-    "them from a backup. To accept the loss instead, run segue check --repair, which resets";
+    "Files were removed, damaged or replaced by older copies. Nothing has been deleted. The "
+    "end of the log is recorded in";
 
 std::string format(const WalMarks& note) {
   std::string lines =

@@ -31,8 +31,7 @@ Result<std::unique_ptr<WalReader>> WalReader::open(FileSystem& files, const std:
   SEGUE_RETURN_IF_ERROR(reader->check_header(node_hash));
   if (reader->missing_bytes_ == 0) return reader;
   return Status(Code::kCorruption,
-                fmt::format("{}: offset {}: the file is truncated; expected at least {} bytes. "
-                            "Restore it from a backup",
+                fmt::format("{}: offset {}: the file is truncated; expected at least {} bytes",
                             path, reader->size_, reader->size_ + reader->missing_bytes_))
       .at_offset(reader->size_);
 }

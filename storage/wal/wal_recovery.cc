@@ -159,9 +159,9 @@ Status Recovery::check_index(const WalRecordHeader& record) const {
   if (record.index > last && record.index <= needed + 1) return Status::ok();
   const std::string cause = known        ? "records between them are missing"
                             : needed > 0 ? "earlier WAL files are missing, or the shard's "
-                                           "checkpoint is outdated. Restore them from a backup"
+                                           "checkpoint is outdated"
                                          : "the shard's checkpoint is missing, or earlier WAL "
-                                           "files are. Restore them from a backup";
+                                           "files are";
   return Status(Code::kCorruption,
                 fmt::format("{}: shard {} continues with index {} after {}: {}", location(),
                             record.shard, record.index, needed, cause))

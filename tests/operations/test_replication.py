@@ -6,6 +6,7 @@ A busy machine can cause a failover at any time, so only tests that raise the fa
 import base64
 import itertools
 import json
+import os
 import re
 import shutil
 import signal
@@ -377,6 +378,10 @@ class DamagedQueue(Queues):
     def delete(self, node):
         self._find(node, SEGMENTS, b"message-000050").unlink()
 
+    def truncate(self, node, files=SEGMENTS):
+        path = self._find(node, files, b"message-000050")
+        os.truncate(path, path.read_bytes().index(b"message-000050"))
+
     def stop_all(self):
         self.publish()  # tells the followers that the earlier messages are committed
         self.cluster.etcd.pause()  # keeps the in-sync set as it is
@@ -404,10 +409,12 @@ class DamagedQueue(Queues):
 @pytest.mark.parametrize("how, damage, event", [
     (signal.SIGTERM, DamagedQueue.flip, "copy_damaged"),
     (signal.SIGTERM, DamagedQueue.delete, "copy_damaged"),
+    (signal.SIGTERM, DamagedQueue.truncate, "copy_damaged"),
+    (signal.SIGKILL, lambda queue, node: queue.truncate(node, "wal/*.wal"), "data_set_aside"),
     (signal.SIGTERM, lambda queue, node: queue.flip(node, "shards/1/checkpoint", queue.names[1].encode()),
      "data_set_aside"),
     (signal.SIGKILL, lambda queue, node: queue.flip(node, "wal/*.wal"), "data_set_aside"),
-], ids=["segment", "deleted-segment", "checkpoint", "wal"])
+], ids=["segment", "deleted-segment", "short-segment", "short-wal", "checkpoint", "wal"])
 def test_damage_is_healed_from_another_replica(make, how, damage, event):
     cluster = make()
     queue = DamagedQueue(cluster)
@@ -419,6 +426,7 @@ def test_damage_is_healed_from_another_replica(make, how, damage, event):
     eventually(lambda: "event=shard_serving shard=1 " in cluster.log(queue.home))
     queue.consume(queue.messages)
     assert f"event={event} " in cluster.log(queue.home) and not logged(cluster, "messages_lost")
+    assert "messages_lost" not in cluster.log(queue.home) and "from a backup" not in cluster.log(queue.home)
     assert cluster.stop(queue.home) == 0
     assert attempt(cluster, "check", cluster.data_dir(queue.home))[0] == 0
 

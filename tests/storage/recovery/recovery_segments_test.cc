@@ -150,7 +150,7 @@ TEST(SegmentRecovery, ReportsMessagesLostFromATruncatedSegment) {
     const auto corrupt = std::count_if(
         all.begin(), all.end(), [](const auto& message) { return message.second == "CORRUPT"; });
     EXPECT_GT(corrupt, 0);
-    EXPECT_TRUE(harness.log().contains("messages_lost=" + std::to_string(corrupt))) << corrupt;
+    EXPECT_TRUE(harness.log().contains("damaged_messages=" + std::to_string(corrupt))) << corrupt;
     EXPECT_EQ(all[0].second, body_of(1, sealed ? 1000 : 0));
   }
 }
