@@ -26,6 +26,7 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   hello->set_vhost(options_.vhost);
   hello->set_accepts_window(true);
   hello->set_accepts_login_heartbeats(true);
+  hello->set_accepts_no_catalog(options_.accepts_no_catalog);
   hello->set_user(options_.user);
   hello->set_password(options_.password);
   hello->set_catalog_index(parts_.requests.catalog_index());

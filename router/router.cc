@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/catalog/cluster_health.h"
 #include "common/protocol/error_cause.h"
 #include "router/amqp/amqp_server.h"
 #include "router/audit/audit_log.h"
@@ -104,8 +105,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
                       audit),
         core(core_options(config, shares),
-             {publish, delivery, requests, exclusive, authenticator, audit}, catalog, sessions,
-             time, log),
+             {publish, delivery, requests, exclusive, authenticator, audit}, catalog, leaders,
+             sessions, time, log),
         server({config.limits, shares.frame_fields(), config.timeouts.heartbeat, config.cluster,
                 router_id},
                core, clients, time, log),
@@ -462,6 +463,7 @@ void Router::close_sessions() {
 
 std::string_view Router::why_not_ready() const {
   if (!components_->core.check_accepting()) return "shutting down";
+  if (components_->leaders.catalog_is_lost()) return kEmptyNodesProblem;
   if (!components_->catalog.ready()) return "waiting for the catalog from a node";
   return components_->follower.why_cut_off();
 }

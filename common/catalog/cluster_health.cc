@@ -1,8 +1,9 @@
 #include "common/catalog/cluster_health.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "common/text/number_format.h"
 
@@ -18,11 +19,18 @@ MovePhase replicated_move_phase(const v1::ShardDescription& shard, const std::st
   return follower_report(shard, target).rebuilding() ? MovePhase::kCopying : MovePhase::kCatchingUp;
 }
 
-void add_node_alarms(const v1::NodeDescription& node, std::vector<Alarm>& alarms) {
+std::string down_node_reason(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
+  const std::size_t replicas = replicas_on(cluster, node.id());
+  return "it is unreachable and holds " + (replicas == 0
+                                               ? counted(node.shards(), "shard")
+                                               : "a replica of " + counted(replicas, "shard"));
+}
+
+void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node,
+                     std::vector<Alarm>& alarms) {
   if (!node.connected()) {
-    alarms.push_back({v1::ALARM_NODE_DOWN, node.id(),
-                      "it is unreachable and holds " + counted(node.shards(), "shard"),
-                      node.shards() > 0});
+    alarms.push_back(
+        {v1::ALARM_NODE_DOWN, node.id(), down_node_reason(cluster, node), node.shards() > 0});
   }
   if (node.blocked_by() != v1::ALARM_NONE) {
     alarms.push_back({node.blocked_by(), node.id(), node.blocked_reason(), true});
@@ -137,14 +145,33 @@ bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& n
          });
 }
 
+bool nodes_are_empty(const v1::ClusterStatusOk& cluster) {
+  std::set<std::string> empty;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    for (const v1::ReplicaReport& report : shard.replicas()) {
+      if (report.role() != v1::ReplicaReport::ROLE_NONE) return false;
+      empty.insert(report.node());
+    }
+  }
+  return !empty.empty() && std::ranges::all_of(cluster.nodes(), [&](const auto& node) {
+    return !node.connected() || empty.contains(node.id());
+  });
+}
+
 std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster) {
   std::vector<Alarm> alarms;
   if (!cluster.catalog_available()) {
     alarms.push_back({v1::ALARM_CATALOG, cluster.catalog_leader(),
                       "the catalog leader is unavailable, so declares fail", true});
   }
-  for (const v1::NodeDescription& node : cluster.nodes()) add_node_alarms(node, alarms);
+  for (const v1::NodeDescription& node : cluster.nodes()) add_node_alarms(cluster, node, alarms);
   for (const v1::RouterDescription& router : cluster.routers()) {
+    if (!router.unreachable_nodes().empty()) {
+      alarms.push_back({v1::ALARM_ROUTER_CUT_OFF, router.id(),
+                        fmt::format("the router has no connection to {}",
+                                    fmt::join(router.unreachable_nodes(), ", ")),
+                        true});
+    }
     if (!router.down()) continue;
     alarms.push_back(
         {v1::ALARM_ROUTER_DOWN, router.id(), "the router is connected to no node", false});
@@ -165,7 +192,7 @@ bool healthy(const v1::ClusterStatusOk& cluster) {
   return std::ranges::all_of(cluster.shards(), &v1::ShardDescription::available) &&
          std::ranges::none_of(alarms_of(cluster), [](const Alarm& alarm) {
            return alarm.kind == v1::ALARM_CATALOG || alarm.kind == v1::ALARM_NODE_DOWN ||
-                  alarm.kind == v1::ALARM_ROUTER_DOWN;
+                  alarm.kind == v1::ALARM_ROUTER_DOWN || alarm.kind == v1::ALARM_ROUTER_CUT_OFF;
          });
 }
 

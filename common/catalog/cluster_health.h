@@ -54,6 +54,17 @@ bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& n
 
 // ---- the cluster
 
+/// Explains a replicated cluster whose running nodes are all empty. It names no member, because
+/// routers also send it to clients that have not logged in.
+inline constexpr std::string_view kEmptyNodesProblem =
+    "no running node has any data, but etcd has records of this cluster. Start any node that is "
+    "down, and check that the nodes' volumes are mounted. If all data is lost, restore a backup, "
+    "or delete the cluster's keys in etcd and restart all nodes and routers to begin with an empty "
+    "cluster (docs/how-to/respond-to-failures.md#all-data-directories-are-empty)";
+/// Returns true if the connected nodes should all have replicas, and none of them has one. Needs
+/// the nodes' reports, which only the reply to shard_status has.
+bool nodes_are_empty(const v1::ClusterStatusOk& cluster);
+
 struct Alarm {
   v1::AlarmKind kind;
   /// The node or router concerned. Empty for an alarm about shards.
@@ -66,7 +77,8 @@ struct Alarm {
 std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster);
 
 std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cluster);
-/// Returns true if every router and node is up, and the catalog and all shards are available.
+/// Returns true if every router and node is up, every router reaches every node, and the catalog
+/// and all shards are available.
 bool healthy(const v1::ClusterStatusOk& cluster);
 /// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
 /// failure may then make shards unavailable.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/catalog/cluster_health.h"
 #include "common/catalog/replica_sets.h"
 #include "node/replication/replica_choice.h"
 
@@ -244,6 +245,12 @@ Status Replica::force_leader() {
   };
   if (record() == nullptr) return refuse("the shard has no record in etcd");
   if (const std::string store = context_.records.problem(); !store.empty()) return refuse(store);
+  // The node would create a new catalog, to which the records in etcd do not belong.
+  if (shard_ == kCatalogCarrier && context_.catalog.position().is_empty()) {
+    return refuse(
+        fmt::format("it has no copy of the catalog. Choose a node that has data. Otherwise, {}",
+                    kEmptyNodesProblem));
+  }
   ReplicaLog* log = context_.host.log(shard_);
   forcing_ = true;
   if (changing_copy_ || !context_.records.can_swap(shard_)) return {};

@@ -16,6 +16,10 @@ namespace {
 // window stays open while the follower has nothing to acknowledge.
 constexpr std::uint64_t kUnreportedBytes = 512 << 10;
 
+constexpr const char* kNoSourceProblem =
+    "this node has no data, and no other node is serving the shards that etcd lists; check that "
+    "the volumes are mounted, and run `segue status`";
+
 ShardId shard_number(std::uint32_t number) {
   return ShardId(static_cast<std::uint16_t>(number));
 }
@@ -88,6 +92,16 @@ void Replicator::tick() {
   }
   if (std::exchange(was_ready_, is_ready()) != was_ready_) state_changed_ = true;
   update_catalog(context_, was_ready_);
+  if (!std::exchange(lacked_source_, lacks_source()) && lacked_source_)
+    context_.node.log.warn("no_data_to_copy", {{"reason", kNoSourceProblem}});
+}
+
+bool Replicator::lacks_source() const {
+  return context_.catalog.position().is_empty() &&
+         std::ranges::any_of(replicas_, [](const Replica& replica) {
+           const std::optional<v1::ShardNotice> notice = replica.notice();
+           return notice && !notice->leads();
+         });
 }
 
 void Replicator::update_links() {
@@ -439,6 +453,7 @@ std::string Replicator::readiness_problem() {
   // The records in the node's own log may be outdated. A later outage of etcd does not matter.
   if (records_.is_reachable()) awaits_etcd_ = false;
   if (awaits_etcd_) return "waiting for etcd: " + records_.problem();
+  if (lacked_source_) return kNoSourceProblem;
   // This makes a rolling update wait until the next node can stop without stopping a shard.
   const std::uint64_t behind = count_out_of_sync(reports());
   return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";

@@ -93,6 +93,8 @@ class Replicator final : public TransferOwner {
   void update_health();
   void read_other_sources();
   bool is_ready() const;
+  /// Returns true if this node has no catalog, and its shards have no leader that could send data.
+  bool lacks_source() const;
   void choose_catalog_source();
   void step_replica(ShardId shard);
   void send_entries();
@@ -117,6 +119,7 @@ class Replicator final : public TransferOwner {
   TimePoint busy_at_{};       // when a shard last delayed the shutdown
   bool awaits_etcd_ = false;  // from the first store until etcd has answered
   bool was_ready_ = false;
+  bool lacked_source_ = false;
   bool health_changed_ = false;
   bool state_changed_ = false;
 };

@@ -2,13 +2,16 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <array>
 #include <ctime>
+#include <fstream>
 #include <functional>
 #include <string>
 #include <vector>
 
 #include "common/base/clock.h"
+#include "common/catalog/catalog_state.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/program_error.h"
 #include "common/text/json_output.h"
@@ -17,6 +20,8 @@
 #include "node/tools/data_check_run.h"
 #include "node/tools/data_check_text.h"
 #include "storage/backup/cluster_backup.h"
+#include "storage/catalog/catalog_db.h"
+#include "storage/directory/data_directory.h"
 #include "storage/io/posix_file_system.h"
 
 namespace segue::node {
@@ -97,6 +102,33 @@ int print_backup_result(const Result<std::vector<storage::CopiedNode>>& result,
   return print_output(json ? json_of(*result, where) : text) ? kExitOk : kExitOutput;
 }
 
+/// Returns the replication factor of restored nodes, or 0 if their shards have single copies.
+std::size_t restored_factor(storage::FileSystem& files,
+                            const std::vector<storage::CopiedNode>& nodes) {
+  constexpr std::size_t kUsualFactor = 3;
+  PackedEntries newest;
+  for (const storage::CopiedNode& node : nodes) {
+    auto catalog = storage::CatalogDb::peek(files, node.directory + "/catalog.db");
+    if (catalog && catalog->last_index() > newest.last_index()) newest = std::move(*catalog);
+  }
+  CatalogState state;
+  state.reset(newest, newest.last_index());
+  const v1::ShardPlacement& placement = state.placement(ShardId(0));
+  if (placement.has_replica_set()) return placement.replica_set().factor();
+  // A shard gets its home when it passes to etcd, a moment before catalog.db has its record.
+  return placement.home().empty() ? 0 : std::min(kUsualFactor, nodes.size());
+}
+
+/// Writes the replication factor into the restore markers, because `segue up` has no configuration
+/// to take it from. Ignores a failure. At worst, that command then needs --replicas.
+void note_factor(storage::FileSystem& files, const std::vector<storage::CopiedNode>& nodes) {
+  const std::size_t factor = restored_factor(files, nodes);
+  if (factor == 0) return;
+  for (const storage::CopiedNode& node : nodes) {
+    std::ofstream(node.directory + "/" + storage::kRestoredMarkerName) << factor << '\n';
+  }
+}
+
 }  // namespace
 
 int run_backup(const std::string& directory, const std::string& target, bool json) {
@@ -111,6 +143,7 @@ int run_restore(const std::string& backup, const std::string& directory, bool js
   storage::PosixFileSystem files;
   CopyProgress progress("restored");
   const auto copied = storage::restore_nodes(files, backup, directory, std::ref(progress));
+  if (copied) note_factor(files, *copied);
   return print_backup_result(copied, progress, "restored", directory, json);
 }
 

@@ -1096,8 +1096,8 @@ components:
         node: {type: string}
         reason: {type: string}
         resource:
-          enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, shard_unavailable,
-                 under_replicated, etcd]
+          enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
+                 shard_unavailable, under_replicated, etcd]
     Overview:
       type: object
       properties:

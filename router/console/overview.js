@@ -11,6 +11,7 @@ import {badge, banner, card, header, loaded, meter, tile} from './widgets.js';
 const ALARMS = {
   node_down: 'Node down',
   router_down: 'Router down',
+  router_cut_off: 'Router cut off',
   disk: 'Low disk space',
   memory: 'Low memory',
   catalog: 'Catalog problem',

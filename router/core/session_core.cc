@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/cluster_health.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -26,10 +27,12 @@ constexpr Duration kRevocationGracePeriod = std::chrono::seconds(1);
 }  // namespace
 
 SessionCore::SessionCore(Options options, const Paths& paths, CatalogView& catalog,
-                         SessionTable& sessions, const LoopTime& time, Logger& log)
+                         const ShardLeaders& leaders, SessionTable& sessions, const LoopTime& time,
+                         Logger& log)
     : options_(options),
       paths_(paths),
       catalog_(catalog),
+      leaders_(leaders),
       sessions_(sessions),
       time_(time),
       log_(log) {}
@@ -51,6 +54,10 @@ Session& SessionCore::create(Session::Identity identity, bool observes_window,
 }
 
 void SessionCore::log_in(Session& session, Credentials credentials, CatalogIndex index) {
+  if (session.identity().accepts_no_catalog && leaders_.catalog_is_lost() &&
+      !paths_.authenticator.requires_login()) {
+    return open_for_status(session);
+  }
   // Require at least version 1, the entry that creates the cluster.
   index = std::max(index, CatalogIndex(1));
   // If the list of users is current, verify the login first. A peer then needs credentials to make
@@ -70,15 +77,30 @@ void SessionCore::await_catalog(Session& session, CatalogIndex index,
     Session* waiting = sessions_.find(id);
     if (waiting == nullptr || waiting->ended()) return;
     if (reached) return next(*waiting);
+    if (!catalog_.ready()) return close_without_catalog(*waiting);
     waiting->close(Code::kCatalogUnavailable,
-                   catalog_.ready()
-                       ? fmt::format("this router's catalog (index {}) is older than the "
-                                     "session requires; retry or use another router",
-                                     catalog_.index().value)
-                       : "the router is up, but no node has sent it the catalog yet; check "
-                         "that the nodes are running");
+                   fmt::format("this router's catalog (index {}) is older than the session "
+                               "requires; retry or use another router",
+                               catalog_.index().value));
   };
   catalog_.when_reached(index, time_.now + wait, std::move(resume), session.id());
+}
+
+void SessionCore::open_for_status(Session& session) {
+  if (const Status status = check_session_limits(""); !status) return session.close(status);
+  session.set_user("", true);
+  session.set_status_only();
+  sessions_.open(session);
+  sessions_to_check_.insert(session.id());
+  session.output().on_opened(session);
+}
+
+void SessionCore::close_without_catalog(Session& session) {
+  std::string reason =
+      "the router is up, but no node has sent it the catalog yet; check that the nodes are running";
+  if (leaders_.catalog_is_lost()) reason = kEmptyNodesProblem;
+  if (catalog_.ready()) reason = "this router has now received the catalog; reconnect";
+  session.close(Code::kCatalogUnavailable, std::move(reason));
 }
 
 void SessionCore::authenticate(SessionId id, const Credentials& credentials, CatalogIndex index) {
@@ -208,6 +230,11 @@ Status SessionCore::check_vhost(const std::string& name) const {
 // ---- open sessions
 
 void SessionCore::request(Session& session, v1::Request& request) {
+  // Once there is a catalog, the client must log in, because that catalog may list users.
+  if (session.status_only() &&
+      (catalog_.ready() || !(request.has_cluster_status() || request.has_shard_status()))) {
+    return close_without_catalog(session);
+  }
   RoutingScheduler& scheduler = paths_.publish.scheduler();
   // Charges the permission checks to the budget. Returns false if they end the session's turn.
   const auto handle = [this, &session, &scheduler](v1::Request& next) {

@@ -12,6 +12,7 @@
 #include "router/catalog/exclusive_queues.h"
 #include "router/delivery/delivery_path.h"
 #include "router/login/authenticator.h"
+#include "router/nodes/shard_leaders.h"
 #include "router/publish/publish_path.h"
 #include "router/requests/request_path.h"
 #include "router/session/session_table.h"
@@ -38,8 +39,9 @@ class SessionCore {
     AuditLog& audit;
   };
 
-  SessionCore(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
-              const LoopTime& time, Logger& log);
+  SessionCore(Options options, const Paths& paths, CatalogView& catalog,
+              const ShardLeaders& leaders, SessionTable& sessions, const LoopTime& time,
+              Logger& log);
 
   void set_options(const Options& options) { options_ = options; }
 
@@ -74,6 +76,7 @@ class SessionCore {
   /// after reconnecting. A management session cannot resend, and may finish its request.
   void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies) {
     if (draining_ && !session.identity().management) return;
+    if (session.status_only()) return close_without_catalog(session);
     paths_.publish.on_publish(session, batch, std::move(bodies));
   }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
@@ -118,6 +121,8 @@ class SessionCore {
  private:
   /// Calls `next` once the catalog has reached `index`, or closes the session after a timeout.
   void await_catalog(Session& session, CatalogIndex index, std::function<void(Session&)> next);
+  void open_for_status(Session& session);
+  void close_without_catalog(Session& session);
   void authenticate(SessionId id, const Credentials& credentials, CatalogIndex index);
   void open(Session& session, const std::string& user);
   Status check_admission(const Session& session) const;
@@ -133,6 +138,7 @@ class SessionCore {
   Options options_;
   Paths paths_;
   CatalogView& catalog_;
+  const ShardLeaders& leaders_;
   SessionTable& sessions_;
   const LoopTime& time_;
   Logger& log_;

@@ -40,6 +40,8 @@ class Authenticator {
   /// Calls `callback` once, possibly inline. The caller bounds the number of waiting attempts, by
   /// allowing one per connection.
   void log_in(SessionId id, Credentials credentials, Callback callback);
+  /// Returns true if sessions need a login even while the router knows no users.
+  bool requires_login() const { return options_.require_login; }
   /// Drops an attempt without calling back. A password that has been tested still counts.
   void cancel(SessionId id);
   void on_tick();

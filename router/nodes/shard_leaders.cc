@@ -207,4 +207,12 @@ bool ShardLeaders::claims(const Node& node, ShardId shard) const {
   return found != nullptr && found->leads();
 }
 
+bool ShardLeaders::catalog_is_lost() const {
+  const auto has_catalog = [](const auto& entry) {
+    return entry.second->up && entry.second->hello.catalog_index() > 0;
+  };
+  return catalog_.shard_count() == 0 && !problem(kCatalogCarrier).empty() &&
+         std::ranges::none_of(nodes_.all(), has_catalog);
+}
+
 }  // namespace segue::router

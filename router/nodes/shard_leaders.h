@@ -39,6 +39,9 @@ class ShardLeaders {
   std::string problem(ShardId shard) const;
   /// Returns true if `node` is connected and says that it leads the shard, even in an old epoch.
   bool claims(const Node& node, ShardId shard) const;
+  /// Returns true if neither this router nor a connected node has a catalog, and a node has
+  /// announced that the catalog's shard cannot get a leader.
+  bool catalog_is_lost() const;
 
  private:
   class Replicated;

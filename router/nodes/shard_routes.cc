@@ -26,11 +26,11 @@ std::string ShardRoute::problem() const {
   }
   const std::string announced = leaders->problem(shard);
   if (!node->up) return node->unreachable() + (announced.empty() ? "" : "; " + announced);
-  if (!announced.empty()) {
-    return fmt::format("node {} is not serving shard {}: {}", node_id, shard.value, announced);
-  }
-  return fmt::format("node {} is not serving shard {}; `segue shard list` shows why", node_id,
-                     shard.value);
+  if (!announced.empty())
+    return fmt::format("node {} is not serving the shard: {}", node_id, announced);
+  return fmt::format(
+      "node {} is not serving the shard, and has announced no reason; if this lasts, check its log",
+      node_id);
 }
 
 const ShardRoute& ShardRoutes::of(ShardId shard) {

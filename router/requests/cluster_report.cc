@@ -5,9 +5,31 @@
 #include <algorithm>
 #include <chrono>
 
+#include "common/catalog/cluster_health.h"
 #include "common/catalog/membership.h"
 
 namespace segue::router {
+
+namespace {
+
+// Routers get this many link heartbeats to reconnect to a node that has just started.
+constexpr int kReconnectHeartbeats = 5;
+
+/// A node does not count the queues of its paused shards, so take their number from the catalog.
+void count_paused_queues(v1::ClusterStatusOk& status) {
+  for (v1::NodeDescription& node : *status.mutable_nodes()) {
+    std::uint64_t queues = 0;
+    bool paused = false;
+    for (const v1::ShardDescription& shard : status.shards()) {
+      if (shard.node() != node.id()) continue;
+      queues += shard.queues();
+      paused |= !shard.available();
+    }
+    if (paused && node.connected()) node.set_queues(queues);
+  }
+}
+
+}  // namespace
 
 v1::ClusterStatusOk ClusterReport::report() const {
   v1::ClusterStatusOk status;
@@ -23,7 +45,22 @@ v1::ClusterStatusOk ClusterReport::report() const {
   add_routers(status);
   add_nodes(status);
   add_shards(status);
+  count_paused_queues(status);
+  if (leaders_.catalog_is_lost()) describe_lost_catalog(status);
   return status;
+}
+
+void ClusterReport::describe_lost_catalog(v1::ClusterStatusOk& status) const {
+  status.set_cluster(configured_cluster_);
+  status.set_shard_count(configured_shards_);
+  status.clear_catalog_leader();
+  for (std::uint32_t number = 0; number < configured_shards_; ++number) {
+    v1::ShardDescription& description = *status.add_shards();
+    description.set_shard(number);
+    description.mutable_placement()->set_mode(v1::ShardPlacement::MODE_REPLICATED);
+    description.set_problem(std::string(kEmptyNodesProblem));
+    description.set_blocked_reason(description.problem());
+  }
 }
 
 std::uint64_t ClusterReport::milliseconds_since(TimePoint start) const {
@@ -42,6 +79,15 @@ bool ClusterReport::is_down(const std::string& router) const {
     missing = true;
   }
   return missing;
+}
+
+void ClusterReport::add_unreachable_nodes(v1::RouterDescription& router) const {
+  for (const auto& [id, node] : nodes_.all()) {
+    const auto& connected = node->state.routers();
+    const std::chrono::milliseconds uptime(node->state.uptime_ms());
+    if (!node->up || connected.empty() || uptime < kReconnectHeartbeats * link_heartbeat_) continue;
+    if (std::ranges::count(connected, router.id()) == 0) router.add_unreachable_nodes(id);
+  }
 }
 
 std::vector<RouterConfig> ClusterReport::current_routers() const {
@@ -69,6 +115,7 @@ void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
     description.set_endpoint(router.endpoint);
     if (router.id != router_id_) {
       description.set_down(is_down(router.id));
+      if (!description.down()) add_unreachable_nodes(description);
       continue;
     }
     description.set_memory_bytes(resident_bytes_);

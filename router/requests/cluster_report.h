@@ -25,6 +25,8 @@ class ClusterReport {
                 const LoopTime& time)
       : router_id_(std::move(router_id)),
         routers_(config.routers),
+        configured_shards_(config.shards),
+        configured_cluster_(config.cluster),
         configured_leader_(config.catalog_leader),
         link_heartbeat_(config.timeouts.link_heartbeat),
         catalog_(catalog),
@@ -40,15 +42,19 @@ class ClusterReport {
 
  private:
   bool is_down(const std::string& router) const;
+  void add_unreachable_nodes(v1::RouterDescription& router) const;
   std::uint64_t milliseconds_since(TimePoint start) const;
   /// Returns this router and those in the catalog, starting with the configured ones.
   std::vector<RouterConfig> current_routers() const;
   void add_routers(v1::ClusterStatusOk& status) const;
   void add_nodes(v1::ClusterStatusOk& status) const;
   void add_shards(v1::ClusterStatusOk& status) const;
+  void describe_lost_catalog(v1::ClusterStatusOk& status) const;
 
   const std::string router_id_;
   const std::vector<RouterConfig> routers_;
+  const std::uint32_t configured_shards_;
+  const std::string configured_cluster_;
   const std::string configured_leader_;
   const std::chrono::milliseconds link_heartbeat_;
   const std::string machine_ = machine_name();

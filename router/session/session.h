@@ -49,6 +49,8 @@ class Session {
     /// True for the session of one management API request or password check. It starts without a
     /// virtual host, is not listed, and counts towards no limit on sessions.
     bool management = false;
+    /// See Hello.accepts_no_catalog.
+    bool accepts_no_catalog = false;
     Dialect dialect = {};
     /// Limits the serialized header of a published message.
     std::uint64_t max_header_bytes = 64 << 10;
@@ -82,6 +84,9 @@ class Session {
     provisional_login_ = provisional;
   }
   bool provisional_login() const { return provisional_login_; }
+  /// Marks a session that was opened without a catalog, and may only read the cluster's status.
+  void set_status_only() { status_only_ = true; }
+  bool status_only() const { return status_only_; }
   /// Returns true if the user was deleted after the login.
   bool user_deleted() const { return user_deleted_; }
   void set_user_deleted() { user_deleted_ = true; }
@@ -149,6 +154,7 @@ class Session {
   Identity identity_;
   std::string user_;
   bool provisional_login_ = false;
+  bool status_only_ = false;
   bool user_deleted_ = false;
   std::optional<Revocation> revocation_;
   std::shared_ptr<PublishLedger> ledger_;

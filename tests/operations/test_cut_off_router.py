@@ -11,6 +11,7 @@ from pika import spec
 from amqp_client import Connection
 from cluster import eventually
 from monitoring import request, wait_for
+from test_replication_commands import outcome, wait_until_healthy
 
 
 class Relay:
@@ -179,3 +180,14 @@ def test_a_cut_off_node_keeps_dead_letters_for_a_queue_that_it_may_have_missed(m
     time.sleep(2)  # twice the time after which an unroutable dead letter is dropped
     relay.passing.set()
     eventually(lambda: channel.ready("target") == 1, timeout=20)
+
+
+def test_status_through_another_router_names_the_cut(make_cluster):
+    cluster = make_cluster(start=False, routers=2)
+    [relay] = start_behind_relays(cluster, {"r2": ["n2"]})
+    relay.passing.clear()
+    eventually(lambda: "Router r2 has no connection to n2" in outcome(cluster, "status")[1])
+    assert "CUT OFF" in cluster.segue("status", code=1)
+    assert "router_cut_off" in cluster.api("GET", "overview").body.decode()
+    relay.passing.set()
+    wait_until_healthy(cluster)

@@ -108,6 +108,22 @@ def test_an_existing_cluster_is_converted_and_its_factor_changed(up):
     up.stop()
 
 
+@pytest.mark.parametrize("replicas", [2, 3])
+def test_a_restored_backup_starts_without_further_steps(up, tmp_path, replicas):
+    up.start("--replicas", str(replicas))
+    up.segue("queue", "declare", "q")
+    up.segue("publish", "--queue", "q", "--body", "kept")
+    up.stop()
+    up.segue("backup", up.data, tmp_path / "backup")
+    shutil.rmtree(up.data)
+    up.segue("restore", tmp_path / "backup", up.data)
+
+    up.start()
+    up.assert_in_sync(replicas)
+    assert up.segue("consume", "q", "--count", "1") == "kept\n"
+    up.stop()
+
+
 def test_refusals_create_nothing(up):
     assert "4 replicas need at least 4 nodes" in up.refused(64, "--replicas", "4")
     assert "would have 2;" in up.refused(64, "--replicas", "3", "--nodes", "2")

@@ -18,6 +18,15 @@ namespace segue::cli {
 
 namespace {
 
+std::string node_cell(const std::string& text) {
+  return text.empty() ? "-" : text;
+}
+
+bool lacks_copy(const v1::ShardDescription& shard, const std::string& node) {
+  const auto report = std::ranges::find(shard.replicas(), node, &v1::ReplicaReport::node);
+  return report != shard.replicas().end() && report->role() == v1::ReplicaReport::ROLE_NONE;
+}
+
 std::vector<std::string> in_sync_nodes(const v1::ShardDescription& shard) {
   std::vector<std::string> nodes;
   for (const v1::ReplicaSet::Replica& replica : newest_replica_set(shard).replicas()) {
@@ -55,7 +64,10 @@ std::string lag_cell(const v1::ClusterStatusOk& cluster, const v1::ShardDescript
     largest = std::max(largest, follower.lag_entries());
     const v1::NodeDescription* node = find_node(cluster, replica.node());
     const bool down = node != nullptr && !node->connected();
-    if (replica.in_sync() && !down) continue;
+    if (replica.in_sync() && !down) {
+      if (lacks_copy(shard, replica.node())) parts.push_back(replica.node() + " has no copy");
+      continue;
+    }
     parts.push_back(replica.node() + " " +
                     (down                         ? "down"
                      : follower.rebuilding()      ? "rebuilding"
@@ -68,6 +80,28 @@ std::string lag_cell(const v1::ClusterStatusOk& cluster, const v1::ShardDescript
 /// Returns why the shard is not served, or why its move is waiting.
 const std::string& problem_of(const v1::ShardDescription& shard) {
   return shard.problem().empty() ? shard.report().problem() : shard.problem();
+}
+
+/// Returns why the shard is down or blocked, or an empty string if it is neither.
+std::string obstacle_of(const v1::ShardDescription& shard) {
+  if (!shard.problem().empty()) return shard.problem();
+  if (shard.available() || !shard.blocked_reason().empty()) return shard.blocked_reason();
+  return "a new leader is starting; if this lasts, check the nodes' logs";
+}
+
+/// Formats a count of messages, which omits the node's paused shards.
+std::string message_count(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node,
+                          std::uint64_t count) {
+  const bool incomplete = std::ranges::any_of(cluster.shards(), [&](const auto& shard) {
+    return shard.node() == node.id() && !shard.available() && shard.queues() > 0;
+  });
+  if (!incomplete) return grouped(count);
+  return count == 0 ? "?" : grouped(count) + "+";
+}
+
+std::string router_state(const v1::RouterDescription& router) {
+  if (router.down()) return "DOWN";
+  return router.unreachable_nodes().empty() ? "up" : "CUT OFF";
 }
 
 std::string membership_state(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
@@ -137,13 +171,14 @@ std::string shard_state(const v1::ShardDescription& shard) {
 
 std::vector<std::string> basic_cells(const v1::ClusterStatusOk&,
                                      const v1::ShardDescription& shard) {
-  return {std::to_string(shard.shard()), shard.node(), shard_state(shard), grouped(shard.queues())};
+  return {std::to_string(shard.shard()), node_cell(shard.node()), shard_state(shard),
+          grouped(shard.queues())};
 }
 
 std::vector<std::string> cells_with_replicas(const v1::ClusterStatusOk& cluster,
                                              const v1::ShardDescription& shard) {
   std::vector<std::string> row = basic_cells(cluster, shard);
-  row.push_back(home_of(shard));
+  row.push_back(node_cell(home_of(shard)));
   row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(shard), ",")));
   row.push_back(lag_cell(cluster, shard));
   return row;
@@ -182,7 +217,7 @@ Table router_table(const v1::ClusterStatusOk& cluster) {
                {"UP"}});
   for (const v1::RouterDescription& router : cluster.routers()) {
     // The figures are known only for the router that answered the query (`self`).
-    table.add({router.id(), router.down() ? "DOWN" : "up", router.endpoint(),
+    table.add({router.id(), router_state(router), router.endpoint(),
                router.self() ? grouped(router.sessions()) : "-",
                router.self() ? human_bytes(router.memory_bytes()) : "-",
                router.self() ? human_bytes(router.memory_limit()) : "-",
@@ -214,18 +249,60 @@ Table node_table(const v1::ClusterStatusOk& cluster) {
     if (node.draining()) state += ", " + membership_state(cluster, node);
     if (node.silent_ms() > cluster.link_heartbeat_ms()) state += ", silent for " + silent;
     table.add({node.id(), std::move(state), grouped(node.shards()), grouped(node.queues()),
-               grouped(node.ready()), grouped(node.unacked()), human_bytes(node.memory_bytes()),
+               message_count(cluster, node, node.ready()),
+               message_count(cluster, node, node.unacked()), human_bytes(node.memory_bytes()),
                human_bytes(node.memory_limit()), human_bytes(node.disk_free_bytes()),
                human_duration(node.uptime_ms())});
   }
   return table;
 }
 
+// Returns a line for each reason that blocks shards. A shard is omitted if it is blocked only
+// because its node is.
+std::string blocked_shards(const v1::ClusterStatusOk& cluster) {
+  if (nodes_are_empty(cluster)) return fmt::format("\nNo shard is served: {}", kEmptyNodesProblem);
+  struct Group {
+    std::vector<std::uint32_t> shards;
+    std::set<std::string> nodes;
+  };
+  std::map<std::string, Group> groups;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    const std::string reason = obstacle_of(shard);
+    const v1::NodeDescription* node = find_node(cluster, shard.node());
+    const bool already_reported = node != nullptr && node->blocked_by() != v1::ALARM_NONE &&
+                                  (shard.available() || reason == node->blocked_reason());
+    if (reason.empty() || already_reported) continue;
+    groups[reason].shards.push_back(shard.shard());
+    groups[reason].nodes.insert(printable(node_cell(shard.node())));
+  }
+  std::string out;
+  for (const auto& [reason, group] : groups) {
+    out += fmt::format("\npublishes to {} {} on {} are blocked: {}",
+                       group.shards.size() == 1 ? "shard" : "shards", ranges(group.shards),
+                       fmt::join(group.nodes, ", "), printable(reason));
+  }
+  if (!cluster.catalog_available() && !cluster.shards().empty() &&
+      !cluster.shards(kCatalogCarrier.value).problem().empty()) {
+    out += fmt::format(
+        "\nThe catalog has no leader until shard {}, which stores it, is served again. Until then, "
+        "nothing can be declared, bound or deleted.",
+        kCatalogCarrier.value);
+  }
+  return out;
+}
+
 // Returns the warnings that `segue status` prints below the node table: nodes and shards that block
-// publishes, damaged messages and degraded replication. Shards are grouped by node and reason. A
-// shard is omitted if it is blocked only because its node is.
+// publishes, damaged messages and degraded replication.
 std::string reasons(const v1::ClusterStatusOk& cluster) {
   std::string out;
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    if (router.unreachable_nodes().empty()) continue;
+    out += fmt::format(
+        "\nRouter {} has no connection to {}, so its clients cannot use the shards there. Fix the "
+        "network, or stop that router so that its clients move to another one.",
+        printable(router.id()),
+        printable(fmt::format("{}", fmt::join(router.unreachable_nodes(), ", "))));
+  }
   for (const v1::NodeDescription& node : cluster.nodes()) {
     if (!node.blocked_reason().empty()) {
       out += fmt::format("\n{} is blocking publishes: {}", printable(node.id()),
@@ -246,20 +323,7 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
   }
-  std::map<std::pair<std::string, std::string>, std::vector<std::uint32_t>> shards;
-  for (const v1::ShardDescription& shard : cluster.shards()) {
-    if (shard.blocked_reason().empty()) continue;
-    const v1::NodeDescription* node = find_node(cluster, shard.node());
-    const bool already_reported =
-        node != nullptr && node->blocked_by() != v1::ALARM_NONE &&
-        (shard.available() || shard.blocked_reason() == node->blocked_reason());
-    if (!already_reported) shards[{shard.node(), shard.blocked_reason()}].push_back(shard.shard());
-  }
-  for (const auto& [key, numbers] : shards) {
-    out += fmt::format("\npublishes to {} {} on {} are blocked: {}",
-                       numbers.size() == 1 ? "shard" : "shards", ranges(numbers),
-                       printable(key.first), printable(key.second));
-  }
+  out += blocked_shards(cluster);
   if (const auto numbers = under_replicated_shards(cluster); !numbers.empty()) {
     out += fmt::format("\n{} under-replicated ({}); see `segue shard list`",
                        counted(numbers.size(), "shard"), ranges(numbers));
@@ -273,6 +337,7 @@ void write_routers(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
     json.begin_object().field("id", router.id()).field("endpoint", router.endpoint());
     json.field("self", router.self()).field("sessions", router.sessions());
     json.field("unconfirmed", router.unconfirmed()).field("down", router.down());
+    json.array_field("unreachable_nodes", router.unreachable_nodes());
     json.field("memory_bytes", router.memory_bytes()).field("memory_limit", router.memory_limit());
     json.field("uptime_ms", router.uptime_ms());
     json.field("pid", router.pid()).end_object();
@@ -391,13 +456,14 @@ std::string cluster_json(const v1::ClusterStatusOk& cluster) {
 
 std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards) {
   const auto down = std::ranges::count(cluster.shards(), false, &v1::ShardDescription::available);
-  std::string out = fmt::format(
-      "Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n\n",
-      printable(cluster.cluster()), printable(cluster.version()),
-      counted(cluster.shard_count(), "shard"),
-      down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "", replica_counts(cluster),
-      grouped(cluster.catalog_index()), printable(cluster.catalog_leader()),
-      cluster.catalog_available() ? "" : " (catalog UNAVAILABLE: declarations fail)");
+  std::string out =
+      fmt::format("Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n\n",
+                  printable(cluster.cluster()), printable(cluster.version()),
+                  counted(cluster.shard_count(), "shard"),
+                  down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "",
+                  replica_counts(cluster), grouped(cluster.catalog_index()),
+                  cluster.catalog_leader().empty() ? "none" : printable(cluster.catalog_leader()),
+                  cluster.catalog_available() ? "" : " (catalog UNAVAILABLE: declarations fail)");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
   out += move_summary(cluster);
@@ -432,8 +498,11 @@ std::string nodes_json(const v1::ClusterStatusOk& cluster) {
 
 std::string shards_text(const v1::ClusterStatusOk& cluster) {
   std::map<std::string, std::vector<std::uint32_t>> shards;
+  const bool empty = nodes_are_empty(cluster);
   for (const v1::ShardDescription& shard : cluster.shards()) {
-    if (!problem_of(shard).empty()) shards[problem_of(shard)].push_back(shard.shard());
+    std::string problem = problem_of(shard).empty() ? obstacle_of(shard) : problem_of(shard);
+    if (empty) problem = kEmptyNodesProblem;
+    if (!problem.empty()) shards[problem].push_back(shard.shard());
   }
   std::string problems;
   for (const auto& [problem, numbers] : shards) {

@@ -24,6 +24,8 @@ client::Error unknown_member(const std::string& node) {
 
 /// Checks the precondition of both remedies. All shards change their mode together.
 client::Status check_uses_etcd(const v1::ClusterStatusOk& cluster) {
+  if (cluster.catalog_index() == 0 && nodes_are_empty(cluster))
+    return unsafe_remedy(std::string(kEmptyNodesProblem));
   if (std::ranges::all_of(cluster.shards(), has_replicas)) return {};
   return unsafe_remedy("the cluster is not replicated");
 }
@@ -153,6 +155,13 @@ std::string forced_leader_text(const v1::ShardDescription& shard, const std::str
                        printable(longest->node));
   }
   return out + "All other copies are discarded, including those on nodes that return later.\n";
+}
+
+v1::Request RecoveryPlan::request() const {
+  v1::Request result;
+  result.mutable_override_placement()->set_node(node);
+  result.mutable_override_placement()->mutable_restore()->Add(records.begin(), records.end());
+  return result;
 }
 
 client::Result<RecoveryPlan> plan_recovery(const v1::ClusterStatusOk& cluster,

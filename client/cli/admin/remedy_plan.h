@@ -25,6 +25,9 @@ std::string forced_leader_text(const v1::ShardDescription& shard, const std::str
 struct RecoveryPlan {
   std::string node;
   std::vector<v1::ReplicaSet> records;
+
+  /// Returns the request that carries the plan out.
+  v1::Request request() const;
 };
 
 /// Selects each shard's newest record. Fails unless every node has answered or is listed in `lost`,

@@ -82,7 +82,7 @@ class NodeRemove final : public ChangeCommand {
   std::vector<std::string> ids_;
 };
 
-class NodeList final : public SessionCommand {
+class NodeList final : public DiagnosticCommand {
  protected:
   void declare_options(OptionTable& options) override { declare_json(options); }
 

@@ -44,7 +44,7 @@ int wait_for_remedy(Console& console, client::Admin& admin,
   }
 }
 
-class ForceLeader final : public SessionCommand {
+class ForceLeader final : public DiagnosticCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
     const Result<std::uint64_t> number = parse_number(shard_text_, 0, UINT32_MAX);
@@ -123,7 +123,7 @@ class ForceLeader final : public SessionCommand {
   bool yes_ = false;
 };
 
-class ClusterRecover final : public SessionCommand {
+class ClusterRecover final : public DiagnosticCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.list(lost_, {"lost", 0, "NODE", "a node whose data is gone for good (repeatable)"});
@@ -140,11 +140,7 @@ class ClusterRecover final : public SessionCommand {
       console.write("There is nothing to recover: no running node reports a problem with etcd.\n");
       return kExitOk;
     }
-    v1::Request request;
-    request.mutable_override_placement()->set_node(plan->node);
-    request.mutable_override_placement()->mutable_restore()->Add(plan->records.begin(),
-                                                                 plan->records.end());
-    if (const auto sent = call(admin, request); !sent)
+    if (const auto sent = call(admin, plan->request()); !sent)
       return report(console, kAction, sent.error());
     console.write(fmt::format("Node {} is writing the records of {} to etcd.\n",
                               printable(plan->node), counted(plan->records.size(), "shard")));

@@ -15,7 +15,7 @@ namespace segue::cli {
 
 namespace {
 
-class ShardList final : public SessionCommand {
+class ShardList final : public DiagnosticCommand {
  protected:
   void declare_options(OptionTable& options) override { declare_json(options); }
 

@@ -52,7 +52,8 @@ constexpr const char* kUpDescription =
     "started again.\n\n"
     "--replicas keeps that many copies of each shard, so that the cluster survives the loss of a "
     "node. It also runs etcd, which must be installed. An existing cluster is converted, which "
-    "cannot be undone. Later runs keep the number unless --replicas changes it.\n\n"
+    "cannot be undone. Later runs, and a restored backup, keep the number unless --replicas "
+    "changes it.\n\n"
     "A process that exits is restarted unless --no-restart is given. If one exits during startup, "
     "or the last one exits permanently, the command exits with that process's code. Ctrl-C stops "
     "the routers and then the nodes; a second Ctrl-C kills them.\n\n"
@@ -343,6 +344,7 @@ class UpCommand final : public Command {
   // Waits for the started cluster, and admits the new nodes. Returns an exit code.
   int complete_startup(Console& console, LocalCluster& cluster, const ClusterConfig& config) {
     ClusterReadiness readiness(config);
+    if (etcd_) readiness.recover_records();
     const int code =
         wait_until_ready(console, cluster, readiness,
                          fmt::format("starting {} and {} ...", counted(config.nodes.size(), "node"),
@@ -359,6 +361,11 @@ class UpCommand final : public Command {
       console.note(
           "segue: login refused, so only the routers were checked for readiness; set "
           "SEGUE_USER and SEGUE_PASSWORD");
+      if (etcd_) {
+        console.note(
+            "segue: after a restore, the shards are served only once an administrator has run "
+            "`segue cluster recover`");
+      }
     }
     const Status admitted = admit_nodes(console, config, new_nodes_, ready_timeout_);
     if (!admitted) console.note("segue: " + admitted.message());

@@ -83,4 +83,14 @@ class SessionCommand : public Command {
   StallTracker stalls_;
 };
 
+/// Base class of commands that can explain a cluster whose router has no catalog.
+class DiagnosticCommand : public SessionCommand {
+ protected:
+  client::ConnectionOptions connection_options() const override {
+    client::ConnectionOptions options;
+    options.accepts_no_catalog = true;
+    return options;
+  }
+};
+
 }  // namespace segue::cli

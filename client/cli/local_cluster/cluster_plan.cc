@@ -118,6 +118,16 @@ Result<std::string> node_entries(const std::string& data_dir, const std::vector<
   return out;
 }
 
+// Returns the replication factor that `segue restore` has noted in a node's directory, if any.
+std::optional<std::uint32_t> restored_replicas(const std::string& data_dir) {
+  for (const std::string& id : nodes_with_data(data_dir)) {
+    std::uint32_t factor = 0;
+    std::ifstream(fmt::format("{}/{}/restored", data_dir, id)) >> factor;
+    if (factor > 0) return factor;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::string free_router_endpoint() {
@@ -189,9 +199,9 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
 std::optional<std::uint32_t> configured_replicas(const std::string& data_dir) {
   const std::string path = data_dir + "/cluster.yaml";
   const Result<std::string> text = read_regular_file(path, kMaxConfigBytes);
-  if (!text || !text->starts_with(kGeneratedHeader)) return std::nullopt;
+  if (!text || !text->starts_with(kGeneratedHeader)) return restored_replicas(data_dir);
   const auto config = parse_cluster_config(*text, path, process_environment());
-  if (!config || !config->replication.enabled()) return std::nullopt;
+  if (!config || !config->replication.enabled()) return restored_replicas(data_dir);
   return config->replication.factor;
 }
 

@@ -40,8 +40,8 @@ Status create_cluster_key(const std::string& data_dir);
 Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
                                                    std::uint32_t nodes);
 
-/// Returns the replication factor in the generated cluster.yaml in `data_dir`, or nullopt if there
-/// is no such file or it has no replication.
+/// Returns the replication factor in the generated cluster.yaml in `data_dir`, or else that of a
+/// backup that was just restored there. Returns nullopt if neither is replicated.
 std::optional<std::uint32_t> configured_replicas(const std::string& data_dir);
 
 /// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use.

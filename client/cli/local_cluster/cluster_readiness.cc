@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cli/admin/remedy_plan.h"
 #include "client/cli/connection/endpoint.h"
 #include "client/operator_calls.h"
 #include "common/catalog/cluster_health.h"
@@ -36,6 +37,22 @@ std::string missing_replicas(const v1::ClusterStatusOk& cluster, std::uint32_t f
     return fmt::format("shard {} has {} of {} replicas in sync", shard.shard(), in_sync, factor);
   }
   return {};
+}
+
+/// Has a node write the newest records to etcd, if any node reports a problem with it. Returns why
+/// that is not possible, or an empty string.
+std::string restore_records(client::Admin& admin, const v1::ClusterStatusOk& known) {
+  if (std::ranges::all_of(known.nodes(),
+                          [](const auto& node) { return node.etcd_problem().empty(); })) {
+    return {};
+  }
+  const auto cluster = shard_status(admin);
+  if (!cluster) return cluster.error().text;
+  const auto plan = plan_recovery(*cluster, {});
+  if (!plan) return plan.error().text;
+  if (plan->records.empty()) return {};
+  const auto sent = call(admin, plan->request());
+  return sent ? "the placement records are being written to etcd" : sent.error().text;
 }
 
 }  // namespace
@@ -100,9 +117,10 @@ bool ClusterReadiness::check_router(Router& router,
   if (!cluster) return false;
   const bool own = is_own(*cluster, members, router.id);
   // The catalog remembers a departed router for a while. Our own routers are each checked directly.
-  for (v1::RouterDescription& other : *cluster->mutable_routers()) other.set_down(false);
+  cluster->mutable_routers()->Clear();
   if (own) {
     obstacle_ = absent_node(*cluster, members);
+    if (obstacle_.empty() && recovers_) obstacle_ = restore_records(admin, *cluster);
     if (obstacle_.empty() && factor_ > 0) obstacle_ = missing_replicas(*cluster, factor_);
   } else {
     obstacle_ =

@@ -27,6 +27,10 @@ class ClusterReadiness {
   /// Makes check() also require that every shard has `factor` in-sync replicas.
   void require_replicas(std::uint32_t factor) { factor_ = factor; }
 
+  /// Makes check() do the work of `segue cluster recover` if etcd lacks the nodes' records, as it
+  /// does after a restore.
+  void recover_records() { recovers_ = true; }
+
   /// Returns the first router's latest status, or nullopt if it has not sent one.
   const std::optional<v1::ClusterStatusOk>& cluster() const { return cluster_; }
   /// Returns true if a router refused the login, so that the nodes could not be checked.
@@ -52,6 +56,7 @@ class ClusterReadiness {
   std::optional<v1::ClusterStatusOk> cluster_;
   std::string obstacle_;
   std::uint32_t factor_ = 0;
+  bool recovers_ = false;
   bool login_refused_ = false;
 };
 

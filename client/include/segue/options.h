@@ -96,6 +96,10 @@ struct ConnectionOptions {
   /// Called when the router blocks or unblocks publishing. Runs on the I/O thread and must not
   /// block.
   std::function<void(const BlockedState&)> on_blocked{};
+
+  /// For monitoring tools. If all nodes have lost their data, a router that requires no login then
+  /// opens a session that can only read the cluster's status.
+  bool accepts_no_catalog = false;
 };
 
 }  // namespace segue::client

@@ -37,5 +37,30 @@ TEST(ClusterHealth, TakesTheKindOfAnAlarmFromTheNodeAndNotFromItsText) {
   EXPECT_TRUE(healthy(cluster));
 }
 
+TEST(ClusterHealth, CountsTheReplicasOfADeadNodeThatLeadsNothing) {
+  const auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      catalog_available: true nodes {id: 'n1'}
+      shards {node: 'n2' placement {replica_set {version: 1 replicas {node: 'n1'}}}})");
+  EXPECT_EQ(alarms_of(cluster).at(0).reason, "it is unreachable and holds a replica of 1 shard");
+}
+
+TEST(ClusterHealth, ARouterThatIsCutOffFromANodeIsUnhealthy) {
+  const auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      catalog_available: true routers {id: 'r2' unreachable_nodes: 'n1'})");
+  EXPECT_EQ(alarms_of(cluster).at(0).kind, v1::ALARM_ROUTER_CUT_OFF);
+  EXPECT_FALSE(healthy(cluster));
+}
+
+TEST(ClusterHealth, NodesAreEmptyOnlyIfEachConnectedOneReportsNoCopy) {
+  auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      nodes {id: 'n1' connected: true} nodes {id: 'n2'} shards {replicas {node: 'n1'}})");
+  EXPECT_TRUE(nodes_are_empty(cluster));
+  cluster.mutable_nodes(1)->set_connected(true);
+  EXPECT_FALSE(nodes_are_empty(cluster));
+  *cluster.mutable_shards(0)->add_replicas() =
+      text_proto<v1::ReplicaReport>("node: 'n2' role: ROLE_FOLLOWER");
+  EXPECT_FALSE(nodes_are_empty(cluster));
+}
+
 }  // namespace
 }  // namespace segue

@@ -89,6 +89,30 @@ TEST(ClusterText, DoesNotRepeatNodeReasonForAnUnavailableShard) {
   EXPECT_TRUE(has(cluster_text(blocked, false), "publishes to shard 1 on n1 are blocked: it has"));
 }
 
+TEST(ClusterText, GroupsPausedShardsByReasonAndDoesNotCountTheirMessagesAsZero) {
+  v1::ClusterStatusOk paused = cluster();
+  paused.mutable_nodes(1)->set_ready(7);
+  for (v1::ShardDescription& shard : *paused.mutable_shards()) {
+    if (shard.shard() > 3) continue;
+    shard.MergeFrom(text_proto<v1::ShardDescription>("queues: 1 problem: 'too few replicas'"));
+    shard.set_available(false);
+    shard.set_blocked_reason("node " + shard.node() + " is not serving the shard");
+  }
+  const std::string text = cluster_text(paused, false);
+  EXPECT_TRUE(has(text, "\npublishes to shards 0-3 on n1, n2 are blocked: too few replicas\n"))
+      << text;
+  EXPECT_TRUE(has(text, " ? ") && has(text, " 7+ ")) << text;
+}
+
+TEST(ClusterText, GivesAReasonForEveryShardThatIsDown) {
+  v1::ClusterStatusOk given = cluster();
+  given.mutable_shards(1)->set_available(false);
+  given.mutable_shards(2)->set_available(false);
+  given.mutable_shards(2)->set_blocked_reason("node n1 is not reachable");
+  EXPECT_TRUE(has(shards_text(given), "\nshard 1: a new leader is starting"));
+  EXPECT_TRUE(has(shards_text(given), "\nshard 2: node n1 is not reachable\n"));
+}
+
 TEST(ClusterText, DescribesReplicas) {
   v1::ClusterStatusOk given = cluster();
   for (v1::ShardDescription& shard : *given.mutable_shards()) {
@@ -97,6 +121,7 @@ TEST(ClusterText, DescribesReplicas) {
                    replica_set {version: 1 replicas {node: 'n1' in_sync: true} replicas {node: 'n2'}}}
         replicas {followers {node: 'n2' lag_entries: 5}})"));
     shard.mutable_replicas(0)->set_node(shard.node());
+    shard.mutable_replicas(0)->set_role(v1::ReplicaReport::ROLE_LEADER);
     if (shard.shard() < 3) shard.set_problem("too few replicas");
   }
   EXPECT_TRUE(has(cluster_text(given, false), "\n2 replicas per shard\nCatalog"));
