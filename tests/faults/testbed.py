@@ -93,6 +93,12 @@ class Testbed(Cluster):
             else:
                 self.start(name)
 
+    def restart_relapsed_nodes(self):
+        """Restarts each node that has been slow twice, because it would otherwise stay out for up to minutes."""
+        for node in self.nodes:
+            if self.log(node).count("event=node_slow ") > 1:
+                self.restart(node)
+
     def check_processes(self):
         """Fails if a process has exited by itself."""
         for name, process in self.processes.items():

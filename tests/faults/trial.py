@@ -91,6 +91,7 @@ def run_round(bed, clients, fault, shards):
     log("healing")
     record["healed"] = time.monotonic()
     bed.heal()
+    bed.restart_relapsed_nodes()
     # The in-sync sets are current only after each shard has committed something.
     wait_until_served(bed, clients, f"after {fault.kind}")
     shards = bed.wait_until_in_sync()
