@@ -149,7 +149,7 @@ bool nodes_are_empty(const v1::ClusterStatusOk& cluster) {
   std::set<std::string> empty;
   for (const v1::ShardDescription& shard : cluster.shards()) {
     for (const v1::ReplicaReport& report : shard.replicas()) {
-      if (report.role() != v1::ReplicaReport::ROLE_NONE) return false;
+      if (report.role() != v1::ReplicaReport::ROLE_NONE || report.stale()) return false;
       empty.insert(report.node());
     }
   }
