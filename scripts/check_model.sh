@@ -20,13 +20,15 @@ models=$PWD/tests/models
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 hash_bits=22
+storage=()
 failed=0
 
 # compile MODEL: builds the verifier, unless it exists.
 compile() {
   [ ! -d "$work/$1" ] || return 0
   mkdir "$work/$1"
-  (cd "$work/$1" && spin -a "$models/$1.pml" && gcc -O1 -w -DSAFETY -DNOREDUCE -DMEMLIM=3900 -o pan pan.c) ||
+  (cd "$work/$1" && spin -a "$models/$1.pml" &&
+    gcc -O1 -w -DSAFETY -DNOREDUCE "${storage[@]}" -DMEMLIM=3900 -o pan pan.c) ||
     die "cannot compile tests/models/$1.pml" "./dev deps installs Spin"
 }
 
@@ -78,6 +80,12 @@ check_small_bounds() {
   expect unsafe replication 2 1 2 1 KEEP_OLD_ACKS
   expect unsafe replication 2 1 2 1 INHERIT_AFTER_START
   expect unsafe replication 2 1 2 1 SEND_WITHOUT_SESSION
+  expect unsafe replication 2 0 1 1 RESTARTED_TAKES_OVER
+  expect unsafe replication 2 1 0 1 SURVIVOR_DROPS_OTHERS
+  expect unsafe replication 2 1 1 1 IGNORE_POSITION
+  expect unsafe replication 2 1 1 1 LEAD_AFTER_SHUTDOWN
+  expect unsafe replication 2 1 1 1 TRUST_STALE_LEADER
+  expect unsafe replication 2 2 1 1 KEEP_POSITION
   # Sessions mask SEND_BEFORE_SYNC, so it is planted together with an error that is harmless without a disk loss.
   expect safe replication 2 1 2 0 KEEP_OLD_ACKS
   expect unsafe replication 2 1 2 0 KEEP_OLD_ACKS SEND_BEFORE_SYNC
@@ -85,15 +93,21 @@ check_small_bounds() {
   expect safe lease 2 2 0 0
   expect safe lease 1 2 0 0
   local name
-  for name in FOLLOWER_DOES_NOT_WAIT WINNER_DOES_NOT_WAIT WAIT_FOR_LAST_LEADER JOINER_NOT_IN_LEASE EARLY_REMOVAL; do
+  for name in FOLLOWER_DOES_NOT_WAIT WINNER_DOES_NOT_WAIT WAIT_FOR_LAST_LEADER JOINER_NOT_IN_LEASE EARLY_REMOVAL \
+    SURVIVOR_DROPS_OTHERS; do
     expect unsafe lease 2 2 0 0 "$name"
   done
 }
 
 check_large_bounds() {
-  hash_bits=25
+  hash_bits=26
+  # The largest search does not fit into memory, so compile again to store only a hash of each state.
+  storage=(-DHC4)
+  rm -r "$work/replication" "$work/lease"
   expect unsafe replication 2 2 2 1 RESUME_WITH_ANYONE
   expect unsafe replication 2 3 2 1 LEAD_AFTER_GRANT
+  expect unsafe replication 2 2 2 1 POSITION_AT_COMMIT
+  expect unsafe replication 2 3 2 1 ANSWER_BEFORE_READ
   expect safe replication 2 3 2 1
   expect safe replication 2 1 3 1
   expect safe replication 2 1 2 2

@@ -18,6 +18,7 @@ hidden short ERRORS;     /* the set of planted errors, as a bit mask */
 #define WAIT_FOR_LAST_LEADER   3 /* a node remembers only the last leader that it has heard from */
 #define JOINER_NOT_IN_LEASE    4 /* the lease ignores a replica whose addition has no result yet */
 #define EARLY_REMOVAL          5 /* a new leader removes a member at once, before its first entry has committed */
+#define SURVIVOR_DROPS_OTHERS  6 /* a member that takes over alone removes the other members */
 
 /* Times, in ticks. Only their order matters: 1 s, 1.5 s, 3 s and 3.5 s by default. */
 #define QUORUM_LEASE 1
@@ -140,6 +141,9 @@ inline learn(n) {
 #define leaders (leads(0) | leads(1) << 1 | leads(2) << 2)
 #define can_claim(quorum) (may_change && covers(etcd.members & ~leaders, quorum) && count(quorum) >= MIN_IN_SYNC)
 
+/* So can any one member, if it keeps the in-sync set as it is. */
+#define can_take_over(n) (may_change && has(etcd.members & ~leaders, n))
+
 #define can_lead(n) \
   (!leads(n) && me.reply.epoch > me.promised && (has_waited(n, me.reply.members) || planted(WINNER_DOES_NOT_WAIT)))
 inline lead(n) {
@@ -172,6 +176,8 @@ proctype OneNode(byte n) {
   STEP(can_learn(n), learn(n))
   STEP(can_claim(only(n)), store(n, etcd.epoch + 1, only(n)))
   STEP(can_claim(ALL), store(n, etcd.epoch + 1, ALL))
+  STEP(can_take_over(n), store(n, etcd.epoch + 1, etcd.members))
+  STEP(can_take_over(n) && planted(SURVIVOR_DROPS_OTHERS), store(n, etcd.epoch + 1, only(n)))
   STEP(can_lead(n), lead(n))
   STEP(leads(n), step_down(n))
   od

@@ -13,22 +13,30 @@ hidden byte MIN_IN_SYNC; /* replication.min_in_sync: 1 or 2 */
 hidden byte CHANGES;     /* the number of changes of the record in etcd */
 hidden byte ENTRIES;     /* the number of entries after the initial one, at most 5 */
 hidden byte LOSSES;      /* the number of disk losses, one after the other */
-hidden short ERRORS;     /* the set of planted errors, as a bit mask */
+hidden int ERRORS;       /* the set of planted errors, as a bit mask */
 
 #define planted(error) has(ERRORS, error)
 
-#define ACK_BEFORE_SYNC      1  /* a follower acknowledges entries that it has not synced */
-#define IGNORE_EPOCHS        2  /* a follower accepts a leader of any epoch */
-#define WIPED_MAY_LEAD       3  /* a member polls although it has lost its copy */
-#define NO_LOG_COMPARISON    4  /* a candidate claims although a granting member has a higher log */
-#define SEND_BEFORE_SYNC     5  /* a new leader contacts the followers before it has synced its first entry */
-#define JOIN_TIMES_OUT       6  /* commits stop waiting for a joining replica when the CAS times out */
-#define JOIN_AT_COMMIT_INDEX 7  /* a replica joins without the first entry of the epoch */
-#define KEEP_OLD_ACKS        8  /* a leader keeps the other followers' acknowledgements when a session changes */
-#define INHERIT_AFTER_START  9  /* a successor accepts a handover that was meant for its previous session */
-#define RESUME_WITH_ANYONE   10 /* a leader accepts a new session of its successor during a handover */
-#define SEND_WITHOUT_SESSION 11 /* a follower accepts entries that do not name its session */
-#define LEAD_AFTER_GRANT     12 /* a node that has won an epoch grants a poll, and still leads that epoch */
+#define ACK_BEFORE_SYNC       1  /* a follower acknowledges entries that it has not synced */
+#define IGNORE_EPOCHS         2  /* a follower accepts a leader of any epoch */
+#define WIPED_MAY_LEAD        3  /* a member polls although it has lost its copy */
+#define NO_LOG_COMPARISON     4  /* a candidate claims although a granting member has a higher log */
+#define SEND_BEFORE_SYNC      5  /* a new leader contacts the followers before it has synced its first entry */
+#define JOIN_TIMES_OUT        6  /* commits stop waiting for a joining replica when the CAS times out */
+#define JOIN_AT_COMMIT_INDEX  7  /* a replica joins without the first entry of the epoch */
+#define KEEP_OLD_ACKS         8  /* a leader keeps the other followers' acknowledgements when a session changes */
+#define INHERIT_AFTER_START   9  /* a successor accepts a handover that was meant for its previous session */
+#define RESUME_WITH_ANYONE    10 /* a leader accepts a new session of its successor during a handover */
+#define SEND_WITHOUT_SESSION  11 /* a follower accepts entries that do not name its session */
+#define LEAD_AFTER_GRANT      12 /* a node that has won an epoch grants a poll, and still leads that epoch */
+#define RESTARTED_TAKES_OVER  13 /* a member takes over alone although it may be an old disk image */
+#define TRUST_STALE_LEADER    14 /* a restarted member counts as complete without having read etcd */
+#define ANSWER_BEFORE_READ    15 /* a restarted member of a reduced in-sync set answers without having read etcd */
+#define SURVIVOR_DROPS_OTHERS 16 /* a member that takes over alone removes the other members */
+#define IGNORE_POSITION       17 /* after a shutdown, a member takes over however short its log is */
+#define KEEP_POSITION         18 /* the shutdown position remains valid in the next epoch */
+#define LEAD_AFTER_SHUTDOWN   19 /* a leader continues after it has recorded its shutdown */
+#define POSITION_AT_COMMIT    20 /* a new leader records its commit index, which may lack earlier leaders' commits */
 
 /* ---- Sets of nodes and logs are bit masks. ---- */
 
@@ -77,6 +85,8 @@ typedef Node {
   byte log;
   byte promised; /* the highest epoch seen */
   Record reply;  /* a successful CAS or a handover, of which the node has not heard yet */
+  bool unproven; /* has not caught up with a leader since it started */
+  bool unread;   /* has not read etcd since it started */
 
   /* In memory, and only while the node leads. */
   Record view;       /* the newest record that the leader knows */
@@ -94,6 +104,7 @@ Entry entry[MAX_ENTRIES];
 byte entries;
 
 Record etcd;
+byte shutdown_log; /* part of that record: the log up to the shutdown position, or 0 */
 
 /* The poll that leads to the next CAS, if that is a claim. */
 byte candidate, granted, reported_lost, highest_granted;
@@ -114,6 +125,10 @@ hidden Record no_record;
 #define leads(n)        (node[n].view.version != 0)
 #define has_copy(n)     (node[n].copy == etcd.copy[n])
 #define accepts(n, e)   (!leads(n) && (e >= node[n].promised || planted(IGNORE_EPOCHS)))
+/* A member may have taken over with the replicas outside the in-sync set, and its old disk image would not show it. */
+#define answers(n, f) \
+  (accepts(f, node[n].view.epoch) && \
+   (!node[f].unread || !has(node[n].view.members, f) || node[n].view.members == ALL || planted(ANSWER_BEFORE_READ)))
 #define contacts(n)     (leads(n) && (covers(node[n].disk, node[n].first) || planted(SEND_BEFORE_SYNC)))
 
 inline assign(to, from) {
@@ -169,7 +184,7 @@ inline append(n) {
 
 /* Follower f receives the entries up to k, which extend its log or replace a conflicting tail. */
 #define can_receive(n, f, k) \
-  (contacts(n) && has(me.sessions, f) && has(me.log & ~node[f].log, k) && accepts(f, me.view.epoch) && \
+  (contacts(n) && has(me.sessions, f) && has(me.log & ~node[f].log, k) && answers(n, f) && \
    node[f].copy == me.view.copy[f])
 #define can_receive_late(f, k) (has(in_flight & ~node[f].log, k) && has_copy(f) && accepts(f, entry[k].epoch))
 inline receive(f, k) {
@@ -193,7 +208,7 @@ inline sync(f) {
  * acknowledged. The leader therefore asks all followers again.
  */
 #define can_ack(n, f) \
-  (contacts(n) && accepts(f, me.view.epoch) && node[f].copy == me.view.copy[f] && \
+  (contacts(n) && answers(n, f) && node[f].copy == me.view.copy[f] && \
    (!has(me.successor & ~me.sessions, f) || planted(RESUME_WITH_ANYONE)))
 inline ack(n, f) {
   printf("node %d acknowledges to node %d\n", f, n);
@@ -315,13 +330,35 @@ inline answer(n, f) {
 #define can_claim(n) \
   (can_poll(n) && (votes(n) >= MIN_IN_SYNC || votes(n) >= count(etcd.members & ~reported_lost) - !has_copy(n)) && \
    (height(me.log) >= highest_granted || planted(NO_LOG_COMPARISON)))
-inline claim(n) {
+inline claim(n, new_members) {
   printf("node %d asks etcd for the next epoch\n", n);
   etcd.epoch++;
   etcd.leader = n;
-  etcd.members = granted | only(n);
+  etcd.members = new_members;
+  shutdown_log = (planted(KEEP_POSITION) -> shutdown_log : 0);
   store(true);
   end_poll()
+}
+
+/* A survivor needs no grant if it can prove that it has every committed entry. It keeps the in-sync set as it is. */
+#define reaches_shutdown(n) \
+  (shutdown_log != 0 && (height(node[n].log) >= height(shutdown_log) || planted(IGNORE_POSITION)))
+#define has_proof(n) (!node[n].unproven || reaches_shutdown(n) || planted(RESTARTED_TAKES_OVER))
+#define can_take_over(n) (can_poll(n) && candidate == NONE && has_proof(n))
+
+inline read_etcd(n) {
+  printf("node %d reads etcd\n", n);
+  me.unread = false;
+  raise(me.promised, etcd.epoch)
+}
+
+/* Follower f sees that it has the first entry and all committed entries of a leader that etcd has not replaced. */
+#define can_prove(n, f) \
+  (node[f].unproven && can_ack(n, f) && has(me.sessions, f) && covers(node[f].log, me.first | me.commit) && \
+   (!node[f].unread || planted(TRUST_STALE_LEADER)))
+inline prove(n, f) {
+  printf("node %d has caught up with node %d\n", f, n);
+  node[f].unproven = false
 }
 
 /*
@@ -344,6 +381,7 @@ inline lead(n) {
   assign(me.view, me.reply);
   assign(me.reply, no_record);
   me.promised = me.view.epoch;
+  me.unproven = false;
   me.commit = INITIAL_LOG; /* the least that a new leader can know */
   append(n);
   me.first = me.log
@@ -363,17 +401,36 @@ inline step_down(n) {
   me.may_create = NONE
 }
 
+/* The leader stops for good, and records where the committed entries end. Those of earlier epochs may all be. */
+#define can_shut_down(n) (can_change(n) && contacts(n))
+inline shut_down(n) {
+  shutdown_log = me.commit | (planted(POSITION_AT_COMMIT) -> 0 : me.first & ~only(last(me.first)));
+  printf("node %d asks etcd to record its shutdown after entry %d\n", n, last(shutdown_log));
+  store(false);
+  if
+  :: planted(LEAD_AFTER_SHUTDOWN)
+  :: else -> step_down(n)
+  fi
+}
+
 /* ---- Faults ---- */
+
+/* These flags only restrict a node. To save states, they are set only where the restriction can matter. */
+#define starts_unproven(n) (has(damaged, n) && me.copy != 0)
+#define starts_unread(n)   (starts_unproven(n) && me.wal_epoch < etcd.epoch)
 
 /* The node loses its memory. A CAS that it has sent can still land. */
 #define can_restart(n) \
   (leads(n) || me.log != me.disk || me.promised != me.wal_epoch || me.reply.version != 0 || candidate == only(n) || \
+   me.unproven != starts_unproven(n) || me.unread != starts_unread(n) || \
    has(node[0].sessions | node[1].sessions | node[2].sessions, n)) /* otherwise, a restart changes nothing */
 inline restart(n) {
   printf("node %d restarts\n", n);
   step_down(n);
   me.log = me.disk;
   me.promised = me.wal_epoch;
+  me.unproven = starts_unproven(n);
+  me.unread = starts_unread(n);
   change_session(n);
   if
   :: candidate == only(n) -> end_poll()
@@ -410,6 +467,8 @@ inline check() {
   for (i : 0 .. NODES - 1) {
     /* Every member has every committed entry, unless its own disk was lost. */
     assert(!has(etcd.members & ~damaged, i) || holds_committed(i));
+    /* Whatever happened to its disk, a member that could take over alone has them. */
+    assert(!(has(etcd.members, i) && has_copy(i) && has_proof(i)) || covers(node[i].log, committed));
     /* So has the leader of the current epoch. A deposed leader cannot commit anything else, by the check above. */
     assert(node[i].view.epoch != etcd.epoch || covers(node[i].log, committed))
   }
@@ -445,7 +504,11 @@ proctype OneNode(byte n) {
        STEP(can_append(n), append(n))
        STEP(can_sync(n), sync(n))
        STEP(can_learn(n), learn(n))
-       STEP(can_claim(n), claim(n))
+       STEP(can_claim(n), claim(n, granted | only(n)))
+       STEP(can_take_over(n), claim(n, etcd.members))
+       STEP(can_take_over(n) && planted(SURVIVOR_DROPS_OTHERS), claim(n, only(n)))
+       STEP(me.unread, read_etcd(n))
+       STEP(can_shut_down(n), shut_down(n))
        STEP(can_lead(n), lead(n))
        STEP(leads(n), step_down(n))
        STEP(can_restart(n), restart(n))
@@ -464,6 +527,7 @@ proctype TwoNodes(byte n, f) {
   :: atomic {
        if
        STEP(can_ack(n, f), ack(n, f))
+       STEP(can_prove(n, f), prove(n, f))
        STEP(can_receive(n, f, 1), receive(f, 1))
        STEP(can_receive(n, f, 2), receive(f, 2))
        STEP(can_receive(n, f, 3), receive(f, 3))
