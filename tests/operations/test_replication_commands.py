@@ -1,6 +1,7 @@
 """The commands that inspect, reshape and repair a replicated cluster."""
 
 import json
+import re
 import shutil
 import subprocess
 
@@ -60,6 +61,30 @@ def test_status_shows_a_missing_replica_and_a_survivor_can_be_forced_to_lead(rep
     assert replicated.segue("consume", queue, "--count", 100) == LINES
 
 
+def test_one_command_forces_every_shard_that_is_down(replicated):
+    queue, _ = fill_queue(replicated)
+    wait_until_healthy(replicated)
+    assert "nothing to force" in refusal(replicated, "shard", "force-leader", "all", "--yes")
+    replicated.kill("n3")
+    replicated.wait_for_shards(lambda one: one["available"] and one["in_sync"] == ["n1", "n2"])
+    replicated.segue("publish", "--queue", queue, "--body", "only on n1 and n2", "--confirm")
+    # After a crash, n2 cannot prove that its disk is current.
+    replicated.kill("n1")
+    replicated.kill("n2")
+    replicated.start("n2")
+    replicated.start("n3")
+    replicated.wait_for_shards(lambda one: not one["available"] and "force-leader" in one["problem"])
+
+    def warning(*node):
+        return refusal(replicated, "shard", "force-leader", "all", *node)
+
+    eventually(lambda: re.search(r"Shards 0-3 .*: node n3 is NOT in sync.* Node n2 has the better copy", warning("n3")))
+    assert re.search(r"(?s)Shards 0-3 \([^)]*\): node n2 was in sync.*the catalog.*nothing was changed", warning())
+    assert replicated.segue("shard", "force-leader", "all", "--yes").count(" is served by node ") == 4
+    assert replicated.segue("consume", queue, "--count", 101) == LINES + "only on n1 and n2\n"
+    replicated.segue("queue", "declare", "afterwards")
+
+
 def test_a_node_without_a_copy_starts_the_shard_empty(make_cluster):
     cluster = make_cluster(nodes=3, replicas=2, settings={"shards": 4})
     queue, shard = fill_queue(cluster)
@@ -68,6 +93,7 @@ def test_a_node_without_a_copy_starts_the_shard_empty(make_cluster):
     for node in holders:
         cluster.kill(node)
     eventually(lambda: not cluster.shards()[shard]["available"])
+    assert "no running node has a copy" in refusal(cluster, "shard", "force-leader", shard, "--yes")
     assert "starts EMPTY" in cluster.segue("shard", "force-leader", shard, survivor, "--yes")
     cluster.segue("publish", "--queue", queue, "--body", "new", "--confirm")
     assert cluster.segue("consume", queue, "--until-empty") == "new\n"

@@ -4,6 +4,7 @@
 // function takes the result of shard_status().
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -12,14 +13,22 @@
 
 namespace segue::cli {
 
-/// Returns the reason why `node` must not be forced to lead `shard`, if there is one.
-client::Status check_forced_leader(const v1::ClusterStatusOk& cluster, std::uint32_t shard,
-                                   const std::string& node);
+/// A shard that is not served, and the node that is to lead it.
+struct ForcedLeader {
+  v1::ShardDescription shard;
+  std::string node;  // empty if none was named, and no running node has a copy
+};
 
-/// Lists the copies of a replicated shard, and states what is lost if `node` is forced to lead it.
-/// `now_ms` is the time in Unix milliseconds.
-std::string forced_leader_text(const v1::ShardDescription& shard, const std::string& node,
-                               std::int64_t now_ms);
+/// Selects a leader for `shard`, or for every shard that is not served, in ascending order. That is
+/// `node`, or if `node` is empty, the running node with the most recent log. Fails if no shard can
+/// be forced.
+client::Result<std::vector<ForcedLeader>> plan_forced_leaders(const v1::ClusterStatusOk& cluster,
+                                                              std::optional<std::uint32_t> shard,
+                                                              const std::string& node);
+
+/// Lists the copies in a plan, and states what is lost if it is carried out. `now_ms` is the time
+/// in Unix milliseconds.
+std::string forced_leaders_text(const std::vector<ForcedLeader>& plan, std::int64_t now_ms);
 
 /// The placement records to write to etcd, and the node that writes them.
 struct RecoveryPlan {

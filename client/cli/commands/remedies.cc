@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -47,57 +48,74 @@ int wait_for_remedy(Console& console, client::Admin& admin,
 class ForceLeader final : public DiagnosticCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
+    if (shard_text_ == "all") return Status::ok();
     const Result<std::uint64_t> number = parse_number(shard_text_, 0, UINT32_MAX);
-    if (!number) return usage_error("argument SHARD: " + number.status().message());
+    if (!number) return usage_error("argument SHARD: " + number.status().message() + ", or `all`");
     shard_ = static_cast<std::uint32_t>(*number);
     return Status::ok();
   }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(shard_text_, {"SHARD", "the shard's number"});
-    options.positional(node_, {"NODE", "the node that will lead the shard"});
+    options.positional(
+        shard_text_, {"SHARD", "the shard's number, or `all` for every shard that is not served"});
+    options.positional(
+        node_, {"NODE", "the node that will lead (default: the one with the best copy)", false});
     options.flag(yes_, {"yes", 0, "", "accept the loss without being asked"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     constexpr const char* kAction = "force a leader";
     client::Admin& admin = connection.admin();
-    auto shard = unserved_shard(admin);
-    if (!shard) return report(console, kAction, shard.error());
-    console.write(forced_leader_text(*shard, node_, SystemClock().wall_ms()));
+    auto cluster = shard_status(admin);
+    if (!cluster) return report(console, kAction, cluster.error());
+    const auto plan = plan_forced_leaders(*cluster, shard_, node_);
+    if (!plan) return report(console, kAction, plan.error());
+    console.write(forced_leaders_text(*plan, SystemClock().wall_ms()));
     console.flush();
     if (!yes_) {
       if (!ask(console)) return console.stop_requested() ? kExitInterrupted : kExitRefused;
-      // The shard may have recovered while the operator was reading.
-      shard = unserved_shard(admin);
-      if (!shard) return report(console, kAction, shard.error());
+      cluster = shard_status(admin);
+      if (!cluster) return report(console, kAction, cluster.error());
     }
-    v1::Request request;
-    request.mutable_override_placement()->set_node(node_);
-    request.mutable_override_placement()->set_force_leader(shard_);
-    if (const auto sent = call(admin, request); !sent)
-      return report(console, kAction, sent.error());
-    return wait_for_remedy(console, admin, [&](const v1::ClusterStatusOk& cluster) {
-      if (std::cmp_greater_equal(shard_, cluster.shards_size()))
-        return std::string("the router has no catalog");
-      const v1::ShardDescription& now = cluster.shards()[shard_];
-      if (!now.available() || now.placement().epoch() <= shard->placement().epoch()) {
-        return now.problem().empty() ? "the shard has no new leader yet" : now.problem();
-      }
-      console.end_progress();
-      console.write(fmt::format("Shard {} is served by node {}.\n", shard_, printable(now.node())));
-      return std::string();
+    std::vector<ForcedLeader> forced = *plan;
+    const bool skips = std::erase_if(forced, [](const auto& one) { return one.node.empty(); }) > 0;
+    // A shard may have recovered while the operator was reading.
+    for (const ForcedLeader& one : forced) {
+      const auto allowed = plan_forced_leaders(*cluster, one.shard.shard(), one.node);
+      if (!allowed) return report(console, kAction, allowed.error());
+    }
+    for (const ForcedLeader& one : forced) {
+      v1::Request request;
+      request.mutable_override_placement()->set_node(one.node);
+      request.mutable_override_placement()->set_force_leader(one.shard.shard());
+      if (const auto sent = call(admin, request); !sent)
+        return report(console, kAction, sent.error());
+    }
+    const int code = wait_for_remedy(console, admin, [&](const v1::ClusterStatusOk& now) {
+      return report_served(console, now, forced);
     });
+    return code == kExitOk && skips ? kExitRefused : code;
   }
 
  private:
-  client::Result<v1::ShardDescription> unserved_shard(client::Admin& admin) const {
-    const auto cluster = shard_status(admin);
-    if (!cluster) return cluster.error();
-    if (const auto allowed = check_forced_leader(*cluster, shard_, node_); !allowed)
-      return allowed.error();
-    return cluster->shards()[shard_];
+  /// Prints the shards' new leaders once all have one. Until then, returns what is missing.
+  static std::string report_served(Console& console, const v1::ClusterStatusOk& cluster,
+                                   const std::vector<ForcedLeader>& forced) {
+    std::string served;
+    for (const ForcedLeader& one : forced) {
+      const std::uint32_t number = one.shard.shard();
+      if (std::cmp_greater_equal(number, cluster.shards_size())) return "the router has no catalog";
+      const v1::ShardDescription& now = cluster.shards()[number];
+      if (!now.available() || now.placement().epoch() <= one.shard.placement().epoch()) {
+        return fmt::format("shard {}: {}", number,
+                           now.problem().empty() ? "it has no new leader yet" : now.problem());
+      }
+      served += fmt::format("Shard {} is served by node {}.\n", number, printable(now.node()));
+    }
+    console.end_progress();
+    console.write(served);
+    return {};
   }
 
   /// Returns true if the operator confirms at a terminal.
@@ -118,7 +136,7 @@ class ForceLeader final : public DiagnosticCommand {
   }
 
   std::string shard_text_;
-  std::uint32_t shard_ = 0;
+  std::optional<std::uint32_t> shard_;  // unset for all shards
   std::string node_;
   bool yes_ = false;
 };
@@ -168,11 +186,14 @@ CommandEntry force_leader_command() {
   return {"shard force-leader", "serve a shard from one copy, at the risk of losing messages",
           "The last resort for a replicated shard that cannot get a leader because too many of its "
           "replicas are gone for good. NODE leads the shard with whatever data it has, and all "
-          "other copies are rebuilt from it. A node without a copy starts the shard EMPTY.\n\n"
+          "other copies are rebuilt from it. A node without a copy starts the shard EMPTY. "
+          "Without NODE, each shard gets the running node with the most recent copy, and a shard "
+          "without any copy is skipped.\n\n"
           "Lists the copies, states what may be lost, and asks for confirmation. Without a "
           "terminal, changes nothing unless --yes is given. Refuses a shard that is being served. "
-          "Waits up to 60 s until the shard is served.\n\n"
-          "Example:\n"
+          "Waits up to 60 s until the shards are served.\n\n"
+          "Examples:\n"
+          "  segue shard force-leader all\n"
           "  segue shard force-leader 7 n2\n",
           make_command<ForceLeader>};
 }
