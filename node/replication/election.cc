@@ -6,10 +6,24 @@
 
 namespace segue::node {
 
+v1::ReplicaSet next_epoch(const v1::ReplicaSet& record, const std::string& node) {
+  v1::ReplicaSet next = record;
+  next.set_epoch(record.epoch() + 1);
+  next.set_leader(node);
+  next.clear_shutdown();
+  return next;
+}
+
+std::optional<LogPosition> shutdown_position(const v1::ReplicaSet& record) {
+  // An older version copies the field into the next epoch without knowing it.
+  if (record.shutdown().epoch() != record.epoch()) return std::nullopt;
+  return LogPosition{record.shutdown().last_epoch(), record.shutdown().last_index()};
+}
+
 void Election::poll() {
   for (const v1::ReplicaSet::Replica& replica : record_.replicas()) {
     ReplicaLink* link = context_.link(replica.node());
-    if (link == nullptr || !replica.in_sync()) continue;
+    if (link == nullptr) continue;
     *link->requests().add_records() = record_;
     v1::Poll& request = *link->requests().add_polls();
     request.set_shard(record_.shard());
@@ -29,9 +43,7 @@ const v1::Vote* Election::find_vote(const std::string& node) const {
 }
 
 std::optional<v1::ReplicaSet> Election::decide(LogPosition last, bool complete) const {
-  v1::ReplicaSet claim = record_;
-  claim.set_epoch(record_.epoch() + 1);
-  claim.set_leader(context_.self());
+  v1::ReplicaSet claim = next_epoch(record_, context_.self());
   std::uint32_t with_copy = 1;
   std::uint32_t granted = 1;
   bool expects_more = false;
@@ -55,10 +67,28 @@ std::optional<v1::ReplicaSet> Election::decide(LogPosition last, bool complete) 
   return claim;
 }
 
-std::string Election::problem() const {
+bool Election::supports_takeover(LogPosition last) const {
+  std::uint32_t supporters = 1;
+  // A takeover keeps the silent members, and must wait to remove them. An ordinary claim is faster,
+  // so leave time for one if a member may still grant the poll, or has a better log.
+  Duration wait = context_.timeouts.heartbeat();
+  for (const v1::ReplicaSet::Replica& replica : record_.replicas()) {
+    if (replica.node() == context_.self()) continue;
+    const v1::Vote* vote = find_vote(replica.node());
+    const bool granted = vote != nullptr && vote->result() == v1::Vote::RESULT_GRANTED;
+    if (granted || (vote != nullptr && vote->suspects_leader())) ++supporters;
+    const bool may_help = granted ? LogPosition{vote->last_epoch(), vote->last_index()} > last
+                                  : replica.node() != record_.leader();
+    if (replica.in_sync() && may_help) wait = context_.timeouts.lease();
+  }
+  return supporters >= record_.min_in_sync() && context_.now() - began_ >= wait;
+}
+
+std::string Election::problem(bool proven) const {
   std::string silent;
   for (const v1::ReplicaSet::Replica& replica : record_.replicas()) {
-    if (replica.in_sync() && replica.node() != context_.self() && !find_vote(replica.node())) {
+    const bool counts = (replica.in_sync() || proven) && replica.node() != context_.self();
+    if (counts && !find_vote(replica.node())) {
       silent += (silent.empty() ? "" : ", ") + replica.node();
     }
   }
@@ -68,7 +98,8 @@ std::string Election::problem() const {
   if (silent.empty() || context_.now() - began_ < context_.timeouts.lease()) return {};
   return fmt::format(
       "too few replicas to choose a leader: min_in_sync is {}, and there is no answer from {}. "
-      "Start each missing node, with an empty data directory if its disk is lost",
+      "Start each missing node, with an empty data directory if its disk is lost. If none can "
+      "return, see `segue shard force-leader --help`",
       record_.min_in_sync(), silent);
 }
 

@@ -8,9 +8,8 @@
 
 namespace segue::node {
 
-/// Polls the other members of an in-sync set, and decides whether this node may claim the next
-/// epoch. The votes bind nobody: the compare-and-swap in etcd picks the leader. Reactor thread
-/// only.
+/// Polls the other replicas of a shard, and decides whether this node may claim the next epoch. The
+/// votes bind nobody: the compare-and-swap in etcd picks the leader. Reactor thread only.
 class Election {
  public:
   /// `record` must list this node as in sync, and must not change. The references must outlive this
@@ -18,14 +17,17 @@ class Election {
   Election(ReplicationContext& context, const v1::ReplicaSet& record)
       : context_(context), record_(record), began_(context.now()) {}
 
-  /// Asks all other members again.
+  /// Asks all other replicas again.
   void poll();
   void on_vote(const std::string& node, const v1::Vote& vote);
   /// Returns the record to claim, if the votes allow it. `last` is the end of this node's log.
   /// `complete` means that the log is known to have every committed entry.
   std::optional<v1::ReplicaSet> decide(LogPosition last, bool complete) const;
-  /// Returns what the election is waiting for.
-  std::string problem() const;
+  /// Returns true if decide() has had its chance, and enough replicas, in sync or not, have lost
+  /// the leader too. A node that provably has every committed entry may then take over.
+  bool supports_takeover(LogPosition last) const;
+  /// Returns what the election is waiting for. `proven` means that this node could take over.
+  std::string problem(bool proven) const;
 
  private:
   struct Answer {
@@ -41,5 +43,12 @@ class Election {
   const TimePoint began_;
   std::map<std::string, Answer> answers_;
 };
+
+/// Returns the record in which `node` leads the epoch after that of `record`, with the same
+/// members.
+v1::ReplicaSet next_epoch(const v1::ReplicaSet& record, const std::string& node);
+
+/// Returns the end of the committed log, if the leader of `record` has recorded its shutdown.
+std::optional<LogPosition> shutdown_position(const v1::ReplicaSet& record);
 
 }  // namespace segue::node

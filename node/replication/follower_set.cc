@@ -136,7 +136,7 @@ bool FollowerSet::can_join(FollowerStream& follower) const {
     if (link->saved_catalog_index() < *follower.catalog_goal) return false;
   }
   if (follower.joining) return true;
-  if (link->health().blocked() && count_in_sync(record_) >= record_.min_in_sync()) return false;
+  if (link->health().blocked() && healthy_members() + 1 >= record_.min_in_sync()) return false;
   // Under a load that saturates it, a replica only gets closer once commits wait for it. After a
   // while, it therefore starts to join however far behind it is.
   return log_.bytes_after(follower.synced()) <= kJoinLagBytes ||

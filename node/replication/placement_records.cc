@@ -124,6 +124,7 @@ void PlacementRecords::on_result(Result<StoredRecords> result) {
     next_exchange_ = clock_.now() + kRecordRetryDelay;
     return;
   }
+  read_ = true;
   stored_ = std::move(result).value();
   const bool was_frozen = !frozen_.empty();
   frozen_.clear();

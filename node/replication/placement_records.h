@@ -55,6 +55,8 @@ class PlacementRecords {
   void step();
   /// Returns true once the first exchange has succeeded or failed.
   bool has_tried() const { return tried_; }
+  /// Returns true once any exchange has succeeded.
+  bool has_read() const { return read_; }
   bool is_reachable() const { return tried_ && failure_.is_ok(); }
   std::size_t frozen_shards() const { return frozen_.size(); }
   /// Returns why records cannot be changed, or an empty string.
@@ -87,6 +89,7 @@ class PlacementRecords {
   std::set<ShardId> changed_;
   bool exchanging_ = false;
   bool tried_ = false;
+  bool read_ = false;
   Status failure_;
   TimePoint next_exchange_{};
 };

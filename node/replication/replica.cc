@@ -69,6 +69,7 @@ void Replica::follow_record() {
     become(Role::kFollower);
     follower_.emplace(context_, *log);
   }
+  if (follower_) follower_->check_complete(*current);
 
   if (!has_won() || !follower_->may_support(*current)) return;
   const bool handed_over = current->token() == follower_->handover_token();
@@ -224,8 +225,7 @@ void Replica::create_record() {
 }
 
 void Replica::claim_alone(v1::ReplicaSet first) {
-  first.set_epoch(first.epoch() + 1);
-  first.set_leader(context_.self());
+  first = next_epoch(first, context_.self());
   first.set_factor(context_.config.factor);
   first.set_min_in_sync(context_.config.min_in_sync);
   first.clear_replicas();
@@ -317,6 +317,14 @@ bool Replica::suspects_leader(Duration extra) const {
   return context_.now() - heard_at_ >= wait + extra;
 }
 
+bool Replica::has_proof() const {
+  const ReplicaLog* log = usable_log();
+  if (!follower_ || log == nullptr || log->defect() || !is_in_sync(*record(), context_.self()))
+    return false;
+  const std::optional<LogPosition> end = shutdown_position(*record());
+  return follower_->is_complete() || (end && log->last() >= *end);
+}
+
 v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
   follow_record();
   v1::Vote vote;
@@ -327,6 +335,7 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
   leader_restarted_ |= node == record()->leader();
   if (!follower_) {
     if (!changing_copy_) vote.set_result(v1::Vote::RESULT_NO_COPY);
+    vote.set_suspects_leader(suspects_leader());
   } else if (suspects_leader()) {
     follower_->start_session();
     follower_->await_claim();
@@ -368,13 +377,41 @@ void Replica::on_vote(const std::string& node, const v1::Vote& vote) {
 
 void Replica::claim_if_elected() {
   if (!context_.records.can_swap(shard_)) return;
-  if (auto claim = election_->decide(usable_log()->last(), follower_->is_complete())) {
-    claim_token_ = context_.records.swap(std::move(*claim));
-    follower_->await_claim();
-  }
+  const LogPosition last = usable_log()->last();
+  std::optional<v1::ReplicaSet> claim = election_->decide(last, follower_->is_complete());
+  if (!claim && has_proof() && election_->supports_takeover(last))
+    claim = next_epoch(*record(), context_.self());
+  if (!claim) return;
+  claim_token_ = context_.records.swap(std::move(*claim));
+  follower_->await_claim();
 }
 
-// ---- Reports
+// ---- Shutdown
+
+bool Replica::record_shutdown() {
+  if (record() == nullptr || shutdown_position(*record())) return false;
+  const v1::ReplicaSet& current = *record();
+  if (!context_.records.can_swap(shard_) || has_won()) return true;
+  if (leader_) {
+    const std::optional<LogPosition> end = leader_->committed_bound();
+    if (!end) return true;
+    // This node cannot lead the epoch again, so any further commit needs a new record.
+    become(Role::kFollower);
+    v1::ReplicaSet last = current;
+    last.mutable_shutdown()->set_epoch(current.epoch());
+    last.mutable_shutdown()->set_last_epoch(end->epoch);
+    last.mutable_shutdown()->set_last_index(end->index);
+    context_.records.swap(std::move(last));
+    return true;
+  }
+  // A follower's proof ends with its process. If the leader is gone and the other members cannot
+  // elect one, take over first, because only a leader can be sure that nothing more commits.
+  if (!has_proof() || count_in_sync(current) > current.min_in_sync()) return false;
+  if (context_.now() - heard_at_ < context_.timeouts.lease())
+    return context_.link(current.leader()) == nullptr;
+  claim_token_ = context_.records.swap(next_epoch(current, context_.self()));
+  return true;
+}
 
 bool Replica::delays_shutdown() const {
   const v1::ReplicaSet* current = record();
@@ -392,9 +429,11 @@ bool Replica::delays_shutdown() const {
          (awaited || staying >= current->min_in_sync());
 }
 
+// ---- Reports
+
 std::string Replica::problem() const {
   if (leader_) return leader_->problem();
-  if (election_) return election_->problem();
+  if (election_) return election_->problem(has_proof());
   const v1::ReplicaSet::Replica* listed = find_replica(*record(), context_.self());
   if (listed == nullptr || (follower_ && listed->in_sync()) ||
       !suspects_leader(context_.timeouts.stall())) {

@@ -40,6 +40,9 @@ class Replica {
   Status force_leader();
   /// Returns true if a node that shuts down should wait for this shard's record to change.
   bool delays_shutdown() const;
+  /// Stops leading, and records in etcd where the committed log ends. Call on every tick at the end
+  /// of a shutdown. Returns true while the node should wait for that.
+  bool record_shutdown();
 
   /// Returns nullopt if there is nothing to announce to routers.
   std::optional<v1::ShardNotice> notice() const;
@@ -78,6 +81,8 @@ class Replica {
   void claim_alone(v1::ReplicaSet first);
   /// Returns true if the leader has been silent for long enough to support another one.
   bool suspects_leader(Duration extra = {}) const;
+  /// Returns true if this node is a member whose log provably has every committed entry.
+  bool has_proof() const;
   void run_election();
   /// Claims the next epoch in etcd if the votes suffice. Requires a running election.
   void claim_if_elected();

@@ -42,6 +42,21 @@ bool ReplicaFollower::may_support(const v1::ReplicaSet& record) const {
          });
 }
 
+void ReplicaFollower::check_complete(const v1::ReplicaSet& record) {
+  if (complete_ || caught_up_epoch_ != record.epoch()) return;
+  complete_ = context_.records.can_swap(shard_of(record));
+}
+
+// A node on an old disk image could support a leader that has been replaced, so it first tries to
+// read etcd. If that fails, the other members shut such a leader out. They cannot if this member
+// has taken over with replicas outside the in-sync set, so then it must wait for etcd.
+bool ReplicaFollower::trusts(const v1::ReplicaSet& record) const {
+  if (context_.records.has_read()) return true;
+  return context_.records.has_tried() &&
+         (!is_in_sync(record, context_.self()) ||
+          std::cmp_equal(count_in_sync(record), record.replicas_size()));
+}
+
 bool ReplicaFollower::may_answer(const v1::ReplicaSet& record) {
   const bool same_leader = record.epoch() == answered_epoch_;
   if (same_leader ? context_.now() < quiet_until_ : !may_support(record)) return false;
@@ -55,10 +70,7 @@ std::optional<v1::AppendReply> ReplicaFollower::on_append(const v1::ReplicaSet& 
                                                           const v1::Append& append,
                                                           std::span<const SharedBytes> parts) {
   SEGUE_CHECK(append.epoch() == record.epoch() && log_.leading_epoch() == 0);
-  // Answer only after trying to read etcd. A node on an old disk image could otherwise support a
-  // leader that has been replaced.
-  const bool usable =
-      append.session() == session_ && context_.records.has_tried() && may_answer(record);
+  const bool usable = append.session() == session_ && trusts(record) && may_answer(record);
   const bool same_round = reply_.epoch() == append.epoch() && reply_.round() == append.round();
   reply_ = reply_to(
       append, usable ? accept(record.leader(), append, parts) : v1::AppendReply::RESULT_RETRY);
@@ -103,7 +115,7 @@ v1::AppendReply::Result ReplicaFollower::accept(const std::string& leader, const
   log_.trim(append.keep_after(), false);
   if (matched_ >= std::max(append.committed(), log_.base().index) &&
       log_.position(matched_).epoch == append.epoch()) {
-    complete_ = true;
+    caught_up_epoch_ = append.epoch();
   }
   return v1::AppendReply::RESULT_MATCHED;
 }

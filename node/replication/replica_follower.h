@@ -41,6 +41,9 @@ class ReplicaFollower {
   /// Until then it may be an old disk image, so its own vote is not enough to elect it.
   bool is_complete() const { return complete_; }
   void set_complete() { complete_ = true; }
+  /// Sets is_complete() if the log has caught up with the leader of `record`, which must be the
+  /// newest known record, and etcd has shown that this leader had not been replaced.
+  void check_complete(const v1::ReplicaSet& record);
   /// Returns true once a leader has sent entries that continue this log, so that it needs no
   /// snapshot.
   bool has_matched() const { return has_matched_; }
@@ -50,6 +53,7 @@ class ReplicaFollower {
   std::optional<v1::ShardHandover> take_handover();
 
  private:
+  bool trusts(const v1::ReplicaSet& record) const;
   bool may_answer(const v1::ReplicaSet& record);
   v1::AppendReply::Result accept(const std::string& leader, const v1::Append& append,
                                  std::span<const SharedBytes> parts);
@@ -62,6 +66,7 @@ class ReplicaFollower {
   std::uint64_t acknowledged_ = 0;
   bool has_matched_ = false;
   bool complete_ = false;
+  std::uint64_t caught_up_epoch_ = 0;
   std::uint64_t answered_epoch_;
   std::map<std::string, TimePoint> promises_;  // until when each node may count on an answer
   TimePoint quiet_until_{};

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 #include "common/text/number_format.h"
+#include "node/replication/election.h"
 #include "node/replication/replica_choice.h"
 
 namespace segue::node {
@@ -108,6 +109,11 @@ bool ReplicaLeader::can_serve() const {
          followers_->synced_everywhere() >= first_index_ &&
          context_.catalog.position().index.value >= log_.state().catalog_index &&
          !context_.catalog.position().is_empty();
+}
+
+std::optional<LogPosition> ReplicaLeader::committed_bound() const {
+  if (!followers_) return std::nullopt;
+  return log_.position(std::max(log_.committed(), first_index_ - 1));
 }
 
 bool ReplicaLeader::send() {
@@ -247,10 +253,7 @@ void ReplicaLeader::continue_handover() {
     return;
   }
   stop_serving();
-  v1::ReplicaSet next = record_;
-  next.set_epoch(epoch_ + 1);
-  next.set_leader(successor_);
-  handover_token_ = context_.records.swap(std::move(next));
+  handover_token_ = context_.records.swap(next_epoch(record_, successor_));
   successor->send_handover(handover_token_, handover_ ? &*handover_ : nullptr);
 }
 
@@ -295,6 +298,10 @@ std::string ReplicaLeader::problem() const {
                    ? reason + ", and cannot be removed from the in-sync set yet"
                    : fmt::format("too few replicas: {}, and min_in_sync is {}", reason,
                                  record_.min_in_sync());
+      for (const FollowerStream& follower : followers_->all()) {
+        if (!is_in_sync(record_, follower.node()) && follower.is_responsive())
+          reason += fmt::format("; waiting for {} to catch up", follower.node());
+      }
     }
   }
   if (reason.empty() && context_.catalog.position().index.value < log_.state().catalog_index) {

@@ -52,6 +52,10 @@ class ReplicaLeader {
   /// Returns true if a node that shuts down should wait for this shard to be handed over.
   bool can_hand_over() const { return !successor_.empty() || !choose_successor().empty(); }
 
+  /// Returns a position after which no entry has committed, in this epoch or an earlier one.
+  /// Returns nullopt until the epoch's first entry is synced, which shuts out earlier leaders.
+  std::optional<LogPosition> committed_bound() const;
+
   bool is_serving() const { return context_.node.serves(shard_); }
   /// Returns why the shard is not served. Returns an empty string during a short pause too.
   std::string problem() const;

@@ -88,8 +88,8 @@ void Replicator::tick() {
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
     replicas_[shard].on_tick();
     if (replicas_[shard].leader() != nullptr) changed_.insert(shard_number(shard));
-    if (leaving_since_ && replicas_[shard].delays_shutdown()) busy_at_ = context_.now();
   }
+  if (leaving_since_) continue_leaving();
   if (std::exchange(was_ready_, is_ready()) != was_ready_) state_changed_ = true;
   update_catalog(context_, was_ready_);
   if (!std::exchange(lacked_source_, lacks_source()) && lacked_source_)
@@ -314,12 +314,26 @@ void Replicator::leave() {
   health_changed_ = true;
 }
 
+void Replicator::continue_leaving() {
+  const TimePoint now = context_.now();
+  if (!handovers_ended_at_) {
+    if (std::ranges::any_of(replicas_, &Replica::delays_shutdown)) busy_at_ = now;
+    // Stay for one more heartbeat after the last handover, so that routers can take their consumers
+    // to the new leaders.
+    if (now - busy_at_ < context_.timeouts.heartbeat() &&
+        now - *leaving_since_ < context_.timeouts.stall()) {
+      return;
+    }
+    handovers_ended_at_ = now;
+  }
+  bool waits = false;
+  for (Replica& replica : replicas_) waits |= replica.record_shutdown();
+  has_left_ = !waits || now - *handovers_ended_at_ >= context_.timeouts.stall();
+}
+
 bool Replicator::has_left() const {
-  // Stay for one more heartbeat after the last handover, so that routers can take their consumers
-  // to the new leaders. Without etcd nothing can be handed over, so do not wait at all.
-  return !records_.is_reachable() || records_.frozen_shards() > 0 ||
-         context_.now() - busy_at_ >= context_.timeouts.heartbeat() ||
-         context_.now() - *leaving_since_ >= context_.timeouts.stall();
+  // Without etcd nothing can be handed over or recorded, so do not wait at all.
+  return has_left_ || !records_.is_reachable() || records_.frozen_shards() > 0;
 }
 
 void Replicator::close() {
@@ -450,11 +464,12 @@ std::optional<ReplicationStatistics> Replicator::statistics() const {
 }
 
 std::string Replicator::readiness_problem() {
-  // The records in the node's own log may be outdated. A later outage of etcd does not matter.
-  if (records_.is_reachable()) awaits_etcd_ = false;
-  if (awaits_etcd_) return "waiting for etcd: " + records_.problem();
+  // These checks make a rolling update wait until the next node can stop without stopping a shard.
+  // Without etcd, a node that stops can neither hand over its shards nor lead them again.
+  if (records_.has_tried()) awaits_etcd_ = false;
+  const std::string store = records_.problem();
+  if (awaits_etcd_ || !store.empty()) return "waiting for etcd: " + store;
   if (lacked_source_) return kNoSourceProblem;
-  // This makes a rolling update wait until the next node can stop without stopping a shard.
   const std::uint64_t behind = count_out_of_sync(reports());
   return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";
 }

@@ -43,7 +43,8 @@ class Replicator final : public TransferOwner {
   /// Returns and clears whether the state that describe() reports to routers may have changed.
   bool take_state_changed() { return std::exchange(state_changed_, false); }
 
-  /// Starts to hand over the shards and to leave the in-sync sets.
+  /// Starts to hand over the shards and to leave the in-sync sets. For the shards that remain, it
+  /// then records in etcd where their logs end.
   void leave();
   /// Returns true once leave() has done what it can.
   bool has_left() const;
@@ -101,6 +102,7 @@ class Replicator final : public TransferOwner {
   void send_replies();
   void step_rebuild();
   void end_rebuild();
+  void continue_leaving();
 
   const std::uint32_t shard_count_;
   PlacementRecords& records_;
@@ -116,8 +118,10 @@ class Replicator final : public TransferOwner {
   TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store
   TimePoint had_space_at_{};
   std::optional<TimePoint> leaving_since_;
-  TimePoint busy_at_{};       // when a shard last delayed the shutdown
-  bool awaits_etcd_ = false;  // from the first store until etcd has answered
+  TimePoint busy_at_{};  // when a shard last delayed the shutdown
+  std::optional<TimePoint> handovers_ended_at_;
+  bool has_left_ = false;
+  bool awaits_etcd_ = false;  // from the first store until the first exchange has ended
   bool was_ready_ = false;
   bool lacked_source_ = false;
   bool health_changed_ = false;

@@ -78,6 +78,8 @@ class ReplicaLog final : public ShardLog {
   LogPosition base() const { return base_; }
   /// Returns the last index that is durable on this node.
   std::uint64_t synced() const { return synced_; }
+  /// Returns the last index that this node knows to be committed.
+  std::uint64_t committed() const { return committed_; }
   /// Returns the last applied index. It is committed.
   std::uint64_t applied() const { return applied_; }
   /// Returns the index after which all entries are in memory or in the WAL.

@@ -295,6 +295,44 @@ def test_too_few_replicas_refuse_work_and_give_the_reason(make):
     eventually(lambda: attempt(cluster, *publish)[0] == 0)
 
 
+def leave_n3_behind(cluster):
+    """Stops n3, and returns queues whose last messages only n1 and n2 have."""
+    queues = Queues(cluster)
+    queues.publish()
+    cluster.wait_until_in_sync()
+    assert cluster.stop("n3") == 0
+    wait_until_replaced(cluster, "n3")
+    queues.publish()
+    return queues
+
+
+def test_the_survivor_takes_over_while_the_third_replica_is_empty(make):
+    cluster = make()
+    queues = leave_n3_behind(cluster)
+    leader = cluster.shards()[0]["node"]  # of the catalog
+    cluster.kill(leader)
+    shutil.rmtree(cluster.data_dir("n3"))
+    cluster.start("n3")
+    wait_until_replaced(cluster, leader)
+    queues.publish()
+    queues.check()
+
+
+@pytest.mark.parametrize("together, returning", [(False, "n1"), (False, "n2"), (True, "n1")])
+def test_two_nodes_serve_after_a_shutdown_of_all_three(make, together, returning):
+    cluster = make(failure_timeout="1500ms")
+    queues = leave_n3_behind(cluster)
+    if together:
+        cluster.processes["n1"].send_signal(signal.SIGTERM)
+    assert cluster.stop("n2") == 0
+    assert cluster.stop("n1", 0 if together else signal.SIGTERM) == 0
+    cluster.start(returning)
+    cluster.start("n3")
+    cluster.wait_for_shards(lambda shard: shard["available"] and shard["in_sync"] == [returning, "n3"])
+    queues.publish()
+    queues.check()
+
+
 def test_an_emptied_etcd_freezes_placement_until_it_is_recovered(make):
     cluster = make(failure_timeout="3s")
     queues = Queues(cluster)

@@ -73,7 +73,7 @@ def test_a_node_is_ready_only_while_it_is_in_sync(replicated):
     cluster.etcd.kill()
     wait_for(cluster, "segue_node_etcd_reachable", 0)
     eventually(lambda: cluster.get("nodes/n1")["etcd_problem"])
-    assert request(cluster, "n1", "/readyz")[0] == 200
+    wait_for_readiness(cluster, "n1", "waiting for etcd")
 
     cluster.kill("n1")  # n3 cannot rejoin while the shards have no leader
     cluster.kill("n2")
@@ -86,3 +86,18 @@ def test_a_node_is_ready_only_while_it_is_in_sync(replicated):
     for node in NODES:
         wait_for_readiness(cluster, node, "ok")
     wait_for_alarms(cluster)
+
+
+def test_nodes_are_not_ready_while_etcd_is_down_or_empty(replicated):
+    cluster = replicated
+    cluster.etcd.wipe()
+    for node in NODES:
+        wait_for_readiness(cluster, node, "waiting for etcd")
+    cluster.etcd.start()
+    for node in NODES:
+        wait_for_readiness(cluster, node, "waiting for etcd: etcd has lost changes")
+    # Load balancers must keep sending clients to the routers.
+    assert request(cluster, "r1", "/readyz")[0] == request(cluster, "n1", "/healthz")[0] == 200
+    eventually(lambda: "Done" in cluster.segue("cluster", "recover"))
+    for node in NODES:
+        wait_for_readiness(cluster, node, "ok")

@@ -28,6 +28,7 @@ SimulatedNode::~SimulatedNode() {
 void SimulatedNode::start() {
   if (node_ != nullptr || world_.now() < down_until_) return;
   log_.info("process_started");
+  ++starts_;
   left_ = shutting_down_ = false;
   config_ = config_file_;
   node::NodePlatform& platform = *this;

@@ -41,6 +41,8 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   bool is_up() const override { return node_ != nullptr && !files_.halted(); }
   /// Returns true if the process has exited because the node was removed from the cluster.
   bool has_left() const { return left_; }
+  /// Returns how often the process has started.
+  std::uint64_t starts() const { return starts_; }
   bool serves(ShardId shard) const;
   /// Returns true if the running node has a copy of the shard on its disk.
   bool stores(ShardId shard) const;
@@ -118,6 +120,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   TimePoint background_busy_until_{};
   TimePoint down_until_{};
   std::optional<TimePoint> damaged_at_;
+  std::uint64_t starts_ = 0;
   bool background_scheduled_ = false;
   bool lost_data_ = false;
   bool left_ = false;

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <array>
+#include <cstddef>
 #include <map>
 
 #include "common/protocol/sharding.h"
@@ -93,7 +94,9 @@ std::string Simulation::browse(const std::string& queue) {
 void Simulation::run_random() {
   const Duration half = cluster_.layout().factor > 0 ? 3s : 2s;
   start_contest();
-  if (!world_.one_in(5)) faults_.start();
+  const bool faulty = !world_.one_in(5);
+  if (faulty) faults_.start();
+  liveness_.emplace(world_, cluster_, faults_);
   if (cluster_.layout().converts) world_.after(world_.up_to(2s), [this] { convert(); });
   operator_.start_changes();
   operator_.start_recovering();
@@ -102,10 +105,44 @@ void Simulation::run_random() {
   world_.after(20s, [this] { faults_.stop(); });
   add_random_queue();
   run_for(half);
+  if (faulty && world_.happened("replicated") && world_.one_in(3)) lose_a_node();
   world_.clear_observers();
   operator_.stop_changes();
   faults_.stop();
   finish();
+}
+
+void Simulation::lose_a_node() {
+  world_.record("fault");
+  std::vector<SimulatedNode*> stopped;
+  for (SimulatedNode& member : cluster_.nodes()) {
+    const auto position = static_cast<std::ptrdiff_t>(world_.below(stopped.size() + 1));
+    stopped.insert(stopped.begin() + position, &member);
+  }
+  if (world_.one_in(2)) stopped.resize(2);
+  const bool orderly = world_.one_in(2);
+  const Duration gap = world_.one_in(4) ? 0s : 2s;
+  for (SimulatedNode* member : stopped) {
+    world_.trace("fault", "lasting outage of " + member->id());
+    member->keep_down(1h);
+    if (orderly || world_.one_in(3)) {
+      member->shut_down();
+    } else {
+      member->crash(world_.one_in(2));
+    }
+    run_for(gap / 2 + world_.up_to(gap));
+  }
+  SimulatedNode* const lost = world_.one_in(2) ? stopped.back() : world_.pick(stopped);
+  for (SimulatedNode* member : stopped) {
+    if (member != lost) member->keep_down(world_.up_to(2s));
+  }
+  run_for(world_.up_to(4s));
+  operator_.stop_changes();
+  faults_.stop();
+  run_until("the faults end", [this] { return faults_.have_ended(); });
+  run_for(3s);  // for the last restarts
+  run_until("the shards are served", [this] { return !liveness_->is_waiting(); });
+  lost->keep_down(0s);
 }
 
 void Simulation::convert() {

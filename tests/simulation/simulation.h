@@ -3,12 +3,14 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
+#include "tests/simulation/liveness.h"
 #include "tests/simulation/operator.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/role_client.h"
@@ -60,6 +62,9 @@ class Simulation {
   void add_random_queue();
   /// Gives the replication settings to each node at a random time.
   void convert();
+  /// Stops several nodes, at once or in turn, and starts all but one again. That one stays down
+  /// until the faults have ended and the liveness check is satisfied.
+  void lose_a_node();
   /// Lets each replica lead in turn, and checks that all of them serve the same messages.
   void compare_replicas();
 
@@ -67,6 +72,7 @@ class Simulation {
   Network network_{world_};
   Cluster cluster_;
   Faults faults_{world_, network_, cluster_};
+  std::optional<Liveness> liveness_;  // only in random runs
   std::deque<QueuePlan> queues_;
   Ledger ledger_{world_};
   Operator operator_{world_, network_, ledger_, cluster_};

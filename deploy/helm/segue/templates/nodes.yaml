@@ -6,7 +6,7 @@ metadata:
   {{- include "segue.metadata" $node | nindent 2 }}
 spec:
   clusterIP: None
-  # Nodes must find each other before they can become ready.
+  # Nodes must find each other before they can become ready, and keep serving while they are unready without etcd.
   publishNotReadyAddresses: true
   selector:
     {{- include "segue.selector" $node | nindent 4 }}

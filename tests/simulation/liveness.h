@@ -1,0 +1,47 @@
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "tests/simulation/faults.h"
+
+namespace segue::simulation {
+
+/// Checks that a replicated shard is served within a bound whenever etcd answers, and `min_in_sync`
+/// of its replicas are on healthy nodes, one of them with a provably complete copy. A node is
+/// healthy if it runs and no fault is in effect, however many other nodes are down.
+class Liveness {
+ public:
+  /// Leaves room for a takeover and a rebuild, with several slow requests to etcd for each.
+  static constexpr Duration kBound = 30s;
+
+  /// Starts checking. The references must outlive this object.
+  Liveness(World& world, Cluster& cluster, const Faults& faults);
+
+  /// Returns true if a shard should be served, but is not.
+  bool is_waiting() const;
+
+ private:
+  /// What the check has seen of one run of a node's process.
+  struct Run {
+    std::uint64_t number = 0;
+    std::map<ShardId, std::uint64_t> first_seen_end = {};  // of each log
+    std::map<ShardId, std::uint64_t> complete_copy = {};   // the id of a copy that has caught up
+  };
+
+  void check();
+  void observe(SimulatedNode& member);
+  bool must_be_served(ShardId shard);
+
+  World& world_;
+  Cluster& cluster_;
+  const Faults& faults_;
+  std::map<std::string, Run> runs_;  // by node
+  std::uint64_t newest_catalog_ = 0;
+  std::array<std::optional<TimePoint>, Cluster::kShards> waiting_since_;
+};
+
+}  // namespace segue::simulation
