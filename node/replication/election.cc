@@ -1,8 +1,9 @@
 #include "node/replication/election.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 namespace segue::node {
 
@@ -85,12 +86,10 @@ bool Election::supports_takeover(LogPosition last) const {
 }
 
 std::string Election::problem(bool proven) const {
-  std::string silent;
+  std::set<std::string> silent;  // sorted, so that the status can group shards by their reason
   for (const v1::ReplicaSet::Replica& replica : record_.replicas()) {
     const bool counts = (replica.in_sync() || proven) && replica.node() != context_.self();
-    if (counts && !find_vote(replica.node())) {
-      silent += (silent.empty() ? "" : ", ") + replica.node();
-    }
+    if (counts && !find_vote(replica.node())) silent.insert(replica.node());
   }
   const std::string store = context_.records.problem();
   if (!store.empty())
@@ -100,7 +99,7 @@ std::string Election::problem(bool proven) const {
       "too few replicas to choose a leader: min_in_sync is {}, and there is no answer from {}. "
       "Start each missing node, with an empty data directory if its disk is lost. If none can "
       "return, see `segue shard force-leader --help`",
-      record_.min_in_sync(), silent);
+      record_.min_in_sync(), fmt::join(silent, ", "));
 }
 
 }  // namespace segue::node

@@ -1,8 +1,9 @@
 #include "node/replication/replica_leader.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/base/check.h"
@@ -288,11 +289,13 @@ std::string ReplicaLeader::problem() const {
   } else if (context_.disk_stalled) {
     reason = fmt::format("the disk of its leader {} is not responding", context_.self());
   } else if (followers_) {
+    std::set<std::string> failed;
     for (const FollowerStream& follower : followers_->all()) {
       if (!followers_->is_required(follower) || follower.is_healthy()) continue;
-      reason += fmt::format("{}replica {} is not {}", reason.empty() ? "" : ", ", follower.node(),
-                            follower.is_responsive() ? "syncing" : "responding");
+      failed.insert(fmt::format("replica {} is not {}", follower.node(),
+                                follower.is_responsive() ? "syncing" : "responding"));
     }
+    reason = fmt::to_string(fmt::join(failed, ", "));
     if (!reason.empty()) {
       reason = followers_->healthy_members() + 1 >= record_.min_in_sync()
                    ? reason + ", and cannot be removed from the in-sync set yet"
