@@ -132,6 +132,7 @@ void NodeSnapshot::write_resources(metrics::Report& report) const {
       .add(host_.message_memory_bytes);
   report.gauge("segue_node_disk_used_bytes", "The size of the WAL and segment files in use.")
       .add(host_.disk.wal_bytes, {{"kind", "wal"}})
+      .add(host_.disk.held_wal_bytes, {{"kind", "held_wal"}})
       .add(all_.disk_bytes, {{"kind", "segments"}});
   report.gauge("segue_node_disk_free_bytes", "Free space on the data directory's file system.")
       .add(host_.disk.free_bytes);

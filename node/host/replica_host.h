@@ -21,9 +21,6 @@ class ReplicaHost {
   virtual DamageDetector& damage() = 0;
   virtual const AdmissionControl& admission() const = 0;
 
-  /// Logs an entry that a rebuild sends after its snapshot. Returns SHARD_BLOCKED while memory or
-  /// the WAL is short; retry the same entry later. Returns CORRUPTION if the entry is invalid.
-  virtual Status append_to_replica(const storage::ReplayedRecord& entry) = 0;
   /// Makes a following shard serve. Requires that its log leads and has applied every entry.
   /// `handover` must come from a pause() that no command for the queues has followed, or be null.
   virtual void resume(ShardId shard, const v1::ShardHandover* handover) = 0;

@@ -90,20 +90,6 @@ Status ShardRoles::append(const storage::ReplayedRecord& entry) {
   return parts_.shards.at(entry.shard).move_target.append(entry);
 }
 
-Status ShardRoles::append_to_replica(const storage::ReplayedRecord& entry) {
-  Shard& shard = parts_.shards.at(entry.shard);
-  shard.replica.trim(0, false);
-  parts_.context.admission.check_memory();
-  // Uncommitted entries cannot be spilled, and only later entries show that they have committed. If
-  // they cause the shortage, accept more, or the rebuild would wait forever.
-  const bool frees_memory =
-      !admission().closed_for_disk() &&
-      shard.replica.bytes_after(shard.replica.applied()) > parts_.context.memory.used() / 2;
-  if (!admission().admits_transfers() && !frees_memory)
-    return Status(Code::kShardBlocked, admission().reason());
-  return shard.replica.append(entry.command, entry.bodies);
-}
-
 void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
   if (Shard* shard = parts_.shards.find(id)) shard->log().on_synced(up_to);
 }

@@ -108,7 +108,7 @@ std::uint64_t FollowerSet::keep_after() const {
   if (base == 0 && streams_.size() + 1 < context_.config.factor) return 0;
   std::uint64_t index = log_.applied();
   for (const FollowerStream& follower : streams_) {
-    const bool needs_snapshot = follower.reached() != 0 && follower.reached() < base;
+    const bool needs_snapshot = follower.reached() != 0 && follower.reached() < log_.oldest();
     if (!needs_snapshot) index = std::min(index, follower.reached());
   }
   return index;
@@ -117,7 +117,8 @@ std::uint64_t FollowerSet::keep_after() const {
 bool FollowerSet::is_blocked() const {
   return std::ranges::any_of(streams_, [this](const FollowerStream& follower) {
     const ReplicaLink* link = context_.link(follower.node());
-    return link != nullptr && link->health().blocked() && is_required(follower);
+    return (link != nullptr && link->health().blocked() && is_required(follower)) ||
+           follower.holds_publishers();
   });
 }
 
@@ -136,6 +137,7 @@ bool FollowerSet::can_join(FollowerStream& follower) const {
     if (link->saved_catalog_index() < *follower.catalog_goal) return false;
   }
   if (follower.joining) return true;
+  if (follower.needs_wal()) return false;
   if (link->health().blocked() && healthy_members() + 1 >= record_.min_in_sync()) return false;
   // Under a load that saturates it, a replica only gets closer once commits wait for it. After a
   // while, it therefore starts to join however far behind it is.
@@ -148,7 +150,7 @@ void FollowerSet::update_joining() {
   for (FollowerStream& follower : streams_) {
     if (is_in_sync(record_, follower.node())) continue;
     follower.joining = store_works && can_join(follower);
-    if (!follower.is_healthy()) follower.changed_at = context_.now();
+    if (!follower.is_healthy() || follower.needs_wal()) follower.changed_at = context_.now();
   }
 }
 

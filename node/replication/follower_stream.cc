@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 
 namespace segue::node {
@@ -38,6 +39,7 @@ void FollowerStream::restart(std::uint64_t previous) {
 
 void FollowerStream::probe() {
   state_ = State::kProbing;
+  feed_.reset();
   start_round();
 }
 
@@ -74,7 +76,8 @@ bool FollowerStream::on_reply(const v1::AppendReply& reply) {
     on_mismatch(reply);
     return false;
   }
-  if (sent_.index < log_.base().index) {
+  // After a snapshot, the follower is far past the position at which this stream began.
+  if (sent_.index < oldest_sendable() || (needs_wal() && sent_.index < reply.committed())) {
     restart(log_.last().index);
     return false;
   }
@@ -85,30 +88,52 @@ bool FollowerStream::on_reply(const v1::AppendReply& reply) {
   synced_ = std::min(reply.synced(), sent_.index);
   if (synced_ > reached_) progress_at_ = heard_at_;
   reached_ = std::max(reached_, synced_);
+  update_feed();
   return false;
 }
 
 void FollowerStream::on_mismatch(const v1::AppendReply& reply) {
   // A shorter log may still be a prefix, so probe its end. Otherwise go back to its committed
-  // entries, which are sure to agree. If those are no longer in memory, it needs a snapshot.
+  // entries, which are sure to agree. If those are gone, it needs a snapshot.
   const std::uint64_t previous = reply.last_index() < round_start_
                                      ? reply.last_index()
-                                     : std::max(reply.committed(), log_.base().index);
-  if (previous < log_.base().index || previous >= round_start_) {
+                                     : std::max(reply.committed(), oldest_sendable());
+  if (previous < oldest_sendable() || previous >= round_start_) {
     state_ = State::kTooFarBehind;
   } else {
     restart(previous);
   }
 }
 
+std::uint64_t FollowerStream::oldest_sendable() const {
+  // A member that lacks committed entries has lost data. Commits must not wait while it catches up.
+  return is_in_sync(record_, node_) ? log_.base().index : log_.oldest();
+}
+
+void FollowerStream::update_feed() {
+  const bool caught_up = state_ == State::kStreaming && sent_ == log_.last();
+  if (caught_up) rebuilt_ = false;
+  if (caught_up || state_ != State::kStreaming || !is_responsive()) return feed_.reset();
+  if (!needs_wal()) return;
+  if (sent_.index < oldest_sendable()) return restart(log_.last().index);
+  if (feed_ != nullptr) return;
+  // A busy shard with short queues always has more log than data after a snapshot. Comparing the
+  // sizes then would repeat the snapshot forever.
+  if (!rebuilt_ && context_.catch_up.prefers_snapshot(shard_of(record_), sent_.index)) {
+    state_ = State::kTooFarBehind;
+    return;
+  }
+  feed_ = context_.catch_up.open(node_, shard_of(record_), sent_);
+  counted_ = log_.last().index;
+}
+
 ReplicaLink* FollowerStream::connected() {
   ReplicaLink* link = context_.link(node_);
-  if (link == nullptr) return nullptr;
-  if (std::exchange(connection_, link->connection()) != connection_) {
+  if (link != nullptr && std::exchange(connection_, link->connection()) != connection_) {
     sent_version_ = 0;
     probe();
   }
-  if (state_ == State::kStreaming && sent_.index < log_.base().index) restart(log_.last().index);
+  update_feed();
   return link;
 }
 
@@ -130,8 +155,19 @@ v1::Append& FollowerStream::add_append(ReplicaLink& link, std::uint64_t keep_aft
   return append;
 }
 
+bool FollowerStream::has_next_entry() const {
+  return needs_wal() ? feed_ != nullptr && !feed_->entries.empty() : sent_ != log_.last();
+}
+
+ReplicaLog::Entry FollowerStream::take_next_entry() {
+  if (!needs_wal()) return log_.entry(sent_.index + 1);
+  ReplicaLog::Entry entry = std::move(feed_->entries.front());
+  feed_->entries.pop_front();
+  return entry;
+}
+
 bool FollowerStream::has_unsent() const {
-  if (state_ != State::kStreaming || sent_ == log_.last()) return false;
+  if (state_ != State::kStreaming || !has_next_entry()) return false;
   // Only the entries that commits wait for may add to a follower's shortage. Entries that it
   // already has add nothing, and it cannot apply and free them until it knows that they match.
   const ReplicaLink* link = context_.link(node_);
@@ -143,8 +179,10 @@ bool FollowerStream::send_entries(std::uint64_t keep_after) {
   ReplicaLink* link = connected();
   if (!has_unsent() || !link->has_room()) return false;
   v1::Append& append = add_append(*link, keep_after);
-  for (std::uint64_t bytes = 0; bytes < kAppendBytes && sent_ < log_.last();) {
-    const ReplicaLog::Entry& entry = log_.entry(sent_.index + 1);
+  std::uint64_t bytes = 0;
+  while (bytes < kAppendBytes && has_next_entry()) {
+    const ReplicaLog::Entry entry = take_next_entry();
+    SEGUE_CHECK(entry.position.index == sent_.index + 1);
     sent_ = entry.position;
     v1::Append::Entry& described = *append.add_entries();
     described.set_command_bytes(static_cast<std::uint32_t>(entry.command.size()));
@@ -153,6 +191,8 @@ bool FollowerStream::send_entries(std::uint64_t keep_after) {
     link->add_bytes(entry.bodies);
     bytes += entry.command.size() + entry.bodies.size();
   }
+  if (feed_ != nullptr) feed_->convergence.on_sent(bytes);
+  update_feed();
   return true;
 }
 
@@ -177,6 +217,11 @@ void FollowerStream::send_handover(std::uint64_t token, const v1::ShardHandover*
 }
 
 void FollowerStream::on_tick() {
+  if (feed_ != nullptr) {
+    // A shard that waits for its turn in the WAL makes no progress, and is not limited.
+    const std::uint64_t logged = log_.bytes_after(std::exchange(counted_, log_.last().index));
+    if (is_healthy()) feed_->convergence.on_logged(logged);
+  }
   if (synced_ == log_.last().index) progress_at_ = context_.now();
 }
 

@@ -16,7 +16,7 @@ class FollowerStream {
     kProbing,    // waiting to learn where the follower's log ends
     kStreaming,  // sending entries
     kNoCopy,
-    kTooFarBehind,  // the follower needs entries that are no longer in memory
+    kTooFarBehind,  // the entries that the follower needs are gone, or a snapshot is smaller
   };
 
   /// `record` is the leader's current record. `first_index` is the first entry of its epoch.
@@ -51,6 +51,12 @@ class FollowerStream {
   /// Returns true if the follower knows its new copy id, and the log in memory is not enough for
   /// it.
   bool needs_snapshot() const;
+  /// Returns true if the next entries to send are no longer in memory.
+  bool needs_wal() const { return sent_.index < log_.base().index; }
+  /// Returns true if publishers must wait, so that the follower gains on the log.
+  bool holds_publishers() const {
+    return feed_ != nullptr && feed_->convergence.holds_publishers() && is_healthy();
+  }
   bool is_responsive() const { return silent_for() < context_.timeouts.lease(); }
   Duration silent_for() const { return context_.now() - heard_at_; }
   /// Returns true if the follower answers, syncs what it is sent, and can be expected to go on.
@@ -70,6 +76,12 @@ class FollowerStream {
   void restart(std::uint64_t previous);
   void probe();
   void on_mismatch(const v1::AppendReply& reply);
+  /// Returns the index after which the follower can be sent entries.
+  std::uint64_t oldest_sendable() const;
+  /// Starts or ends catching up from the WAL, or finds that the follower needs a snapshot.
+  void update_feed();
+  bool has_next_entry() const;
+  ReplicaLog::Entry take_next_entry();
   /// Returns null if the link is down.
   ReplicaLink* connected();
   v1::Append& add_append(ReplicaLink& link, std::uint64_t keep_after);
@@ -80,12 +92,16 @@ class FollowerStream {
   const std::string node_;
   const std::uint64_t copy_;
   bool fresh_;
+  bool rebuilt_ = fresh_;  // true until a fresh copy has caught up for the first time
   State state_ = State::kProbing;
   std::uint64_t connection_ = 0;
   std::uint64_t session_ = 0;
   std::uint64_t round_ = 0;
   std::uint64_t round_start_ = 0;  // the previous index of the round's first request
   LogPosition sent_;               // may no longer be in memory
+  /// Set from when the follower needs the WAL until it has been sent the entire log.
+  std::shared_ptr<CatchUp::Feed> feed_;
+  std::uint64_t counted_ = 0;  // the last entry that the feed's convergence knows of
   std::uint64_t synced_ = 0;
   std::uint64_t received_ = 0;  // the follower's last index, whether or not that entry matches
   std::uint64_t reached_ = 0;

@@ -20,18 +20,19 @@ bool Rebuild::is_best_source() {
 
 Result<bool> Rebuild::step(ReplicaLeader& leader) {
   const FollowerStream* target = leader.find_copy(copy_);
-  if (target == nullptr || target->state() == FollowerStream::State::kStreaming) return true;
+  using State = FollowerStream::State;
+  if (target == nullptr || target->state() == State::kStreaming ||
+      target->state() == State::kTooFarBehind) {
+    return true;
+  }
   SEGUE_RETURN_IF_ERROR(sender_.poll());
   if ((!sender_.has_offered() && !is_best_source()) || !sender_.offer()) return false;
   if (!sender_.has_begun()) sender_.begin(copy_);
   const Status sent = sender_.step();
   if (sent.code() == Code::kCorruption) context_.host.log(shard_)->note_defect({sent.message()});
   SEGUE_RETURN_IF_ERROR(sent);
-  // The replica must gain on the log, or it would never reach the entries in memory.
-  Convergence& convergence = sender_.convergence();
-  if (sender_.target().has_applied()) convergence.limit_publishers(true);
-  leader.set_rebuilding(
-      copy_, convergence.holds_publishers() && sender_.stalled_for() < context_.timeouts.lease());
+  leader.set_rebuilding(copy_, sender_.convergence().holds_publishers() &&
+                                   sender_.stalled_for() < context_.timeouts.lease());
   SEGUE_RETURN_IF_ERROR(sender_.check_progress());
   return false;
 }

@@ -9,8 +9,8 @@
 
 namespace segue::node {
 
-/// Sends a snapshot of a shard to a new replica, and then the WAL, until the replica has reached
-/// the entries that the leader has in memory. Reactor thread only.
+/// Sends a snapshot of a shard to a new replica. Its FollowerStream then sends the later entries.
+/// Reactor thread only.
 class Rebuild {
  public:
   /// `context` must outlive this object, and the shard must stay open.

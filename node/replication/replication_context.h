@@ -9,6 +9,7 @@
 #include "node/catalog/node_catalog.h"
 #include "node/host/replica_host.h"
 #include "node/peer/link_server.h"
+#include "node/replication/catch_up.h"
 #include "node/replication/placement_records.h"
 #include "node/replication/replica_link.h"
 #include "node/transfer/transfer_context.h"
@@ -50,6 +51,7 @@ struct ReplicationParts {
   /// Ends any transfer of a shard from or to this node. Call before replacing or dropping a copy.
   std::function<void(ShardId)> end_transfers;
   ReplicaHost& host;
+  storage::HeldLog& held_log;
   NodeCatalog& catalog;
   LinkServer& server;
   /// Keeps running while the process is suspended, so that a suspended leader's lease expires.
@@ -65,6 +67,7 @@ struct ReplicationContext : ReplicationParts {
   v1::ReplicaHealth health = {};
   bool disk_stalled = false;
   ReplicationStatistics counted = {};
+  CatchUp catch_up{node, host, held_log};
 
   const std::string& self() const { return node.options.node_id; }
   TimePoint now() const { return node.clock.now(); }

@@ -52,6 +52,7 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
     }
     if (const ReplicaLog* log = context_.host.log(shard)) records_.learn(log->newest_record());
   }
+  context_.catch_up.hold_wal(shard_count_, context_.config.held_wal_bytes, false);
 }
 
 void Replicator::distrust_copies(const std::string& reason) {
@@ -90,6 +91,7 @@ void Replicator::tick() {
     if (replicas_[shard].leader() != nullptr) changed_.insert(shard_number(shard));
   }
   if (leaving_since_) continue_leaving();
+  context_.catch_up.hold_wal(shard_count_, context_.config.held_wal_bytes, rebuild_.has_value());
   if (std::exchange(was_ready_, is_ready()) != was_ready_) state_changed_ = true;
   update_catalog(context_, was_ready_);
   if (!std::exchange(lacked_source_, lacks_source()) && lacked_source_)
@@ -176,6 +178,7 @@ bool Replicator::step() {
   choose_catalog_source();
   step_rebuild();
   send_entries();
+  context_.catch_up.step();
   for (const auto& [id, link] : context_.links) link->flush();
   send_replies();
   records_.step();
@@ -339,6 +342,7 @@ bool Replicator::has_left() const {
 void Replicator::close() {
   if (rebuild_) end_rebuild();
   for (Replica& replica : replicas_) replica.close();
+  context_.catch_up.step();  // cancels its reads, because no feed is left
   context_.links.clear();
 }
 

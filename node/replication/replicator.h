@@ -62,8 +62,8 @@ class Replicator final : public TransferOwner {
   // ---- Transfers
 
   std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const override;
-  Status append(const storage::ReplayedRecord& entry) override {
-    return context_.host.append_to_replica(entry);
+  Status append(const storage::ReplayedRecord& /*entry*/) override {
+    return Status(Code::kFrameError, "a replica takes log entries only in replication requests");
   }
   /// Stops sending a snapshot of `shard`, if this node is doing so.
   void abandon_rebuild(ShardId shard);

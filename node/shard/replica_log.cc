@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 #include "node/log/replay_loss_tracking.h"
+#include "storage/api/held_log.h"
 
 namespace segue::node {
 namespace {
@@ -28,6 +29,7 @@ void ReplicaLog::restore() {
   active_ = base_.index > 0;
   newest_record_ = state().record;
   finish_replay(state_.applied());
+  if (storage::HeldLog* held = context_.disk.held_log()) hold_history(*held);
 }
 
 Status ReplicaLog::replay(const storage::ReplayedRecord& record) {
@@ -77,7 +79,13 @@ void ReplicaLog::check_invariants() const {
   SEGUE_CHECK(wal_synced_ <= wal_end_);
 }
 
+std::uint64_t ReplicaLog::oldest() const {
+  const LogHistory& history = state().history;
+  return history.last() == applied_ ? std::min(history.first(), base_.index) : base_.index;
+}
+
 LogPosition ReplicaLog::position(std::uint64_t index) const {
+  if (index < base_.index) return state().history.position(index);
   return index == base_.index ? base_ : entry(index).position;
 }
 
@@ -86,7 +94,11 @@ std::uint64_t ReplicaLog::offset(std::uint64_t index) const {
 }
 
 std::uint64_t ReplicaLog::bytes_after(std::uint64_t index) const {
-  return offset(last().index) - offset(std::min(index, last().index));
+  if (index < base_.index && oldest() < base_.index) {
+    return state().history.bytes_after(index) + bytes_after(applied_);
+  }
+  const std::uint64_t after = std::clamp(index, base_.index, last().index);
+  return offset(last().index) - offset(after) - (last().index - after) * kSlotBytes;
 }
 
 bool ReplicaLog::matches(LogPosition other) const {
@@ -244,6 +256,8 @@ void ReplicaLog::apply(Slot& next) {
   ReplicaState& replica = state_.replica();
   replica.position = next.entry.position;
   replica.catalog_index = std::max(replica.catalog_index, next.catalog_index);
+  replica.history.add(next.entry.position, next.wal_index,
+                      next.entry.command.size() + next.entry.bodies.size());
   apply_progress_at_ = context_.clock.now;
   if (!next.decoded && !state_.following()) return leader_.on_committed(next.wal_index);
   if (!next.decoded) {
@@ -258,6 +272,7 @@ void ReplicaLog::apply(Slot& next) {
 }
 
 void ReplicaLog::trim(std::uint64_t index, bool urgent) {
+  keep_after_ = std::max(keep_after_, index);
   const std::uint64_t limit = context_.memory.shares().retained_log_bytes() / (urgent ? 1 : 2);
   while (base_.index < applied_ && (base_.index < index || shared_.retained_bytes > limit)) {
     shared_.retained_bytes -= slots_.front().end_offset - base_offset_;
@@ -266,6 +281,14 @@ void ReplicaLog::trim(std::uint64_t index, bool urgent) {
     slots_.pop_front();
   }
   check_invariants();
+}
+
+void ReplicaLog::hold_history(storage::HeldLog& held) {
+  if (!active_) return;
+  LogHistory& history = state_.replica().history;
+  history.trim(keep_after_, {});
+  const LogIndex first = history.last() > 0 ? history.wal_index(history.first()) : state_.applied();
+  history.trim(0, held.hold(state_.id(), first));
 }
 
 void ReplicaLog::rewrite_stalled_tail() {

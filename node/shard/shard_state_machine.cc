@@ -42,6 +42,7 @@ void save_replica(const ReplicaState& replica, v1::ShardState& state) {
   state.mutable_stamp()->set_index(replica.position.index);
   state.mutable_stamp()->set_catalog_index(replica.catalog_index);
   *state.mutable_record() = replica.record;
+  replica.history.save(state);
   for (const CatalogCommand& command : replica.catalog) {
     v1::CatalogCommand& saved = *state.add_catalog();
     saved.set_index(command.index);
@@ -111,6 +112,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   replica_.position = {state.stamp().epoch(), state.stamp().index()};
   replica_.catalog_index = state.stamp().catalog_index();
   replica_.record = state.record();
+  replica_.history.restore(state);
   for (const v1::CatalogCommand& saved : state.catalog()) {
     replica_.catalog.push_back({saved.index(), saved.entry()});
   }

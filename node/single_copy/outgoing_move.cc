@@ -24,7 +24,7 @@ OutgoingMove::OutgoingMove(SingleCopyContext& context, LocalShards& local,
               {.node = record.move().target(),
                .endpoint = context.store.endpoint_of(record.move().target()),
                .bytes_per_second = record.move().bytes_per_second(),
-               .keeps_tail = true}) {}
+               .sends_log = true}) {}
 
 bool OutgoingMove::follow_record() {
   const v1::ShardPlacement& current = context_.record(shard_);

@@ -41,7 +41,7 @@ ShardSender::ShardSender(TransferContext& context, ShardId shard, const Options&
     : context_(context),
       shard_(shard),
       bytes_per_second_(options.bytes_per_second),
-      keeps_tail_(options.keeps_tail),
+      sends_log_(options.sends_log),
       transport_(context.connect(options.endpoint)),
       link_(link_to_target(context.options.link, options), *transport_, *this, context.random,
             context.log),
@@ -139,7 +139,7 @@ void ShardSender::send_handover(const v1::ShardHandover& handover) {
 }
 
 void ShardSender::send_more() {
-  if (reading_ || !failure_.is_ok()) return;
+  if (reading_ || !failure_.is_ok() || (sent_ && !sends_log_)) return;
   if (sent_) {
     send_tail();
     if (has_room() && *sent_ < context_.host.status(shard_)->applied) read_log();
@@ -187,7 +187,7 @@ void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
 
 void ShardSender::on_committed(storage::ReplayedRecord entry) {
   convergence_.on_logged(transfer_cost(entry));
-  if (!final_round_ || !keeps_tail_) return;
+  if (!final_round_ || !sends_log_) return;
   tail_cost_ += transfer_cost(entry);
   tail_.push_back(std::move(entry));
   // An entry that is larger than the limit stays, so that a seal need not wait for the WAL reader.

@@ -15,8 +15,8 @@
 namespace segue::node {
 
 /// One attempt to send a shard to a ShardLearner, for a move or a rebuild. Offers the shard, and
-/// then streams a snapshot and every committed log entry after it. Every error is final. Reactor
-/// thread only.
+/// then streams a snapshot and, for a move, every committed log entry after it. Every error is
+/// final. Reactor thread only.
 class ShardSender final : private NodeLink::Events {
  public:
   struct Options {
@@ -25,9 +25,8 @@ class ShardSender final : private NodeLink::Events {
     /// Limits the first round of the snapshot; 0 means no limit. Later rounds and the log are not
     /// limited, because they must outrun the publishers.
     std::uint64_t bytes_per_second = 0;
-    /// Keeps the latest entries in memory, so that a sealed shard does not wait for a WAL read. A
-    /// rebuild does not need this, because the leader sends those entries from its ReplicaLog.
-    bool keeps_tail = false;
+    /// Continues with the log after the snapshot. A rebuild leaves that to the shard's leader.
+    bool sends_log = false;
   };
 
   /// `context` must outlive the sender, and the shard must stay open.
@@ -91,7 +90,7 @@ class ShardSender final : private NodeLink::Events {
   TransferContext& context_;
   const ShardId shard_;
   std::uint64_t bytes_per_second_;  // 0 after the first round
-  const bool keeps_tail_;
+  const bool sends_log_;
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
   v1::TransferStatus target_;
@@ -109,8 +108,9 @@ class ShardSender final : private NodeLink::Events {
   std::uint64_t sent_bytes_ = 0;
   std::uint64_t remaining_bytes_ = 0;
   bool final_round_ = false;
-  std::optional<LogIndex> sent_;              // the end of the sent log, once the snapshot is sent
-  std::deque<storage::ReplayedRecord> tail_;  // the latest committed entries, without gaps
+  std::optional<LogIndex> sent_;  // the end of the sent log, once the snapshot is sent
+  /// The latest committed entries, without gaps. A sealed shard thus need not wait for a WAL read.
+  std::deque<storage::ReplayedRecord> tail_;
   std::uint64_t tail_cost_ = 0;
 };
 

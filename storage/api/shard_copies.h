@@ -66,7 +66,7 @@ class ShardExport {
   virtual void read(std::size_t max_bytes, std::function<void(Result<SnapshotChunk>)> done) = 0;
   /// Reads about `max_bytes` of the committed records that follow `after`. The result is empty only
   /// if there were none. `after` must be at least SnapshotChunk::applied and the last index
-  /// returned. Fails with RESOURCE_ERROR, as read() does, if the WAL could not be held any longer.
+  /// returned. Fails with RESOURCE_ERROR if the WAL could not be held any longer.
   virtual void read_log(LogIndex after, std::size_t max_bytes,
                         std::function<void(Result<std::vector<ReplayedRecord>>)> done) = 0;
 };

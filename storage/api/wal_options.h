@@ -12,6 +12,8 @@
 
 namespace segue::storage {
 
+struct WalFileUse;
+
 struct WalOptions {
   std::string directory;        // holds the .wal files; created if missing
   std::uint64_t node_hash = 0;  // marks the WAL files as this node's; see wal_node_hash()
@@ -38,6 +40,9 @@ struct WalOptions {
   /// Called on any thread after an old WAL file that was kept for reuse is deleted because of bad
   /// sectors. The status names the file and offset.
   std::function<void(const Status&)> spare_dropped;
+  /// If set, called on the reactor thread for each file that is no longer needed. If it returns
+  /// true, the file is held instead of recycled, until WalWriter::release_held().
+  std::function<bool(const WalFileUse&)> holds = {};
   /// If set, the writer has no thread, which makes it deterministic. flush() and poll() write the
   /// waiting records whenever this returns true. They cannot wait for space, so a log that
   /// overflows its reserve on a full disk calls `fatal`.

@@ -13,6 +13,7 @@
 #include "storage/directory/data_directory.h"
 #include "storage/directory/node_directories.h"
 #include "storage/segment/segment_format.h"
+#include "storage/wal/held_wal_files.h"
 #include "storage/wal/wal_format.h"
 
 namespace segue::storage {
@@ -95,7 +96,7 @@ class PlacementCheck {
   }
 
   void check_wal_file(const std::string& name) {
-    if (is_wal_spare_name(name)) return;  // a WAL file awaiting reuse still has its old header
+    if (is_wal_spare_name(name) || is_held_wal_name(name)) return;  // these keep their old header
     const std::string path = wal_ + "/" + name;
     const auto bytes = read_start(files_, path, WalFileHeader::kBytes);
     if (!bytes.is_ok() || bytes->size() < WalFileHeader::kBytes) return;

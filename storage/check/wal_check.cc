@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "storage/io/aligned_buffer.h"
+#include "storage/wal/held_wal_files.h"
 #include "storage/wal/wal_format.h"
 #include "storage/wal/wal_reader.h"
 
@@ -17,6 +18,7 @@ bool check_headers(FileSystem& files, CheckReport& report, const WalRecoveryOpti
                    const std::vector<std::string>& names) {
   bool intact = true;
   for (const std::string& name : names) {
+    if (is_held_wal_name(name)) continue;  // the node does not depend on these files
     const std::string path = options.directory + "/" + name;
     const auto number = parse_wal_file_name(name);
     if (!number && !is_wal_spare_name(name)) {

@@ -87,7 +87,7 @@ void FileShardCopies::discard_staged(ShardId) {}
 std::unique_ptr<ShardExport> FileShardCopies::export_shard(ShardId shard,
                                                            std::uint64_t max_held_wal_bytes) {
   SEGUE_CHECK(export_ == nullptr);
-  export_ = std::make_shared<ExportTask>(context_, shard, max_held_wal_bytes);
+  export_ = std::make_shared<ExportTask>(context_, held_log_, shard, max_held_wal_bytes);
   return std::make_unique<ExportHandle>(export_);
 }
 

@@ -33,12 +33,15 @@ class FileShardCopies final : public ShardCopies {
                                             std::uint64_t version) override;
 
   CopyChanges& changes() { return changes_; }
+  FileHeldLog& held_log() { return held_log_; }
+  const FileHeldLog& held_log() const { return held_log_; }
   /// Returns the running export, or null.
   ExportTask* running_export() { return export_.get(); }
 
  private:
   CopyContext context_;
   CopyChanges changes_;
+  FileHeldLog held_log_{context_};
   std::shared_ptr<ExportTask> export_;
 };
 

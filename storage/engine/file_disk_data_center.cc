@@ -180,7 +180,7 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   for (const SegmentDamage& damage : take_damage()) options_.damage_found(damage);
   auto committed = wal_->poll();
   copy_table_.translate(committed);
-  if (ExportTask* const task = copies_.running_export()) task->limit_held_wal();
+  copies_.held_log().poll();
   if (collector_) collector_->poll(now());
   // If compaction ran out of disk space, free some by deleting an old WAL file that is kept only
   // for reuse.
@@ -444,6 +444,7 @@ DiskStats FileDiskDataCenter::stats() const {
   if (scrubber_) stats.scrub = scrubber_->stats(now());
   const WalUsage usage = wal_->usage();
   stats.wal_bytes = usage.file_bytes;
+  stats.held_wal_bytes = copies_.held_log().bytes();
   stats.wal_bytes_since_checkpoint = usage.written_bytes;
   stats.wal_shrink_requests = usage.shrink_requests;
   stats.wal_space_low = usage.space_low;

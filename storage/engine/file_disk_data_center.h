@@ -77,6 +77,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   }
   DiskStats stats() const override;
   ShardCopies& copies() override { return copies_; }
+  HeldLog* held_log() override { return &copies_.held_log(); }
   void stop() override;
 
   const SegmentStore& segment_store() const { return segments_; }
@@ -100,7 +101,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   Status replay_log(const std::vector<RecoveredShard>& shards, const RecoveredWal& verified,
                     const Replay& replay);
   WalRecoveryOptions log_options(const std::vector<RecoveredShard>& shards) const;
-  WalOptions wal_options() const;
+  WalOptions wal_options();
   void begin_checkpoint(ShardId shard, CheckpointCall call);
   void hold_for_backup(bool holds);
   void end_checkpoint(ShardId shard, const CheckpointJob& job, CheckpointCall& call);

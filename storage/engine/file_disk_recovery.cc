@@ -10,6 +10,7 @@
 #include "storage/directory/interrupted_repair.h"
 #include "storage/engine/file_disk_data_center.h"
 #include "storage/recovery/recovery_segments.h"
+#include "storage/wal/held_wal_files.h"
 #include "storage/wal/wal_prefetch.h"
 #include "storage/wal/wal_recovery.h"
 
@@ -63,6 +64,8 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   readings.replaying = now() - replaying;
   segment_recovery.finish();
   SEGUE_RETURN_IF_ERROR(log_ends_.lower_file_mark(log));
+  SEGUE_ASSIGN_OR_RETURN(held, load_held_wal(files_, log_options(*shards), log));
+  copies_.held_log().restore(std::move(held));
   SEGUE_ASSIGN_OR_RETURN(writer, WalWriter::open(files_, wal_options(), log));
   wal_ = std::move(writer);
   durable_marked_file_ = log_ends_.noted().last_file;
@@ -95,7 +98,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   return opened;
 }
 
-WalOptions FileDiskDataCenter::wal_options() const {
+WalOptions FileDiskDataCenter::wal_options() {
   WalOptions wal;
   wal.directory = directory_->path_of("wal");
   wal.node_hash = wal_node_hash(options_.cluster, options_.node_id);
@@ -116,6 +119,7 @@ WalOptions FileDiskDataCenter::wal_options() const {
                                             {"effect", "none: the file held no live data"},
                                             {"advice", "the disk has bad sectors: replace it"}});
   };
+  wal.holds = [this](const WalFileUse& file) { return copies_.held_log().offer(file); };
   wal.may_write = options_.wal_may_write;
   wal.clock = options_.clock;
   wal.random = options_.random;

@@ -7,6 +7,7 @@
 
 #include "storage/io/aligned_buffer.h"
 #include "storage/io/bad_blocks.h"
+#include "storage/wal/held_wal_files.h"
 #include "storage/wal/wal_format.h"
 
 namespace segue::storage {
@@ -103,9 +104,15 @@ Status WalFiles::collect_spares(const RecoveredWal& recovered) {
   return files_.sync_directory(options_.directory);
 }
 
-void WalFiles::release(std::uint64_t number, std::uint64_t bytes) {
+void WalFiles::release(std::uint64_t number, std::uint64_t bytes, std::string summary) {
   std::lock_guard lock(mutex_);
-  released_.push_back({number, bytes});
+  released_.push_back({number, bytes, std::move(summary), false});
+  count_recyclable();
+}
+
+void WalFiles::release_held(std::uint64_t number, std::uint64_t bytes) {
+  std::lock_guard lock(mutex_);
+  released_.push_back({number, bytes, {}, true});
   count_recyclable();
 }
 
@@ -202,17 +209,31 @@ Status WalFiles::recycle_released() {
       if (released_.empty() || released_.front().number >= keep_from_) return Status::ok();
       file = released_.front();
     }
-    SEGUE_RETURN_IF_ERROR(recycle(file));
+    SEGUE_RETURN_IF_ERROR(file.summary.empty() ? recycle(file) : hold(file));
     std::lock_guard lock(mutex_);
     released_.pop_front();
     count_recyclable();
   }
 }
 
+Status WalFiles::hold(const Released& file) {
+  // Ignore a failure to write the summary, because a full disk must not stop the recycling. The
+  // next start then deletes the file.
+  auto summary = files_.open(path_of(held_summary_name(file.number)), OpenMode::kReadWrite);
+  if (summary && write_bytes(**summary, 0, file.summary)) static_cast<void>((*summary)->sync());
+  const std::string path = path_of(wal_file_name(file.number));
+  if (files_.exists(path)) {
+    SEGUE_RETURN_IF_ERROR(files_.rename(path, path_of(held_wal_name(file.number))));
+  }
+  return files_.sync_directory(options_.directory);
+}
+
 Status WalFiles::recycle(const Released& file) {
-  const std::string name = wal_file_name(file.number);
+  if (file.was_held) SEGUE_RETURN_IF_ERROR(files_.remove(path_of(held_summary_name(file.number))));
+  const std::string name = file.was_held ? held_wal_name(file.number) : wal_file_name(file.number);
   const std::string spare = wal_spare_name(file.number);
-  const bool keep = file.bytes == file_bytes(mode_);
+  // A held file may have been damaged or deleted since it was written, so it is not reused.
+  const bool keep = file.bytes == file_bytes(mode_) && !file.was_held;
   if (files_.exists(path_of(name))) {  // an earlier attempt may have renamed it already
     SEGUE_RETURN_IF_ERROR(keep ? files_.rename(path_of(name), path_of(spare))
                                : files_.remove(path_of(name)));

@@ -45,8 +45,11 @@ class WalFiles {
 
   /// Makes the next prepare() adapt the unused files to `mode`. Thread-safe.
   void set_mode(WalMode mode) { wanted_mode_.store(mode); }
-  /// Marks a file as recyclable. Files must be released in order.
-  void release(std::uint64_t number, std::uint64_t bytes);
+  /// Marks a file as recyclable. Files must be released in order. A file with a `summary` is held
+  /// instead (see held_wal_files.h).
+  void release(std::uint64_t number, std::uint64_t bytes, std::string summary);
+  /// Marks a held file as recyclable.
+  void release_held(std::uint64_t number, std::uint64_t bytes);
   /// Prevents recycling of files numbered `number` and up, until the next call.
   void keep_from(std::uint64_t number);
   /// Returns true if prepare() has work to do. Takes no lock.
@@ -79,6 +82,8 @@ class WalFiles {
   struct Released {
     std::uint64_t number;
     std::uint64_t bytes;
+    std::string summary;  // not empty if the file is to be held
+    bool was_held;
   };
   struct Spare {
     std::string name;
@@ -96,6 +101,7 @@ class WalFiles {
   /// Recounts the files that may be recycled now. The caller must hold `mutex_`.
   void count_recyclable();
   Status recycle(const Released& file);
+  Status hold(const Released& file);
   Status prepare_one();
   /// Tries a small file after a full-size one did not fit, so that consumers can still acknowledge.
   void prepare_small_file();

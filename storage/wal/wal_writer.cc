@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "storage/io/file_system.h"
+#include "storage/wal/held_wal_files.h"
 #include "storage/wal/wal_format.h"
 
 namespace segue::storage {
@@ -292,9 +293,10 @@ void WalWriter::release(ShardId shard, LogIndex applied) {
 
 void WalWriter::release_files() {
   const std::size_t kept = writing_ ? 1 : 0;
-  while (!held_ && used_.size() > kept && is_released(used_.front().highest) &&
-         !is_held(used_.front())) {
-    files_.release(used_.front().number, used_.front().file_bytes);
+  while (!held_ && used_.size() > kept && is_released(used_.front().highest)) {
+    const WalFileUse& file = used_.front();
+    const bool holds = options_.holds && options_.holds(file);
+    files_.release(file.number, file.file_bytes, holds ? encode_held_summary(file) : "");
     used_.pop_front();
   }
 }
@@ -302,32 +304,6 @@ void WalWriter::release_files() {
 void WalWriter::hold(bool holds) {
   held_ = holds;
   release_files();
-}
-
-void WalWriter::hold_after(std::optional<Committed> position) {
-  held_after_ = position;
-  release_files();
-}
-
-bool WalWriter::is_held(const WalFileUse& file) const {
-  if (!held_after_) return false;
-  const auto highest = file.highest.find(held_after_->shard);
-  return highest != file.highest.end() && highest->second > held_after_->up_to;
-}
-
-std::optional<WalFileUse> WalWriter::first_held_file() const {
-  for (const WalFileUse& file : used_) {
-    if (is_held(file)) return file;
-  }
-  return std::nullopt;
-}
-
-std::uint64_t WalWriter::held_bytes() const {
-  std::uint64_t bytes = 0;
-  for (std::size_t i = 0; i + 1 < used_.size() && is_released(used_[i].highest); ++i) {
-    if (bytes > 0 || is_held(used_[i])) bytes += used_[i].file_bytes;
-  }
-  return bytes;
 }
 
 void WalWriter::note_written(std::uint64_t bytes, const std::vector<Committed>& highest) {

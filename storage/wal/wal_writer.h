@@ -89,13 +89,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   void release(ShardId shard, LogIndex applied);
   /// Suspends the recycling of WAL files while `holds` is true, so that a backup can copy them.
   void hold(bool holds);
-  /// Keeps one shard's records after `position` for a reader, even once they are released. Each
-  /// call replaces the previous one, and nullopt ends the hold.
-  void hold_after(std::optional<Committed> position);
-  /// Returns the oldest file with a committed record that hold_after() keeps.
-  std::optional<WalFileUse> first_held_file() const;
-  /// Returns the size of the files that only hold_after() keeps from being recycled.
-  std::uint64_t held_bytes() const;
+  /// Recycles a file that WalOptions::holds has kept, in this run or an earlier one.
+  void release_held(const WalFileUse& file) { files_.release_held(file.number, file.file_bytes); }
   const WalOptions& options() const { return options_; }
   /// Returns the WAL files that are still needed, oldest first. In each file, the committed records
   /// end at offset `used_bytes`.
@@ -177,7 +172,6 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
     std::map<ShardId, LogIndex> highest;
   };
   void release_files();
-  bool is_held(const WalFileUse& file) const;
   bool is_released(const std::map<ShardId, LogIndex>& highest) const;
   void note_written(std::uint64_t bytes, const std::vector<Committed>& highest);
   LogIndex released(ShardId shard) const;
@@ -228,7 +222,6 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::uint64_t written_bytes_ = 0;  // total size of `spans_`
   std::map<ShardId, LogIndex> released_;
   std::map<ShardId, ShardEnd> ends_;
-  std::optional<Committed> held_after_;
   WalLoad load_;
   bool reserving_ = options_.reserving;
   std::uint64_t shrink_requests_ = 0;

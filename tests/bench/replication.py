@@ -4,6 +4,7 @@
 import argparse
 import collections
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -210,18 +211,81 @@ def measure_restart(options, table):
             table.record(f"no restart: longest pause of {name}, ms", quiet[field]["max"] / 1000)
 
 
+def fill_shards(cluster, total_bytes):
+    """Leaves `total_bytes` of messages in the cluster, in one queue on each shard."""
+    shards, queues = len(cluster.shards()), {}
+    for number in itertools.count():
+        queue = json.loads(cluster.segue("queue", "declare", f"backlog{number}", "--json"))
+        queues.setdefault(queue["shard"], queue["name"])
+        if len(queues) == shards:
+            break
+    lines = ("x" * SIZE + "\n") * (total_bytes // shards // SIZE)
+    for name in queues.values():
+        cluster.segue("publish", "--queue", name, "--lines", stdin=lines)
+
+
+def read_received_bytes(process):
+    """Returns the bytes that each open TCP connection of a process has received, as the kernel counts them."""
+    sockets = subprocess.check_output(["ss", "--tcp", "--info", "--numeric", "--processes", "--oneline"], text=True)
+    return {addresses: int(count) for addresses, count in re.findall(
+        rf"(\S+ +\S+) +users:.*pid={process.pid},.* bytes_received:(\d+)", sockets)}
+
+
+def measure_catch_up(options, table):
+    def confirmed_bytes():
+        return Scrape(cluster, "r1")("segue_router_confirmed_messages_total") * SIZE
+
+    settings = {"shards": options.shards, "memory_limit": options.memory_limit}
+    ratios = []
+    for backlog in options.backlog_mib:
+        with segue_cluster(options.directory, **settings) as cluster:
+            fill_shards(cluster, backlog << 20)
+            filled = confirmed_bytes()
+            load = Load(cluster, 86_400, "--queues", 8 * options.shards, "--consumers", 1, "--window", 50_000,
+                        "--rate", round(options.mib_per_second * 2**20 / SIZE))
+            eventually(lambda: confirmed_bytes() > filled)
+            cluster.stop("n3")
+            left_at, snapshots = confirmed_bytes(), count_events(cluster, "replica_rebuilding")
+            time.sleep(options.away_seconds)
+            missed, started, received = confirmed_bytes() - left_at, time.monotonic(), {}
+            cluster.start("n3")
+
+            def is_in_sync():
+                load.check_running()
+                done = all("n3" in shard.get("in_sync", ()) for shard in cluster.shards())
+                # The count of a connection is lost when it closes, as that of a snapshot does, so keep sampling.
+                received.update(read_received_bytes(cluster.processes["n3"]))
+                return done
+
+            eventually(is_in_sync, timeout=3600)
+            name = f"backlog of {backlog:,} MiB"
+            ratios.append(sum(received.values()) / missed)
+            table.record(f"{name}: missed, MiB", missed / 2**20)
+            table.record(f"{name}: received until in sync / missed", ratios[-1], at_most=1.5)
+            table.record(f"{name}: snapshots", count_events(cluster, "replica_rebuilding") - snapshots, at_most=0)
+            table.record(f"{name}: start until in sync, s", time.monotonic() - started)
+            table.record(f"{name}: longest confirm, ms", load.interrupt()["confirm_latency_us"]["max"] / 1000)
+    if len(ratios) > 1:
+        table.record("received with the last backlog / with the first", ratios[-1] / ratios[0], at_most=1.1)
+
+
 PARTS = {"throughput": measure_throughput, "memory": measure_memory, "failovers": measure_failovers,
-         "restart": measure_restart}
+         "restart": measure_restart, "catch-up": measure_catch_up}
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add = parser.add_argument
     add("parts", nargs="*", default=list(PARTS), metavar="PART", help="the parts to run")
-    add("--rounds", type=int, default=5, help="rounds of each part except failovers")
+    add("--rounds", type=int, default=5, help="rounds of each part except failovers and catch-up")
     add("--seconds", type=int, default=5, help="the duration of each throughput run")
     add("--stall-seconds", type=int, default=15, help="how long the memory part stops a node")
     add("--minutes", type=float, default=10, help="the duration of the failovers part")
+    add("--backlog-mib", type=int, nargs="+", default=[2560, 5120], help="catch-up: the backlog of each run")
+    add("--away-seconds", type=int, default=300, help="catch-up: how long the node is stopped")
+    add("--mib-per-second", type=float, default=4, help="catch-up: the rate of the traffic")
+    add("--shards", type=int, default=32, help="catch-up: the number of shards")
+    add("--memory-limit", default="512MiB", help="catch-up: memory_limit, which also limits the WAL per checkpoint")
     add("--rabbitmq-server", type=Path, default=SOURCE / "build/rabbitmq/bin/rabbitmq-server",
         help="RabbitMQ's start script")
     add("--data-dir", type=Path, default=SOURCE / "build/bench", help="a directory on the disk to measure")

@@ -57,8 +57,8 @@ class Queues:
             if len(self.names) == cluster.config["shards"]:
                 break
 
-    def publish(self):
-        added = [f"message-{len(self.messages) + i:06}" for i in range(100)]
+    def publish(self, size=0):
+        added = [f"message-{len(self.messages) + i:06}".ljust(size, ".") for i in range(100)]
         for name in self.names.values():
             self.cluster.segue("publish", "--queue", name, "--lines", stdin="\n".join(added) + "\n")
         self.messages += added
@@ -365,6 +365,30 @@ def test_a_record_with_an_earlier_epoch_freezes_placement(make):
     call("put", key=key, value=record + b"\x10\x7f\x28\x01")
     eventually(lambda: logged(cluster, "placement_frozen"))
     queues.publish()
+    queues.check()
+
+
+def test_a_returning_node_catches_up_from_the_wal_of_restarted_nodes(make):
+    cluster = make(settings={"storage": {"checkpoint_interval": "1s"}})
+    queues = Queues(cluster)
+    queues.publish(size=20_000)
+    assert cluster.stop("n3") == 0
+    queues.publish(size=20_000)
+
+    def held():
+        return [path for node in NODES for path in cluster.data_dir(node).glob("wal/*.held")]
+
+    eventually(held)
+    # The restart empties the memory, so the missed entries are left only in the WAL.
+    for node in "n1", "n2":
+        assert cluster.stop(node) == 0
+        cluster.segue("check", cluster.data_dir(node))
+    for node in NODES:
+        cluster.start(node)
+    cluster.wait_until_in_sync()
+    assert logged(cluster, "replica_catching_up") and not logged(cluster, "replica_rebuilding")
+    eventually(lambda: not held())
+    cluster.wait_for_shards(lambda shard: shard["available"] and shard["node"] == shard["home"])
     queues.check()
 
 

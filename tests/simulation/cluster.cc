@@ -44,6 +44,9 @@ Layout Layout::random_replicated(std::uint64_t seed) {
   layout.zones = one_in(4);
   if (one_in(2)) layout.failure_timeout = 750ms;
   if (one_in(3)) layout.replace_after = 3s;
+  // With little memory, even a short absence needs the WAL. A small budget then often runs out.
+  if (one_in(3)) layout.memory_limit = 256 << 10;
+  if (one_in(2)) layout.held_wal_bytes = random.below(4) * (128 << 10);
   return layout;
 }
 
@@ -62,6 +65,7 @@ void Cluster::configure_replication() {
   settings.min_in_sync = layout_.min_in_sync;
   settings.failure_timeout = layout_.failure_timeout;
   settings.replace_after = layout_.replace_after;
+  settings.held_wal_bytes = layout_.held_wal_bytes;
   settings.etcd.endpoints = {"http://etcd:1"};
 }
 

@@ -22,6 +22,7 @@ struct Layout {
   std::chrono::milliseconds failure_timeout = ReplicationConfig().failure_timeout;
   std::chrono::milliseconds replace_after = ReplicationConfig().replace_after;
   std::uint64_t memory_limit = 0;  // 0 selects a random one for each node
+  std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;
 
   static Layout random_replicated(std::uint64_t seed);
 };

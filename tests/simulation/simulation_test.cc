@@ -83,7 +83,8 @@ TEST(Simulation, RandomRunsReachTheInterestingEvents) {
                 {"shard_moved", "node_removed", "power_lost", "wal_torn_tail", "node_blocked"});
   expect_events(Layout::random_replicated,
                 {"shard_claimed", "shard_handed_over", "replica_out_of_sync", "replica_rebuilding",
-                 "replica_removed", "disk_replaced", "placement_frozen", "node_removed"});
+                 "replica_removed", "disk_replaced", "placement_frozen", "node_removed",
+                 "replica_catching_up"});
 }
 
 v1::ClusterChange move_of(ShardId shard, const std::string& target) {
