@@ -25,6 +25,8 @@ class Kind:
     slowness: tuple[float, float] | None = None
     #: How many of these delays a cluster may need before it serves again, because it cannot avoid the slow part.
     unavoidable_delays: int = 0
+    #: Further seconds that it may need, because a replica must catch up or be rebuilt first.
+    catch_up: float = 0
     #: False if a round often takes more than a few seconds.
     quick: bool = True
 
@@ -121,8 +123,8 @@ KINDS = {
     "isolate-etcd-and-node": Kind(lambda bed, victims: bed.network.cut(
         [victims.member, victims.node], set(bed.machines) - {victims.member, victims.node})),
     "kill-all-nodes": Kind(_kill_all, 1, duration=(0, 0.5)),
-    "kill-while-behind": Kind(_kill_while_behind, quick=False),
-    "shutdown-without-one": Kind(_shut_down, quick=False),
+    "kill-while-behind": Kind(_kill_while_behind, catch_up=10, quick=False),
+    "shutdown-without-one": Kind(_shut_down, catch_up=10, quick=False),
     "slow-disk": _slow(lambda bed, victims, seconds: bed.delay_syncs(victims.node, seconds), 3, (0.05, 2.5)),
     "slow-disks": _slow(_slow_disks, 1, (0.01, 0.3), 20),
     "slow-link": _slow(lambda bed, victims, seconds: bed.network.delay([victims.node], [victims.peer], seconds),

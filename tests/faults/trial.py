@@ -65,7 +65,8 @@ def wait_until_served(bed, clients, when, bound=TIMEOUT / 2, error=AssertionErro
 
 def check_liveness(bed, clients, fault):
     """Keeps a lasting fault for its time, and fails if any client is not served for too long meanwhile."""
-    bound = LIVENESS_BOUND + KINDS[fault.kind].unavoidable_delays * (fault.slowness or 0)
+    kind = KINDS[fault.kind]
+    bound = LIVENESS_BOUND + kind.catch_up + kind.unavoidable_delays * (fault.slowness or 0)
     end = time.monotonic() + (SLOW_HOLD if fault.slowness else HOLD)
     when = f"during {fault.kind}" + (f" with {fault.slowness} s" if fault.slowness else "")
     while True:
