@@ -195,8 +195,8 @@ replication:
   # How long a node may be unreachable before its replicas are rebuilt on other nodes.
   # Unit: duration. From 1s to 365d. Default: 10m.
   replace_after: 10m
-  # A node counts as slow if its syncs or round trips take this much longer than three times those
-  # of its peers. It then gives up its leaderships and leaves the in-sync sets.
+  # A node is slow if its syncs or round trips take longer than this, and three times as long as
+  # those of its peers. It then gives up its leaderships and leaves the in-sync sets.
   # Unit: duration. From 1ms to 1d. Default: 15ms.
   slow_threshold: 15ms
   # How much WAL each node keeps for replicas that are away, so that they need no snapshot. A node

@@ -242,7 +242,8 @@ void Node::assemble() {
   replicator_ = std::make_unique<Replicator>(
       environment_.config.shards,
       ReplicationParts{placement_->context(), etcd_records_, end_transfers, memory_.replicas(),
-                       *opened_.disk->held_log(), *catalog_, links_, environment_.clock});
+                       *opened_.disk->held_log(), *catalog_, links_, environment_.clock,
+                       *opened_.disk});
   placement_->incoming().add_owner(*replicator_);
   dispatch_ = std::make_unique<PeerDispatch>(
       PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, links_});

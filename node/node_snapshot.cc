@@ -224,6 +224,13 @@ void NodeSnapshot::write_replication(metrics::Report& report) const {
       .add(replication_->etcd_reachable);
   report.gauge("segue_node_frozen_shards", "Shards whose record in etcd is missing or outdated.")
       .add(replication_->frozen_shards);
+  report.gauge("segue_node_slow", "1 while the node is much slower than its peers.")
+      .add(replication_->slow == PaceMonitor::Cause::kDisk, {{"cause", "disk"}})
+      .add(replication_->slow == PaceMonitor::Cause::kLink, {{"cause", "link"}});
+  report.gauge("segue_node_round_trip_seconds", "The round trip to another replica's node.");
+  for (const auto& [peer, time] : replication_->round_trips) {
+    report.add(std::chrono::duration<double>(time).count(), {{"node", peer}});
+  }
 }
 
 void NodeSnapshot::write_led_shards(metrics::Report& report) const {

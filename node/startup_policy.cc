@@ -52,8 +52,8 @@ Status wait_until_replaced(const ClusterConfig& config, const std::string& node,
   EtcdClient etcd(config.replication.etcd, config.cluster);
   const Duration timeout = config.replication.failure_timeout;
   const TimePoint deadline = clock.now() + kReplacementTimeouts * timeout;
-  for (;;) {
-    const Result<StoredRecords> records = etcd.exchange({});
+  for (Duration patience = kMinStoreTimeout;; patience = std::min(2 * patience, kMaxStoreTimeout)) {
+    const Result<StoredRecords> records = etcd.exchange({}, patience);
     Status replaced = records ? check_replaced(*records, config.shards, node) : records.status();
     if (replaced || (records && records->empty()) || clock.now() >= deadline) return replaced;
     std::this_thread::sleep_for(timeout / 10);
@@ -102,8 +102,9 @@ class ReplicatedStartup final : public StartupPolicy {
       return history == 0 || (record.ParseFromString(entry.second) && record.history() == history);
     };
     EtcdClient etcd(config_.replication.etcd, config_.cluster);
-    for (Status reported;;) {
-      const Result<StoredRecords> records = etcd.exchange({});
+    Duration patience = kMinStoreTimeout;
+    for (Status reported;; patience = std::min(2 * patience, kMaxStoreTimeout)) {
+      const Result<StoredRecords> records = etcd.exchange({}, patience);
       if (records) return std::ranges::any_of(*records, is_own);
       if (std::exchange(reported, records.status()) != records.status()) {
         log.warn("etcd_unreachable", {{"reason", reported}});

@@ -35,6 +35,9 @@ void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescripti
   if (node.blocked_by() != v1::ALARM_NONE) {
     alarms.push_back({node.blocked_by(), node.id(), node.blocked_reason(), true});
   }
+  if (!node.slow_reason().empty()) {
+    alarms.push_back({v1::ALARM_SLOW_NODE, node.id(), node.slow_reason(), false});
+  }
   if (node.quarantined() > 0) {
     alarms.push_back({v1::ALARM_QUARANTINE, node.id(),
                       "the node has quarantined " + counted(node.quarantined(), "corrupt message"),
@@ -198,7 +201,8 @@ bool healthy(const v1::ClusterStatusOk& cluster) {
 
 bool degraded(const v1::ClusterStatusOk& cluster) {
   return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
-    return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD;
+    return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD ||
+           alarm.kind == v1::ALARM_SLOW_NODE;
   });
 }
 

@@ -193,7 +193,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "How long a node may be unreachable before its replicas are rebuilt on other nodes.",
      SEGUE_FIELD(replication.replace_after)},
     {"replication.slow_threshold", kDuration, false, "15ms", 1, kDay, "",
-     "A node counts as slow if its syncs or round trips take this much longer than three times "
+     "A node is slow if its syncs or round trips take longer than this, and three times as long as "
      "those of its peers. It then gives up its leaderships and leaves the in-sync sets.",
      SEGUE_FIELD(replication.slow_threshold)},
     {"replication.held_wal_bytes", kSize, false, "16GiB", 0, 16 * kTiB, "",

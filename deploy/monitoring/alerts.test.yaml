@@ -123,6 +123,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_node_slow{member="n1", cause="disk"}', values: 0 1 1 0 1 1 0 1 1 0}
+      - {series: 'segue_node_slow{member="n2", cause="link"}', values: 0 1 0x8}
+    alert_rule_test:
+      - {alertname: SegueSlowNode, eval_time: 6m}
+      - alertname: SegueSlowNode
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1, cause: disk}
+            exp_annotations:
+              summary: n1 has a much slower disk than its peers. Repair or replace it.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueslownode
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_node_etcd_reachable{member="n1"}', values: 1x4 0x5}
       - {series: 'segue_node_etcd_reachable{member="n2"}', values: 1x10}
     alert_rule_test:

@@ -62,6 +62,14 @@ groups:
           summary: "Node {{ $labels.node }} is running, but its replicas have not caught up."
           runbook_url: docs/how-to/respond-to-alerts.md#seguereplicationlag
 
+      - alert: SegueSlowNode
+        expr: max_over_time(segue_node_slow[5m]) == 1
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has a much slower {{ $labels.cause }} than its peers. Repair or replace it."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueslownode
+
       - alert: SegueEtcdUnreachable
         expr: segue_node_etcd_reachable == 0
         for: 1m

@@ -7,6 +7,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "common/base/base64.h"
@@ -16,10 +17,13 @@
 namespace segue::node {
 namespace {
 
-constexpr std::chrono::milliseconds kEtcdTimeout{500};
 constexpr std::chrono::milliseconds kEtcdLoginTimeout{5000};  // etcd runs bcrypt
-// etcd allows 128 operations. The range takes one, and the level of nesting takes another.
-constexpr std::size_t kSwapsPerTransaction = 126;
+constexpr std::chrono::milliseconds kEtcdTimePerSwap{1};
+// Each transaction waits for a sync of etcd's disk, so it should hold many swaps. etcd allows 128
+// operations, but adds up only the longest lists along a path of nested transactions.
+constexpr std::size_t kSwapsPerGroup = 64;
+constexpr std::size_t kGroupsPerTransaction = 32;
+constexpr std::size_t kBytesPerTransaction = 1 << 20;  // etcd allows 1.5 MiB
 // Reading in pages keeps the size and duration of a request independent of the number of shards.
 constexpr std::size_t kRecordsPerPage = 512;
 constexpr std::size_t kMaxRecordPages = std::size_t{2} * kMaxShards / kRecordsPerPage;
@@ -96,6 +100,16 @@ std::string swap_operation(const std::string& key_prefix, const RecordSwap& swap
                      base64_encode(swap.value));
 }
 
+std::vector<std::string> group_operations(std::span<const std::string> operations) {
+  std::vector<std::string> groups;
+  while (!operations.empty()) {
+    const auto group = operations.first(std::min(operations.size(), kSwapsPerGroup));
+    groups.push_back(fmt::format(R"({{"request_txn":{{"success":[{}]}}}})", fmt::join(group, ",")));
+    operations = operations.subspan(group.size());
+  }
+  return groups;
+}
+
 /// Reads one page of the keys under `key_prefix`. Revision 0 is the current one.
 std::string range_operation(std::string key_prefix, const std::string& first_key,
                             const std::string& revision) {
@@ -143,7 +157,10 @@ EtcdClient::EtcdClient(EtcdConfig config, std::string cluster)
   SEGUE_CHECK(!config_.endpoints.empty());
 }
 
-Result<StoredRecords> EtcdClient::exchange(const std::vector<RecordSwap>& swaps) {
+Result<StoredRecords> EtcdClient::exchange(const std::vector<RecordSwap>& swaps, Duration timeout) {
+  timeout_ = std::chrono::ceil<std::chrono::milliseconds>(timeout) +
+             kEtcdTimePerSwap *
+                 static_cast<int>(std::min(swaps.size(), kSwapsPerGroup * kGroupsPerTransaction));
   Code code = Code::kOk;
   std::map<std::string, std::set<std::string>> problems;  // the endpoints that had each problem
   // All members have the same users, so another one would refuse too.
@@ -168,16 +185,19 @@ Result<StoredRecords> EtcdClient::exchange(const std::vector<RecordSwap>& swaps)
 Result<StoredRecords> EtcdClient::exchange_once(const std::vector<RecordSwap>& swaps) {
   std::vector<std::string> operations;
   std::set<ShardId> shards;  // a transaction may write each key only once
+  std::size_t bytes = 0;
   for (const RecordSwap& swap : swaps) {
-    if (operations.size() == kSwapsPerTransaction || shards.contains(swap.shard)) {
-      SEGUE_RETURN_IF_ERROR(transact(operations).status());
+    if (operations.size() == kSwapsPerGroup * kGroupsPerTransaction ||
+        bytes >= kBytesPerTransaction || shards.contains(swap.shard)) {
+      SEGUE_RETURN_IF_ERROR(transact(group_operations(operations)).status());
       operations.clear();
       shards.clear();
+      bytes = 0;
     }
-    operations.push_back(swap_operation(key_prefix_, swap));
+    bytes += operations.emplace_back(swap_operation(key_prefix_, swap)).size();
     shards.insert(swap.shard);
   }
-  return read_after(std::move(operations));
+  return read_after(group_operations(operations));
 }
 
 Result<StoredRecords> EtcdClient::read_after(std::vector<std::string> operations) {
@@ -210,10 +230,10 @@ Result<JsonValue> EtcdClient::transact(const std::vector<std::string>& operation
   const std::string request = fmt::format(R"({{"success":[{}]}})", fmt::join(operations, ","));
   // Logging in only on demand spares a frozen member the long timeout of a login, and lets an
   // operator enable authentication after the nodes have their credentials.
-  Result<JsonValue> reply = call("/v3/kv/txn", request, kEtcdTimeout);
+  Result<JsonValue> reply = call("/v3/kv/txn", request, timeout_);
   if (reply || config_.user.empty() || !needs_etcd_login(reply.status())) return reply;
   SEGUE_RETURN_IF_ERROR(log_in());
-  return call("/v3/kv/txn", request, kEtcdTimeout);
+  return call("/v3/kv/txn", request, timeout_);
 }
 
 Status EtcdClient::log_in() {
@@ -222,7 +242,7 @@ Status EtcdClient::log_in() {
       reply, call("/v3/auth/authenticate",
                   fmt::format(R"({{"name":{},"password":{}}})", json_quoted(config_.user),
                               json_quoted(config_.password)),
-                  kEtcdLoginTimeout));
+                  kEtcdLoginTimeout + timeout_));
   std::string token = etcd_text(reply, "token");
   if (token.empty() || !std::ranges::all_of(token, is_printable_ascii)) return not_from_etcd();
   token_ = std::move(token);

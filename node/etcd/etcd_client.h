@@ -21,13 +21,15 @@ class EtcdClient {
   EtcdClient(EtcdConfig config, std::string cluster);
 
   /// Applies each of `swaps` independently, and then returns a linearizable snapshot of all
-  /// records. Takes one request for up to 126 swaps and 512 records, with a deadline of 500 ms.
+  /// records. Takes one request for up to 2,048 swaps and 512 records. `timeout` applies to each,
+  /// plus 1 ms per swap.
   ///
   /// Starts with the endpoint that worked last, and tries each endpoint at most once. Returns
   /// ACCESS_REFUSED if etcd rejects the user, and otherwise TIMEOUT or IO_ERROR. After an error,
   /// any swap may still take effect. A swap may be sent more than once, so a record must never
   /// return to an earlier value.
-  Result<StoredRecords> exchange(const std::vector<RecordSwap>& swaps);
+  Result<StoredRecords> exchange(const std::vector<RecordSwap>& swaps,
+                                 Duration timeout = kMinStoreTimeout);
 
   /// Makes the current exchange and all later ones fail immediately.
   void cancel() { http_.cancel(); }
@@ -45,8 +47,9 @@ class EtcdClient {
   const EtcdConfig config_;
   const std::string key_prefix_;  // ends with a slash
   HttpClient http_;
-  std::size_t endpoint_ = 0;  // index of the endpoint in use
-  std::string token_;         // empty until the first login
+  std::chrono::milliseconds timeout_{};  // of the current exchange
+  std::size_t endpoint_ = 0;             // index of the endpoint in use
+  std::string token_;                    // empty until the first login
 };
 
 }  // namespace segue::node

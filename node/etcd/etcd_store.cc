@@ -14,11 +14,11 @@ EtcdStore::EtcdStore(EtcdConfig config, std::string cluster, std::function<void(
       wakeup_(std::move(wakeup)),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
-void EtcdStore::exchange(std::vector<RecordSwap> swaps) {
+void EtcdStore::exchange(std::vector<RecordSwap> swaps, Duration timeout) {
   SEGUE_CHECK(!exchanging_);
   exchanging_ = true;
   const std::lock_guard lock(mutex_);
-  request_ = std::move(swaps);
+  request_.emplace(std::move(swaps), timeout);
   requested_.notify_one();
 }
 
@@ -38,9 +38,9 @@ void EtcdStore::run(const std::stop_token& stop) {
   for (;;) {
     std::unique_lock lock(mutex_);
     if (!requested_.wait(lock, stop, [this] { return request_.has_value(); })) return;
-    const std::vector<RecordSwap> swaps = *std::exchange(request_, std::nullopt);
+    const auto [swaps, timeout] = *std::exchange(request_, std::nullopt);
     lock.unlock();
-    Result<StoredRecords> result = client_.exchange(swaps);
+    Result<StoredRecords> result = client_.exchange(swaps, timeout);
     lock.lock();
     result_ = std::move(result);
     lock.unlock();

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "node/etcd/etcd_client.h"
@@ -22,7 +23,7 @@ class EtcdStore final : public RecordStore {
   /// Abandons a running exchange, whose swaps may still take effect.
   ~EtcdStore() override { client_.cancel(); }
 
-  void exchange(std::vector<RecordSwap> swaps) override;
+  void exchange(std::vector<RecordSwap> swaps, Duration timeout) override;
   std::optional<Result<StoredRecords>> take_result() override;
 
  private:
@@ -33,7 +34,7 @@ class EtcdStore final : public RecordStore {
   bool exchanging_ = false;  // true until the result is taken; reactor thread only
 
   std::mutex mutex_;  // guards the next two members, which pass between the two threads
-  std::optional<std::vector<RecordSwap>> request_;
+  std::optional<std::pair<std::vector<RecordSwap>, Duration>> request_;
   std::optional<Result<StoredRecords>> result_;
   std::condition_variable_any requested_;
   std::jthread thread_;  // last, so that it stops before the other members are destroyed

@@ -102,6 +102,22 @@ std::uint32_t FollowerSet::healthy_members() const {
   }));
 }
 
+Duration FollowerSet::commit_time() const {
+  Duration longest = context_.pace.time_needed_by(context_.self());
+  for (const FollowerStream& follower : streams_) {
+    if (!is_required(follower)) continue;
+    longest = std::max(longest, context_.pace.time_needed_by(follower.node()));
+  }
+  return longest;
+}
+
+bool FollowerSet::is_idle() const {
+  return std::ranges::all_of(streams_, [this](const FollowerStream& follower) {
+    return is_in_sync(record_, follower.node()) && follower.synced() == log_.last().index &&
+           follower.unanswered_for() < context_.timeouts.lease() / 2;
+  });
+}
+
 std::uint64_t FollowerSet::keep_after() const {
   const std::uint64_t base = log_.base().index;
   // Keep the entire log while replicas are still to be added, so that they need no snapshot.
@@ -128,6 +144,10 @@ bool FollowerSet::can_join(FollowerStream& follower) const {
   const ReplicaLink* link = context_.link(follower.node());
   if (link == nullptr || follower.state() != FollowerStream::State::kStreaming ||
       !follower.is_healthy()) {
+    return false;
+  }
+  if (context_.pace.is_slow_or_suspect(follower.node()) &&
+      healthy_members() + 1 >= std::max(record_.min_in_sync(), context_.config.min_in_sync)) {
     return false;
   }
   // The log of shard 0 lacks the catalog entries that this node has already saved. A follower must
@@ -162,6 +182,7 @@ std::optional<v1::ReplicaSet> FollowerSet::plan(std::uint64_t rebuilding) {
   planned_copies_.clear();
   v1::ReplicaSet next = record_;
   plan_in_sync(next, rebuilding);
+  remove_slow_members(next);
   plan_replicas(next);
   next.set_factor(context_.config.factor);
   if (count_in_sync(next) >= context_.config.min_in_sync) {
@@ -197,6 +218,25 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
   // that they can elect another leader.
   if (count_in_sync(next) - failed.size() - doubtful < needed_in_sync(next)) return;
   for (v1::ReplicaSet::Replica* replica : failed) replica->set_in_sync(false);
+}
+
+void FollowerSet::remove_slow_members(v1::ReplicaSet& next) {
+  // Count only the members that will stay, so that a slow copy is not given up for a failing one.
+  const auto is_reliable = [this](const v1::ReplicaSet::Replica& replica) {
+    const FollowerStream* follower = find(replica.node());
+    return replica.in_sync() &&
+           (follower == nullptr ||
+            (follower->is_healthy() && follower->silent_for() < context_.timeouts.lease() / 2));
+  };
+  for (v1::ReplicaSet::Replica& replica : *next.mutable_replicas()) {
+    if (!replica.in_sync() || replica.node() == context_.self() ||
+        !context_.pace.is_slow(replica.node())) {
+      continue;
+    }
+    replica.set_in_sync(false);
+    replica.set_in_sync(std::ranges::count_if(next.replicas(), is_reliable) <
+                        std::max(record_.min_in_sync(), context_.config.min_in_sync));
+  }
 }
 
 void FollowerSet::plan_replicas(v1::ReplicaSet& next) {

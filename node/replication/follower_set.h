@@ -35,6 +35,10 @@ class FollowerSet {
   bool has_lease() const;
   /// Returns the number of healthy followers in the in-sync set.
   std::uint32_t healthy_members() const;
+  /// Returns the time to add to a timeout for a commit, because of the slowest required replica.
+  Duration commit_time() const;
+  /// Returns true if all replicas are in sync, have the entire log and have answered recently.
+  bool is_idle() const;
   /// Returns the index after which some replica may still need the log.
   std::uint64_t keep_after() const;
   /// Returns true if a required follower asks publishers to wait.
@@ -52,6 +56,7 @@ class FollowerSet {
  private:
   bool can_join(FollowerStream& follower) const;
   bool is_candidate(const std::string& node) const;
+  void remove_slow_members(v1::ReplicaSet& next);
   void plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding);
   void plan_replicas(v1::ReplicaSet& next);
   std::uint64_t new_copy_id();

@@ -178,6 +178,7 @@ bool FollowerStream::has_unsent() const {
 bool FollowerStream::send_entries(std::uint64_t keep_after) {
   ReplicaLink* link = connected();
   if (!has_unsent() || !link->has_room()) return false;
+  if (synced_ == sent_.index) progress_at_ = context_.now();
   v1::Append& append = add_append(*link, keep_after);
   std::uint64_t bytes = 0;
   while (bytes < kAppendBytes && has_next_entry()) {
@@ -230,13 +231,18 @@ bool FollowerStream::needs_snapshot() const {
          log_.base().index > 0 && is_responsive();
 }
 
+bool FollowerStream::is_stalled() const {
+  const Duration overdue = context_.now() - progress_at_ - context_.timeouts.lease();
+  return overdue >= Duration::zero() && overdue >= context_.pace.patience_with(node_);
+}
+
 bool FollowerStream::is_healthy() const {
   const auto link = context_.links.find(node_);
   if (link == context_.links.end() || !is_responsive()) return false;
   const v1::ReplicaHealth& health = link->second->health();
   // A full disk makes a follower unhealthy, unless the leader's is full too. Removing the follower
   // would then cost a replica without letting any publish through.
-  return context_.now() - progress_at_ < context_.timeouts.lease() && !health.leaving() &&
+  return !is_stalled() && !health.leaving() &&
          (!health.disk_full() || context_.health.disk_full()) && state_ <= State::kStreaming;
 }
 

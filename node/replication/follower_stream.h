@@ -55,7 +55,8 @@ class FollowerStream {
   bool needs_wal() const { return sent_.index < log_.base().index; }
   /// Returns true if publishers must wait, so that the follower gains on the log.
   bool holds_publishers() const {
-    return feed_ != nullptr && feed_->convergence.holds_publishers() && is_healthy();
+    return feed_ != nullptr && feed_->convergence.holds_publishers() && is_healthy() &&
+           !context_.pace.is_slow(node_);
   }
   bool is_responsive() const { return silent_for() < context_.timeouts.lease(); }
   Duration silent_for() const { return context_.now() - heard_at_; }
@@ -82,6 +83,8 @@ class FollowerStream {
   void update_feed();
   bool has_next_entry() const;
   ReplicaLog::Entry take_next_entry();
+  /// Returns true if the follower has synced nothing for much longer than its peers would need.
+  bool is_stalled() const;
   /// Returns null if the link is down.
   ReplicaLink* connected();
   v1::Append& add_append(ReplicaLink& link, std::uint64_t keep_after);

@@ -12,6 +12,7 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kRecordReadInterval = std::chrono::seconds(1);
+constexpr Duration kIdleRecordReadDelay = std::chrono::seconds(3);  // added to that interval
 constexpr Duration kRecordRetryDelay = std::chrono::milliseconds(50);
 // Far above any real version or epoch, and far enough from overflow.
 constexpr std::uint64_t kMaxRecordCounter = 1ull << 62;
@@ -56,6 +57,7 @@ void PlacementRecords::learn(const v1::ReplicaSet& record) {
   known.record = record;
   known.swap.reset();
   changed_.insert(shard_of(record));
+  ++changes_;
 }
 
 bool PlacementRecords::can_swap(ShardId shard) const {
@@ -98,29 +100,54 @@ void PlacementRecords::step() {
     exchanging_ = false;
     on_result(std::move(*result));
   }
-  if (clock_.now() >= next_exchange_) start_exchange();
+  const bool can_wait = idle_ && failure_.is_ok() && next_exchange_ != TimePoint();
+  if (clock_.now() >= next_exchange_ + (can_wait ? kIdleRecordReadDelay : Duration::zero()))
+    start_exchange();
 }
 
-void PlacementRecords::start_exchange() {
+std::vector<RecordSwap> PlacementRecords::pending_swaps() const {
   std::vector<RecordSwap> swaps;
-  for (auto& [shard, known] : known_) {
-    known.version_before_read = known.record.version();
+  for (const auto& [shard, known] : known_) {
     if (known.swap && !frozen_.contains(shard) && !restores_.contains(shard)) {
       swaps.push_back(*known.swap);
     }
   }
-  for (auto& [shard, swap] : std::exchange(restores_, {})) swaps.push_back(std::move(swap));
+  for (const auto& [shard, swap] : restores_) swaps.push_back(swap);
+  return swaps;
+}
+
+void PlacementRecords::start_exchange() {
+  for (auto& [shard, known] : known_) known.version_before_read = known.record.version();
+  // A swap that has timed out has often taken effect. A read finds that out sooner than another
+  // write, which would wait for the same slow disk.
+  std::vector<RecordSwap> swaps = must_read_ ? std::vector<RecordSwap>() : pending_swaps();
+  writing_ = !swaps.empty();
+  if (writing_) restores_.clear();
   exchanging_ = true;
-  next_exchange_ = clock_.now() + kRecordReadInterval;
-  store_->exchange(std::move(swaps));
+  exchange_began_ = clock_.now();
+  next_exchange_ = exchange_began_ + kRecordReadInterval;
+  store_->exchange(std::move(swaps), writing_ ? write_timeout_ : read_timeout_);
+}
+
+void PlacementRecords::adapt_timeout(bool succeeded) {
+  Duration& timeout = writing_ ? write_timeout_ : read_timeout_;
+  const Duration took = clock_.now() - exchange_began_;
+  if (succeeded) {
+    timeout = std::max(3 * took, timeout / 2);
+  } else if (took >= timeout) {
+    timeout *= 2;
+  }
+  timeout = std::clamp(timeout, kMinStoreTimeout, kMaxStoreTimeout);
 }
 
 void PlacementRecords::on_result(Result<StoredRecords> result) {
-  if (result && !failure_.is_ok()) log_.info("etcd_reachable");
-  if (!result && failure_.is_ok()) log_.warn("etcd_unreachable", {{"reason", result.status()}});
+  adapt_timeout(result.is_ok());
   tried_ = true;
-  failure_ = result.status();
+  must_read_ = !result;
+  if (result || !writing_) answers_reads_ = result.is_ok();
   if (!result) {
+    if (failure_.is_ok()) log_.warn("etcd_unreachable", {{"reason", result.status()}});
+    failure_ = result.status();
     next_exchange_ = clock_.now() + kRecordRetryDelay;
     return;
   }
@@ -133,7 +160,13 @@ void PlacementRecords::on_result(Result<StoredRecords> result) {
     if (std::string reason = read_stored(shard); !reason.empty())
       frozen_[shard] = std::move(reason);
   }
-  if (!was_frozen && !frozen_.empty()) log_.error("placement_frozen", {{"reason", problem()}});
+  if (!failure_.is_ok() && !writing_ && !pending_swaps().empty()) {
+    refresh();  // the failure lasts until a write has succeeded
+  } else if (!std::exchange(failure_, {}).is_ok()) {
+    log_.info("etcd_reachable");
+  }
+  if (!was_frozen && !frozen_.empty())
+    log_.error("placement_frozen", {{"reason", frozen_.begin()->second}});
   if (was_frozen && frozen_.empty()) log_.info("placement_recovered");
 }
 

@@ -38,6 +38,8 @@ class PlacementRecords {
   void learn(const v1::ReplicaSet& record);
   /// Returns and clears the shards whose known record has changed.
   std::set<ShardId> take_changed() { return std::exchange(changed_, {}); }
+  /// Returns a number that increases whenever a known record changes.
+  std::uint64_t changes() const { return changes_; }
 
   /// Returns true if the store works, agrees with this node, and has no swap pending for the shard.
   bool can_swap(ShardId shard) const;
@@ -50,6 +52,10 @@ class PlacementRecords {
   void restore(const v1::ReplicaSet& record);
   /// Reads the store now instead of at the next interval.
   void refresh() { next_exchange_ = {}; }
+  /// Reads the store less often while `idle` is true.
+  void set_idle(bool idle) { idle_ = idle; }
+  /// Returns the time to add to a timeout that waits for a swap, because recent ones were slow.
+  Duration patience() const { return write_timeout_ - kMinStoreTimeout; }
 
   /// Takes the store's answer, and starts the next exchange if it is due.
   void step();
@@ -58,6 +64,8 @@ class PlacementRecords {
   /// Returns true once any exchange has succeeded.
   bool has_read() const { return read_; }
   bool is_reachable() const { return tried_ && failure_.is_ok(); }
+  /// Like is_reachable(), but also returns true while only writes fail, which may just be slow.
+  bool answers_reads() const { return answers_reads_; }
   std::size_t frozen_shards() const { return frozen_.size(); }
   /// Returns why records cannot be changed, or an empty string.
   std::string problem() const;
@@ -71,6 +79,8 @@ class PlacementRecords {
 
   bool is_valid(const v1::ReplicaSet& record) const;
   void start_exchange();
+  std::vector<RecordSwap> pending_swaps() const;
+  void adapt_timeout(bool succeeded);
   void on_result(Result<StoredRecords> result);
   /// Returns why the stored record must not be used, or an empty string after learning it.
   std::string read_stored(ShardId shard);
@@ -92,6 +102,14 @@ class PlacementRecords {
   bool read_ = false;
   Status failure_;
   TimePoint next_exchange_{};
+  TimePoint exchange_began_{};
+  Duration read_timeout_ = kMinStoreTimeout;
+  Duration write_timeout_ = kMinStoreTimeout;  // separate, because only a write waits for a sync
+  std::uint64_t changes_ = 0;
+  bool writing_ = false;    // true if the latest exchange has swaps
+  bool must_read_ = false;  // true if the next exchange must have none
+  bool idle_ = false;
+  bool answers_reads_ = false;
 };
 
 /// Returns the shard that `record` describes.

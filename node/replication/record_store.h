@@ -1,14 +1,20 @@
 #pragma once
 
+#include <chrono>
 #include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/status.h"
 
 namespace segue::node {
+
+/// The range of the timeout for one request to etcd. etcd itself gives up after 7 s by default.
+inline constexpr Duration kMinStoreTimeout = std::chrono::milliseconds(500);
+inline constexpr Duration kMaxStoreTimeout = std::chrono::seconds(8);
 
 /// Replaces a shard's record if it still has the value `expected`.
 struct RecordSwap {
@@ -27,8 +33,9 @@ class RecordStore {
   virtual ~RecordStore() = default;
 
   /// Starts to apply each of `swaps` independently, and then to read all records. `swaps` may be
-  /// empty. Requires that the result of the previous exchange has been taken.
-  virtual void exchange(std::vector<RecordSwap> swaps) = 0;
+  /// empty. `timeout` applies to each request. Requires that the result of the previous exchange
+  /// has been taken.
+  virtual void exchange(std::vector<RecordSwap> swaps, Duration timeout) = 0;
   /// Returns the result once the exchange has ended, which wakes the event loop. The records show
   /// which swaps succeeded. After an error, any of the swaps may still take effect at any later
   /// time.

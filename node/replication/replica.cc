@@ -56,8 +56,12 @@ void Replica::follow_record() {
     // A claim or handover can land after the new leader has failed. If its link is down, shorten
     // the wait for it, so that the shard is not unavailable for a second full timeout.
     heard_at_ = context_.now();
-    if (!first_record && context_.link(current->leader()) == nullptr)
+    if (context_.link(current->leader()) != nullptr) {
+      // The leader is silent until it has synced its first entry.
+      heard_at_ += context_.pace.patience_with(current->leader());
+    } else if (!first_record) {
       heard_at_ -= context_.timeouts.lease();
+    }
     leader_restarted_ = current->leader() == context_.self();
     // etcd may name this node before the old leader's handover message arrives. Wait one heartbeat
     // for it before starting an election.
@@ -140,6 +144,14 @@ void Replica::on_tick() {
   keep_unreplaced_copy();
   drop_unlisted_copy();
   run_election();
+}
+
+bool Replica::is_idle() const {
+  if (record() == nullptr || changing_copy_ || forcing_) return false;
+  if (leader_) return leader_->is_idle();
+  if (find_replica(*record(), context_.self()) == nullptr) return true;
+  return role_ == Role::kFollower && !leader_restarted_ &&
+         context_.now() - heard_at_ < context_.timeouts.lease() / 2;
 }
 
 // ---- The copy
@@ -310,7 +322,10 @@ std::optional<v1::AppendReply> Replica::take_acknowledgement() {
 bool Replica::suspects_leader(Duration extra) const {
   if (context_.health.leaving()) return false;
   // A node with a bad disk takes part only if the others cannot do without it.
-  const bool disk_unhealthy = context_.disk_stalled || context_.health.disk_full();
+  // A slow leader that has resigned would otherwise win again between two syncs.
+  const bool disk_unhealthy =
+      context_.disk_stalled || context_.health.disk_full() ||
+      (record()->leader() == context_.self() && context_.pace.is_slow_or_suspect(context_.self()));
   const Duration wait = disk_unhealthy      ? context_.timeouts.stall()
                         : leader_restarted_ ? Duration::zero()
                                             : context_.timeouts.failure;

@@ -22,6 +22,8 @@ class Replica {
   /// Acts on a change of the record or of the log.
   void step();
   void on_tick();
+  /// Returns true if no timeout can expire within ReplicationTimeouts::idle_tick_max().
+  bool is_idle() const;
   /// Stops leading for good.
   void close();
 

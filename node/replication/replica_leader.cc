@@ -24,7 +24,6 @@ ReplicaLeader::ReplicaLeader(ReplicationContext& context, ReplicaLog& log,
       epoch_(record.epoch()),
       began_(context.now()),
       handover_(std::move(handover)),
-      paused_at_(began_),
       commit_progress_at_(began_) {
   // A shard that is being converted is still served from its single copy. Pause it, so that its
   // next command goes to the replicated log.
@@ -38,10 +37,7 @@ ReplicaLeader::~ReplicaLeader() {
 }
 
 void ReplicaLeader::stop_serving() {
-  if (is_serving()) {
-    handover_ = context_.host.pause(shard_);
-    paused_at_ = context_.now();
-  }
+  if (is_serving()) handover_ = context_.host.pause(shard_);
   if (!context_.host.follow(shard_)) handover_.reset();
 }
 
@@ -135,7 +131,8 @@ bool ReplicaLeader::has_unsent() const {
 void ReplicaLeader::on_tick() {
   if (!followers_) {
     resigned_ |= count_in_sync(record_) > record_.min_in_sync() &&
-                 context_.now() - began_ >= context_.timeouts.failure;
+                 context_.now() - began_ >=
+                     context_.timeouts.failure + context_.pace.patience_with(context_.self());
     return;
   }
   const TimePoint now = context_.now();
@@ -144,8 +141,9 @@ void ReplicaLeader::on_tick() {
       log_.applied() == log_.last().index) {
     commit_progress_at_ = now;
   }
-  const bool stuck = now - commit_progress_at_ >= context_.timeouts.stall() ||
-                     (count_in_sync(record_) < record_.min_in_sync() && !record_.growing());
+  const bool stuck =
+      now - commit_progress_at_ >= context_.timeouts.stall() + followers_->commit_time() ||
+      (count_in_sync(record_) < record_.min_in_sync() && !record_.growing());
   if (is_serving() && (stuck || !followers_->has_lease())) {
     stop_serving();
     const std::string reason = problem();
@@ -156,7 +154,10 @@ void ReplicaLeader::on_tick() {
   if (context_.disk_stalled && followers_->healthy_members() >= record_.min_in_sync()) {
     resigned_ = true;
   }
-  if (!successor_.empty() && now - paused_at_ >= context_.timeouts.lease()) {
+  // Heartbeats that arrive late still keep the followers from electing a leader.
+  resigned_ |= context_.pace.cause() == PaceMonitor::Cause::kLink && !followers_->has_lease() &&
+               count_in_sync(record_) > record_.min_in_sync();
+  if (!successor_.empty() && now >= handover_deadline_) {
     // Give up the handover, and serve again. That is safe even if its swap lands later, because the
     // successor cannot serve until this node has stopped and acknowledged the new epoch.
     successor_.clear();
@@ -195,11 +196,17 @@ void ReplicaLeader::change_record() {
 
 // ---- Handover
 
+bool ReplicaLeader::wants_to_hand_over() const {
+  return context_.health.leaving() || context_.health.disk_full() ||
+         context_.pace.is_slow(context_.self());
+}
+
 std::string ReplicaLeader::choose_successor() const {
   if (!followers_ || !is_serving()) return {};
   const v1::ShardPlacement& placement = context_.placement(shard_);
   const std::vector<std::string> wanted = followers_->wanted_nodes();
-  const bool urgent = context_.health.leaving() || context_.health.disk_full();
+  const bool urgent = wants_to_hand_over();
+  const bool must_leave = context_.health.leaving() || context_.health.disk_full();
   // Keep leading while the preferred leader catches up. An interim leader would cause a second
   // pause, and restart the snapshot that the preferred leader is receiving.
   const bool awaits_home = std::ranges::any_of(followers_->all(), [&](const auto& follower) {
@@ -212,7 +219,7 @@ std::string ReplicaLeader::choose_successor() const {
     const bool has_routers =
         static_cast<std::size_t>(context_.link(follower.node())->state().routers_size()) >=
         context_.server.count_links(v1::PEER_KIND_ROUTER);
-    return std::pair(!has_routers,
+    return std::pair(!has_routers || context_.pace.is_slow(follower.node()),
                      replica_rank(shard_, follower.node(), preferred_leader(placement)));
   };
   for (const FollowerStream& follower : followers_->all()) {
@@ -225,6 +232,7 @@ std::string ReplicaLeader::choose_successor() const {
       return {};
     }
     if (follower.joining || !follower.is_healthy() || link->health().disk_full()) continue;
+    if (!must_leave && context_.pace.is_slow_or_suspect(follower.node())) continue;
     const bool is_home =
         follower.node() == preferred_leader(placement) &&
         (placement.has_move() || context_.now() - follower.changed_at >= context_.timeouts.stall());
@@ -237,13 +245,14 @@ std::string ReplicaLeader::choose_successor() const {
 
 void ReplicaLeader::start_handover() {
   const bool at_home = preferred_leader(context_.placement(shard_)) == context_.self();
-  const bool urgent = context_.health.leaving() || context_.health.disk_full();
+  const bool urgent = wants_to_hand_over();
   // Unless it is urgent, a handover waits for a running rebuild, which it would restart.
   if (context_.now() < next_handover_ || (!urgent && (at_home || rebuilding_ != 0))) return;
   successor_ = choose_successor();
   if (successor_.empty()) return;
   handover_ = context_.host.pause(shard_);
-  paused_at_ = context_.now();
+  handover_deadline_ = context_.now() + context_.timeouts.lease() + followers_->commit_time() +
+                       context_.records.patience();
 }
 
 void ReplicaLeader::continue_handover() {
@@ -274,7 +283,9 @@ const FollowerStream* ReplicaLeader::find_copy(std::uint64_t copy) const {
 
 void ReplicaLeader::set_rebuilding(std::uint64_t copy, bool holds_publishers) {
   rebuilding_ = copy;
-  holds_publishers_ = holds_publishers;
+  const FollowerStream* target = find_copy(copy);
+  holds_publishers_ =
+      holds_publishers && target != nullptr && !context_.pace.is_slow(target->node());
 }
 
 // ---- Reports

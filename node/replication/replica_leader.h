@@ -41,6 +41,8 @@ class ReplicaLeader {
   /// Returns true if this node must stop leading, although the record still names it. Its silence
   /// then makes the followers elect a leader.
   bool must_resign() const { return resigned_; }
+  /// Returns true if the shard is served, and needs nothing but heartbeats.
+  bool is_idle() const { return followers_ && is_serving() && followers_->is_idle(); }
 
   /// Returns a follower that waits for a snapshot, or null.
   const FollowerStream* find_snapshot_target() const;
@@ -68,6 +70,8 @@ class ReplicaLeader {
   bool predecessors_have_stopped();
   void change_record();
   std::string choose_successor() const;
+  /// Returns true if any healthy member would be a better leader.
+  bool wants_to_hand_over() const;
   void start_handover();
   void continue_handover();
 
@@ -82,10 +86,10 @@ class ReplicaLeader {
   std::optional<FollowerSet> followers_;       // set once that entry is synced
   std::uint64_t rebuilding_ = 0;
   bool holds_publishers_ = false;
-  TimePoint paused_at_;
   TimePoint commit_progress_at_;
   std::uint64_t committed_at_last_tick_ = 0;
   std::string successor_;  // set during a handover
+  TimePoint handover_deadline_{};
   std::uint64_t handover_token_ = 0;
   /// True until an entry is logged after a handover that timed out. Its swap may still land, and a
   /// successor that has a further entry ignores the outdated consumer state.

@@ -1,5 +1,6 @@
 #include "node/replication/replica_link.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace segue::node {
@@ -16,6 +17,10 @@ void ReplicaLink::on_up(const v1::PeerHelloOk& hello) {
   state_ = hello.state();
   health_.Clear();
   saved_catalog_index_ = {};
+  pace_.reset();
+  pinged_at_.reset();
+  shortest_ping_.reset();
+  round_trip_ = {};
   requests_.Clear();
   bytes_.clear();
   sent_bytes_ = received_bytes_ = 0;
@@ -30,7 +35,32 @@ void ReplicaLink::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
   received_bytes_ = replies_.received_bytes();
   health_ = replies_.health();
   saved_catalog_index_ = CatalogIndex(replies_.saved_catalog_index());
+  if (replies_.has_pace() && pinged_at_) {
+    pace_ = replies_.pace();
+    reverse_round_trip_ = std::chrono::microseconds(replies_.round_trip_us());
+    const Duration took = clock_.now() - *std::exchange(pinged_at_, std::nullopt);
+    shortest_ping_ = std::min(took, shortest_ping_.value_or(took));
+  }
   listener_(link_.node_id(), replies_);
+}
+
+std::optional<PeerPace> ReplicaLink::pace() const {
+  if (!is_up() || !pace_) return std::nullopt;
+  return PeerPace{link_.node_id(), *pace_, std::min(round_trip_, reverse_round_trip_)};
+}
+
+void ReplicaLink::ping() {
+  if (!is_up() || pinged_at_) return;
+  pinged_at_ = clock_.now();
+  requests().set_ping(1);
+}
+
+void ReplicaLink::end_period() {
+  if (shortest_ping_) {
+    round_trip_ = *std::exchange(shortest_ping_, std::nullopt);
+  } else if (pinged_at_) {
+    round_trip_ = std::max(round_trip_, clock_.now() - *pinged_at_);
+  }
 }
 
 v1::ReplicationRequests& ReplicaLink::requests() {

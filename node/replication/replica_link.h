@@ -3,10 +3,12 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "common/net/node_link.h"
+#include "node/replication/pace_monitor.h"
 #include "segue/v1/replication.pb.h"
 
 namespace segue::node {
@@ -37,6 +39,15 @@ class ReplicaLink final : private NodeLink::Events {
   const v1::NodeState& state() const { return state_; }
   const v1::ReplicaHealth& health() const { return health_; }
   CatalogIndex saved_catalog_index() const { return saved_catalog_index_; }
+  /// Returns nullopt until the node has reported its pace on this connection.
+  std::optional<PeerPace> pace() const;
+
+  /// Adds a ping to the next frame, unless one is unanswered.
+  void ping();
+  /// Updates round_trip() from the pings since the previous call.
+  void end_period();
+  /// Returns the shortest round trip of the last period, or zero if it is unknown.
+  Duration round_trip() const { return round_trip_; }
 
   /// Returns true if more log entries may be added. Heartbeats are always allowed, and the limit
   /// bounds how long they wait.
@@ -64,6 +75,11 @@ class ReplicaLink final : private NodeLink::Events {
   v1::NodeState state_;
   v1::ReplicaHealth health_;
   CatalogIndex saved_catalog_index_;
+  std::optional<TimePoint> pinged_at_;
+  std::optional<Duration> shortest_ping_;
+  Duration round_trip_{};
+  Duration reverse_round_trip_{};
+  std::optional<v1::NodePace> pace_;
   v1::ReplicationRequests requests_;
   v1::ReplicationReplies replies_;
   std::vector<SharedBytes> bytes_;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+#include <chrono>
 #include <functional>
 #include <map>
 #include <memory>
@@ -10,9 +12,11 @@
 #include "node/host/replica_host.h"
 #include "node/peer/link_server.h"
 #include "node/replication/catch_up.h"
+#include "node/replication/pace_monitor.h"
 #include "node/replication/placement_records.h"
 #include "node/replication/replica_link.h"
 #include "node/transfer/transfer_context.h"
+#include "storage/api/disk_log.h"
 
 namespace segue::node {
 
@@ -23,7 +27,13 @@ struct ReplicationTimeouts {
   Duration failure{};
 
   /// The interval between checks of the timeouts: 50 ms.
-  Duration tick() const { return failure / 30; }
+  Duration tick() const { return std::min(failure / 30, idle_tick_min()); }
+  /// The interval between those checks, and so between heartbeats, on an idle node: 350 to 450 ms.
+  /// It stays below the step of RunningClock, so that a suspended process checks its leases first.
+  Duration idle_tick_max() const {
+    return std::min<Duration>(failure * 3 / 10, std::chrono::milliseconds(450));
+  }
+  Duration idle_tick_min() const { return idle_tick_max() * 7 / 9; }
   /// The interval between messages to an idle follower: 200 ms.
   Duration heartbeat() const { return failure * 2 / 15; }
   /// The length of a leader's lease, and the silence after which a follower is removed: 1 s.
@@ -42,6 +52,8 @@ struct ReplicationStatistics {
   std::uint64_t retained_bytes = 0;  // committed entries in memory
   bool etcd_reachable = false;
   std::uint64_t frozen_shards = 0;
+  PaceMonitor::Cause slow = PaceMonitor::Cause::kNone;
+  std::map<std::string, Duration> round_trips = {};  // by peer
 };
 
 /// The collaborators of Replicator.
@@ -56,6 +68,7 @@ struct ReplicationParts {
   LinkServer& server;
   /// Keeps running while the process is suspended, so that a suspended leader's lease expires.
   const Clock& lease_clock;
+  storage::DiskLog& wal;
 };
 
 /// The collaborators, settings and state that the parts of Replicator share.
@@ -66,6 +79,7 @@ struct ReplicationContext : ReplicationParts {
   std::map<std::string, std::unique_ptr<ReplicaLink>> links = {};
   v1::ReplicaHealth health = {};
   bool disk_stalled = false;
+  PaceMonitor pace{node.options.node_id, node.log};
   ReplicationStatistics counted = {};
   CatchUp catch_up{node, host, held_log};
 

@@ -37,6 +37,8 @@ void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordSt
   records_.set_store(std::move(store));
   if (is_active()) return;
   context_.timeouts.failure = config.replication.failure_timeout;
+  // An event loop that waits for a sync sends no heartbeats, and cannot report a slow disk.
+  context_.wal.stop_writing_inline();
   next_tick_ = {};
   awaits_etcd_ = true;
   leader_peers_.resize(shard_count_);
@@ -69,6 +71,7 @@ Replica* Replicator::find(std::uint32_t shard) {
 
 bool Replicator::poll() {
   const TimePoint now = context_.now();
+  polled_at_ = now;
   bool more = false;
   for (const auto& [id, link] : context_.links) more |= link->poll(now);
   if (now >= next_tick_) tick();
@@ -77,14 +80,16 @@ bool Replicator::poll() {
 }
 
 void Replicator::tick() {
-  next_tick_ = context_.now() + context_.timeouts.tick();
   update_links();
   read_other_sources();
+  pace_meter_.on_tick(shard_count_);
+  const Duration stalled_after =
+      context_.timeouts.lease() + context_.pace.patience_with(context_.self());
   context_.disk_stalled = false;
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
     const ReplicaLog* log = context_.host.log(shard_number(shard));
     context_.disk_stalled |=
-        log != nullptr && log->sync_stalled_for(context_.now()) >= context_.timeouts.lease();
+        log != nullptr && log->sync_stalled_for(context_.now()) >= stalled_after;
   }
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
     replicas_[shard].on_tick();
@@ -96,6 +101,7 @@ void Replicator::tick() {
   update_catalog(context_, was_ready_);
   if (!std::exchange(lacked_source_, lacks_source()) && lacked_source_)
     context_.node.log.warn("no_data_to_copy", {{"reason", kNoSourceProblem}});
+  choose_next_tick();
 }
 
 bool Replicator::lacks_source() const {
@@ -104,6 +110,21 @@ bool Replicator::lacks_source() const {
            const std::optional<v1::ShardNotice> notice = replica.notice();
            return notice && !notice->leads();
          });
+}
+
+void Replicator::choose_next_tick() {
+  const TimePoint now = context_.now();
+  if (std::exchange(active_, false)) active_at_ = now;
+  idle_ = now - active_at_ >= context_.timeouts.lease() && !leaving_since_ &&
+          records_.is_reachable() && records_.frozen_shards() == 0 &&
+          !context_.pace.needs_probes() && std::ranges::all_of(replicas_, &Replica::is_idle);
+  records_.set_idle(idle_);
+  next_tick_ = now + (idle_ ? context_.timeouts.idle_tick_min() : context_.timeouts.tick());
+}
+
+void Replicator::on_activity() {
+  active_ = true;
+  if (std::exchange(idle_, false)) next_tick_ = {};
 }
 
 void Replicator::update_links() {
@@ -170,6 +191,12 @@ bool Replicator::step() {
   changed_.merge(records_.take_changed());
   // Serving and committing can add entries, so repeat until no log has changed.
   std::set<ShardId>& logs = context_.host.logs().changed;
+  const CatalogIndex catalog_index = context_.catalog.position().index;
+  if (std::exchange(seen_catalog_index_, catalog_index) != catalog_index || !logs.empty() ||
+      std::exchange(seen_record_changes_, records_.changes()) != records_.changes() ||
+      health_changed_) {
+    on_activity();
+  }
   const bool stepped = !changed_.empty() || !logs.empty();
   while (!changed_.empty() || !logs.empty()) {
     changed_.merge(std::exchange(logs, {}));
@@ -182,6 +209,7 @@ bool Replicator::step() {
   for (const auto& [id, link] : context_.links) link->flush();
   send_replies();
   records_.step();
+  context_.pace.on_iteration(context_.now() - polled_at_);
   return stepped;
 }
 
@@ -251,7 +279,10 @@ void Replicator::send_replies() {
 }
 
 TimePoint Replicator::next_timer() const {
-  TimePoint next = rebuild_ ? std::min(next_tick_, rebuild_->next_timer()) : next_tick_;
+  // An idle node prefers to tick when something else wakes it.
+  TimePoint next = next_tick_;
+  if (idle_) next += context_.timeouts.idle_tick_max() - context_.timeouts.idle_tick_min();
+  if (rebuild_) next = std::min(next, rebuild_->next_timer());
   for (const auto& [id, link] : context_.links) next = std::min(next, link->next_timer());
   return next;
 }
@@ -284,7 +315,7 @@ void Replicator::step_rebuild() {
     next_rebuild_ = context_.now() + (done ? Duration::zero() : context_.timeouts.heartbeat());
     end_rebuild();
   }
-  if (context_.now() < next_rebuild_ || leaving_since_) return;
+  if (idle_ || context_.now() < next_rebuild_ || leaving_since_) return;
   next_rebuild_ = context_.now() + context_.timeouts.tick();
   // Shards that are not served come first. Otherwise the choice is random, so that one failing
   // transfer cannot block the others.
@@ -319,24 +350,24 @@ void Replicator::leave() {
 
 void Replicator::continue_leaving() {
   const TimePoint now = context_.now();
+  const Duration limit = context_.timeouts.stall() + records_.patience();
   if (!handovers_ended_at_) {
     if (std::ranges::any_of(replicas_, &Replica::delays_shutdown)) busy_at_ = now;
     // Stay for one more heartbeat after the last handover, so that routers can take their consumers
     // to the new leaders.
-    if (now - busy_at_ < context_.timeouts.heartbeat() &&
-        now - *leaving_since_ < context_.timeouts.stall()) {
+    if (now - busy_at_ < context_.timeouts.heartbeat() && now - *leaving_since_ < limit) {
       return;
     }
     handovers_ended_at_ = now;
   }
   bool waits = false;
   for (Replica& replica : replicas_) waits |= replica.record_shutdown();
-  has_left_ = !waits || now - *handovers_ended_at_ >= context_.timeouts.stall();
+  has_left_ = !waits || now - *handovers_ended_at_ >= limit;
 }
 
 bool Replicator::has_left() const {
   // Without etcd nothing can be handed over or recorded, so do not wait at all.
-  return has_left_ || !records_.is_reachable() || records_.frozen_shards() > 0;
+  return has_left_ || !records_.answers_reads() || records_.frozen_shards() > 0;
 }
 
 void Replicator::close() {
@@ -399,7 +430,9 @@ Status Replicator::on_requests(PeerId peer, const std::string& serialized,
     *caller.replies.add_votes() = replica->on_poll(caller.node, poll);
     add_record(shard_number(poll.shard()));
   }
-  caller.has_replies = caller.replies.appends_size() + caller.replies.votes_size() > 0;
+  if (requests.ping() != 0) pace_meter_.answer_ping(caller.node, caller.replies);
+  caller.has_replies =
+      caller.replies.appends_size() + caller.replies.votes_size() > 0 || caller.replies.has_pace();
   return {};
 }
 
@@ -418,6 +451,7 @@ void Replicator::on_replies(const std::string& node, const v1::ReplicationReplie
   // A frame without answers reports the node's health. Step all led shards, because they may be
   // holding publishers or entries back for that node.
   if (!replies.appends().empty() || !replies.votes().empty()) return;
+  if (!replies.has_pace()) on_activity();
   for (std::uint32_t shard = 0; shard < shard_count_; ++shard) {
     if (replicas_[shard].leader() != nullptr) changed_.insert(shard_number(shard));
   }
@@ -427,6 +461,7 @@ Status Replicator::override_placement(const v1::OverridePlacement& request) {
   if (!is_active()) return Status(Code::kPreconditionFailed, "the cluster is not replicated");
   if (!records_.is_reachable()) return Status(Code::kPreconditionFailed, records_.problem());
   for (const v1::ReplicaSet& record : request.restore()) records_.restore(record);
+  on_activity();
   if (!request.has_force_leader()) return {};
   Replica* replica = find(request.force_leader());
   if (replica != nullptr) return replica->force_leader();
@@ -439,6 +474,7 @@ void Replicator::describe(v1::NodeState& state) const {
   const auto zone = context_.zones.find(context_.self());
   if (zone != context_.zones.end()) state.set_zone(zone->second);
   state.set_replicates(was_ready_);
+  state.set_slow_reason(context_.pace.reason());
   state.set_etcd_problem(records_.problem());
   if (state.etcd_problem().empty()) state.set_etcd_problem(conversion_problem(context_));
   for (const Replica& replica : replicas_) {
@@ -464,6 +500,9 @@ std::optional<ReplicationStatistics> Replicator::statistics() const {
   current.retained_bytes = context_.host.logs().retained_bytes;
   current.etcd_reachable = records_.is_reachable();
   current.frozen_shards = records_.frozen_shards();
+  current.slow = context_.pace.cause();
+  for (const PeerPace& peer : context_.pace.peers())
+    current.round_trips[peer.node] = peer.round_trip;
   return current;
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "node/replication/pace_meter.h"
 #include "node/replication/rebuild.h"
 #include "node/replication/replica.h"
 #include "node/transfer/transfer_owner.h"
@@ -90,6 +91,9 @@ class Replicator final : public TransferOwner {
   Replica* find(std::uint32_t shard);
   void on_replies(const std::string& node, const v1::ReplicationReplies& replies);
   void tick();
+  /// Ends the longer intervals of an idle node.
+  void on_activity();
+  void choose_next_tick();
   void update_links();
   void update_health();
   void read_other_sources();
@@ -107,6 +111,7 @@ class Replicator final : public TransferOwner {
   const std::uint32_t shard_count_;
   PlacementRecords& records_;
   ReplicationContext context_;
+  PaceMeter pace_meter_{context_};
   std::deque<Replica> replicas_;  // by shard
   std::map<PeerId, Caller> callers_;
   std::vector<PeerId> leader_peers_;  // by shard: the link of the last accepted request
@@ -116,6 +121,12 @@ class Replicator final : public TransferOwner {
   std::uint64_t rebuild_bytes_per_second_ = 0;
   TimePoint next_rebuild_{};
   TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store
+  TimePoint polled_at_{};
+  TimePoint active_at_{};
+  CatalogIndex seen_catalog_index_;
+  std::uint64_t seen_record_changes_ = 0;
+  bool active_ = false;  // since the last tick
+  bool idle_ = false;
   TimePoint had_space_at_{};
   std::optional<TimePoint> leaving_since_;
   TimePoint busy_at_{};  // when a shard last delayed the shutdown

@@ -90,6 +90,7 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("wal_bytes", node.wal_bytes());
   json.field("blocked_reason", node.blocked_reason()).field("quarantined", node.quarantined());
   json.field("etcd_problem", node.etcd_problem());
+  json.field("slow_reason", node.slow_reason());
   json.key("partitions").raw("[]");
   write_message_counts(json, node.ready(), node.unacked());
   write_message_stats(json, node.traffic());

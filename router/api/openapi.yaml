@@ -1097,7 +1097,7 @@ components:
         reason: {type: string}
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
-                 shard_unavailable, under_replicated, etcd]
+                 shard_unavailable, under_replicated, etcd, slow_node]
     Overview:
       type: object
       properties:
@@ -1133,6 +1133,7 @@ components:
         catalog_leader: {type: boolean}
         zone: {type: string}
         etcd_problem: {type: string, description: "Why the node cannot use etcd, or why replication has not started."}
+        slow_reason: {type: string, description: "The disk or link that makes the node much slower than its peers."}
         shards: {type: integer, description: "The shards that the node leads."}
         queues: {type: integer}
         uptime: {type: integer, description: "In milliseconds."}

@@ -16,6 +16,7 @@ export const nodeState = (node) => [
   node.blocked_reason && badge('blocked', 'bad', node.blocked_reason),
   node.quarantined > 0 && badge('damaged data', 'bad'),
   node.etcd_problem && badge('etcd problem', 'bad', node.etcd_problem),
+  node.slow_reason && badge('slow', 'warn', node.slow_reason),
 ];
 
 function moveShard(nodes, shard) {

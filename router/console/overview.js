@@ -17,11 +17,12 @@ const ALARMS = {
   catalog: 'Catalog problem',
   quarantine: 'Damaged data',
   clock_skew: 'Clock skew',
+  slow_node: 'Slow node',
   shard_unavailable: 'Shards unavailable',
   under_replicated: 'Under-replicated',
   etcd: 'etcd problem',
 };
-const WARNINGS = ['clock_skew', 'under_replicated'];
+const WARNINGS = ['clock_skew', 'slow_node', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(WARNINGS.includes(resource) ? 'warn' : 'bad',

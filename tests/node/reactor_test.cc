@@ -15,6 +15,13 @@
 namespace segue::node {
 namespace {
 
+class UnusedHeldLog final : public storage::HeldLog {
+ public:
+  LogIndex hold(ShardId, LogIndex after) override { return after; }
+  void set_limit(std::uint64_t) override {}
+  std::unique_ptr<storage::HeldLogReader> open_reader() override { return nullptr; }
+};
+
 /// Drives a Reactor with a frozen clock, so that no timer can hide a lost wake-up.
 class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
  protected:
@@ -48,6 +55,7 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
     return catalog;
   }
 
+  UnusedHeldLog held_log_;
   FakeNetwork leader_network_;
   SeededRandom catalog_random_{2};
   PlacementRecords etcd_records_{0, clock, catalog_random_, logger.logger()};
@@ -63,8 +71,15 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   const auto catalog = load_follower(state, *output);
   FakeNetwork network;
   LinkServer links({}, network, logger.logger());
-  Replicator replicator(
-      0, {placement_->context(), etcd_records_, {}, center->replicas(), *catalog, links, clock});
+  Replicator replicator(0, {placement_->context(),
+                            etcd_records_,
+                            {},
+                            center->replicas(),
+                            held_log_,
+                            *catalog,
+                            links,
+                            clock,
+                            disk});
   PeerDispatch dispatch({*center, *catalog, *placement_, replicator, *output});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
@@ -86,8 +101,15 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   CatalogState stored;
   stored.reset({}, CatalogIndex(1));
   const auto catalog = load_follower(stored, links);
-  Replicator replicator(
-      0, {placement_->context(), etcd_records_, {}, center->replicas(), *catalog, links, clock});
+  Replicator replicator(0, {placement_->context(),
+                            etcd_records_,
+                            {},
+                            center->replicas(),
+                            held_log_,
+                            *catalog,
+                            links,
+                            clock,
+                            disk});
   PeerDispatch dispatch({*center, *catalog, *placement_, replicator, links});
   links.set_handler(dispatch);
   declare(1);

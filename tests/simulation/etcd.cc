@@ -8,8 +8,6 @@ namespace segue::simulation {
 
 namespace {
 
-constexpr Duration kEtcdTimeout = 500ms;
-
 std::string describe_record(const v1::ReplicaSet& set) {
   std::string text = fmt::format("shard={} version={} epoch={} leader={}", set.shard(),
                                  set.version(), set.epoch(), set.leader());
@@ -27,9 +25,9 @@ class Etcd::Connection final : public node::RecordStore {
   Connection(Etcd& etcd, Host& client)
       : etcd_(etcd), mailbox_(std::make_shared<Mailbox>(Mailbox{&client})) {}
 
-  void exchange(std::vector<node::RecordSwap> swaps) override {
+  void exchange(std::vector<node::RecordSwap> swaps, Duration timeout) override {
     SEGUE_CHECK(!std::exchange(busy_, true));
-    if (mailbox_->client->is_up()) etcd_.exchange(mailbox_, swaps);
+    if (mailbox_->client->is_up()) etcd_.exchange(mailbox_, swaps, timeout);
   }
   std::optional<Result<node::StoredRecords>> take_result() override {
     if (mailbox_->result) busy_ = false;
@@ -56,23 +54,33 @@ void Etcd::roll_back(std::size_t to) {
   world_.trace("etcd", fmt::format("rolled back from revision {} to {}", revision(), to));
 }
 
-void Etcd::exchange(const MailboxPtr& mailbox, const std::vector<node::RecordSwap>& swaps) {
+void Etcd::exchange(const MailboxPtr& mailbox, const std::vector<node::RecordSwap>& swaps,
+                    Duration timeout) {
   const TimePoint now = world_.now();
-  const Status timeout(Code::kTimeout, "etcd did not answer (simulated)");
+  const auto fail = [&](Duration delay) {
+    answer(mailbox, std::min(delay, timeout),
+           Status(Code::kTimeout, "etcd did not answer (simulated)"));
+  };
+  // A connection that has lost its packets ends soon after the path is back.
+  const auto fail_soon_after = [&](TimePoint end) { fail(end - now + node::kMinStoreTimeout); };
+  ++requests_;
   if (!swaps.empty()) world_.record("swap_sent");
-  if (now < stopped_until_) return answer(mailbox, world_.up_to(kEtcdTimeout), timeout);
+  if (now < stopped_until_) return fail(world_.up_to(node::kMinStoreTimeout));
   if (const TimePoint healed = partitions_[mailbox->client]; now < healed) {
     if (world_.one_in(2)) land(swaps, healed, 1s);
-    return answer(mailbox, kEtcdTimeout, timeout);
+    return fail_soon_after(healed);
   }
   if (now < late_until_ && !swaps.empty()) {
     land(swaps, late_until_, 1s);
-    return answer(mailbox, kEtcdTimeout, timeout);
+    return fail_soon_after(late_until_);
   }
+  const Duration delay = swaps.empty() ? world_.up_to(delay_.get()) : delay_.get();
   const Duration latency = world_.up_to(max_latency_);
-  land(swaps, now, latency);
-  if (now < mute_until_ && !swaps.empty()) return answer(mailbox, kEtcdTimeout, timeout);
-  world_.after(latency, [this, mailbox] { answer(mailbox, world_.up_to(max_latency_), records_); });
+  land(swaps, now + delay, latency);
+  if (now < mute_until_ && !swaps.empty()) return fail_soon_after(mute_until_);
+  if (delay + latency >= timeout) return fail(timeout);
+  world_.after(delay + latency,
+               [this, mailbox] { answer(mailbox, world_.up_to(max_latency_), records_); });
 }
 
 void Etcd::land(const std::vector<node::RecordSwap>& swaps, TimePoint begin, Duration spread) {

@@ -33,6 +33,10 @@ class Etcd {
   void lose_replies(Duration duration) { mute_until_ = world_.now() + duration; }
   /// For `duration`, lets requests with swaps time out. The swaps land afterwards.
   void delay_swaps(Duration duration) { late_until_ = world_.now() + duration; }
+  /// For `duration`, adds `delay` to each swap, and up to that much to each read.
+  void slow_down(Duration delay, Duration duration) { delay_.set(delay, duration); }
+  /// Returns the number of requests so far.
+  std::uint64_t requests() const { return requests_; }
   /// Restores the records of an earlier revision. Revision 0 has none. A node that knows nothing
   /// newer can then write a second record with the same version, which is recorded as
   /// "record_forked".
@@ -46,7 +50,8 @@ class Etcd {
   };
   using MailboxPtr = std::shared_ptr<Mailbox>;
 
-  void exchange(const MailboxPtr& mailbox, const std::vector<node::RecordSwap>& swaps);
+  void exchange(const MailboxPtr& mailbox, const std::vector<node::RecordSwap>& swaps,
+                Duration timeout);
   /// Applies each swap at its own random time within `spread` after `begin`.
   void land(const std::vector<node::RecordSwap>& swaps, TimePoint begin, Duration spread);
   void apply(const node::RecordSwap& swap);
@@ -62,6 +67,8 @@ class Etcd {
   TimePoint stopped_until_{};
   TimePoint mute_until_{};
   TimePoint late_until_{};
+  TemporaryDelay delay_{world_};
+  std::uint64_t requests_ = 0;
 };
 
 }  // namespace segue::simulation

@@ -19,7 +19,7 @@ std::vector<Faults::Kind> Faults::all_kinds() {
        }},
       {"shutdown", [](Node& node, Duration) { node.shut_down(); }},
       {"full_disk", [](Node& node, Duration time) { node.fill_disk(time); }},
-      {"slow_disk", [](Node& node, Duration time) { node.stall_disk(time); }},
+      {"stalled_disk", [](Node& node, Duration time) { node.stall_disk(time); }},
       {"clock_jump",
        [this](Node& node, Duration time) {
          node.set_wall_clock_error(world_.one_in(2) ? time : -time);
@@ -78,6 +78,47 @@ std::vector<Faults::Kind> Faults::replication_kinds() {
   };
 }
 
+std::vector<Faults::Kind> Faults::slow_kinds() {
+  using Node = SimulatedNode;
+  return {
+      {"slow_disk",
+       [this](Node& node, Duration time) {
+         const Duration delay = any_delay();
+         const Duration duration = prolong(time);
+         const bool all = world_.one_in(4);
+         for (Node& other : cluster_.nodes()) {
+           if (all || &other == &node) other.slow_down_disk(delay, duration);
+         }
+       }},
+      {"slow_link",
+       [this](Node& node, Duration time) {
+         const Duration delay = any_delay();
+         const Duration duration = prolong(time);
+         const Node* only = world_.one_in(3) ? &world_.pick(cluster_.nodes()) : nullptr;
+         for (const Node& other : cluster_.nodes()) {
+           if (only == nullptr || only == &other) network_.slow_down(node, other, delay, duration);
+         }
+       }},
+      {"slow_etcd",
+       [this](Node&, Duration time) {
+         const Duration delay = any_delay();
+         cluster_.etcd().slow_down(delay, prolong(time));
+       }},
+  };
+}
+
+Duration Faults::any_delay() {
+  const Duration least = 20ms * (1 << world_.below(8));
+  const Duration delay = least + Duration(world_.below(static_cast<std::uint64_t>(least.count())));
+  world_.trace("fault", fmt::format("delays by {} ms", delay / 1ms));
+  return delay;
+}
+
+Duration Faults::prolong(Duration duration) {
+  end_ = std::max(end_, world_.now() + duration + 3s);
+  return duration + 3s;
+}
+
 /// Takes an image of the disk now, and goes back to it later.
 void Faults::restore_old_image(SimulatedNode& node) {
   if (!cluster_.may_lose_a_disk()) return;
@@ -88,7 +129,10 @@ void Faults::restore_old_image(SimulatedNode& node) {
 
 void Faults::start() {
   std::vector<Kind> candidates = all_kinds();
-  if (replicated_) std::ranges::copy(replication_kinds(), std::back_inserter(candidates));
+  if (replicated_) {
+    std::ranges::copy(replication_kinds(), std::back_inserter(candidates));
+    std::ranges::copy(slow_kinds(), std::back_inserter(candidates));
+  }
   while (kinds_.empty()) {
     for (const Kind& kind : candidates) {
       if (world_.one_in(3)) kinds_.push_back(kind);

@@ -28,6 +28,11 @@ class Faults {
   std::vector<Kind> all_kinds();
   std::vector<Kind> replication_kinds();
   void restore_old_image(SimulatedNode& node);
+  std::vector<Kind> slow_kinds();
+  /// Returns a delay between 20 ms and about 5 s. Each order of magnitude is equally likely.
+  Duration any_delay();
+  /// Lengthens a fault of `duration`, so that the nodes have time to notice it.
+  Duration prolong(Duration duration);
   void schedule();
   void inject();
   Host& any_server();

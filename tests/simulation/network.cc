@@ -76,7 +76,9 @@ Network::ConnectionPtr Network::open(Host& client, const std::string& endpoint) 
 }
 
 TimePoint Network::arrival(const Host& from, const Host& to, Direction& direction) {
-  const TimePoint sent = std::max(world_.now(), partitions_[{&from, &to}]);
+  TimePoint sent = std::max(world_.now(), partitions_[{&from, &to}]);
+  if (const auto slow = delays_.find({&from, &to}); slow != delays_.end())
+    sent += slow->second.get();
   direction.busy_until = std::max(direction.busy_until, sent + world_.up_to(max_latency_));
   return direction.busy_until;
 }
@@ -144,6 +146,11 @@ void Network::detach(const Host& host, bool silently) {
 
 void Network::partition(const Host& from, const Host& to, Duration duration) {
   partitions_[{&from, &to}] = world_.now() + duration;
+}
+
+void Network::slow_down(const Host& one, const Host& other, Duration delay, Duration duration) {
+  delays_.try_emplace({&one, &other}, world_).first->second.set(delay, duration);
+  delays_.try_emplace({&other, &one}, world_).first->second.set(delay, duration);
 }
 
 void Network::disturb(const Host& host) {

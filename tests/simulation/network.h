@@ -32,6 +32,8 @@ class Network {
 
   /// Holds back all frames from one host to another for `duration`.
   void partition(const Host& from, const Host& to, Duration duration);
+  /// Adds `delay` to the frames in both directions between two hosts, for `duration`.
+  void slow_down(const Host& one, const Host& other, Duration delay, Duration duration);
   /// Resets, stalls or drops a frame of some of the host's connections.
   void disturb(const Host& host);
 
@@ -70,6 +72,7 @@ class Network {
   std::map<std::string, Server> servers_;
   std::map<std::string, ConnectionPtr> connections_;  // those that their server considers open
   std::map<std::pair<const Host*, const Host*>, TimePoint> partitions_;
+  std::map<std::pair<const Host*, const Host*>, TemporaryDelay> delays_;
 };
 
 }  // namespace segue::simulation

@@ -103,12 +103,19 @@ void Scenario::cut_off_from_routers(const SimulatedNode& node, Duration duration
   }
 }
 
+void Scenario::slow_down_links(const SimulatedNode& node, Duration delay) {
+  for (const Host& other : cluster().nodes()) network().slow_down(node, other, delay, kUntilHealed);
+}
+
 void Scenario::heal() {
   etcd().stop(0s);
+  etcd().slow_down(0s, 0s);
   for (SimulatedNode& node : cluster().nodes()) {
     cut_off_from_nodes(node, 0s);
     cut_off_from_routers(node, 0s);
     etcd().partition(node, 0s);
+    node.slow_down_disk(0s, 0s);
+    slow_down_links(node, 0s);
     node.heal();
     node.keep_down(0s);
   }

@@ -48,7 +48,8 @@ class Scenario : public Simulation {
   void stop(SimulatedNode& node);
   void cut_off_from_nodes(const SimulatedNode& node, Duration duration = kUntilHealed);
   void cut_off_from_routers(const SimulatedNode& node, Duration duration = kUntilHealed);
-  /// Restarts all nodes, and ends all partitions and faults of etcd.
+  void slow_down_links(const SimulatedNode& node, Duration delay);
+  /// Restarts all nodes, and ends all partitions, delays and faults of etcd.
   void heal();
 
  private:

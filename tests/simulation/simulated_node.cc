@@ -138,7 +138,7 @@ void SimulatedNode::schedule_background_step() {
   if (background_scheduled_ || executor_ == nullptr || !executor_->has_jobs()) return;
   background_scheduled_ = true;
   const TimePoint begin = std::max(world_.now(), background_busy_until_);
-  world_.at(begin + world_.up_to(max_disk_latency_), [this] {
+  world_.at(begin + world_.up_to(max_disk_latency_ + disk_delay_.get()), [this] {
     background_scheduled_ = false;
     if (executor_ == nullptr) return;
     executor_->step();
@@ -149,8 +149,13 @@ void SimulatedNode::schedule_background_step() {
 }
 
 bool SimulatedNode::wal_may_write() {
+  if (disk_delay_.get() > 0ns && !std::exchange(wal_delayed_, true))
+    wal_busy_until_ = std::max(wal_busy_until_, world_.now() + disk_delay_.get());
   if (world_.now() >= wal_busy_until_) {
-    if (!world_.one_in(3)) return true;
+    if (!world_.one_in(3)) {
+      wal_delayed_ = false;
+      return true;
+    }
     wal_busy_until_ = world_.now() + world_.up_to(max_disk_latency_);
   }
   wake(wal_busy_until_ - world_.now());

@@ -68,6 +68,8 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   /// Stops the WAL or the background thread, or both, for `duration`.
   void stall_disk(Duration duration);
   void stall_wal(Duration duration) { wal_busy_until_ = world_.now() + duration; }
+  /// Adds `delay` to every write of the WAL for `duration`, and slows the background thread too.
+  void slow_down_disk(Duration delay, Duration duration) { disk_delay_.set(delay, duration); }
   /// Cancels a power cut that has not happened yet.
   void heal() { files_.halt_at(std::uint64_t{1} << 62); }
 
@@ -118,6 +120,8 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   CatalogState catalog_file_;
   TimePoint wal_busy_until_{};
   TimePoint background_busy_until_{};
+  TemporaryDelay disk_delay_{world_};
+  bool wal_delayed_ = false;  // true once the waiting write has been delayed
   TimePoint down_until_{};
   std::optional<TimePoint> damaged_at_;
   std::uint64_t starts_ = 0;

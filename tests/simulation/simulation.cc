@@ -172,6 +172,11 @@ void Simulation::settle() {
             [this] { return operator_.sees_stable_cluster() && cluster_.is_settled(); });
 }
 
+void Simulation::stop_traffic() {
+  for (Producer& one : producers_) one.finish();
+  for (Consumer& consumer : consumers_) consumer.hold();
+}
+
 void Simulation::finish() {
   const bool replicated = cluster_.layout().factor > 0;
   for (Producer& one : producers_) one.finish();

@@ -32,6 +32,8 @@ class Simulation {
   void run_until(std::string_view goal, const std::function<bool()>& done);
   /// Runs until moves and drains have ended, and all replicas are in sync and in place.
   void settle();
+  /// Lets the clients send nothing of their own accord until finish().
+  void stop_traffic();
   /// Checks that the cluster settles, that every queue accepts messages, and that all replicas
   /// agree. Then consumes all messages and checks the ledger.
   void finish();

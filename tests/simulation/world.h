@@ -71,4 +71,22 @@ class World {
   std::string failure_;
 };
 
+/// A delay that ends by itself.
+class TemporaryDelay {
+ public:
+  explicit TemporaryDelay(const World& world) : world_(world) {}
+
+  /// Replaces the current delay.
+  void set(Duration delay, Duration duration) {
+    delay_ = delay;
+    until_ = world_.now() + duration;
+  }
+  Duration get() const { return world_.now() < until_ ? delay_ : 0ns; }
+
+ private:
+  const World& world_;
+  Duration delay_{};
+  TimePoint until_{};
+};
+
 }  // namespace segue::simulation

@@ -319,6 +319,9 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (!node.etcd_problem().empty()) {
       out += fmt::format("\nNode {}: {}", printable(node.id()), printable(node.etcd_problem()));
     }
+    if (!node.slow_reason().empty()) {
+      out += fmt::format("\nNode {}: {}", printable(node.id()), printable(node.slow_reason()));
+    }
     if (node.quarantined() == 0) continue;
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
@@ -359,6 +362,7 @@ void write_nodes(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
     json.field("catalog_leader", node.id() == cluster.catalog_leader());
     if (const auto bytes = shard_bytes_on(cluster, node.id())) json.field("bytes", *bytes);
     json.field("clock_skew_ms", node.clock_skew_ms());
+    json.field("slow_reason", node.slow_reason());
     json.field("quarantined", node.quarantined());
     json.field("zone", node.zone()).field("etcd_problem", node.etcd_problem());
     json.field("uptime_ms", node.uptime_ms());

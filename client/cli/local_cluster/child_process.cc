@@ -22,7 +22,7 @@ namespace {
 
 // Runs between fork and exec in a multithreaded program, so it may only make system calls.
 [[noreturn]] void exec_child(pid_t parent, const char* program, char* const* arguments, int log,
-                             const char* directory) {
+                             const char* directory, char* const* environment) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (::getppid() != parent) ::_exit(127);  // the parent died before prctl() took effect
   ::setpgid(0, 0);
@@ -37,7 +37,7 @@ namespace {
   const int null = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
   if (null >= 0) ::dup2(null, STDIN_FILENO);
   if (*directory != '\0' && ::chdir(directory) != 0) ::_exit(127);
-  ::execv(program, arguments);
+  ::execve(program, arguments, environment);
   ::_exit(127);
 }
 
@@ -65,10 +65,18 @@ Result<ChildProcess> ChildProcess::start(const Options& options) {
     arguments.push_back(const_cast<char*>(argument.c_str()));
   }
   arguments.push_back(nullptr);
+  std::vector<char*> environment;
+  for (char** inherited = environ; *inherited != nullptr; ++inherited)
+    environment.push_back(*inherited);
+  for (const std::string& added : options.environment) {
+    environment.push_back(const_cast<char*>(added.c_str()));
+  }
+  environment.push_back(nullptr);
   const pid_t self = ::getpid();
   const pid_t pid = ::fork();
   if (pid == 0)
-    exec_child(self, options.program.c_str(), arguments.data(), log, options.directory.c_str());
+    exec_child(self, options.program.c_str(), arguments.data(), log, options.directory.c_str(),
+               environment.data());
   if (log >= 0) ::close(log);
   if (pid < 0) return failed("cannot start " + options.program);
   return ChildProcess(pid);

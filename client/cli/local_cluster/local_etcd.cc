@@ -37,9 +37,11 @@ Result<LocalEtcd> LocalEtcd::prepare(const std::string& data_dir) {
   etcd.command.arguments = {
       "--data-dir=" + directory(data_dir), "--listen-client-urls=unix://" + socket,
       "--advertise-client-urls=unix://" + socket, "--auto-compaction-retention=1h",
-      // The only member has no peers, and starts serving after one election timeout.
-      "--listen-peer-urls=unix://" + peer_socket, "--heartbeat-interval=50",
-      "--election-timeout=250"};
+      // The only member has no peers, and starts serving within one election timeout. Shorter
+      // intervals, or more threads, would cost CPU time while it is idle.
+      "--listen-peer-urls=unix://" + peer_socket, "--heartbeat-interval=200",
+      "--election-timeout=1000", "--backend-batch-interval=1s"};
+  etcd.command.environment = {"GOMAXPROCS=1"};
   return etcd;
 }
 

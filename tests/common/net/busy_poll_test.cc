@@ -17,6 +17,17 @@ TEST(BusyPoll, PollsOnlyWhileInputIsFrequent) {
   EXPECT_EQ(policy.budget(now), 0us);
 }
 
+TEST(BusyPoll, IgnoresAShortBurstAfterAnIdlePeriod) {
+  BusyPoll policy(300us);
+  const TimePoint now = TimePoint() + 1h;
+  policy.on_waited(100ms);
+  for (int i = 0; i < 8; ++i) {
+    EXPECT_EQ(policy.budget(now), 0us);
+    policy.on_waited(100us);
+  }
+  EXPECT_EQ(policy.budget(now), 300us);
+}
+
 TEST(BusyPoll, PausesWhileOtherWorkCompetesForTheCpu) {
   BusyPoll policy(300us);
   const TimePoint now = TimePoint() + 1h;

@@ -248,7 +248,7 @@ TEST(EtcdStore, WakesTheCallerOncePerExchange) {
   for (const RecordSwap& swap : {RecordSwap{ShardId(3), "", "1"}, {ShardId(3), "1", "2"}}) {
     EXPECT_TRUE(eventually([&] {
       EXPECT_FALSE(store.take_result());
-      store.exchange({swap});
+      store.exchange({swap}, kMaxStoreTimeout);
       ++exchanges;
       EXPECT_TRUE(eventually([&] { return wakeups == exchanges; }));
       const Result<StoredRecords> records = store.take_result().value();
@@ -263,7 +263,7 @@ TEST(EtcdStore, DestructorAbandonsTheExchange) {
   // Waiting for all of these to time out would take 100 s.
   std::optional<EtcdStore> store(
       std::in_place, etcd_at(std::vector<std::string>(200, etcd_url_of(silent))), "c", [] {});
-  store->exchange({});
+  store->exchange({}, kMinStoreTimeout);
   const int connection = accept_etcd_request(silent);
   const auto began = std::chrono::steady_clock::now();
   store.reset();

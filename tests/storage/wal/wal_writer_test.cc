@@ -74,6 +74,45 @@ TEST(WalWriter, LeavesAcknowledgementsToItsThread) {
   EXPECT_TRUE(eventually([&] { return woken == 1; }));
 }
 
+TEST(WalWriter, SyncsOnlyOnItsThreadOnceInlineWritesAreStopped) {
+  WalHarness wal;
+  wal.options.inline_bytes = 65536;
+  std::atomic<int> inline_syncs{0};
+  wal.options.synced = [&, caller = std::this_thread::get_id()](Duration) {
+    inline_syncs += std::this_thread::get_id() == caller;
+  };
+  ASSERT_TRUE(wal.open());
+  ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
+  EXPECT_EQ(inline_syncs, 1);
+  wal.wal->stop_writing_inline();
+  ASSERT_TRUE(wal.write(WalHarness::record(1, 2)));
+  EXPECT_EQ(inline_syncs, 1);
+  EXPECT_EQ(wal.wal->timings().writes, 1u);
+}
+
+TEST(WalWriter, AProbeSyncsButLeavesTheLogUnchanged) {
+  WalHarness wal;
+  std::atomic<int> syncs{0};
+  wal.options.synced = [&](Duration) { ++syncs; };
+  ASSERT_TRUE(wal.open());
+  for (std::uint64_t index = 1; index <= 2; ++index) {
+    ASSERT_TRUE(wal.write(WalHarness::record(1, index)));
+    const std::uint64_t used = wal.wal->usage().written_bytes;
+    const std::uint64_t writes = wal.wal->timings().writes;
+    const int syncs_before = syncs;
+    wal.wal->probe();
+    ASSERT_TRUE(eventually([&] {
+      EXPECT_TRUE(wal.wal->poll().empty());
+      return wal.wal->timings().writes > writes;
+    }));
+    EXPECT_EQ(syncs, syncs_before + 1);
+    EXPECT_EQ(wal.wal->usage().written_bytes, used);
+  }
+  ASSERT_TRUE(wal.wal->stop());
+  ASSERT_TRUE(wal.open());
+  EXPECT_EQ(wal.replayed[kOne].size(), 2u);
+}
+
 // A lost wake-up makes this test time out: the idle WAL thread has no timer, and the test polls
 // only after it is woken.
 TEST(WalWriter, LosesNoWakeupInEitherDirection) {
