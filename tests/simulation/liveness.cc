@@ -66,7 +66,7 @@ void Liveness::observe(SimulatedNode& member) {
         run.first_seen_end.try_emplace(shard, log->last().index).first->second;
     if (is_in_sync(record, member.id()) && !member.has_lost_data() && log->applied() > old_end &&
         log->position(log->applied()).epoch == record.epoch() && can_use_etcd(member)) {
-      run.complete_copy[shard] = member.copy_id(shard);
+      run.complete_copies.emplace(shard, member.copy_id(shard));
     }
   }
 }
@@ -92,7 +92,7 @@ bool Liveness::must_be_served(ShardId shard) {
     const node::ReplicaLog* log = holder.log(shard);
     if (!replica.in_sync() || log == nullptr || holder.copy_id(shard) != replica.copy()) continue;
     ++members;
-    proven |= runs_[holder.id()].complete_copy[shard] == replica.copy() ||
+    proven |= runs_[holder.id()].complete_copies.contains({shard, replica.copy()}) ||
               (shutdown.epoch() == record.epoch() &&
                log->last() >= node::LogPosition{shutdown.last_epoch(), shutdown.last_index()});
   }

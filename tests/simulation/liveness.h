@@ -4,7 +4,9 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
 
 #include "tests/simulation/faults.h"
 
@@ -28,8 +30,8 @@ class Liveness {
   /// What the check has seen of one run of a node's process.
   struct Run {
     std::uint64_t number = 0;
-    std::map<ShardId, std::uint64_t> first_seen_end = {};  // of each log
-    std::map<ShardId, std::uint64_t> complete_copy = {};   // the id of a copy that has caught up
+    std::map<ShardId, std::uint64_t> first_seen_end = {};              // of each log
+    std::set<std::pair<ShardId, std::uint64_t>> complete_copies = {};  // with their ids
   };
 
   void check();
