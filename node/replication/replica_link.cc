@@ -52,7 +52,7 @@ std::optional<PeerPace> ReplicaLink::pace() const {
 void ReplicaLink::ping() {
   if (!is_up() || pinged_at_) return;
   pinged_at_ = clock_.now();
-  requests().set_ping(1);
+  requests().set_ping(true);
 }
 
 void ReplicaLink::end_period() {

@@ -430,7 +430,7 @@ Status Replicator::on_requests(PeerId peer, const std::string& serialized,
     *caller.replies.add_votes() = replica->on_poll(caller.node, poll);
     add_record(shard_number(poll.shard()));
   }
-  if (requests.ping() != 0) pace_meter_.answer_ping(caller.node, caller.replies);
+  if (requests.ping()) pace_meter_.answer_ping(caller.node, caller.replies);
   caller.has_replies =
       caller.replies.appends_size() + caller.replies.votes_size() > 0 || caller.replies.has_pace();
   return {};
