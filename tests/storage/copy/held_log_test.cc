@@ -25,6 +25,7 @@ class HeldLogTest : public ::testing::Test {
         ASSERT_TRUE(i == kRecords || node_->checkpoint(ModelNode::shard_of(queue)));
       }
     }
+    node_->disk().release_log(kOther, {});  // releases the file that the last record has ended
     poll();
   }
 
@@ -69,6 +70,15 @@ class HeldLogTest : public ::testing::Test {
     std::vector<std::string> paths = files_.paths();
     std::erase_if(paths, [](const std::string& path) { return !is_held_wal_name(path); });
     return paths;
+  }
+
+  void expect_partial_loss(const std::string& damaged_path) {
+    files_.set_content(damaged_path, "damaged");
+    restart();
+    EXPECT_FALSE(read_all(0, kRecords).is_ok());
+    const LogIndex lost = held().hold(kMovedShard, {});
+    EXPECT_LT(lost.value, kRecords / 2);
+    EXPECT_TRUE(read_all(lost.value, kRecords).is_ok());
   }
 
   FaultyFileSystem files_;
@@ -122,15 +132,12 @@ TEST_F(HeldLogTest, TheOldestFilesYieldToTheLimit) {
   EXPECT_TRUE(read_all(lost.value, kRecords).is_ok());
 }
 
-TEST_F(HeldLogTest, ADamagedFileOrSummaryLosesOnlyTheEarlierRecords) {
-  for (const std::size_t damaged : {2u, 5u}) {
-    files_.set_content(held_paths().at(damaged), "damaged");
-    restart();
-    EXPECT_FALSE(read_all(held().hold(kMovedShard, {}).value, kRecords).is_ok());
-    const LogIndex lost = held().hold(kMovedShard, {});
-    EXPECT_LT(lost.value, kRecords / 2);
-    EXPECT_TRUE(read_all(lost.value, kRecords).is_ok());
-  }
+TEST_F(HeldLogTest, ADamagedFileLosesOnlyTheEarlierRecords) {
+  expect_partial_loss(held_paths().at(2));
+}
+
+TEST_F(HeldLogTest, ADamagedSummaryLosesOnlyTheEarlierRecords) {
+  expect_partial_loss(held_paths().at(3));
 }
 
 }  // namespace
