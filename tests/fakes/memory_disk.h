@@ -66,6 +66,12 @@ class MemoryDisk {
   void make_directory(const std::string& path) { change_names({{path, Name{nullptr}}}); }
   void remove(const std::string& path) { change_names({{path, std::nullopt}}); }
   void rename(const std::string& from, const std::string& to) {
+    // Changes below the new name belong to a removed directory, and cannot affect this one.
+    std::erase_if(unsynced_names_, [&](const NameChange& earlier) {
+      const bool replaced = earlier.front().first.starts_with(to + "/");
+      if (replaced) apply(synced_, earlier);
+      return replaced;
+    });
     NameChange change{{from, std::nullopt}, {to, Name{now_.at(from)}}};
     const std::string below = from + "/";  // renaming a directory also moves its contents
     for (auto at = now_.lower_bound(below); at != now_.end() && at->first.starts_with(below);
