@@ -200,7 +200,9 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
       .add(shards_.outgoing, {{"direction", "out"}})
       .add(shards_.incoming, {{"direction", "in"}});
   report.gauge("segue_node_move_remaining_bytes", "Bytes that the running move has yet to send.")
-      .add(shards_.remaining_bytes);
+      .add(shards_.progress.bytes_left);
+  report.gauge("segue_node_move_remaining_seconds", "The estimated time to send them, or 0.")
+      .add(shards_.progress.seconds_left().value_or(0));
   report.gauge("segue_node_failed_moves", "Shards whose last move was given up.")
       .add(shards_.failed);
 }
@@ -218,6 +220,9 @@ void NodeSnapshot::write_replication(metrics::Report& report) const {
       .add(replication_->rebuilds);
   report.counter("segue_node_damaged_copies_total", "Copies dropped because of damage.")
       .add(replication_->damaged_copies);
+  report
+      .gauge("segue_node_set_aside_copies", "Copies with committed entries that the leader lacks.")
+      .add(replication_->set_aside_copies);
   report.gauge("segue_node_retained_log_bytes", "Committed entries kept for lagging replicas.")
       .add(replication_->retained_bytes);
   report.gauge("segue_node_etcd_reachable", "1 while the node can read from etcd.")
@@ -258,6 +263,17 @@ void NodeSnapshot::write_led_shards(metrics::Report& report) const {
   report.gauge("segue_shard_follower_in_sync", "1 while the follower is in the in-sync set.");
   add_followers(
       [](const auto& set, const Follower& follower) { return is_in_sync(set, follower.node()); });
+  const auto recovery = [](const v1::ReplicaSet& set, const Follower& follower) {
+    return is_in_sync(set, follower.node()) ? Progress() : progress_of(follower);
+  };
+  report.gauge("segue_shard_follower_remaining_bytes", "Bytes left until the follower is in sync.");
+  add_followers([&](const auto& set, const Follower& follower) {
+    return recovery(set, follower).bytes_left;
+  });
+  report.gauge("segue_shard_follower_remaining_seconds", "The estimated time until then, or 0.");
+  add_followers([&](const auto& set, const Follower& follower) {
+    return recovery(set, follower).seconds_left().value_or(0);
+  });
   report.gauge("segue_shard_follower_lag_entries", "Log entries that the follower has not synced.");
   add_followers([](const auto&, const Follower& follower) { return follower.lag_entries(); });
   report.gauge("segue_shard_follower_lag_bytes", "The size of the lag that is still in memory.");

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "common/text/number_format.h"
 
@@ -42,6 +43,9 @@ void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescripti
     alarms.push_back({v1::ALARM_QUARANTINE, node.id(),
                       "the node has quarantined " + counted(node.quarantined(), "corrupt message"),
                       false});
+  }
+  if (std::string problem = set_aside_problem(node); !problem.empty()) {
+    alarms.push_back({v1::ALARM_COPY_SET_ASIDE, node.id(), std::move(problem), false});
   }
   if (node.clock_skew_ms() != 0) {
     alarms.push_back(
@@ -126,6 +130,68 @@ MovePhase move_phase(const v1::ShardDescription& shard) {
   }
 }
 
+std::optional<std::uint64_t> Progress::seconds_left() const {
+  if (bytes_left == 0 || bytes_per_second == 0) return std::nullopt;
+  return (bytes_left - 1) / bytes_per_second + 1;
+}
+
+Progress& Progress::operator+=(const Progress& other) {
+  bytes_left += other.bytes_left;
+  bytes_per_second += other.bytes_per_second;
+  return *this;
+}
+
+Progress progress_of(const v1::ReplicaReport::Follower& follower) {
+  return {follower.rebuilding() ? follower.snapshot_bytes_left() : follower.lag_bytes(),
+          follower.bytes_per_second()};
+}
+
+Progress progress_of(const v1::ShardReport& report) {
+  return {report.total_bytes() - std::min(report.total_bytes(), report.copied_bytes()),
+          report.bytes_per_second()};
+}
+
+Progress progress_of_move(const v1::ShardDescription& shard) {
+  // A shard reports either the move of its single copy or its followers, and never both.
+  Progress progress = progress_of(shard.report());
+  const std::string& target = shard.placement().move().target();
+  if (!is_in_sync(newest_replica_set(shard), target)) {
+    progress += progress_of(follower_report(shard, target));
+  }
+  return progress;
+}
+
+Progress progress_of_recovery(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
+  Progress total;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (is_in_sync(newest_replica_set(shard), node.id()) || is_set_aside(node, shard.shard()))
+      continue;
+    total += progress_of(follower_report(shard, node.id()));
+  }
+  return total;
+}
+
+bool is_set_aside(const v1::NodeDescription& node, std::uint32_t shard) {
+  return std::ranges::count(node.set_aside_shards(), shard) > 0;
+}
+
+std::string set_aside_problem(const v1::NodeDescription& node) {
+  std::string kept = node.catalog_diverged() ? "catalog changes" : "";
+  if (!node.set_aside_shards().empty()) {
+    kept += (kept.empty() ? "entries of " : " and entries of ") +
+            counted(static_cast<std::uint64_t>(node.set_aside_shards_size()), "shard");
+  }
+  if (kept.empty()) return {};
+  return fmt::format(
+      "it has committed {} that the cluster has lost, so confirmed messages may be missing. Other "
+      "nodes may have started from old disks. Do not delete its data directory. To go back to its "
+      "data, stop the other nodes and use `segue shard force-leader`. To accept the loss, {}. Read "
+      "\"A copy is set aside\" in docs/how-to/respond-to-failures.md first",
+      kept,
+      node.catalog_diverged() ? "start it with a new data directory"
+                              : fmt::format("run `segue shard discard-copies {}`", node.id()));
+}
+
 const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::string_view id) {
   const auto found = std::ranges::find(cluster.nodes(), id, &v1::NodeDescription::id);
   return found == cluster.nodes().end() ? nullptr : &*found;
@@ -202,7 +268,7 @@ bool healthy(const v1::ClusterStatusOk& cluster) {
 bool degraded(const v1::ClusterStatusOk& cluster) {
   return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
     return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD ||
-           alarm.kind == v1::ALARM_SLOW_NODE;
+           alarm.kind == v1::ALARM_SLOW_NODE || alarm.kind == v1::ALARM_COPY_SET_ASIDE;
   });
 }
 

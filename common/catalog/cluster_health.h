@@ -1,10 +1,11 @@
 #pragma once
 
-// Derives health, alarms and the phases of moves from a router's status report. The CLI and the
+// Derives health, alarms and progress from a router's status report. The CLI and the
 // HTTP API both use these functions, so that they agree. Pointers and references in the results
 // point into the arguments.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,6 +44,27 @@ inline bool is_moving(const v1::ShardDescription& shard) {
   return move_phase(shard) != MovePhase::kNone;
 }
 
+// ---- progress
+
+/// The work that is left for moves, or for replicas that are catching up or being rebuilt.
+struct Progress {
+  std::uint64_t bytes_left = 0;
+  std::uint64_t bytes_per_second = 0;
+
+  /// Returns the estimated time until the end, or nullopt while nothing is gained.
+  std::optional<std::uint64_t> seconds_left() const;
+  Progress& operator+=(const Progress& other);
+};
+/// Returns the progress of a snapshot if the follower needs one, and otherwise that of its log.
+Progress progress_of(const v1::ReplicaReport::Follower& follower);
+/// Returns the progress of the move of a single copy.
+Progress progress_of(const v1::ShardReport& report);
+/// Returns the progress of the shard's move, if any.
+Progress progress_of_move(const v1::ShardDescription& shard);
+/// Returns the total progress of the replicas on `node` that are not in sync, except those that are
+/// set aside.
+Progress progress_of_recovery(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node);
+
 // ---- nodes
 
 /// Returns the node with `id`, or null.
@@ -51,6 +73,12 @@ const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::st
 std::size_t replicas_on(const v1::ClusterStatusOk& cluster, std::string_view node);
 /// Returns true if `node` has finished draining and can be removed.
 bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node);
+
+/// Returns true if the node's copy of `shard` has committed entries that the leader lacks.
+bool is_set_aside(const v1::NodeDescription& node, std::uint32_t shard);
+/// Returns the problem and its remedy if the node has data that the cluster has lost, or else an
+/// empty string.
+std::string set_aside_problem(const v1::NodeDescription& node);
 
 // ---- the cluster
 
@@ -81,7 +109,7 @@ std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cl
 /// and all shards are available.
 bool healthy(const v1::ClusterStatusOk& cluster);
 /// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
-/// failure may then make shards unavailable.
+/// failure may then make shards unavailable. Also returns true while a copy is set aside.
 bool degraded(const v1::ClusterStatusOk& cluster);
 
 }  // namespace segue

@@ -142,11 +142,12 @@ void CatalogFollower::refuse(const std::string& detail) {
       log_.error(
           "catalog_diverged",
           {{"reason",
-            "this node has catalog changes that the cluster lacks; shard 0 was forced to an older "
-            "copy, or the node ran from an old backup"},
+            "this node has catalog changes that the cluster lacks; other nodes may have started "
+            "from old disks, or shard 0 was forced to an older copy"},
+           {"effect", "this node takes no part in replication"},
            {"advice",
-            "this node takes no part in replication; stop it, move its data directory away and "
-            "start it again"}});
+            "keep this node's data directory, which may be the only complete one, and see \"A copy "
+            "is set aside\" in docs/how-to/respond-to-failures.md"}});
     }
     return link_.reset(reason, clock_.now());
   }

@@ -91,7 +91,7 @@ PlacementController::Statistics PlacementController::statistics() const {
     ++sum.outgoing;
     v1::ShardReport progress;
     outgoing_.describe(record, progress);
-    sum.remaining_bytes += progress.total_bytes() - progress.copied_bytes();
+    sum.progress += progress_of(progress);
   }
   return sum;
 }

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 
+#include "common/catalog/cluster_health.h"
 #include "node/replication/placement_records.h"
 #include "node/single_copy/local_shards.h"
 #include "node/single_copy/outgoing_moves.h"
@@ -50,8 +51,8 @@ class PlacementController {
     std::uint64_t serving = 0;
     std::uint64_t outgoing = 0;  // queued or running moves
     std::uint64_t incoming = 0;
-    std::uint64_t failed = 0;           // placed shards whose last move was given up
-    std::uint64_t remaining_bytes = 0;  // of the running outgoing move
+    std::uint64_t failed = 0;  // placed shards whose last move was given up
+    Progress progress;         // of the outgoing moves
   };
   /// Unlike report(), does not visit the shards' queues.
   Statistics statistics() const;

@@ -27,7 +27,13 @@ Result<bool> Rebuild::step(ReplicaLeader& leader) {
   }
   SEGUE_RETURN_IF_ERROR(sender_.poll());
   if ((!sender_.has_offered() && !is_best_source()) || !sender_.offer()) return false;
-  if (!sender_.has_begun()) sender_.begin(copy_);
+  if (!sender_.has_begun()) {
+    sender_.begin(copy_);
+    context_.node.log.info("rebuild_started", {{"shard", shard_},
+                                               {"node", node()},
+                                               {"bytes", sender_.remaining_bytes()},
+                                               {"staged_bytes", sender_.staged_bytes()}});
+  }
   const Status sent = sender_.step();
   if (sent.code() == Code::kCorruption) context_.host.log(shard_)->note_defect({sent.message()});
   SEGUE_RETURN_IF_ERROR(sent);

@@ -19,6 +19,7 @@ class Rebuild {
 
   ShardId shard() const { return shard_; }
   const std::string& node() const { return sender_.node(); }
+  const ShardSender& sender() const { return sender_; }
   /// Advances the transfer. Returns true once it is complete or no longer needed. An error is
   /// final.
   Result<bool> step(ReplicaLeader& leader);

@@ -142,7 +142,7 @@ void Replica::on_tick() {
     if (status.applied == status.last_index) context_.host.follow(shard_);
   }
   keep_unreplaced_copy();
-  drop_unlisted_copy();
+  drop_unneeded_files();
   run_election();
 }
 
@@ -181,13 +181,23 @@ void Replica::keep_unreplaced_copy() {
   }
 }
 
-void Replica::drop_unlisted_copy() {
-  const auto copy = context_.node.copies.copy(shard_);
-  const v1::ReplicaSet::Replica* listed = find_replica(*record(), context_.self());
-  if (changing_copy_ || forcing_ || !copy || copy->dropped ||
-      copy->version >= record()->version() || (listed != nullptr && listed->copy() == copy->id)) {
-    return;
-  }
+void Replica::drop_unneeded_files() {
+  if (is_changing_copy() || forcing_) return;
+  stale_.on_tick();
+  const bool listed = find_replica(*record(), context_.self()) != nullptr;
+  if (!listed || follower_) context_.node.copies.discard_staged(shard_);
+  // An intact copy stays until its replacement is complete, so that it can be forced to lead.
+  const ReplicaLog* log = context_.host.log(shard_);
+  if ((!listed || log == nullptr || !log->damage().empty()) && stale_.is_replaceable()) drop_copy();
+}
+
+void Replica::discard_set_aside_copy() {
+  if (!stale_.is_set_aside() || is_changing_copy() || forcing_) return;
+  context_.node.log.warn("copy_discarded", {{"shard", shard_}});
+  drop_copy();
+}
+
+void Replica::drop_copy() {
   changing_copy_ = true;
   counted_damage_ = false;
   context_.end_transfers(shard_);
@@ -266,8 +276,8 @@ Status Replica::force_leader() {
   ReplicaLog* log = context_.host.log(shard_);
   forcing_ = true;
   if (changing_copy_ || !context_.records.can_swap(shard_)) return {};
+  context_.end_transfers(shard_);
   if (log == nullptr) {
-    context_.end_transfers(shard_);
     create_copy(context_.node.random.next_u64() | 1, record()->version() + 1);
     return {};
   }
@@ -303,13 +313,19 @@ std::optional<v1::AppendReply> Replica::on_append(const std::string& node, const
   }
 
   const auto copy = context_.node.copies.copy(shard_);
-  if (append.create_copy() != 0 && append.create_copy() == awaited_copy() &&
-      (!copy || copy->dropped)) {
-    context_.end_transfers(shard_);
-    create_copy(append.create_copy(), current->version());
+  if (append.create_copy() != 0 && append.create_copy() == awaited_copy() && !is_changing_copy()) {
+    if (stale_.is_replaceable()) {
+      drop_copy();
+    } else if (!copy || copy->dropped) {
+      context_.end_transfers(shard_);
+      create_copy(append.create_copy(), current->version());
+    }
   }
   v1::AppendReply reply = reply_to(append, v1::AppendReply::RESULT_NO_COPY);
-  reply.set_version(current->version());
+  // The leader offers a snapshot once it sees the version, so withhold that until one can arrive.
+  if (!changing_copy_ && (!stale_.exists() || stale_.is_replaceable())) {
+    reply.set_version(current->version());
+  }
   return reply;
 }
 
@@ -345,6 +361,13 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
   v1::Vote vote;
   vote.set_shard(shard_.value);
   vote.set_version(poll.version());
+  if (poll.committed_epoch() != 0) {
+    const LogPosition entry{poll.committed_epoch(), poll.committed_index()};
+    vote.set_verdict(leader_ && record()->version() == poll.version()
+                         ? judge_copy(*usable_log(), *record(), entry)
+                         : v1::Vote::VERDICT_ASK_AGAIN);
+    return vote;
+  }
   if (record() == nullptr || record()->version() != poll.version() || leader_ || has_won())
     return vote;
   leader_restarted_ |= node == record()->leader();
@@ -385,6 +408,7 @@ void Replica::run_election() {
 
 void Replica::on_vote(const std::string& node, const v1::Vote& vote) {
   follow_record();
+  if (vote.verdict() != v1::Vote::VERDICT_NONE) return stale_.on_verdict(node, vote);
   if (!election_) return;
   election_->on_vote(node, vote);
   claim_if_elected();
@@ -462,7 +486,7 @@ std::string Replica::problem() const {
       "too few replicas to choose a leader: none of the in-sync replicas ({}) can lead, and the "
       "copy on {} is {}. Start them if they are down. If all their copies are lost, see `segue "
       "shard force-leader --help`",
-      members, context_.self(), follower_ ? "out of date" : "lost or damaged");
+      members, context_.self(), follower_ || stale_.exists() ? "out of date" : "lost or damaged");
 }
 
 std::optional<v1::ShardNotice> Replica::notice() const {
@@ -484,8 +508,11 @@ std::optional<v1::ReplicaReport> Replica::report() const {
   described.set_node(context_.self());
   *described.mutable_replica_set() = *record();
   described.set_problem(problem());
-  if (const ReplicaLog* log = usable_log()) {
-    described.set_role(v1::ReplicaReport::ROLE_FOLLOWER);
+  const ReplicaLog* log = context_.host.log(shard_);
+  described.set_stale(log != nullptr && stale_.exists());
+  described.set_set_aside(stale_.is_set_aside());
+  if (usable_log() != nullptr) described.set_role(v1::ReplicaReport::ROLE_FOLLOWER);
+  if (usable_log() != nullptr || described.stale()) {
     described.set_last_epoch(log->last().epoch);
     described.set_last_index(log->last().index);
     described.set_committed(log->applied());

@@ -8,6 +8,7 @@
 #include "node/replication/election.h"
 #include "node/replication/replica_follower.h"
 #include "node/replication/replica_leader.h"
+#include "node/replication/stale_copy.h"
 
 namespace segue::node {
 
@@ -38,6 +39,9 @@ class Replica {
   ReplicaLeader* leader() { return leader_ ? &*leader_ : nullptr; }
   /// Returns the id of the copy that may arrive as a snapshot, or 0.
   std::uint64_t awaited_copy() const;
+  const StaleCopy& stale_copy() const { return stale_; }
+  /// Deletes the copy if it has been set aside.
+  void discard_set_aside_copy();
   /// Makes this node the only replica, with whatever data it has.
   Status force_leader();
   /// Returns true if a node that shuts down should wait for this shard's record to change.
@@ -76,7 +80,12 @@ class Replica {
   void give_up_defective_copy();
   /// Takes back a copy that was given up for a defect, if no other member has taken over.
   void keep_unreplaced_copy();
-  void drop_unlisted_copy();
+  /// Deletes the copy or the staged files if no snapshot is going to replace or complete them.
+  void drop_unneeded_files();
+  void drop_copy();
+  bool is_changing_copy() const {
+    return changing_copy_ || context_.node.dropping.contains(shard_);
+  }
   /// Gives the copy an identity, and opens it. Creates it empty if there is none.
   void create_copy(std::uint64_t id, std::uint64_t version);
   void create_record();
@@ -102,6 +111,7 @@ class Replica {
   bool forcing_ = false;
   bool counted_damage_ = false;
   Role role_ = Role::kNoCopy;
+  StaleCopy stale_{context_, shard_};
   std::optional<ReplicaFollower> follower_;
   std::optional<Election> election_;
   std::optional<ReplicaLeader> leader_;

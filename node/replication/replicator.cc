@@ -32,7 +32,7 @@ Replicator::Replicator(std::uint32_t shard_count, ReplicationParts parts)
 void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store) {
   context_.config = config.replication;
   for (const NodeConfig& node : config.nodes) context_.zones[node.id] = node.zone;
-  rebuild_bytes_per_second_ = config.moves.bytes_per_second;
+  move_bytes_per_second_ = config.moves.bytes_per_second;
   if (store == nullptr) return;
   records_.set_store(std::move(store));
   if (is_active()) return;
@@ -97,6 +97,7 @@ void Replicator::tick() {
   }
   if (leaving_since_) continue_leaving();
   context_.catch_up.hold_wal(shard_count_, context_.config.held_wal_bytes, rebuild_.has_value());
+  progress_.on_tick(replicas_);
   if (std::exchange(was_ready_, is_ready()) != was_ready_) state_changed_ = true;
   update_catalog(context_, was_ready_);
   if (!std::exchange(lacked_source_, lacks_source()) && lacked_source_)
@@ -327,8 +328,10 @@ void Replicator::step_rebuild() {
     const ReplicaLeader* leader = replicas_[shard.value].leader();
     if (leader == nullptr || (count < shards && leader->is_serving())) continue;
     if (const FollowerStream* target = leader->find_snapshot_target()) {
-      rebuild_.emplace(context_, shard, *target,
-                       leader->is_serving() ? rebuild_bytes_per_second_ : 0);
+      const std::uint64_t rate = count_in_sync(*records_.find(shard)) < context_.config.factor
+                                     ? context_.config.recovery_bytes_per_second
+                                     : move_bytes_per_second_;
+      rebuild_.emplace(context_, shard, *target, leader->is_serving() ? rate : 0);
       return;
     }
   }
@@ -462,6 +465,9 @@ Status Replicator::override_placement(const v1::OverridePlacement& request) {
   if (!records_.is_reachable()) return Status(Code::kPreconditionFailed, records_.problem());
   for (const v1::ReplicaSet& record : request.restore()) records_.restore(record);
   on_activity();
+  for (const std::uint32_t shard : request.discard()) {
+    if (Replica* discarding = find(shard)) discarding->discard_set_aside_copy();
+  }
   if (!request.has_force_leader()) return {};
   Replica* replica = find(request.force_leader());
   if (replica != nullptr) return replica->force_leader();
@@ -477,6 +483,10 @@ void Replicator::describe(v1::NodeState& state) const {
   state.set_slow_reason(context_.pace.reason());
   state.set_etcd_problem(records_.problem());
   if (state.etcd_problem().empty()) state.set_etcd_problem(conversion_problem(context_));
+  state.set_catalog_diverged(context_.catalog.has_diverged());
+  for (std::uint32_t shard = 0; shard < replicas_.size(); ++shard) {
+    if (replicas_[shard].stale_copy().is_set_aside()) state.add_set_aside_shards(shard);
+  }
   for (const Replica& replica : replicas_) {
     if (std::optional<v1::ShardNotice> notice = replica.notice()) {
       *state.add_shards() = std::move(*notice);
@@ -488,6 +498,7 @@ std::vector<v1::ReplicaReport> Replicator::reports() const {
   std::vector<v1::ReplicaReport> described;
   for (const Replica& replica : replicas_) {
     if (std::optional<v1::ReplicaReport> report = replica.report()) {
+      progress_.describe(*report);
       described.push_back(std::move(*report));
     }
   }
@@ -498,6 +509,8 @@ std::optional<ReplicationStatistics> Replicator::statistics() const {
   if (!is_active()) return std::nullopt;
   ReplicationStatistics current = context_.counted;
   current.retained_bytes = context_.host.logs().retained_bytes;
+  current.set_aside_copies = std::ranges::count_if(
+      replicas_, [](const Replica& replica) { return replica.stale_copy().is_set_aside(); });
   current.etcd_reachable = records_.is_reachable();
   current.frozen_shards = records_.frozen_shards();
   current.slow = context_.pace.cause();

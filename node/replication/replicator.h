@@ -11,6 +11,7 @@
 
 #include "node/replication/pace_meter.h"
 #include "node/replication/rebuild.h"
+#include "node/replication/recovery_progress.h"
 #include "node/replication/replica.h"
 #include "node/transfer/transfer_owner.h"
 
@@ -63,6 +64,9 @@ class Replicator final : public TransferOwner {
   // ---- Transfers
 
   std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const override;
+  bool replaces_copy(ShardId shard) const override {
+    return replicas_.at(shard.value).stale_copy().is_replaceable();
+  }
   Status append(const storage::ReplayedRecord& /*entry*/) override {
     return Status(Code::kFrameError, "a replica takes log entries only in replication requests");
   }
@@ -118,7 +122,8 @@ class Replicator final : public TransferOwner {
   std::set<ShardId> changed_;
   std::deque<ShardId> unsent_;  // led shards that wait for room on a link, in turn
   std::optional<Rebuild> rebuild_;
-  std::uint64_t rebuild_bytes_per_second_ = 0;
+  RecoveryProgress progress_{context_, rebuild_};
+  std::uint64_t move_bytes_per_second_ = 0;
   TimePoint next_rebuild_{};
   TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store
   TimePoint polled_at_{};

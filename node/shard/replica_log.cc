@@ -18,6 +18,8 @@ namespace {
 // The memory that an entry takes besides its command and bodies.
 constexpr std::size_t kSlotBytes = 512;
 constexpr Duration kTailStallLimit = std::chrono::seconds(1);
+// A copy that has missed more epochs than this cannot be compared with the log.
+constexpr std::size_t kMaxEpochStarts = 256;
 
 }  // namespace
 
@@ -254,6 +256,10 @@ void ReplicaLog::apply_committed() {
 
 void ReplicaLog::apply(Slot& next) {
   ReplicaState& replica = state_.replica();
+  if (next.entry.position.epoch != replica.position.epoch) {
+    replica.epoch_starts.push_back(next.entry.position);
+    if (replica.epoch_starts.size() > kMaxEpochStarts) replica.epoch_starts.pop_front();
+  }
   replica.position = next.entry.position;
   replica.catalog_index = std::max(replica.catalog_index, next.catalog_index);
   replica.history.add(next.entry.position, next.wal_index,

@@ -43,6 +43,12 @@ void save_replica(const ReplicaState& replica, v1::ShardState& state) {
   state.mutable_stamp()->set_catalog_index(replica.catalog_index);
   *state.mutable_record() = replica.record;
   replica.history.save(state);
+  state.set_forced_epoch(replica.forced_epoch);
+  for (const LogPosition& start : replica.epoch_starts) {
+    v1::EntryStamp& saved = *state.add_epoch_starts();
+    saved.set_epoch(start.epoch);
+    saved.set_index(start.index);
+  }
   for (const CatalogCommand& command : replica.catalog) {
     v1::CatalogCommand& saved = *state.add_catalog();
     saved.set_index(command.index);
@@ -113,6 +119,10 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   replica_.catalog_index = state.stamp().catalog_index();
   replica_.record = state.record();
   replica_.history.restore(state);
+  replica_.forced_epoch = state.forced_epoch();
+  for (const v1::EntryStamp& start : state.epoch_starts()) {
+    replica_.epoch_starts.push_back({start.epoch(), start.index()});
+  }
   for (const v1::CatalogCommand& saved : state.catalog()) {
     replica_.catalog.push_back({saved.index(), saved.entry()});
   }
@@ -534,6 +544,7 @@ void ShardStateMachine::apply(const EpochStartCommand& command) {
 
 void ShardStateMachine::apply(const PlacementCommand& command) {
   replica_.record = command.record;
+  if (command.record.growing()) replica_.forced_epoch = command.record.epoch();
   seal_.reset();
 }
 

@@ -32,6 +32,7 @@ void LocalShards::step() {
     if (!context_.shards.contains(shard)) return true;
     if (context_.dropping.contains(shard)) return false;
     const v1::ShardPlacement& record = context_.record(shard);
+    if (!arriving_copy(shard)) context_.copies.discard_staged(shard);
     return record.node() == context_.options.node_id ? serve(record) : release(record);
   });
 }
@@ -143,9 +144,10 @@ bool LocalShards::fence(const v1::ShardPlacement& record) {
 
 void LocalShards::drop(ShardId shard, std::uint64_t version) {
   handovers_.erase(shard);
-  context_.drop_copy(shard, version, [this](const Status& status) {
+  const auto done = [this](const Status& status) {
     if (!status) next_drop_ = context_.clock.now() + kDropRetryDelay;
-  });
+  };
+  context_.drop_copy(shard, version, done, /*recycles=*/arriving_copy(shard).has_value());
 }
 
 Status LocalShards::accept_loss(const std::function<void()>& poll_disk) {

@@ -54,6 +54,7 @@ Status OutgoingMove::step() {
     return sender_.check_progress();
   }
   SEGUE_RETURN_IF_ERROR(sender_.step());
+  meter_.sample(sender_.remaining_bytes(), context_.clock.now());
   if (phase_ != Phase::kSealed) catch_up();
   if (phase_ != Phase::kSealed) return sender_.check_progress();
   if (!sender_.target().sealed()) return sender_.check_progress(kSealStallLimit);
@@ -70,7 +71,9 @@ void OutgoingMove::claim() {
 void OutgoingMove::begin() {
   sender_.begin(copy_, context_.store.position());
   phase_ = Phase::kCopying;
-  context_.log.info("shard_move_started", {{"shard", shard_}, {"target", record_.move().target()}});
+  context_.log.info("shard_move_started", {{"shard", shard_},
+                                           {"target", record_.move().target()},
+                                           {"staged_bytes", sender_.staged_bytes()}});
 }
 
 void OutgoingMove::catch_up() {
@@ -119,8 +122,9 @@ void OutgoingMove::describe(v1::ShardReport& report) const {
   report.set_phase(phase_ == Phase::kCopying  ? v1::ShardReport::PHASE_COPYING
                    : phase_ == Phase::kSealed ? v1::ShardReport::PHASE_SEALED
                                               : v1::ShardReport::PHASE_CATCHING_UP);
-  report.set_copied_bytes(sender_.sent_bytes());
-  report.set_total_bytes(sender_.sent_bytes() + sender_.remaining_bytes());
+  report.set_copied_bytes(sender_.staged_bytes() + sender_.sent_bytes());
+  report.set_total_bytes(report.copied_bytes() + sender_.remaining_bytes());
+  report.set_bytes_per_second(meter_.bytes_per_second());
   report.set_elapsed_ms(milliseconds_since(sender_.began()));
 }
 

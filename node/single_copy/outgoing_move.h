@@ -3,6 +3,7 @@
 #include <cstdint>
 
 #include "node/single_copy/local_shards.h"
+#include "node/transfer/progress_meter.h"
 #include "node/transfer/shard_sender.h"
 
 namespace segue::node {
@@ -43,6 +44,7 @@ class OutgoingMove {
   const ShardId shard_;
   const std::uint64_t copy_;
   ShardSender sender_;
+  ProgressMeter meter_;
   Phase phase_ = Phase::kOffering;
   TimePoint sealed_at_{};
 };

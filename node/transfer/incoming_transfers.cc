@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "common/base/utf8.h"
-#include "common/text/number_format.h"
 
 namespace segue::node {
 
@@ -62,7 +61,8 @@ void IncomingTransfers::admit_next() {
     }
     source_ = peer;
     reported_.clear();
-    learner_.emplace(context_, **owner, ShardId(static_cast<std::uint16_t>(offer.shard())));
+    learner_.emplace(context_, **owner, ShardId(static_cast<std::uint16_t>(offer.shard())),
+                     offer.bytes());
   }
 }
 
@@ -74,16 +74,12 @@ Result<TransferOwner*> IncomingTransfers::check_offer(const v1::TransferOffer& o
     return Status(Code::kStaleEpoch, fmt::format("shard {} is not moving here", offer.shard()));
   }
   const auto copy = context_.copies.copy(shard);
-  if ((copy && !copy->dropped) || context_.host.status(shard)) {
+  if (((copy && !copy->dropped) || context_.host.status(shard)) &&
+      !(*owner)->replaces_copy(shard)) {
     return Status(Code::kResourceLocked,
                   fmt::format("an earlier copy of shard {} has not been deleted yet", shard.value));
   }
-  const std::uint64_t available = context_.available_bytes();
-  if (offer.bytes() < available) return *owner;
-  return Status(Code::kNoSpace,
-                fmt::format("shard {} needs {}, but only {} is free above free_disk_limit; free "
-                            "disk space or choose another node",
-                            shard.value, human_bytes(offer.bytes()), human_bytes(available)));
+  return *owner;
 }
 
 void IncomingTransfers::refuse(PeerId peer, const Status& reason) {
@@ -91,7 +87,10 @@ void IncomingTransfers::refuse(PeerId peer, const Status& reason) {
   status.set_error_code(static_cast<std::uint32_t>(reason.code()));
   status.set_error_text(printable(reason.message()));
   context_.reply(peer, status);
+  std::optional<ShardId> too_large;
+  if (learner_ && peer == source_ && reason.code() == Code::kNoSpace) too_large = learner_->shard();
   forget(peer);
+  if (too_large) context_.copies.discard_staged(*too_large);
 }
 
 }  // namespace segue::node

@@ -2,12 +2,20 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <array>
+#include <chrono>
 #include <utility>
 
+#include "common/text/number_format.h"
 #include "node/transfer/transfer_encoding.h"
 
 namespace segue::node {
+namespace {
+
+constexpr Duration kFreedSpaceDelay = std::chrono::seconds(2);
+
+}  // namespace
 
 Status ShardLearner::on_message(const v1::Transfer& transfer, const SharedBytes& bytes) {
   SEGUE_RETURN_IF_ERROR(failure_);
@@ -29,13 +37,45 @@ Status ShardLearner::on_message(const v1::Transfer& transfer, const SharedBytes&
   if (transfer.has_entries() && phase_ >= Phase::kInstalling) {
     return on_entries(transfer.entries(), bytes);
   }
-  constexpr std::array kPhases{"accepted", "copying", "installing", "following"};
+  constexpr std::array kPhases{"listing", "accepted", "copying", "installing", "following"};
   const char* received = transfer.has_chunk()     ? "a chunk"
                          : transfer.has_entries() ? "log entries"
                                                   : "an invalid message";
   return Status(Code::kFrameError,
                 fmt::format(R"(shard {}: received {} in phase "{}"; the transfer will restart)",
                             shard_.value, received, kPhases.at(static_cast<std::size_t>(phase_))));
+}
+
+Status ShardLearner::accept(v1::TransferStatus& answer) {
+  std::uint64_t needed = bytes_;
+  for (const storage::StagedFile& file : **staged_) {
+    needed -= std::min(needed, file.bytes);
+    v1::TransferStatus::StagedFile& listed = *answer.add_staged();
+    listed.set_path(file.path);
+    listed.set_bytes(file.bytes);
+    listed.set_checksum(file.checksum);
+  }
+  const std::uint64_t available = context_.available_bytes();
+  if (needed >= available + (owner_.replaces_copy(shard_) ? context_.copies.bytes(shard_) : 0)) {
+    return Status(Code::kNoSpace,
+                  fmt::format("shard {} needs {}, but only {} is free above free_disk_limit; free "
+                              "disk space or choose another node",
+                              shard_.value, human_bytes(needed), human_bytes(available)));
+  }
+  // Leave some space for the node's other shards, which grow during the transfer.
+  if (needed > available - available / 4) drop_stale_copy();
+  phase_ = Phase::kAccepted;
+  return {};
+}
+
+bool ShardLearner::drop_stale_copy() {
+  const std::optional<storage::ShardCopy> arriving = owner_.arriving_copy(shard_);
+  if (!arriving || !owner_.replaces_copy(shard_) || context_.dropping.contains(shard_))
+    return false;
+  // If the drop fails, so does the install.
+  context_.drop_copy(shard_, arriving->version, [](const Status&) {});
+  space_known_at_ = context_.clock.now() + kFreedSpaceDelay;
+  return true;
 }
 
 Status ShardLearner::begin(std::uint64_t copy) {
@@ -49,7 +89,8 @@ Status ShardLearner::begin(std::uint64_t copy) {
 }
 
 Status ShardLearner::on_chunk(const SharedBytes& chunk, bool last) {
-  if (context_.available_bytes() < chunk.size()) {
+  if (context_.available_bytes() < chunk.size() && context_.clock.now() >= space_known_at_ &&
+      !drop_stale_copy()) {
     return Status(Code::kNoSpace,
                   "the disk reached free_disk_limit during the copy; free disk "
                   "space or choose another node");
@@ -62,9 +103,16 @@ Status ShardLearner::on_chunk(const SharedBytes& chunk, bool last) {
   });
   if (last) {
     phase_ = Phase::kInstalling;
-    import_->install([this](const auto& installed) { on_installed(installed); });
+    import_->verify([this](const Status& verified) { on_verified(verified); });
   }
   return {};
+}
+
+void ShardLearner::on_verified(const Status& verified) {
+  if (failure_.is_ok()) failure_ = verified;
+  if (!failure_.is_ok() || is_obsolete()) return;
+  drop_stale_copy();
+  import_->install([this](const auto& installed) { on_installed(installed); });
 }
 
 void ShardLearner::on_installed(const Result<storage::RecoveredShard>& installed) {
@@ -96,6 +144,8 @@ Status ShardLearner::append_entries() {
 Result<v1::TransferStatus> ShardLearner::step() {
   SEGUE_RETURN_IF_ERROR(failure_);
   v1::TransferStatus progress;
+  if (!staged_->has_value()) return progress;
+  if (phase_ == Phase::kListing) SEGUE_RETURN_IF_ERROR(accept(progress));
   if (phase_ == Phase::kFollowing) {
     SEGUE_RETURN_IF_ERROR(append_entries());
     const ShardStatus status = *context_.host.status(shard_);

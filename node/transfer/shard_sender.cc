@@ -67,6 +67,13 @@ Status ShardSender::poll() {
 
 void ShardSender::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
   if (!frame.has_transfer_status()) return;
+  if (target_.window_bytes() == 0) {
+    for (const v1::TransferStatus::StagedFile& file : frame.transfer_status().staged()) {
+      staged_.push_back({file.path(), file.bytes(), file.checksum()});
+      staged_bytes_ += file.bytes();
+    }
+  }
+  frame.mutable_transfer_status()->clear_staged();
   target_ = frame.transfer_status();
   answered_at_ = context_.clock.now();
 }
@@ -98,10 +105,11 @@ void ShardSender::begin(std::uint64_t copy, CatalogPosition after) {
   frame.mutable_transfer()->set_begin(copy);
   send(std::move(frame));
   began_ = next_chunk_at_ = context_.clock.now();
-  remaining_bytes_ = context_.shard_bytes(shard_);
+  remaining_bytes_ = std::max(context_.shard_bytes(shard_), staged_bytes_) - staged_bytes_;
   context_.host.begin_export(
       shard_, [this](storage::ReplayedRecord entry) { on_committed(std::move(entry)); });
   export_ = context_.copies.export_shard(shard_, context_.options.held_wal_bytes);
+  export_->continue_from(std::exchange(staged_, {}));
 }
 
 TimePoint ShardSender::next_timer() const {

@@ -65,6 +65,8 @@ class ShardSender final : private NodeLink::Events {
   /// Returns true while the stream waits for the disk.
   bool is_reading() const { return reading_; }
   std::uint64_t sent_bytes() const { return sent_bytes_; }
+  /// Returns the size of the files that the target had from earlier attempts.
+  std::uint64_t staged_bytes() const { return staged_bytes_; }
   /// Returns the bytes left in the snapshot's current round.
   std::uint64_t remaining_bytes() const { return remaining_bytes_; }
 
@@ -94,6 +96,8 @@ class ShardSender final : private NodeLink::Events {
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
   v1::TransferStatus target_;
+  std::vector<storage::StagedFile> staged_;  // until begin()
+  std::uint64_t staged_bytes_ = 0;
   TimePoint answered_at_{};
   std::uint64_t sent_cost_ = 0;
   Convergence convergence_;

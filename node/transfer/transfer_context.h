@@ -48,9 +48,10 @@ struct TransferContext {
   std::set<ShardId> dropping = {};
 
   /// Closes the shard, and replaces its copy with a tombstone of the record `version`. Requires
-  /// that no transfer uses the shard. Logs the outcome and passes it to `done`; retry after an
-  /// error.
-  void drop_copy(ShardId shard, std::uint64_t version, std::function<void(const Status&)> done);
+  /// that no transfer uses the copy. Logs the outcome and passes it to `done`; retry after an
+  /// error. With `recycles`, the next transfer to this node continues from the copy's files.
+  void drop_copy(ShardId shard, std::uint64_t version, std::function<void(const Status&)> done,
+                 bool recycles = false);
 
   bool serves(ShardId shard) const { return host.status(shard).value_or(ShardStatus()).serving; }
   /// Returns about how many bytes a transfer of the shard would copy.

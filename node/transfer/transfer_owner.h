@@ -16,6 +16,8 @@ class TransferOwner {
   /// Returns the copy that a transfer to this node may create, or nullopt if none is expected.
   /// Its id is 0 while a move is queued, which allows an offer but no data yet.
   virtual std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const = 0;
+  /// Returns true if the shard has a stale copy, which the arriving one may replace.
+  virtual bool replaces_copy(ShardId /*shard*/) const { return false; }
   /// Logs an entry that follows the snapshot of the arriving copy. Fails like ShardHost::append().
   virtual Status append(const storage::ReplayedRecord& entry) = 0;
   /// Keeps the source's unlogged state, so that consumers can continue once this node serves.

@@ -1097,7 +1097,7 @@ components:
         reason: {type: string}
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
-                 shard_unavailable, under_replicated, etcd, slow_node]
+                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside]
     Overview:
       type: object
       properties:
@@ -1488,14 +1488,18 @@ components:
         phase: {enum: [queued, copying, catching_up, sealed]}
         copied_bytes: {type: integer}
         total_bytes: {type: integer}
+        bytes_left: {type: integer}
+        seconds_left: {type: integer, description: "An estimate. Missing while there is no progress."}
         elapsed_ms: {type: integer}
     Replica:
-      description: Only administrators get the last three fields, and only for the followers of a running leader.
+      description: Only administrators get the fields after in_sync, and only for the followers of a running leader.
       type: object
       properties:
         node: {type: string}
         in_sync: {type: boolean}
         rebuilding: {type: boolean}
+        bytes_left: {type: integer, description: "What a replica that is not in sync has yet to receive."}
+        seconds_left: {type: integer, description: "An estimate. Missing while there is no progress."}
         lag_entries: {type: integer, description: "Log entries that the replica has not synced."}
         lag_bytes: {type: integer, description: "The size of those that the leader has in memory."}
     Shard:

@@ -12,6 +12,11 @@ namespace {
 
 // ---- shards and moves
 
+void write_progress(JsonWriter& json, const Progress& progress) {
+  json.field("bytes_left", progress.bytes_left);
+  if (const auto seconds = progress.seconds_left()) json.field("seconds_left", *seconds);
+}
+
 void write_replicas(JsonWriter& json, const v1::ShardDescription& shard) {
   const v1::ReplicaSet& set = newest_replica_set(shard);
   json.field("home", shard.placement().home()).field("problem", shard.problem());
@@ -26,6 +31,7 @@ void write_replicas(JsonWriter& json, const v1::ShardDescription& shard) {
     if (const auto& follower = follower_report(shard, replica.node()); !follower.node().empty()) {
       json.field("rebuilding", follower.rebuilding()).field("lag_entries", follower.lag_entries());
       json.field("lag_bytes", follower.lag_bytes());
+      if (!replica.in_sync()) write_progress(json, progress_of(follower));
     }
     json.end_object();
   }
@@ -53,6 +59,7 @@ std::string shard_json(const v1::ShardDescription& shard) {
   json.key("move").begin_object().field("target", shard.placement().move().target());
   json.field("phase", api_phase(move_phase(shard)));
   json.field("copied_bytes", report.copied_bytes()).field("total_bytes", report.total_bytes());
+  write_progress(json, progress_of_move(shard));
   json.field("elapsed_ms", report.elapsed_ms()).field("problem", report.problem());
   return json.end_object().end_object().take();
 }

@@ -105,12 +105,17 @@ function nodeCard(node, nodes, shards) {
       ['Uptime', duration(node.uptime)])));
 }
 
+/** Describes what a move or a replica has yet to receive. */
+const left = ({bytes_left: size, seconds_left: seconds}) =>
+  (size ? `${bytes(size)} left${seconds ? `, about ${duration(1000 * seconds)}` : ''}` : '');
+
 const moveColumns = () => [
   text('Shard', (shard) => h('strong', shard.shard)),
   text('Route', ({node, move}) => `${node} → ${move.target}`),
   text('Phase', ({move}) => [badge(move.phase.replace('_', ' '), 'info'), move.problem]),
   text('Progress', ({move}) => meter('Copied', move.copied_bytes, move.total_bytes, 'wide')),
   number('Copied', ({move}) => `${bytes(move.copied_bytes)} of ${bytes(move.total_bytes)}`),
+  text('Remaining', ({move}) => left(move)),
   number('Elapsed', ({move}) => duration(move.elapsed_ms)),
   session.admin && buttons((shard) =>
     rowButton('Stop', `moving shard ${shard.shard}`, () => cancelMove(shard))),
@@ -135,6 +140,8 @@ const REPLICA_COLUMNS = [
   text('Home', (shard) => shard.home),
   text('Replicas', ({replicas}) => [...replicas]
     .sort((a, b) => a.node.localeCompare(b.node)).map(replicaBadge)),
+  text('Recovery', ({replicas}) => replicas.filter(left)
+    .map((replica) => `${replica.node}: ${left(replica)}`).join('; ')),
   number('Lag in log entries', (shard) => count(lag(shard))),
   number('Epoch', (shard) => count(shard.epoch)),
 ];

@@ -16,6 +16,7 @@ const ALARMS = {
   memory: 'Low memory',
   catalog: 'Catalog problem',
   quarantine: 'Damaged data',
+  copy_set_aside: 'Copy set aside',
   clock_skew: 'Clock skew',
   slow_node: 'Slow node',
   shard_unavailable: 'Shards unavailable',

@@ -75,6 +75,8 @@ std::optional<std::string> audited_object(const v1::Request& request) {
         text += fmt::format(", force leader of shard {}", change.force_leader());
       if (change.restore_size() > 0)
         text += fmt::format(", restore {} records", change.restore_size());
+      if (change.discard_size() > 0)
+        text += fmt::format(", discard {} copies", change.discard_size());
       return text;
     }
     case v1::Request::kCollectGarbage:

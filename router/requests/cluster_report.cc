@@ -145,6 +145,9 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_draining(member != nullptr &&
                              member->state() == v1::NodeMember::STATE_DRAINING);
     description.set_zone(node->state.zone());
+    // A node whose catalog has diverged closes the link, so report its last state.
+    description.set_catalog_diverged(node->state.catalog_diverged());
+    *description.mutable_set_aside_shards() = node->state.set_aside_shards();
     if (!node->up) continue;
     description.set_etcd_problem(node->state.etcd_problem());
     description.set_slow_reason(node->state.slow_reason());

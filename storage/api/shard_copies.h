@@ -119,9 +119,8 @@ class ShardCopies {
   /// Durably sets ShardCopy::set_aside, which set_copy() clears. Requires a copy.
   virtual void set_aside(ShardId shard, std::function<void(Status)> done) = 0;
 
-  /// Reads the shard's staged files for ShardExport::continue_from(), and deletes those that it
-  /// does not list. The result is set when that is done; releasing it cancels the work. Requires
-  /// that the shard is not being imported.
+  /// Lists the shard's staged files for ShardExport::continue_from(). The result is set once they
+  /// have been read; releasing it cancels the work. Requires that the shard is not being imported.
   virtual std::shared_ptr<const std::optional<std::vector<StagedFile>>> list_staged(
       ShardId shard) = 0;
   /// Deletes the shard's staged files. Cheap if there are none. Does nothing while they are being

@@ -210,6 +210,9 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
     } else if (name == "copy.new") {
       report_.note(fmt::format("{}/{}", directory, name),
                    "is a harmless temporary file from an interrupted write");
+    } else if (name == kStagingName) {
+      report_.note(fmt::format("{}/{}", directory, name),
+                   "holds a part of a snapshot, from which a move or rebuild can continue");
     } else if (name != "copy" && name != "checkpoint" && name != "queues") {
       report_.problem(fmt::format("{}/{}", directory, name), "is not a Segue file and is ignored");
     }

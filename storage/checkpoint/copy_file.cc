@@ -32,7 +32,9 @@ Result<CopyFile> parse_copy_file(const std::string& path, std::string_view text)
     return Status(Code::kCorruption,
                   path + ": is damaged; see docs/reference/storage-format.md#copy");
   }
-  return CopyFile{ShardId{*shard}, {*id, *version, *dropped != 0}, LogIndex{*log_start}, *shift};
+  const bool set_aside = take_number_line<std::uint32_t>(lines, "set aside: ").value_or(0) != 0;
+  return CopyFile{
+      ShardId{*shard}, {*id, *version, *dropped != 0, set_aside}, LogIndex{*log_start}, *shift};
 }
 
 }  // namespace
@@ -40,12 +42,17 @@ Result<CopyFile> parse_copy_file(const std::string& path, std::string_view text)
 std::string CopyFile::encode() const {
   return with_checksum(fmt::format(
       "segue-copy {}\nshard: {}\ncopy: {}\nplacement version: {}\ndropped: {:d}\nlog start: {}\n"
-      "index shift: {}\n",
-      kCopyFileVersion, shard.value, copy.id, copy.version, copy.dropped, log_start.value, shift));
+      "index shift: {}\n{}",
+      kCopyFileVersion, shard.value, copy.id, copy.version, copy.dropped, log_start.value, shift,
+      copy.set_aside ? "set aside: 1\n" : ""));
 }
 
 std::string shard_directory(const std::string& root, ShardId shard) {
   return fmt::format("{}/shards/{}", root, shard.value);
+}
+
+std::string staging_directory(const std::string& root, ShardId shard) {
+  return shard_directory(root, shard) + "/" + kStagingName;
 }
 
 Result<std::optional<CopyFile>> read_copy_file(FileSystem& files, const std::string& directory) {

@@ -29,6 +29,11 @@ struct CopyFile {
 /// Returns the shard's directory within the data directory `root`.
 std::string shard_directory(const std::string& root, ShardId shard);
 
+/// The subdirectory of a shard's directory in which a snapshot arrives. It is no part of any copy,
+/// and can be deleted while the node is stopped.
+inline constexpr const char* kStagingName = "incoming";
+std::string staging_directory(const std::string& root, ShardId shard);
+
 /// Returns the copy file in a shard's `directory`, or nullopt if there is none. Fails with
 /// CORRUPTION, IO_ERROR, or INVALID_CONFIG for a newer format.
 Result<std::optional<CopyFile>> read_copy_file(FileSystem& files, const std::string& directory);

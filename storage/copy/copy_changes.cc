@@ -19,6 +19,12 @@ Status write_copy_file(SegmentContext& context, const CopyFile& file, const Stag
   SEGUE_RETURN_IF_ERROR(context.files.sync_directory(parent_of(directory)));
   SEGUE_RETURN_IF_ERROR(context.files.sync_directory(context.root));
   if (staged != nullptr) {
+    const std::string staging = staging_directory(context.root, file.shard);
+    if (!staged->queues.empty()) {
+      SEGUE_RETURN_IF_ERROR(context.files.rename(staging + "/queues", directory + "/queues"));
+      SEGUE_RETURN_IF_ERROR(context.files.sync_directory(staging));
+    }
+    SEGUE_RETURN_IF_ERROR(remove_tree(context.files, staging));
     Checkpoint checkpoint = staged->checkpoint;
     checkpoint.applied = file.log_start;
     SEGUE_RETURN_IF_ERROR(write_checkpoint(context.files, directory, checkpoint, context.fatal));
@@ -33,6 +39,23 @@ Status clear_shard_directory(FileSystem& files, const std::string& directory) {
     SEGUE_RETURN_IF_ERROR(remove_tree(files, directory + "/" + name));
   }
   return files.sync_directory(directory);
+}
+
+/// Links the files of a dropped copy into the staging directory, unless that has files already.
+Status stage_dropped_files(SegmentContext& context, ShardId shard) {
+  const std::string from = shard_directory(context.root, shard) + "/queues";
+  const std::string to = staging_directory(context.root, shard) + "/queues";
+  if (context.files.exists(to)) return {};
+  SEGUE_ASSIGN_OR_RETURN(queues, list_if_exists(context.files, from));
+  for (const std::string& queue : queues) {
+    SEGUE_RETURN_IF_ERROR(context.files.make_directories(fmt::format("{}/{}", to, queue)));
+    SEGUE_ASSIGN_OR_RETURN(names, context.files.list(fmt::format("{}/{}", from, queue)));
+    for (const std::string& name : names) {
+      const std::string path = fmt::format("/{}/{}", queue, name);
+      SEGUE_RETURN_IF_ERROR(context.files.link(from + path, to + path));
+    }
+  }
+  return {};
 }
 
 Status copy_exists_error(ShardId shard) {
@@ -58,6 +81,40 @@ void CopyChanges::set_copy(ShardId shard, ShardCopy copy, Done done) {
 
 void CopyChanges::drop(ShardId shard, std::uint64_t version, Done done) {
   enqueue([this, shard, version] { start_drop(shard, version); }, std::move(done));
+}
+
+void CopyChanges::recycle(ShardId shard, std::uint64_t version, Done done) {
+  note_staged(shard);
+  enqueue([this, shard, version] { start_drop(shard, version, true); }, std::move(done));
+}
+
+void CopyChanges::set_aside(ShardId shard, Done done) {
+  const auto start = [this, shard] {
+    CopyFile file = context_.table.file(shard);
+    if (file.copy.dropped) return finish({});
+    file.copy.set_aside = true;
+    commit(file, nullptr, [this] { finish({}); });
+  };
+  enqueue(start, std::move(done));
+}
+
+void CopyChanges::discard_staged(ShardId shard) {
+  if (!unstaged_.insert(shard).second) return;
+  const BackgroundJob removal = job_of(
+      [this, shard] {
+        return remove_tree(context_.segments.files,
+                           staging_directory(context_.segments.root, shard));
+      },
+      [this, shard](const Status& status) {
+        if (status) return;
+        context_.segments.log.warn("import_not_removed", {{"shard", shard}, {"reason", status}});
+      });
+  after_changes([this, removal] { context_.executor.post(removal); });
+}
+
+void CopyChanges::after_changes(std::function<void()> then) {
+  if (changes_.empty()) return then();
+  enqueue([this] { finish({}); }, [next = std::move(then)](const Status&) { next(); });
 }
 
 void CopyChanges::prepare_import(ShardId shard, std::uint64_t version, Done done) {
@@ -99,12 +156,12 @@ void CopyChanges::finish(const Status& status) {
   start_next();
 }
 
-void CopyChanges::start_drop(ShardId shard, std::uint64_t version) {
+void CopyChanges::start_drop(ShardId shard, std::uint64_t version, bool recycles) {
   const ShardCopy current = context_.table.file(shard).copy;
   // Avoid a needless write, because an abandoned import may have filled the disk.
-  if (current.dropped && current.version >= version) return delete_files(shard);
+  if (current.dropped && current.version >= version) return delete_files(shard, recycles);
   commit({shard, {0, version, true}, context_.table.end(shard)}, nullptr,
-         [this, shard] { delete_files(shard); });
+         [this, shard, recycles] { delete_files(shard, recycles); });
 }
 
 void CopyChanges::start_install(const std::shared_ptr<StagedShard>& staged, ShardCopy copy) {
@@ -117,9 +174,13 @@ void CopyChanges::start_install(const std::shared_ptr<StagedShard>& staged, Shar
   }
   const LogIndex applied = staged->checkpoint.applied;
   const LogIndex start = std::max(applied, context_.table.end(shard).next());
-  commit({shard, copy, start, start.value - applied.value}, staged, [this, staged] {
-    for (StagedShard::Queue& queue : staged->queues) {
-      context_.store.add_recovered(queue.files, std::move(queue.table));
+  commit({shard, copy, start, start.value - applied.value}, staged, [this, shard, staged] {
+    const std::string queues = shard_directory(context_.segments.root, shard) + "/queues/";
+    for (std::size_t at = 0; at < staged->queues.size(); ++at) {
+      const CheckpointQueue& listed = staged->checkpoint.queues[at];
+      auto files = std::make_shared<QueueFiles>(listed.id, shard, queues + listed.directory);
+      files->created = true;
+      context_.store.add_recovered(std::move(files), std::move(staged->queues[at].table));
     }
     finish({});
   });
@@ -137,7 +198,13 @@ void CopyChanges::commit(const CopyFile& file, const std::shared_ptr<StagedShard
       }));
 }
 
-void CopyChanges::delete_files(ShardId shard) {
+void CopyChanges::delete_files(ShardId shard, bool recycles) {
+  if (recycles) {
+    // Ignore a failure. The files are then deleted, and at worst have to be sent again.
+    context_.executor.post(
+        job_of([this, shard] { return stage_dropped_files(context_.segments, shard); },
+               [](const Status&) {}));
+  }
   for (const QueueId queue : context_.store.queues_of(shard)) context_.drop_queue(queue);
   const BackgroundJob clear = job_of(
       [this, shard] {

@@ -4,6 +4,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <set>
 
 #include "storage/copy/copy_context.h"
 #include "storage/copy/snapshot_loader.h"
@@ -21,6 +22,13 @@ class CopyChanges {
   /// See ShardCopies.
   void set_copy(ShardId shard, ShardCopy copy, Done done);
   void drop(ShardId shard, std::uint64_t version, Done done);
+  void recycle(ShardId shard, std::uint64_t version, Done done);
+  void set_aside(ShardId shard, Done done);
+  void discard_staged(ShardId shard);
+  /// Records that the shard may get staged files.
+  void note_staged(ShardId shard) { unstaged_.erase(shard); }
+  /// Calls `then` once the earlier changes have ended.
+  void after_changes(std::function<void()> then);
   /// Like drop(), but fails with PRECONDITION_FAILED if that would delete a copy.
   void prepare_import(ShardId shard, std::uint64_t version, Done done);
   /// Replaces a tombstone with the staged shard, whose queues move into the store.
@@ -38,17 +46,18 @@ class CopyChanges {
   void enqueue(std::function<void()> start, Done done);
   void start_next();
   void finish(const Status& status);
-  void start_drop(ShardId shard, std::uint64_t version);
+  void start_drop(ShardId shard, std::uint64_t version, bool recycles = false);
   void start_install(const std::shared_ptr<StagedShard>& staged, ShardCopy copy);
   /// Makes `file` durable, after the checkpoint of `staged` unless that is null. Calls `then` on
   /// success, and otherwise finishes the change.
   void commit(const CopyFile& file, const std::shared_ptr<StagedShard>& staged,
               std::function<void()> then);
-  void delete_files(ShardId shard);
+  void delete_files(ShardId shard, bool recycles);
 
   CopyContext& context_;
   std::deque<Change> changes_;
-  bool running_ = false;  // the first change has started
+  std::set<ShardId> unstaged_;  // the shards that are known to have no staged files
+  bool running_ = false;        // the first change has started
   bool held_ = false;
 };
 

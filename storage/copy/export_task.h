@@ -21,6 +21,7 @@ class ExportTask : public std::enable_shared_from_this<ExportTask> {
   ExportTask(CopyContext& context, FileHeldLog& held, ShardId shard,
              std::uint64_t max_held_wal_bytes);
 
+  void continue_from(const std::vector<StagedFile>& files) { reader_.continue_from(files); }
   void read(std::size_t max_bytes, std::function<void(Result<SnapshotChunk>)> done);
   void read_log(LogIndex after, std::size_t max_bytes, std::function<void(Records)> done);
   /// Cancels the callback, and releases the WAL and the files.

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "storage/copy/import_task.h"
+#include "storage/copy/staged_files.h"
 
 namespace segue::storage {
 
@@ -16,7 +17,7 @@ class ExportHandle final : public ShardExport {
   explicit ExportHandle(std::shared_ptr<ExportTask>& task) : task_(task) {}
   ~ExportHandle() override { std::exchange(task_, nullptr)->close(); }
 
-  void continue_from(std::vector<StagedFile>) override {}
+  void continue_from(std::vector<StagedFile> files) override { task_->continue_from(files); }
   void read(std::size_t max_bytes, std::function<void(Result<SnapshotChunk>)> done) override {
     task_->read(max_bytes, std::move(done));
   }
@@ -31,22 +32,39 @@ class ExportHandle final : public ShardExport {
 
 class ImportHandle final : public ShardImport {
  public:
-  explicit ImportHandle(std::shared_ptr<ImportTask> task) : task_(std::move(task)) {
-    task_->start();
+  ImportHandle(std::shared_ptr<ImportTask> task, std::optional<ShardId>& importing)
+      : task_(std::move(task)), importing_(importing) {}
+  ~ImportHandle() override {
+    importing_.reset();
+    task_->close();
   }
-  ~ImportHandle() override { task_->close(); }
 
   void write(SharedBytes chunk, std::function<void(Status)> done) override {
     task_->write(std::move(chunk), std::move(done));
   }
-  void verify(std::function<void(Status)> done) override { done({}); }
+  void verify(std::function<void(Status)> done) override { task_->verify(std::move(done)); }
   void install(std::function<void(Result<RecoveredShard>)> done) override {
     task_->install(std::move(done));
   }
 
  private:
   std::shared_ptr<ImportTask> task_;
+  std::optional<ShardId>& importing_;
 };
+
+using StagedListing = std::optional<std::vector<StagedFile>>;
+
+// Each step is a job of its own, so that the writes of other shards can run in between.
+void continue_listing(BackgroundExecutor& executor, const std::shared_ptr<StagedFiles>& staged,
+                      const std::weak_ptr<StagedListing>& wanted) {
+  executor.post(job_of([staged] { return staged->step(); },
+                       [&executor, staged, wanted](bool finished) {
+                         const std::shared_ptr<StagedListing> result = wanted.lock();
+                         if (result == nullptr) return;
+                         if (!finished) return continue_listing(executor, staged, wanted);
+                         *result = staged->take();
+                       }));
+}
 
 }  // namespace
 
@@ -68,21 +86,29 @@ void FileShardCopies::drop(ShardId shard, std::uint64_t version, std::function<v
 
 void FileShardCopies::recycle(ShardId shard, std::uint64_t version,
                               std::function<void(Status)> done) {
-  changes_.drop(shard, version, std::move(done));
+  changes_.recycle(shard, version, std::move(done));
 }
 
 void FileShardCopies::set_aside(ShardId shard, std::function<void(Status)> done) {
-  ShardCopy marked = context_.table.file(shard).copy;
-  marked.set_aside = true;
-  changes_.set_copy(shard, marked, std::move(done));
+  changes_.set_aside(shard, std::move(done));
 }
 
-std::shared_ptr<const std::optional<std::vector<StagedFile>>> FileShardCopies::list_staged(
-    ShardId) {
-  return std::make_shared<std::optional<std::vector<StagedFile>>>(std::in_place);
+std::shared_ptr<const StagedListing> FileShardCopies::list_staged(ShardId shard) {
+  SEGUE_CHECK(importing_ != shard);
+  const auto result = std::make_shared<StagedListing>();
+  listings_[shard] = result;
+  // An earlier import or drop may still be moving files.
+  changes_.after_changes([this, shard, wanted = std::weak_ptr(result)] {
+    const auto staged = std::make_shared<StagedFiles>(
+        context_.segments.files, staging_directory(context_.segments.root, shard));
+    continue_listing(context_.executor, staged, wanted);
+  });
+  return result;
 }
 
-void FileShardCopies::discard_staged(ShardId) {}
+void FileShardCopies::discard_staged(ShardId shard) {
+  if (importing_ != shard && listings_[shard].expired()) changes_.discard_staged(shard);
+}
 
 std::unique_ptr<ShardExport> FileShardCopies::export_shard(ShardId shard,
                                                            std::uint64_t max_held_wal_bytes) {
@@ -93,8 +119,11 @@ std::unique_ptr<ShardExport> FileShardCopies::export_shard(ShardId shard,
 
 std::unique_ptr<ShardImport> FileShardCopies::import_shard(ShardId shard, std::uint64_t id,
                                                            std::uint64_t version) {
+  SEGUE_CHECK(!importing_);
+  importing_ = shard;
+  changes_.note_staged(shard);
   return std::make_unique<ImportHandle>(
-      std::make_shared<ImportTask>(context_, changes_, shard, ShardCopy{id, version}));
+      std::make_shared<ImportTask>(context_, changes_, shard, ShardCopy{id, version}), importing_);
 }
 
 }  // namespace segue::storage

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -43,6 +44,8 @@ class FileShardCopies final : public ShardCopies {
   CopyChanges changes_;
   FileHeldLog held_log_{context_};
   std::shared_ptr<ExportTask> export_;
+  std::optional<ShardId> importing_;
+  std::map<ShardId, std::weak_ptr<const void>> listings_;  // the results of list_staged()
 };
 
 }  // namespace segue::storage

@@ -12,61 +12,57 @@ ImportTask::ImportTask(CopyContext& context, CopyChanges& changes, ShardId shard
       changes_(changes),
       shard_(shard),
       copy_(copy),
-      writer_(context.segments.files, shard_directory(context.segments.root, shard)),
+      writer_(context.segments.files, staging_directory(context.segments.root, shard)),
       loader_(context.segments, context.store, shard) {}
-
-void ImportTask::start() {
-  changes_.prepare_import(shard_, copy_.version, [self = shared_from_this()](const Status& status) {
-    self->prepared_ = status;
-    for (BackgroundJob& job : std::exchange(self->waiting_, {})) self->post(std::move(job));
-  });
-}
-
-void ImportTask::post(BackgroundJob job) {
-  if (prepared_) return context_.executor.post(std::move(job));
-  waiting_.push_back(std::move(job));
-}
 
 void ImportTask::write(SharedBytes chunk, std::function<void(Status)> done) {
   // The callback owns the chunk, so that its memory is released on the reactor thread.
   const std::string_view bytes = chunk.view();
-  post(job_of([this, bytes] { return prepared_->is_ok() ? writer_.write(bytes) : *prepared_; },
-              [self = shared_from_this(), owner = std::move(chunk),
-               report = std::move(done)](const Status& status) {
-                if (!self->closed_) report(status);
-              }));
-}
-
-void ImportTask::install(std::function<void(Result<RecoveredShard>)> done) {
-  SEGUE_CHECK(!install_done_);
-  install_done_ = std::move(done);
-  load_next();
+  context_.executor.post(job_of([this, bytes] { return writer_.write(bytes); },
+                                [self = shared_from_this(), owner = std::move(chunk),
+                                 report = std::move(done)](const Status& status) {
+                                  self->failed_ |= !status;
+                                  if (!self->closed_) report(status);
+                                }));
 }
 
 // Each step is a job of its own, so that the writes of other shards can run in between.
-void ImportTask::load_next() {
-  post(job_of(
+void ImportTask::verify(std::function<void(Status)> done) {
+  context_.executor.post(job_of(
       [this]() -> Result<bool> {
-        SEGUE_RETURN_IF_ERROR(*prepared_);
         const auto applied = writer_.applied();
         return applied ? loader_.step(*applied) : applied.status();
       },
-      [self = shared_from_this()](const Result<bool>& finished) { self->on_loaded(finished); }));
+      [self = shared_from_this(), report = std::move(done)](const Result<bool>& finished) {
+        if (self->closed_) return;
+        if (finished && !*finished) return self->verify(report);
+        self->verified_ = finished.is_ok();
+        self->failed_ |= !self->verified_;
+        report(finished.status());
+      }));
 }
 
-void ImportTask::on_loaded(const Result<bool>& finished) {
-  if (closed_) return;
-  if (!finished) return install_done_(finished.status());
-  if (!*finished) return load_next();
-  changes_.install(loader_.result(), copy_, [self = shared_from_this()](const Status& status) {
-    self->on_installed(status);
+void ImportTask::install(std::function<void(Result<RecoveredShard>)> done) {
+  SEGUE_CHECK(verified_ && !install_done_);
+  install_done_ = std::move(done);
+  changes_.prepare_import(shard_, copy_.version, [self = shared_from_this()](const Status& status) {
+    self->on_prepared(status);
+  });
+}
+
+void ImportTask::on_prepared(const Status& status) {
+  if (closed_ || !status) return on_installed(status);
+  installing_ = true;
+  changes_.install(loader_.result(), copy_, [self = shared_from_this()](const Status& installed) {
+    self->on_installed(installed);
   });
 }
 
 void ImportTask::on_installed(const Status& status) {
   if (closed_) return;
-  if (!status) return install_done_(status);
-  installed_ = true;
+  failed_ = !status;
+  if (failed_) return install_done_(status);
+  installing_ = false;
   Checkpoint& checkpoint = loader_.result()->checkpoint;
   RecoveredShard shard{shard_, checkpoint.applied, std::move(checkpoint.state), {}};
   for (const QueueId queue : context_.store.queues_of(shard_)) {
@@ -77,13 +73,14 @@ void ImportTask::on_installed(const Status& status) {
 
 void ImportTask::close() {
   closed_ = true;
-  waiting_.clear();
-  if (installed_ || !prepared_ || !prepared_->is_ok()) return;
-  changes_.drop(shard_, copy_.version, [self = shared_from_this()](const Status& status) {
-    if (status) return;
-    self->context_.segments.log.warn("import_not_removed",
-                                     {{"shard", self->shard_}, {"reason", status}});
-  });
+  if (installing_) {
+    changes_.recycle(shard_, copy_.version, [self = shared_from_this()](const Status& status) {
+      if (status) return;
+      self->context_.segments.log.warn("import_not_removed",
+                                       {{"shard", self->shard_}, {"reason", status}});
+    });
+  }
+  if (failed_) changes_.discard_staged(shard_);
 }
 
 }  // namespace segue::storage

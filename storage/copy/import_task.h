@@ -2,8 +2,6 @@
 
 #include <functional>
 #include <memory>
-#include <optional>
-#include <vector>
 
 #include "storage/copy/copy_changes.h"
 #include "storage/copy/snapshot_writer.h"
@@ -16,28 +14,24 @@ class ImportTask : public std::enable_shared_from_this<ImportTask> {
  public:
   ImportTask(CopyContext& context, CopyChanges& changes, ShardId shard, ShardCopy copy);
 
-  /// Prepares the shard's directory. Must be the first call.
-  void start();
   void write(SharedBytes chunk, std::function<void(Status)> done);
+  void verify(std::function<void(Status)> done);
   void install(std::function<void(Result<RecoveredShard>)> done);
-  /// Cancels the callbacks, and deletes the files unless they were installed.
+  /// Cancels the callbacks, and undoes an unfinished install. Deletes the files after an error.
   void close();
 
  private:
-  /// Posts `job`, or keeps it until the directory is prepared.
-  void post(BackgroundJob job);
-  void load_next();
-  void on_loaded(const Result<bool>& finished);
+  void on_prepared(const Status& status);
   void on_installed(const Status& status);
 
   CopyContext& context_;
   CopyChanges& changes_;
   const ShardId shard_;
   const ShardCopy copy_;
-  std::optional<Status> prepared_;  // set once, before any job runs
-  std::vector<BackgroundJob> waiting_;
   std::function<void(Result<RecoveredShard>)> install_done_;
-  bool installed_ = false;
+  bool verified_ = false;
+  bool installing_ = false;  // the shard has a tombstone, which this task may be replacing
+  bool failed_ = false;
   bool closed_ = false;
   // Used by the background jobs.
   SnapshotWriter writer_;

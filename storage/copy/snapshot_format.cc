@@ -12,18 +12,7 @@ namespace {
 
 // kind (1), path size (2), content size (4), offset (8)
 constexpr std::size_t kPieceHeaderBytes = 15;
-
-bool is_snapshot_path(std::string_view path) {
-  constexpr std::string_view kQueues = "queues/";
-  if (path == kStagedCheckpoint) return true;
-  if (!path.starts_with(kQueues) || path.find('\0') != std::string_view::npos) return false;
-  path.remove_prefix(kQueues.size());
-  const std::size_t slash = path.find('/');
-  if (slash == std::string_view::npos || !queue_of_directory_name(path.substr(0, slash)))
-    return false;
-  path.remove_prefix(slash + 1);
-  return segment_of_file_name(path, ".data") || segment_of_file_name(path, ".index");
-}
+constexpr std::size_t kMaxSegmentPathBytes = 1024;
 
 Result<SnapshotPiece> take_snapshot_piece(std::string_view& rest) {
   using Kind = SnapshotPiece::Kind;
@@ -39,11 +28,25 @@ Result<SnapshotPiece> take_snapshot_piece(std::string_view& rest) {
   if (kind < Kind::kWrite || kind > Kind::kEnd) {
     return invalid_snapshot("a piece is of an unknown kind; upgrade this node");
   }
-  if (kind == Kind::kEnd || is_snapshot_path(piece.path)) return piece;
+  if (kind == Kind::kEnd || piece.path == kStagedCheckpoint || is_segment_path(piece.path))
+    return piece;
   return invalid_snapshot("a path is not that of a segment file or checkpoint");
 }
 
 }  // namespace
+
+bool is_segment_path(std::string_view path) {
+  constexpr std::string_view kQueues = "queues/";
+  if (path.size() > kMaxSegmentPathBytes || !path.starts_with(kQueues) ||
+      path.find('\0') != std::string_view::npos)
+    return false;
+  path.remove_prefix(kQueues.size());
+  const std::size_t slash = path.find('/');
+  if (slash == std::string_view::npos || !queue_of_directory_name(path.substr(0, slash)))
+    return false;
+  path.remove_prefix(slash + 1);
+  return segment_of_file_name(path, ".data") || segment_of_file_name(path, ".index");
+}
 
 char* append_snapshot_piece(std::string& chunk, SnapshotPiece::Kind kind, std::string_view path,
                             std::uint64_t offset, std::size_t size) {

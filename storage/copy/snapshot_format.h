@@ -23,6 +23,9 @@ struct SnapshotPiece {
   std::string_view bytes = {};
 };
 
+/// Returns true if the untrusted `path` names a segment file, relative to a shard's directory.
+bool is_segment_path(std::string_view path);
+
 /// Appends a piece with `size` zero bytes of content to `chunk`, and returns their address.
 char* append_snapshot_piece(std::string& chunk, SnapshotPiece::Kind kind, std::string_view path,
                             std::uint64_t offset, std::size_t size);

@@ -14,7 +14,7 @@ SnapshotLoader::SnapshotLoader(SegmentContext& context, SegmentStore& store, Sha
     : files_(context.files),
       recovery_(context, store),
       shard_(shard),
-      directory_(shard_directory(context.root, shard)) {}
+      directory_(staging_directory(context.root, shard)) {}
 
 Result<bool> SnapshotLoader::step(LogIndex applied) {
   if (staged_ == nullptr) SEGUE_RETURN_IF_ERROR(begin(applied));
@@ -24,7 +24,12 @@ Result<bool> SnapshotLoader::step(LogIndex applied) {
   SEGUE_RETURN_IF_ERROR(load_segment(segments[segment_++], newest));
   if (!newest) return false;
   segment_ = 0;
-  SEGUE_RETURN_IF_ERROR(files_.sync_directory(staged_->queues[queue_++].files->directory));
+  std::set<std::string> listed;
+  for (const CheckpointSegment& segment : segments) {
+    for (const char* const extension : {".data", ".index"})
+      listed.insert(segment_file_name(segment.name(), extension));
+  }
+  SEGUE_RETURN_IF_ERROR(keep_only(staged_->queues[queue_++].files->directory, listed));
   return false;
 }
 
@@ -45,20 +50,20 @@ Status SnapshotLoader::begin(LogIndex applied) {
     files->created = true;
     staged_->queues.push_back({std::move(files), {}});
   }
-  return remove_unlisted_queues();
+  std::set<std::string> listed;
+  for (const CheckpointQueue& queue : staged_->checkpoint.queues) listed.insert(queue.directory);
+  return keep_only(directory_ + "/queues", listed);
 }
 
-/// Removes the directories of queues that were emptied or deleted between two rounds.
-Status SnapshotLoader::remove_unlisted_queues() {
-  const std::string queues = directory_ + "/queues";
-  const auto names = list_if_exists(files_, queues);
+Status SnapshotLoader::keep_only(const std::string& directory,
+                                 const std::set<std::string>& listed) {
+  const auto names = list_if_exists(files_, directory);
   if (!names || names->empty()) return names.status();
-  std::set<std::string> unlisted(names->begin(), names->end());
-  for (const CheckpointQueue& queue : staged_->checkpoint.queues) unlisted.erase(queue.directory);
-  for (const std::string& name : unlisted) {
-    SEGUE_RETURN_IF_ERROR(remove_tree(files_, fmt::format("{}/{}", queues, name)));
+  for (const std::string& name : *names) {
+    if (listed.contains(name)) continue;
+    SEGUE_RETURN_IF_ERROR(remove_tree(files_, fmt::format("{}/{}", directory, name)));
   }
-  return files_.sync_directory(queues);
+  return files_.sync_directory(directory);
 }
 
 Status SnapshotLoader::load_segment(const CheckpointSegment& listed, bool newest) {

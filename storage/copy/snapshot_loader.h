@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -14,7 +15,7 @@ namespace segue::storage {
 /// A shard whose segment files are durable, and which is ready to be installed.
 struct StagedShard {
   struct Queue {
-    std::shared_ptr<QueueFiles> files;
+    std::shared_ptr<QueueFiles> files;  // in the staging directory
     SegmentTable table;
   };
   Checkpoint checkpoint;  // `applied` is a log index, not a stored index
@@ -33,7 +34,8 @@ class SnapshotLoader {
 
  private:
   Status begin(LogIndex applied);
-  Status remove_unlisted_queues();
+  /// Removes what earlier rounds and attempts have left in `directory`, and syncs it.
+  Status keep_only(const std::string& directory, const std::set<std::string>& listed);
   Status load_segment(const CheckpointSegment& listed, bool newest);
 
   FileSystem& files_;

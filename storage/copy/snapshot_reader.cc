@@ -28,6 +28,12 @@ SnapshotReader::SnapshotReader(SegmentContext& context, ShardId shard)
       directory_(shard_directory(context.root, shard)),
       links_(context.root + "/" + kExportLinksName) {}
 
+void SnapshotReader::continue_from(const std::vector<StagedFile>& files) {
+  for (const StagedFile& file : files) {
+    if (is_segment_path(file.path)) sent_[file.path] = {file.bytes, 0, 0, file.checksum};
+  }
+}
+
 void SnapshotReader::begin_round(const ShardSnapshot& checkpoint, LogIndex applied) {
   const std::uint32_t round = ++progress_.round;
   progress_.applied = applied;
@@ -53,8 +59,10 @@ void SnapshotReader::plan(const std::string& path, std::uint64_t bytes, std::uin
   Sent& sent = sent_[path];
   // Files only grow, except that settles clear flags anywhere in an index. A checkpointed
   // name is never reused, because sequences and generations only increase.
-  sent = {sent.settled == settled ? sent.bytes : 0, settled, progress_.round};
-  if (sent.bytes >= bytes) return;
+  if (sent.checksum ? sent.bytes > bytes : sent.settled != settled) sent = {};
+  sent.settled = settled;
+  sent.round = progress_.round;
+  if (sent.bytes >= bytes && !sent.checksum) return;
   transfers_.push_back({path, directory_ + "/" + path, bytes, entry_bytes});
   progress_.remaining_bytes += bytes - sent.bytes;
 }
@@ -104,16 +112,19 @@ Status SnapshotReader::append_next(std::string& chunk, std::size_t room) {
     return {};
   }
   const Transfer& transfer = transfers_.front();
+  Sent& sent = sent_[transfer.path];
   if (file_ == nullptr) {
     auto opened = files_.open(transfer.source, OpenMode::kRead);
     if (opened.status().code() == Code::kNotFound && !progress_.final_round) {
       end_transfer();
+      if (sent.checksum) sent = {};
       return {};
     }
     if (!opened) return opened.status();
     file_ = std::move(*opened);
   }
-  std::uint64_t& offset = sent_[transfer.path].bytes;
+  if (sent.checksum) return compare_next(sent);
+  std::uint64_t& offset = sent.bytes;
   // Never split an index entry, because a checkpoint may rewrite it between two reads.
   std::uint64_t end = std::max<std::uint64_t>(offset + room, IndexHeader::kSize);
   end += transfer.entry_bytes - (end - IndexHeader::kSize) % transfer.entry_bytes;
@@ -125,6 +136,15 @@ Status SnapshotReader::append_next(std::string& chunk, std::size_t room) {
   offset += size;
   progress_.remaining_bytes -= size;
   if (offset == transfer.end) end_transfer();
+  return {};
+}
+
+Status SnapshotReader::compare_next(Sent& sent) {
+  SEGUE_ASSIGN_OR_RETURN(checksum, compared_.step(*file_, sent.bytes));
+  if (!checksum) return {};
+  if (checksum != sent.checksum) progress_.remaining_bytes += std::exchange(sent.bytes, 0);
+  sent.checksum.reset();
+  if (sent.bytes == transfers_.front().end) end_transfer();
   return {};
 }
 

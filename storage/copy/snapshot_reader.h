@@ -5,10 +5,12 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "storage/api/shard_copies.h"
+#include "storage/copy/staged_files.h"
 #include "storage/segment/segment_context.h"
 #include "storage/segment/segment_snapshot.h"
 
@@ -24,6 +26,8 @@ class SnapshotReader {
  public:
   SnapshotReader(SegmentContext& context, ShardId shard);
 
+  /// See ShardExport. The first round compares the files.
+  void continue_from(const std::vector<StagedFile>& files);
   /// Plans the round for a checkpoint that has just been written, and decides whether it is final.
   void begin_round(const ShardSnapshot& checkpoint, LogIndex applied);
   /// In the final round, protects one more file from deletion. Returns true when none is left. No
@@ -42,6 +46,8 @@ class SnapshotReader {
     std::uint64_t bytes = 0;
     std::uint32_t settled = 0;  // for an index, the number of cleared flags
     std::uint32_t round = 0;    // the last round that listed the file
+    /// Set for a file from an earlier attempt, until it has been compared with this node's file.
+    std::optional<std::uint64_t> checksum = {};
   };
   struct Transfer {
     std::string path;    // relative to the shard's directory
@@ -54,6 +60,7 @@ class SnapshotReader {
             std::size_t entry_bytes = 1);
   Status prepare_links();
   Status append_next(std::string& chunk, std::size_t room);
+  Status compare_next(Sent& sent);
   void end_transfer();
 
   FileSystem& files_;
@@ -63,6 +70,7 @@ class SnapshotReader {
   std::vector<std::string> removals_;
   std::deque<Transfer> transfers_;
   std::unique_ptr<File> file_;  // the source of the first transfer
+  PrefixChecksum compared_;     // of `file_`
   std::size_t pinned_ = 0;
   std::uint64_t chunks_ = 0;
   SnapshotChunk progress_;

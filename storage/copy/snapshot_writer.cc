@@ -49,6 +49,8 @@ Status SnapshotWriter::write_piece(const std::string& path, const SnapshotPiece&
     file_ = std::move(opened);
   }
   SEGUE_ASSIGN_OR_RETURN(size, file_->size());
+  // An earlier attempt may have left a longer file with other content.
+  if (piece.offset == 0 && size > 0) SEGUE_RETURN_IF_ERROR(file_->truncate(0));
   if (piece.offset > size) return invalid_snapshot(path + " would have a gap");
   SEGUE_RETURN_IF_ERROR(file_->write(piece.offset, std::span(&piece.bytes, 1)));
   file_->begin_sync(piece.offset, piece.bytes.size());

@@ -13,7 +13,7 @@
 
 namespace segue::storage {
 
-/// Applies snapshot chunks to a shard's directory. Background thread only.
+/// Applies snapshot chunks to a staging directory. Background thread only.
 class SnapshotWriter {
  public:
   SnapshotWriter(FileSystem& files, std::string directory)

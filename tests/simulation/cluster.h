@@ -44,6 +44,8 @@ class Cluster {
   SimulatedNode& node(const std::string& id) { return nodes_.at(std::stoul(id.substr(1)) - 1); }
   std::deque<SimulatedRouter>& routers() { return routers_; }
   Etcd& etcd() { return etcd_; }
+  /// Returns the configuration file. Running nodes must reload it.
+  ClusterConfig& config() { return config_; }
   /// Adds the replication settings to the configuration file. Running nodes must reload it.
   void configure_replication();
 

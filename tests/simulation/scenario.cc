@@ -23,7 +23,7 @@ void Scenario::play_seed(std::uint64_t seed, const Layout& layout,
   script(scenario);
   scenario.world().trace("scenario", "ends");
   scenario.heal();
-  scenario.finish();
+  if (scenario.world().has_guarantees()) scenario.finish();
   EXPECT_EQ(scenario.world().failure(), "");
 }
 

@@ -65,6 +65,8 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   /// Postpones any restart until `duration` has passed. A later call replaces this one.
   void keep_down(Duration duration);
   void fill_disk(Duration duration);
+  /// Shrinks or grows the disk, so that `bytes` are free.
+  void limit_disk(std::uint64_t bytes) { files_.set_capacity(files_.used_bytes() + bytes); }
   /// Stops the WAL or the background thread, or both, for `duration`.
   void stall_disk(Duration duration);
   void stall_wal(Duration duration) { wal_busy_until_ = world_.now() + duration; }

@@ -38,6 +38,7 @@ void World::record(std::string_view event) {
 }
 
 void World::fail(const std::string& text) {
+  if (waived_ && !text.starts_with("no progress")) return;
   trace("FAILURE", text);
   if (failure_.empty()) failure_ = text;
 }

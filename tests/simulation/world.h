@@ -56,6 +56,10 @@ class World {
 
   /// Records a violated guarantee. Only the first one is kept.
   void fail(const std::string& text);
+  /// Ignores violations from now on, except for a lack of progress. For faults that exceed the
+  /// guarantees.
+  void waive_guarantees() { waived_ = true; }
+  bool has_guarantees() const { return !waived_; }
   const std::string& failure() const { return failure_; }
 
  private:
@@ -69,6 +73,7 @@ class World {
   std::set<std::string> happened_;
   std::vector<std::function<void(std::string_view)>> observers_;
   std::string failure_;
+  bool waived_ = false;
 };
 
 /// A delay that ends by itself.

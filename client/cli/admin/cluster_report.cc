@@ -55,6 +55,19 @@ std::string entry_count(std::uint64_t count) {
   return grouped(count) + (count == 1 ? " entry" : " entries");
 }
 
+/// Returns a clause such as ", 2 GiB left, about 3m", or an empty string if nothing is left.
+std::string progress_clause(const Progress& progress) {
+  if (progress.bytes_left == 0) return {};
+  const std::optional<std::uint64_t> seconds = progress.seconds_left();
+  return fmt::format(", {} left{}", human_bytes(progress.bytes_left),
+                     seconds ? ", about " + human_duration(*seconds * 1000) : "");
+}
+
+void write_progress(JsonWriter& json, const Progress& progress) {
+  json.field("bytes_left", progress.bytes_left);
+  json.field("seconds_left", progress.seconds_left().value_or(0));
+}
+
 /// Describes the replicas that are down or not in sync, or else the largest lag of the others.
 std::string lag_cell(const v1::ClusterStatusOk& cluster, const v1::ShardDescription& shard) {
   std::vector<std::string> parts;
@@ -68,13 +81,17 @@ std::string lag_cell(const v1::ClusterStatusOk& cluster, const v1::ShardDescript
       if (lacks_copy(shard, replica.node())) parts.push_back(replica.node() + " has no copy");
       continue;
     }
+    if (down || (node != nullptr && is_set_aside(*node, shard.shard()))) {
+      parts.push_back(replica.node() + (down ? " down" : " set aside"));
+      continue;
+    }
     parts.push_back(replica.node() + " " +
-                    (down                         ? "down"
-                     : follower.rebuilding()      ? "rebuilding"
+                    (follower.rebuilding()        ? "rebuilding"
                      : follower.lag_entries() > 0 ? entry_count(follower.lag_entries()) + " behind"
-                                                  : "out of sync"));
+                                                  : "out of sync") +
+                    progress_clause(segue::progress_of(follower)));
   }
-  return parts.empty() ? entry_count(largest) : fmt::format("{}", fmt::join(parts, ", "));
+  return parts.empty() ? entry_count(largest) : fmt::format("{}", fmt::join(parts, "; "));
 }
 
 /// Returns why the shard is not served, or why its move is waiting.
@@ -150,17 +167,20 @@ std::string move_cell(const v1::ShardDescription& shard) {
     cell += fmt::format(", {} of {}", human_bytes(shard.report().copied_bytes()),
                         human_bytes(shard.report().total_bytes()));
   }
+  if (move_phase(shard) > MovePhase::kQueued) cell += progress_clause(progress_of_move(shard));
   return cell;
 }
 
 std::string move_summary(const v1::ClusterStatusOk& cluster) {
   std::vector<std::uint32_t> moving;
+  Progress progress;
   for (const v1::ShardDescription& shard : cluster.shards()) {
     if (is_moving(shard)) moving.push_back(shard.shard());
+    progress += progress_of_move(shard);
   }
   if (moving.empty()) return {};
-  return fmt::format("\nmoving {} ({}); see `segue shard list`\n", counted(moving.size(), "shard"),
-                     ranges(moving));
+  return fmt::format("\nmoving {} ({}){}; see `segue shard list`\n",
+                     counted(moving.size(), "shard"), ranges(moving), progress_clause(progress));
 }
 
 std::string shard_state(const v1::ShardDescription& shard) {
@@ -331,6 +351,13 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     out += fmt::format("\n{} under-replicated ({}); see `segue shard list`",
                        counted(numbers.size(), "shard"), ranges(numbers));
   }
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    const std::string left = progress_clause(progress_of_recovery(cluster, node));
+    if (node.connected() && !left.empty())
+      out += fmt::format("\n{} is catching up{}", printable(node.id()), left);
+    if (const std::string problem = set_aside_problem(node); !problem.empty())
+      out += fmt::format("\nNode {}: {}", printable(node.id()), printable(problem));
+  }
   return out.empty() ? out : out + "\n";
 }
 
@@ -363,6 +390,9 @@ void write_nodes(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
     if (const auto bytes = shard_bytes_on(cluster, node.id())) json.field("bytes", *bytes);
     json.field("clock_skew_ms", node.clock_skew_ms());
     json.field("slow_reason", node.slow_reason());
+    json.field("catalog_diverged", node.catalog_diverged()).key("set_aside_shards").begin_array();
+    for (const std::uint32_t shard : node.set_aside_shards()) json.value(shard);
+    json.end_array();
     json.field("quarantined", node.quarantined());
     json.field("zone", node.zone()).field("etcd_problem", node.etcd_problem());
     json.field("uptime_ms", node.uptime_ms());
@@ -378,6 +408,7 @@ void write_replication(JsonWriter& json, const v1::ShardDescription& shard) {
     const v1::ReplicaReport::Follower& follower = follower_report(shard, replica.node());
     json.begin_object().field("node", replica.node()).field("in_sync", replica.in_sync());
     json.field("rebuilding", follower.rebuilding()).field("lag_entries", follower.lag_entries());
+    write_progress(json, replica.in_sync() ? Progress() : segue::progress_of(follower));
     json.field("lag_bytes", follower.lag_bytes()).end_object();
   }
   json.end_array();
@@ -396,6 +427,7 @@ void write_shards(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
       json.field("bytes", shard.report().bytes());
       json.field("copied_bytes", shard.report().copied_bytes());
       json.field("total_bytes", shard.report().total_bytes());
+      write_progress(json, progress_of_move(shard));
     }
     if (has_replicas(shard)) {
       json.field("problem", problem_of(shard));

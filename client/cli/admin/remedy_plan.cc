@@ -38,7 +38,7 @@ struct ShardCopy {
   const v1::ReplicaReport* report = nullptr;  // null if the node did not answer
 
   bool usable() const {
-    return report != nullptr && report->role() != v1::ReplicaReport::ROLE_NONE;
+    return report != nullptr && (report->role() != v1::ReplicaReport::ROLE_NONE || report->stale());
   }
 };
 
@@ -52,6 +52,7 @@ std::vector<ShardCopy> all_copies(const v1::ShardDescription& shard) {
     auto copy = std::ranges::find(copies, report.node(), &ShardCopy::node);
     if (copy == copies.end()) copy = copies.insert(copy, ShardCopy{report.node()});
     copy->report = &report;
+    if (report.stale()) copy->in_sync = false;  // the record refers to another copy
   }
   return copies;
 }
@@ -96,8 +97,9 @@ Table copy_table(const std::vector<ForcedLeader>& plan, std::int64_t now_ms) {
       const std::int64_t last_message_ms = report.last_message_ms();
       const auto age =
           static_cast<std::uint64_t>(std::max<std::int64_t>(0, now_ms - last_message_ms));
-      table.add({shard, copy.node, in_sync, "usable", grouped(report.last_epoch()),
-                 grouped(report.last_index()), grouped(report.committed()),
+      table.add({shard, copy.node, in_sync, report.set_aside() ? "set aside" : "usable",
+                 grouped(report.last_epoch()), grouped(report.last_index()),
+                 grouped(report.committed()),
                  last_message_ms == 0 ? "-" : human_duration(age) + " ago"});
     }
   }
@@ -112,6 +114,10 @@ std::string forced_risk(const ForcedLeader& forced) {
   std::string text = "node " + printable(forced.node);
   if (!chosen.usable()) {
     text += " has no copy, so the shard starts EMPTY. All of its messages are lost.";
+  } else if (chosen.report->set_aside()) {
+    return text +
+           " has committed entries that the other copies lack, and will lead. Messages that only "
+           "those copies have confirmed are lost.";
   } else if (chosen.in_sync) {
     text +=
         " was in sync, and will lead. Confirmed messages are lost only if its disk has lost data "

@@ -14,6 +14,7 @@ std::vector<CommandEntry> node_commands();
 CommandEntry router_remove_command();
 std::vector<CommandEntry> shard_commands();
 CommandEntry force_leader_command();
+CommandEntry discard_copies_command();
 CommandEntry rebalance_command();
 CommandEntry cluster_apply_command();
 CommandEntry cluster_recover_command();

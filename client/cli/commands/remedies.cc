@@ -18,6 +18,7 @@
 #include "client/cli/terminal/table_output.h"
 #include "client/operator_calls.h"
 #include "common/base/clock.h"
+#include "common/catalog/cluster_health.h"
 
 namespace segue::cli {
 
@@ -141,6 +142,55 @@ class ForceLeader final : public DiagnosticCommand {
   bool yes_ = false;
 };
 
+class DiscardCopies final : public SessionCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(node_, {"NODE", "the node that has set copies aside"});
+    options.flag(yes_, {"yes", 0, "", "accept the loss"});
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    constexpr const char* kAction = "discard the copies";
+    client::Admin& admin = connection.admin();
+    const auto cluster = cluster_status(admin);
+    if (!cluster) return report(console, kAction, cluster.error());
+    const std::vector<std::uint32_t> shards = set_aside_shards(*cluster);
+    if (shards.empty()) {
+      return fail(console, fmt::format("node {} has set no copy aside", printable(node_)),
+                  kExitRefused);
+    }
+    console.write(fmt::format(
+        "Node {} has set aside its copies of {} ({}). Confirmed messages that only these copies "
+        "have are lost for good.\n",
+        printable(node_), counted(shards.size(), "shard"), ranges(shards)));
+    console.flush();
+    if (!yes_) {
+      console.note("segue: nothing was changed; add --yes to accept the loss");
+      return kExitRefused;
+    }
+    v1::Request request;
+    request.mutable_override_placement()->set_node(node_);
+    request.mutable_override_placement()->mutable_discard()->Add(shards.begin(), shards.end());
+    if (const auto sent = call(admin, request); !sent)
+      return report(console, kAction, sent.error());
+    const int code = wait_for_remedy(console, admin, [this](const v1::ClusterStatusOk& now) {
+      return std::string(set_aside_shards(now).empty() ? "" : "the node still has a copy");
+    });
+    if (code == kExitOk) console.write("The copies are deleted, and will be rebuilt.\n");
+    return code;
+  }
+
+ private:
+  std::vector<std::uint32_t> set_aside_shards(const v1::ClusterStatusOk& cluster) const {
+    const v1::NodeDescription* node = find_node(cluster, node_);
+    if (node == nullptr) return {};
+    return {node->set_aside_shards().begin(), node->set_aside_shards().end()};
+  }
+
+  std::string node_;
+  bool yes_ = false;
+};
+
 class ClusterRecover final : public DiagnosticCommand {
  protected:
   void declare_options(OptionTable& options) override {
@@ -196,6 +246,18 @@ CommandEntry force_leader_command() {
           "  segue shard force-leader all\n"
           "  segue shard force-leader 7 n2\n",
           make_command<ForceLeader>};
+}
+
+CommandEntry discard_copies_command() {
+  return {"shard discard-copies", "delete the copies that a node has set aside",
+          "A node sets a copy aside if it has committed entries that the shard's leader lacks, for "
+          "example because the other nodes were started from old disks. This command accepts that "
+          "loss: NODE deletes all such copies, and rebuilds them from their leaders.\n\n"
+          "Lists the shards, and changes nothing unless --yes is given. Waits up to 60 s until the "
+          "copies are deleted.\n\n"
+          "Example:\n"
+          "  segue shard discard-copies n3 --yes\n",
+          make_command<DiscardCopies>};
 }
 
 CommandEntry cluster_recover_command() {

@@ -51,11 +51,12 @@ class StatusCommand final : public DiagnosticCommand {
  private:
   // Only a node knows that it cannot serve one of its shards. The router's view stands if the user
   // is no administrator, the router has an older version or a node is slow.
-  static void add_unserved_shards(client::Admin& admin, v1::ClusterStatusOk& cluster) {
+  void add_unserved_shards(client::Admin& admin, v1::ClusterStatusOk& cluster) const {
     admin.set_timeout(std::chrono::milliseconds(500));
     auto detailed = shard_status(admin);
     if (!detailed) return;
     cluster.mutable_shards()->Swap(detailed->mutable_shards());
+    if (!json_) return;  // the text shows the progress of moves
     for (v1::ShardDescription& shard : *cluster.mutable_shards()) shard.clear_report();
   }
 

@@ -57,11 +57,25 @@ inline std::vector<SharedBytes> read_snapshot(
   }
 }
 
+inline std::vector<StagedFile> list_staged(ModelNode& node) {
+  const auto listed = node.disk().copies().list_staged(kMovedShard);
+  for (int i = 0; i < 10'000 && !listed->has_value(); ++i) Workload::poll(node);
+  return listed->value();
+}
+
+/// Writes `chunks` in an import that is then abandoned.
+inline void stage_chunks(ModelNode& node, const std::vector<SharedBytes>& chunks) {
+  const auto to = node.disk().copies().import_shard(kMovedShard, 1, 1);
+  for (const SharedBytes& chunk : chunks)
+    (void)await_call<Status>(node, [&](auto done) { to->write(chunk, done); });
+}
+
 /// Installs a snapshot as the copy `id` with version `id`, and opens the shard.
 inline Status install_snapshot(ModelNode& node, const std::vector<SharedBytes>& chunks,
                                std::uint64_t id) {
   const auto to = node.disk().copies().import_shard(kMovedShard, id, id);
   for (const SharedBytes& chunk : chunks) to->write(chunk, [](const Status&) {});
+  SEGUE_RETURN_IF_ERROR(await_call<Status>(node, [&](auto done) { to->verify(done); }));
   const auto shard =
       await_call<Result<RecoveredShard>>(node, [&](auto done) { to->install(done); });
   if (shard) node.open(*shard);

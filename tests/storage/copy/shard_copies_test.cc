@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -22,6 +23,7 @@ constexpr std::uint64_t kUnlimitedWal = ~0ull;
 /// Moves the shard while `workload` publishes, settles, compacts and checkpoints on the source.
 void move_under_load(ModelNode& source, ModelNode& target, Workload& workload, std::uint64_t id) {
   auto from = source.disk().copies().export_shard(kMovedShard, kUnlimitedWal);
+  from->continue_from(list_staged(target));
   int busy_chunks[2] = {};
   const auto chunks = read_snapshot(source, *from, [&](const SnapshotChunk& chunk) {
     if (++busy_chunks[chunk.final_round] < 6) workload.run(source, 8);
@@ -39,6 +41,20 @@ void move_under_load(ModelNode& source, ModelNode& target, Workload& workload, s
   ASSERT_EQ(moved_messages(target), moved_messages(source));
   from.reset();
   ASSERT_TRUE(drop_shard(source, id));
+}
+
+std::vector<SharedBytes> first_chunks(ModelNode& source, ModelNode& target, std::uint64_t count) {
+  const auto from = source.disk().copies().export_shard(kMovedShard, kUnlimitedWal);
+  from->continue_from(list_staged(target));
+  std::vector<SharedBytes> chunks = read_snapshot(source, *from);
+  chunks.resize(std::min<std::size_t>(count, chunks.size()));
+  return chunks;
+}
+
+std::uint64_t size_of_chunks(const std::vector<SharedBytes>& chunks) {
+  std::uint64_t bytes = 0;
+  for (const SharedBytes& chunk : chunks) bytes += chunk.size();
+  return bytes;
 }
 
 /// Gives the node a copy whose log is longer than that of SampleSnapshot, and is still in the WAL.
@@ -82,6 +98,86 @@ TEST(ShardCopies, MoveThereAndBackUnderLoad) {
   EXPECT_GT(compactions, 0u);
 }
 
+TEST(ShardCopies, AnImportContinuesAfterARestartWithTheFilesThatItHas) {
+  FaultyFileSystem files, other_files;
+  ModelNode source(files);
+  ASSERT_TRUE(source.run(1, "E 1 1 500"));
+  std::optional<ModelNode> target(std::in_place, other_files);
+  std::vector<SharedBytes> chunks = first_chunks(source, *target, 1000);
+  const std::uint64_t total = size_of_chunks(chunks);
+  chunks.resize(chunks.size() * 3 / 4);
+  stage_chunks(*target, chunks);
+  ASSERT_TRUE(target.emplace(other_files).opened());
+
+  chunks = first_chunks(source, *target, 1000);
+  EXPECT_LT(size_of_chunks(chunks), total / 3);
+  ASSERT_TRUE(install_snapshot(*target, chunks, 1));
+  EXPECT_EQ(moved_messages(*target), moved_messages(source));
+  EXPECT_FALSE(other_files.exists("/data/shards/1/incoming"));
+}
+
+TEST(ShardCopies, StagedFilesMayBeOutdatedDamagedOrFromAnotherSource) {
+  for (std::uint64_t seed = 1; seed <= seeds(12) && !HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    FaultyFileSystem files, other_files, target_files;
+    SeededRandom random(seed);
+    ModelNode source(files), other(other_files);
+    Workload workload(seed, Workload::Kind::kGarbage);
+    Workload(~seed, Workload::Kind::kGarbage).run(other, 60);
+    for (int attempt = 0; attempt < 3; ++attempt) {
+      workload.run(source, 20);
+      {
+        ModelNode target(target_files);
+        ASSERT_EQ(target.opened().message(), "");
+        const auto chunks =
+            first_chunks(random.below(3) == 0 ? other : source, target, random.below(40));
+        target_files.halt_at(1 + random.below(200));
+        stage_chunks(target, chunks);
+      }
+      target_files.crash(random);
+      for (const std::string& path : target_files.paths()) {
+        const std::uint64_t bits = 8 * target_files.content(path).size();
+        if (path.find("/incoming/") != std::string::npos && bits > 0 && random.below(5) == 0)
+          target_files.flip_bit(path, random.below(bits));
+      }
+    }
+    {
+      ModelNode target(target_files);
+      ASSERT_NO_FATAL_FAILURE(move_under_load(source, target, workload, 1));
+    }
+    const Checked checked = check(target_files);
+    EXPECT_TRUE(checked.problems.empty()) << checked.text();
+  }
+}
+
+TEST(ShardCopies, ARecycledCopyIsNotSentAgain) {
+  FaultyFileSystem files, other_files;
+  ModelNode source(files), target(other_files);
+  ASSERT_TRUE(source.run(1, "E 1 1 500"));
+  const auto all = first_chunks(source, target, 1000);
+  ASSERT_TRUE(install_snapshot(target, all, 1));
+  target.close(kMovedShard);
+  ASSERT_TRUE(await_call<Status>(
+      target, [&](auto done) { target.disk().copies().recycle(kMovedShard, 2, done); }));
+  ASSERT_TRUE(source.run(1, "S 1 3 7"));
+
+  const auto rest = first_chunks(source, target, 1000);
+  EXPECT_LT(size_of_chunks(rest), size_of_chunks(all) / 4);
+  ASSERT_TRUE(install_snapshot(target, rest, 3));
+  EXPECT_EQ(moved_messages(target), moved_messages(source));
+}
+
+TEST(ShardCopies, TheMarkOfACopyThatIsSetAsideIsDurable) {
+  FaultyFileSystem files;
+  std::optional<ModelNode> node(std::in_place, files);
+  ASSERT_TRUE(install_snapshot(*node, SampleSnapshot().chunks, 2));
+  ASSERT_TRUE(await_call<Status>(
+      *node, [&](auto done) { node->disk().copies().set_aside(kMovedShard, done); }));
+  ASSERT_TRUE(node.emplace(files).opened());
+  EXPECT_EQ(node->disk().copies().copy(kMovedShard), (ShardCopy{2, 2, false, true}));
+  EXPECT_EQ(moved_messages(*node), SampleSnapshot().messages);
+}
+
 TEST(ShardCopies, APowerLossAtAnyCallLeavesOneWholeCopyOrATombstone) {
   const SampleSnapshot sample;
   FaultyFileSystem original;
@@ -103,7 +199,13 @@ TEST(ShardCopies, APowerLossAtAnyCallLeavesOneWholeCopyOrATombstone) {
       // The tombstone covers this record, which the power loss keeps from being written.
       ASSERT_TRUE(node.disk().append({kMovedShard, Epoch{1}, LogIndex{7}, "D 9", {}}));
       files.halt_at(call);
-      if (drop_shard(node, 1)) confirmed = install_snapshot(node, sample.chunks, 3) ? 2 : 1;
+      // The snapshot is staged beside the old copy.
+      const auto to = node.disk().copies().import_shard(kMovedShard, 3, 3);
+      for (const SharedBytes& chunk : sample.chunks) to->write(chunk, [](const Status&) {});
+      if (await_call<Status>(node, [&](auto done) { to->verify(done); }) && drop_shard(node, 1)) {
+        const auto install = [&](auto done) { to->install(done); };
+        confirmed = await_call<Result<RecoveredShard>>(node, install) ? 2 : 1;
+      }
       halted = files.halted();
     }
     crashes.add_site();
@@ -223,10 +325,13 @@ TEST_F(DroppedShard, AnImportCanBeAbandonedAtAnyStep) {
     auto to = copies().import_shard(kMovedShard, 2, 2);
     for (const SharedBytes& chunk : sample_.chunks)
       to->write(chunk, [&](const Status&) { EXPECT_NE(to, nullptr); });
-    to->install([&](const auto& shard) { installed = shard.is_ok(); });
+    to->verify(
+        [&](const Status&) { to->install([&](const auto& shard) { installed = shard.is_ok(); }); });
     for (int i = 0; i < polls; ++i) node_->poll();
     if (installed) break;
     to.reset();
+    EXPECT_FALSE(list_staged(*node_).empty());
+    copies().discard_staged(kMovedShard);
     expect_only_tombstone();
     ASSERT_FALSE(installed);
   }
@@ -240,9 +345,11 @@ TEST_F(DroppedShard, IsBackedUpConsistentlyAroundAnInstall) {
     auto to = copies().import_shard(kMovedShard, 2, 2);
     bool installed = false;
     for (const SharedBytes& chunk : sample_.chunks) to->write(chunk, [](const Status&) {});
-    to->install([&](const auto& shard) {
-      node_->open(*shard);
-      installed = node_->run(7, "D 7");
+    to->verify([&](const Status&) {
+      to->install([&](const auto& shard) {
+        node_->open(*shard);
+        installed = node_->run(7, "D 7");
+      });
     });
     for (int i = 0; i < polls; ++i) node_->poll();
     const bool installed_before = installed;

@@ -113,6 +113,23 @@ TEST(ClusterText, GivesAReasonForEveryShardThatIsDown) {
   EXPECT_TRUE(has(shards_text(given), "\nshard 2: node n1 is not reachable\n"));
 }
 
+TEST(ClusterText, ShowsWhatReplicasHaveYetToReceive) {
+  v1::ClusterStatusOk given = cluster();
+  for (const int number : {0, 1}) {
+    v1::ShardDescription& shard = *given.mutable_shards(number);
+    shard.MergeFrom(text_proto<v1::ShardDescription>(R"(
+        placement {mode: MODE_REPLICATED
+                   replica_set {version: 1 replicas {node: 'n1' in_sync: true} replicas {node: 'n2'}}}
+        replicas {followers {node: 'n2' lag_entries: 5 lag_bytes: 500 snapshot_bytes_left: 300}})"));
+    shard.mutable_replicas(0)->set_node(shard.node());
+  }
+  given.mutable_shards(0)->mutable_replicas(0)->mutable_followers(0)->set_bytes_per_second(100);
+  given.mutable_shards(1)->mutable_replicas(0)->mutable_followers(0)->set_rebuilding(true);
+  EXPECT_TRUE(has(shards_text(given), "n2 5 entries behind, 500 B left, about 5"));
+  EXPECT_TRUE(has(shards_text(given), "n2 rebuilding, 300 B left "));
+  EXPECT_TRUE(has(cluster_text(given, false), "n2 is catching up, 800 B left, about 8"));
+}
+
 TEST(ClusterText, DescribesReplicas) {
   v1::ClusterStatusOk given = cluster();
   for (v1::ShardDescription& shard : *given.mutable_shards()) {

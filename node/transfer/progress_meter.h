@@ -1,0 +1,28 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+
+#include "common/base/clock.h"
+
+namespace segue::node {
+
+/// Measures how fast the bytes that a move or a replica has yet to receive are decreasing.
+class ProgressMeter {
+ public:
+  static constexpr Duration kInterval = std::chrono::milliseconds(500);
+
+  /// Ignores a sample that follows the previous one within kInterval.
+  void sample(std::uint64_t bytes_left, TimePoint now);
+  /// Returns the average of the last few seconds, or 0 if there was no gain in that time.
+  std::uint64_t bytes_per_second() const;
+
+ private:
+  std::optional<TimePoint> sampled_at_;
+  TimePoint gained_at_{};
+  std::uint64_t bytes_left_ = 0;
+  double rate_ = 0;
+};
+
+}  // namespace segue::node
