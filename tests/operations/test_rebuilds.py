@@ -8,7 +8,7 @@ from test_replication_commands import LINES, fill_queue, outcome, refusal, statu
 
 def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):
     cluster = make_cluster(nodes=3, replicas=3, settings={
-        "shards": 2, "replication": {"recovery_bytes_per_second": "256KiB", "held_wal_bytes": "0"}})
+        "shards": 3, "replication": {"recovery_bytes_per_second": "256KiB", "held_wal_bytes": "0"}})
     queue, shard = fill_queue(cluster)
     cluster.segue("publish", "--queue", queue, "--lines", "--confirm", stdin=("x" * 100_000 + "\n") * 200)
     leader = cluster.shards()[shard]["node"]
