@@ -93,7 +93,8 @@ class LogSink {
 ///
 /// Event names are snake_case constants. Each name is limited to `events_per_second`, and the
 /// excess is dropped. A `log_events_suppressed` line reports how many were dropped. It is written
-/// when that name is next logged, or by flush().
+/// when that name is next logged, or by flush(). In each second, the first event of a name for each
+/// value of the field `shard` is exempt.
 class Logger {
  public:
   struct Options {
