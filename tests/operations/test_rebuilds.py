@@ -30,7 +30,11 @@ def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):
 
     cluster.config["replication"]["recovery_bytes_per_second"] = "0"
     cluster.write_config()
-    cluster.restart(leader)
+    sources = {"n1", "n2", "n3"} - {target}
+    for node in sources:
+        cluster.kill(node)
+    for node in sources:
+        cluster.start(node)
     cluster.wait_until_in_sync()
     assert not list(cluster.data_dir(target).glob("shards/*/incoming"))
     assert cluster.segue("consume", queue, "--count", 100) == LINES
