@@ -22,7 +22,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 // State shared by the test's threads.
-struct Progress {
+struct PublishProgress {
   std::mutex mutex;
   std::condition_variable changed;
   std::uint64_t allowed = 0;    // each producer may publish up to this many messages
@@ -31,11 +31,11 @@ struct Progress {
   bool finished = false;
 };
 
-// Publishes "<producer> <seq>" round-robin to the queues, up to Progress::allowed messages.
+// Publishes "<producer> <seq>" round-robin to the queues, up to PublishProgress::allowed messages.
 class Producer {
  public:
   Producer(const TestCluster& cluster, int number, std::vector<std::string> queues,
-           Progress& progress)
+           PublishProgress& progress)
       : number_(number), queues_(std::move(queues)), progress_(progress) {
     auto options = cluster.connection_options("producer " + std::to_string(number));
     options.max_in_flight_messages = 300;
@@ -49,7 +49,8 @@ class Producer {
     if (thread_.joinable()) thread_.join();
   }
 
-  // Waits until this producer has published Progress::allowed messages and all are confirmed.
+  // Waits until this producer has published PublishProgress::allowed messages and all are
+  // confirmed.
   client::Status finish() {
     thread_.join();
     return connection_->publisher().wait_for_confirms(seconds(120));
@@ -120,7 +121,7 @@ class Producer {
 
   int number_;
   std::vector<std::string> queues_;
-  Progress& progress_;
+  PublishProgress& progress_;
   std::uint64_t published_ = 0;  // written by run(); read only after finish()
   std::mutex mutex_;
   std::vector<bool> confirmed_;
@@ -273,7 +274,7 @@ class Crash : public testing::Test {
   std::vector<std::string> queues_{"live-a", "live-b", "live-c", "live-d",
                                    "idle-a", "idle-b", "idle-c", "idle-d"};
   std::set<std::string> nodes_used_;
-  Progress progress_;
+  PublishProgress progress_;
 };
 
 TEST_F(Crash, LosesNothingConfirmedAndEnqueuesNothingTwice) {

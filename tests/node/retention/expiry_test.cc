@@ -4,6 +4,7 @@
 
 #include <iostream>
 
+#include "node/messages/expiry_state.h"
 #include "segue/v1/shard_state.pb.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
