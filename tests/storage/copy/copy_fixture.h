@@ -76,10 +76,14 @@ inline Status install_snapshot(ModelNode& node, const std::vector<SharedBytes>& 
   const auto to = node.disk().copies().import_shard(kMovedShard, id, id);
   for (const SharedBytes& chunk : chunks) to->write(chunk, [](const Status&) {});
   SEGUE_RETURN_IF_ERROR(await_call<Status>(node, [&](auto done) { to->verify(done); }));
-  const auto shard =
-      await_call<Result<RecoveredShard>>(node, [&](auto done) { to->install(done); });
-  if (shard) node.open(*shard);
-  return shard.status();
+  // Open the shard in the callback, as a node does. Garbage collection may ask for a checkpoint in
+  // the same poll, and that checkpoint needs the shard's index.
+  return await_call<Status>(node, [&](auto done) {
+    to->install([&node, done](const Result<RecoveredShard>& shard) {
+      if (shard) node.open(*shard);
+      done(shard.status());
+    });
+  });
 }
 
 /// Returns the messages of kMovedShard.
