@@ -187,7 +187,7 @@ std::string ShardStateMachine::snapshot() const {
     state.mutable_seal()->set_copy(seal_->copy);
     state.mutable_seal()->set_record_version(seal_->record_version);
   }
-  if (is_replicated()) save_replica(replica_, state);
+  if (replica_.position.index > 0) save_replica(replica_, state);
   return state.SerializeAsString();
 }
 

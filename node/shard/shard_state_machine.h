@@ -46,7 +46,6 @@ class ShardStateMachine {
   ShardId id() const { return id_; }
   ProducerDedupe& producers() { return producers_; }
   ReplicaState& replica() { return replica_; }
-  bool is_replicated() const { return replica_.position.index > 0; }
 
   // ---- Recovery
 
