@@ -15,6 +15,18 @@ def wait_for_output(cluster, text, *arguments):
     return eventually(lambda: text in (result := outcome(cluster, *arguments))[1] and result)
 
 
+def wait_until_all_report(cluster):
+    """Waits until every node has reported to the router. The first report already gives the diagnosis."""
+    def all_connected():
+        output = outcome(cluster, "status", "--json")[1]
+        return output.startswith("{") and sum(node["connected"] for node in json.loads(output)["nodes"]) == len(NODES)
+
+    for node in NODES:
+        cluster.wait_for_log(node, "WARN event=no_data_to_copy")
+    eventually(all_connected)
+    wait_for_output(cluster, EMPTY, "status")
+
+
 def empty_all_volumes(cluster):
     for node in NODES:
         cluster.kill(node)
@@ -47,12 +59,12 @@ def test_a_router_that_starts_without_a_catalog_leader_checks_logins_and_allows_
 def test_empty_volumes_are_explained_and_the_advice_works(replicated):
     fill_queue(replicated)
     empty_all_volumes(replicated)
-    wait_for_output(replicated, EMPTY, "status")
+    wait_until_all_report(replicated)
     assert "no copy of the catalog" in refusal(replicated, "shard", "force-leader", 0, "n1", "--yes")
-    replicated.wait_for_log("n1", "WARN event=no_data_to_copy")
     eventually(lambda: b"this node has no data" in fetch(replicated.address("n1", "metrics"), "GET", "/readyz").body)
 
     replicated.restart("r1")
+    wait_until_all_report(replicated)
     code, output = wait_for_output(replicated, "No shard is served: " + EMPTY, "status")
     assert code == 1 and "4 shards, 4 of them DOWN" in output, output
     assert not json.loads(outcome(replicated, "status", "--json")[1])["healthy"]
