@@ -32,7 +32,8 @@ class LogHistory {
   std::uint64_t bytes_after(std::uint64_t index) const;
 
   void save(v1::ShardState& state) const;
-  /// Accepts untrusted input, and keeps the last spans that are consistent.
+  /// Loads the history from a checkpoint, which may come from a peer. Keeps only the newest spans
+  /// that are consistent with each other.
   void restore(const v1::ShardState& state);
 
  private:

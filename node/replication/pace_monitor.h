@@ -44,7 +44,7 @@ class PaceMonitor {
   /// Judges the period that has just ended. Delays below `threshold` never count as slow.
   void end_period(Duration threshold);
 
-  /// Returns the report for the peers.
+  /// Returns this node's measurements and verdict, which it sends in answer to each ping.
   const v1::NodePace& pace() const { return pace_; }
   /// These accept this node and its peers, and return false for all other nodes.
   bool is_slow(std::string_view node) const;

@@ -80,7 +80,8 @@ class Replica {
   void give_up_defective_copy();
   /// Takes back a copy that was given up for a defect, if no other member has taken over.
   void keep_unreplaced_copy();
-  /// Deletes the copy or the staged files if no snapshot is going to replace or complete them.
+  /// Deletes a partial snapshot that no transfer will continue. Also deletes a stale copy that is
+  /// damaged, or whose node is no longer a replica.
   void drop_unneeded_files();
   void drop_copy();
   bool is_changing_copy() const {

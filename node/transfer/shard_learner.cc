@@ -72,7 +72,7 @@ bool ShardLearner::drop_stale_copy() {
   const std::optional<storage::ShardCopy> arriving = owner_.arriving_copy(shard_);
   if (!arriving || !owner_.replaces_copy(shard_) || context_.dropping.contains(shard_))
     return false;
-  // If the drop fails, so does the install.
+  // Ignore the result. If the old copy is still there, the install fails and reports that.
   context_.drop_copy(shard_, arriving->version, [](const Status&) {});
   space_known_at_ = context_.clock.now() + kFreedSpaceDelay;
   return true;

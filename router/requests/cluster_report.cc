@@ -104,7 +104,7 @@ std::vector<RouterConfig> ClusterReport::current_routers() const {
 
 void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
   for (const RouterConfig& router : current_routers()) {
-    // The catalog forgets a router only a moment after it has left.
+    // A stopped router stays in the catalog for a moment. Omit it, or it would be reported as down.
     const bool has_left = std::ranges::any_of(nodes_.all(), [&](const auto& node) {
       const v1::LostRouter* lost = node.second->find_lost_router(router.id);
       return lost != nullptr && lost->ending() == v1::LostRouter::ENDING_LEFT;

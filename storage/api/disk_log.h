@@ -23,7 +23,8 @@ class DiskLog {
   virtual void flush() = 0;
   /// Leaves all later writes to the WAL thread, so that a slow disk cannot block flush().
   virtual void stop_writing_inline() = 0;
-  /// Starts a write and a sync that change no record, if the log is idle. They count in timings().
+  /// Measures the disk while the log is idle, with a write and a sync that change no record. The
+  /// result appears in timings().
   virtual void probe() = 0;
   virtual LogTimings timings() const = 0;
 

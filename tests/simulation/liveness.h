@@ -23,7 +23,7 @@ class Liveness {
   /// Starts checking. The references must outlive this object.
   Liveness(World& world, Cluster& cluster, const Faults& faults);
 
-  /// Returns true if a shard should be served, but is not.
+  /// Returns true if a shard meets the conditions for being served, but no node serves it yet.
   bool is_waiting() const;
 
  private:
