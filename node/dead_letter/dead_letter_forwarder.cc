@@ -43,7 +43,8 @@ constexpr std::int64_t kUnroutableGraceMs = 1000;
 /// appends the target queue's id, so that each target detects duplicates separately.
 std::string producer_of(const LaneMessages& messages, std::uint64_t transient_id) {
   std::string id = kDeadLetterProducerPrefix + std::to_string(messages.id().value);
-  if (!messages.durable()) id += " in life " + std::to_string(transient_id);
+  if (messages.durable()) transient_id = messages.dead().transient_id();
+  if (!messages.durable() || transient_id != 0) id += " in life " + std::to_string(transient_id);
   return id + " to number ";
 }
 

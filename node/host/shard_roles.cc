@@ -220,7 +220,8 @@ v1::ShardHandover ShardRoles::stop_serving(Shard& shard) {
   handover.set_seal_index(shard.last_index().value);
   handover.set_transient_id(shard.transient_id);
   std::vector<Queue*> queues;
-  for (const Lane* lane : shard.state.lanes()) {
+  for (Lane* lane : shard.state.lanes()) {
+    if (!lane->messages.durable()) lane->messages.set_dead_transient_id(shard.transient_id);
     parts_.delays.forget(lane->messages.id());
     parts_.dead_letters.restart(lane->messages.id());
     if (Queue* queue = lane->as_queue()) queues.push_back(queue);

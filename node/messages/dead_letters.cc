@@ -72,6 +72,7 @@ void DeadLetters::remove(NumberRange sequences) {
     }
     if (original.last > sequences.last) insert(part_of(range, {sequences.last + 1, original.last}));
   }
+  if (empty()) transient_id_ = 0;
 }
 
 std::vector<MessageRun> DeadLetters::without_dead(const std::vector<MessageRun>& runs) const {

@@ -31,6 +31,11 @@ class DeadLetters {
   /// Returns the number of messages.
   std::uint64_t count() const { return count_; }
   std::size_t ranges() const { return by_sequence_.size(); }
+  /// The Shard::transient_id with which some of these dead letters may have been sent, or 0. It
+  /// outlasts the conversion to replication, which makes the queue durable, so that the targets
+  /// still recognize a resend. It becomes 0 when the last dead letter is removed.
+  std::uint64_t transient_id() const { return transient_id_; }
+  void set_transient_id(std::uint64_t id) { transient_id_ = id; }
 
   /// Adds the messages in `range`, skipping those already present. The range's dead-letter numbers
   /// must not be in use.
@@ -60,6 +65,7 @@ class DeadLetters {
   /// Maps each range's first dead-letter number to its key in `by_sequence_`.
   std::map<std::uint64_t, std::uint64_t> by_number_;
   std::uint64_t count_ = 0;
+  std::uint64_t transient_id_ = 0;
 };
 
 /// Returns the reason as written in headers: "rejected", "expired", "maxlen" or "delivery_limit".

@@ -165,6 +165,7 @@ bool LaneMessages::save(v1::QueueState& state) const {
     saved.set_reason(range->reason);
     saved.set_time_ms(range->time_ms);
   }
+  state.set_dead_transient_id(dead().transient_id());
   save_backoff(sets_->backoff, *state.mutable_resting());
   return true;
 }
@@ -180,6 +181,7 @@ void LaneMessages::restore(const v1::QueueState& state) {
                 saved.reason(),
                 saved.time_ms()});
   }
+  set_dead_transient_id(state.dead_transient_id());
   for (const v1::RestingRange& saved : state.resting()) {
     schedule_retry({saved.first(), saved.last()}, saved.until_ms());
   }

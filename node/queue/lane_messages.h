@@ -62,6 +62,10 @@ class LaneMessages {
   QueueStats& stats() { return stats_; }
   const QueueStats& stats() const { return stats_; }
   const DeadLetters& dead() const { return sets_->dead; }
+  /// Sets DeadLetters::transient_id(), unless there are no dead letters.
+  void set_dead_transient_id(std::uint64_t id) {
+    if (!dead().empty()) sets_.edit().dead.set_transient_id(id);
+  }
 
   // ---- Counts
 

@@ -491,6 +491,24 @@ TEST(Scenario, 21_ReplicationWaitsForTheLastNode) {
   });
 }
 
+TEST(Scenario, 21_DeadLettersOfTransientQueuesAreInFlightDuringTheConversion) {
+  Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
+    std::vector<const QueuePlan*> queues;
+    for (std::uint16_t shard = 0; shard < Cluster::kShards; ++shard) {
+      queues.push_back(&s.add_queue(
+          {.name = s.name_on(ShardId(shard)), .kind = QueuePlan::kExpiring, .durable = false}));
+    }
+    for (SimulatedNode& node : s.cluster().nodes()) s.slow_down_links(node, 200ms);
+    s.cluster().configure_replication();
+    for (SimulatedNode& node : s.cluster().nodes()) node.reload();
+    for (int round = 0; round < 40; ++round) {
+      for (const QueuePlan* queue : queues) s.producer().publish(*queue);
+      s.run_for(100ms);
+    }
+    EXPECT_TRUE(s.world().happened("replica_added"));
+  });
+}
+
 TEST(Scenario, 22_BackupFromBeforeAMoveIsRestored) {
   Scenario::play(kFive, [](Scenario& s) {
     SimulatedNode& old = s.leader();

@@ -23,5 +23,22 @@ TEST(QueueRecovery, MissingDeadLettersAndBackoffsDoNotLowerTheReadyCount) {
   EXPECT_EQ(messages.ready(), 3u);
 }
 
+TEST(QueueRecovery, DeadLettersKeepTheirTransientIdUntilTheLastIsForwarded) {
+  storage::FakeDiskDataCenter disk;
+  QueueTotals totals;
+  LaneMessages saved(QueueId{1}, ShardId{0}, totals);
+  saved.apply_enqueue_dead(Sequence{1}, make_batch(2, 10), {}, 0, 1);
+  saved.set_dead_transient_id(7);
+  v1::QueueState state;
+  ASSERT_TRUE(saved.save(state));
+  LaneMessages restored(QueueId{1}, ShardId{0}, totals);
+  restored.restore(state);
+  EXPECT_EQ(restored.dead().transient_id(), 7u);
+  saved.apply_settle({1, 1}, disk);
+  EXPECT_EQ(saved.dead().transient_id(), 7u);
+  saved.apply_settle({2, 2}, disk);
+  EXPECT_EQ(saved.dead().transient_id(), 0u);
+}
+
 }  // namespace
 }  // namespace segue::node
