@@ -353,6 +353,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
   Node* node = components_->nodes.find(id);
   if (node == nullptr || !node->up) return Status::ok();
   node->last_frame_at = components_->time.now;
+  if (!frame.has_state()) node->last_traffic_at = components_->time.now;
   components_->memory.on_input(bodies.size());
   switch (frame.body_case()) {
     case v1::NodeFrame::kConfirms:

@@ -176,10 +176,11 @@ void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& f
              {{"node", leader.id},
               {"router_index", view_.index()},
               {"advice",
-               "the leader's data directory was lost or is an old copy: stop it and run it once "
-               "with --recover-catalog (docs/how-to/recover-the-catalog.md); if that is done, or "
-               "the entire cluster was recreated or restored, or shard 0 was given a leader by "
-               "force, restart the routers"}});
+               "the leader's data directory was lost or is an old copy. Without replication, stop "
+               "it and run it once with --recover-catalog (docs/how-to/recover-the-catalog.md). "
+               "With replication, see \"A copy is set aside\" in "
+               "docs/how-to/respond-to-failures.md. Then restart the routers. That alone is "
+               "enough if the entire cluster was recreated or restored, or shard 0 was forced"}});
   follow_all();
 }
 

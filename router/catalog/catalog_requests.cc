@@ -100,7 +100,7 @@ void CatalogRequests::take_back(Pending& pending, Interruption why) {
   // A later timeout must not claim that nothing has changed.
   if (tracker_.leadership().may_have_applied(why)) pending.may_be_applied = true;
   pending.sent_to = nullptr;
-  pending.overdue_at.reset();
+  pending.replaced_at.reset();
   pending.deadline = leader_deadline();
 }
 
@@ -128,10 +128,10 @@ void CatalogRequests::abandon_former_leader(const Node& leader) {
                                    [](const auto& one) { return one.second.sent_to != nullptr; });
   if (oldest == pending_.end() || oldest->second.sent_to == &leader) return;
   Pending& pending = oldest->second;
-  if (!pending.overdue_at) {
-    pending.overdue_at = tracker_.leadership().former_leader_deadline(time_.now);
-  }
-  if (!pending.overdue_at || time_.now < *pending.overdue_at) return;
+  if (!pending.replaced_at) pending.replaced_at = time_.now;
+  const auto deadline =
+      tracker_.leadership().former_leader_deadline(*pending.sent_to, *pending.replaced_at);
+  if (!deadline || time_.now < *deadline) return;
   pending.sent_to->channel->reset(Status(
       Code::kCatalogUnavailable, "it does not answer, and has lost the catalog to another node"));
 }

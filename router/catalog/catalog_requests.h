@@ -63,7 +63,7 @@ class CatalogRequests {
     TimePoint deadline;
     int links_lost;  // how often the link failed while the leader may have had the request
     bool may_be_applied = false;
-    std::optional<TimePoint> overdue_at = {};  // set once another node than `sent_to` leads
+    std::optional<TimePoint> replaced_at = {};  // when another node than `sent_to` was seen to lead
   };
 
   TimePoint leader_deadline() const;

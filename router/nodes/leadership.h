@@ -34,7 +34,8 @@ class Leadership {
   /// Returns how a route starts to follow the shard into a new epoch.
   virtual v1::ShardAttach::Step first_step(const Node* from, const Node* to) const = 0;
   /// Returns when to reset the link to a replaced leader that still owes replies, if ever.
-  virtual std::optional<TimePoint> former_leader_deadline(TimePoint replaced_at) const = 0;
+  virtual std::optional<TimePoint> former_leader_deadline(const Node& former,
+                                                          TimePoint replaced_at) const = 0;
   /// Returns how long a request with this `timeout` waits while `leader` does not serve the shard.
   virtual Duration request_wait(const Node& leader, Duration timeout) const = 0;
   /// Returns true if `request` is safe to send again after it went unanswered.

@@ -23,6 +23,8 @@ struct Node {
   std::string down_reason = "not connected yet";
   /// The arrival time of the node's last frame. Initially the router's start time.
   TimePoint last_frame_at{};
+  /// The same, without state reports, which a node sends even if it receives nothing.
+  TimePoint last_traffic_at{};
   /// The node's latest handshake reply and latest state report, as they were received.
   v1::PeerHelloOk hello;
   v1::NodeState state;

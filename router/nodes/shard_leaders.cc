@@ -10,8 +10,9 @@ namespace segue::router {
 
 namespace {
 
-// How long a leader that has been replaced may take to send its last replies. After that it counts
-// as frozen or cut off.
+// How long a leader that has been replaced may be silent before it has sent its last replies. After
+// that it counts as frozen or cut off. One that is merely busy keeps its link, because a reset
+// would redeliver the messages of all its shards.
 constexpr Duration kFormerLeaderWait = std::chrono::milliseconds(500);
 
 /// The catalog names the leader. Also applies to a new cluster until its replication starts.
@@ -30,7 +31,9 @@ class SingleCopyLeadership final : public Leadership {
   v1::ShardAttach::Step first_step(const Node*, const Node*) const override {
     return v1::ShardAttach::STEP_LEAVE;
   }
-  std::optional<TimePoint> former_leader_deadline(TimePoint) const override { return std::nullopt; }
+  std::optional<TimePoint> former_leader_deadline(const Node&, TimePoint) const override {
+    return std::nullopt;
+  }
   Duration request_wait(const Node& node, Duration timeout) const override {
     return node.up ? timeout / 4 : Duration::zero();
   }
@@ -83,8 +86,9 @@ class ShardLeaders::Replicated final : public Leadership {
     // of them, so leaving and resending would only create duplicates.
     return from == to ? v1::ShardAttach::STEP_JOIN : v1::ShardAttach::STEP_LEAVE;
   }
-  std::optional<TimePoint> former_leader_deadline(TimePoint replaced_at) const override {
-    return replaced_at + kFormerLeaderWait;
+  std::optional<TimePoint> former_leader_deadline(const Node& former,
+                                                  TimePoint replaced_at) const override {
+    return std::max(replaced_at, former.last_traffic_at) + kFormerLeaderWait;
   }
   Duration request_wait(const Node&, Duration timeout) const override { return timeout / 2; }
   bool may_resend(const v1::QueueRequest& request, Interruption) const override {

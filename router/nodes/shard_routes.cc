@@ -29,7 +29,8 @@ std::string ShardRoute::problem() const {
   if (!announced.empty())
     return fmt::format("node {} is not serving the shard: {}", node_id, announced);
   return fmt::format(
-      "node {} is not serving the shard, and has announced no reason; if this lasts, check its log",
+      "node {} is not serving the shard, probably for a change of leader; if this lasts, check its "
+      "log",
       node_id);
 }
 
@@ -158,7 +159,7 @@ void ShardRoutes::follow_leaders() {
 void ShardRoutes::on_tick() {
   for (const auto& [shard, route] : routes_) {
     if (route.phase != ShardRoute::Phase::kLeaving) continue;
-    const auto deadline = route.leadership().former_leader_deadline(route.left_at);
+    const auto deadline = route.leadership().former_leader_deadline(*route.node, route.left_at);
     if (!deadline || time_.now < *deadline) continue;
     route.node->channel->reset(Status(
         Code::kShardUnavailable,

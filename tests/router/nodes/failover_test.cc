@@ -121,6 +121,21 @@ TEST_F(FailoverTest, WaitsOnlyBrieflyForAFrozenLeader) {
   EXPECT_EQ(n2.publishes().size(), 1u);
 }
 
+TEST_F(FailoverTest, KeepsWaitingForABusyLeaderThatStillAnswers) {
+  client->publish_to("a", 1);
+  announce("n2", 2);
+  for (int step = 0; step < 5; ++step) {
+    advance(milliseconds(400));
+    node_sends("n1", "confirms {}");
+  }
+  EXPECT_TRUE(n2.requests().empty());
+  advance(milliseconds(400));
+  announce("n1", 1);
+  allow_reset_of_n1();
+  advance(milliseconds(100));
+  join("n2");
+}
+
 TEST_F(FailoverTest, ANewEpochOnTheSameNodeResendsOnlyWhatWasReturned) {
   client->publish_to("a", 1);
   client->publish_to("a", 2);
