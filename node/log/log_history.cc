@@ -72,7 +72,8 @@ LogIndex LogHistory::wal_index(std::uint64_t index) const {
 
 std::uint64_t LogHistory::bytes_after(std::uint64_t index) const {
   std::uint64_t bytes = 0;
-  for (const Span& span : spans_) bytes += span.bytes_after(index);
+  for (auto span = spans_.rbegin(); span != spans_.rend() && span->last() > index; ++span)
+    bytes += span->bytes_after(index);
   return bytes;
 }
 

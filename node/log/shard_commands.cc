@@ -1,8 +1,11 @@
 #include "node/log/shard_commands.h"
 
 #include <fmt/core.h>
+#include <google/protobuf/arena.h>
 
 #include <algorithm>
+#include <array>
+#include <cstddef>
 #include <limits>
 #include <utility>
 
@@ -217,7 +220,10 @@ std::string encode_command(const ShardCommand& command) {
 }
 
 Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodies) {
-  v1::ShardCommand from;
+  // A replica that catches up spends most of its time on allocations, and most commands fit here.
+  alignas(std::max_align_t) std::array<char, 2048> block;
+  google::protobuf::Arena arena(block.data(), block.size());
+  auto& from = *google::protobuf::Arena::CreateMessage<v1::ShardCommand>(&arena);
   if (command.size() > std::numeric_limits<std::int32_t>::max() ||
       !from.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
     return bad_command("not a ShardCommand");
