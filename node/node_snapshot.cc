@@ -208,7 +208,7 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
 }
 
 void NodeSnapshot::write_replication(metrics::Report& report) const {
-  const std::uint64_t behind = count_out_of_sync(replicas_);
+  const std::uint64_t behind = replication_->out_of_sync;
   report.gauge("segue_node_replicas", "Replicas that are placed on the node.")
       .add(replicas_.size() - behind, {{"state", "in_sync"}})
       .add(behind, {{"state", "out_of_sync"}});

@@ -100,8 +100,10 @@ void CatchUp::hold_wal(std::uint32_t shards, std::uint64_t budget, bool rebuildi
   // that is still free above that, so they shrink before it runs out.
   const std::uint64_t available = context_.available_bytes();
   const std::uint64_t spare = available - std::min(available, context_.options.free_disk_limit);
-  const bool in_use = rebuilding || !targets_.empty();
-  held_.set_limit(std::max(std::min(budget, spare), in_use ? context_.options.held_wal_bytes : 0));
+  const std::uint64_t for_transfers = context_.options.held_wal_bytes;
+  if (!targets_.empty()) budget = std::max(budget, for_transfers);
+  // A snapshot is the last resort, and cannot end without the WAL that is written meanwhile.
+  held_.set_limit(std::max(std::min(budget, spare), rebuilding ? for_transfers : 0));
 }
 
 }  // namespace segue::node

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "common/catalog/replica_sets.h"
+
 namespace segue::node {
 
 v1::ReplicaSet next_epoch(const v1::ReplicaSet& record, const std::string& node) {
@@ -22,9 +24,9 @@ std::optional<LogPosition> shutdown_position(const v1::ReplicaSet& record) {
 }
 
 void Election::poll() {
-  for (const v1::ReplicaSet::Replica& replica : record_.replicas()) {
-    ReplicaLink* link = context_.link(replica.node());
-    if (link == nullptr) continue;
+  const bool is_overdue = context_.now() - began_ >= context_.timeouts.lease();
+  for (const auto& [node, link] : context_.links) {
+    if (!link->is_up() || (!is_overdue && find_replica(record_, node) == nullptr)) continue;
     *link->requests().add_records() = record_;
     v1::Poll& request = *link->requests().add_polls();
     request.set_shard(record_.shard());
@@ -69,7 +71,11 @@ std::optional<v1::ReplicaSet> Election::decide(LogPosition last, bool complete) 
 }
 
 bool Election::supports_takeover(LogPosition last) const {
-  std::uint32_t supporters = 1;
+  const auto supporters =
+      1 + std::ranges::count_if(answers_, [this](const auto& answer) {
+        const v1::Vote* vote = find_vote(answer.first);
+        return vote && (vote->result() == v1::Vote::RESULT_GRANTED || vote->suspects_leader());
+      });
   // A takeover keeps the silent members, and must wait to remove them. An ordinary claim is faster,
   // so leave time for one if a member may still grant the poll, or has a better log.
   Duration wait = context_.timeouts.heartbeat();
@@ -77,7 +83,6 @@ bool Election::supports_takeover(LogPosition last) const {
     if (replica.node() == context_.self()) continue;
     const v1::Vote* vote = find_vote(replica.node());
     const bool granted = vote != nullptr && vote->result() == v1::Vote::RESULT_GRANTED;
-    if (granted || (vote != nullptr && vote->suspects_leader())) ++supporters;
     const bool may_help = granted ? LogPosition{vote->last_epoch(), vote->last_index()} > last
                                   : replica.node() != record_.leader();
     if (replica.in_sync() && may_help) wait = context_.timeouts.lease();

@@ -17,14 +17,15 @@ class Election {
   Election(ReplicationContext& context, const v1::ReplicaSet& record)
       : context_(context), record_(record), began_(context.now()) {}
 
-  /// Asks all other replicas again.
+  /// Asks all other replicas again. If they do not decide the election in time, also asks the nodes
+  /// without a replica, which can support a takeover.
   void poll();
   void on_vote(const std::string& node, const v1::Vote& vote);
   /// Returns the record to claim, if the votes allow it. `last` is the end of this node's log.
   /// `complete` means that the log is known to have every committed entry.
   std::optional<v1::ReplicaSet> decide(LogPosition last, bool complete) const;
-  /// Returns true if decide() has had its chance, and enough replicas, in sync or not, have lost
-  /// the leader too. A node that provably has every committed entry may then take over.
+  /// Returns true if decide() has had its chance, and enough nodes, with or without a replica, have
+  /// lost the leader too. A node that provably has every committed entry may then take over.
   bool supports_takeover(LogPosition last) const;
   /// Returns what the election is waiting for. `proven` means that this node could take over.
   std::string problem(bool proven) const;

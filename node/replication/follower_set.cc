@@ -157,7 +157,7 @@ bool FollowerSet::can_join(FollowerStream& follower) const {
     if (link->saved_catalog_index() < *follower.catalog_goal) return false;
   }
   if (follower.joining) return true;
-  if (follower.needs_wal()) return false;
+  if (follower.is_catching_up()) return false;
   if (link->health().blocked() && healthy_members() + 1 >= record_.min_in_sync()) return false;
   // Under a load that saturates it, a replica only gets closer once commits wait for it. After a
   // while, it therefore starts to join however far behind it is.
@@ -170,7 +170,7 @@ void FollowerSet::update_joining() {
   for (FollowerStream& follower : streams_) {
     if (is_in_sync(record_, follower.node())) continue;
     follower.joining = store_works && can_join(follower);
-    if (!follower.is_healthy() || follower.needs_wal()) follower.changed_at = context_.now();
+    if (!follower.is_healthy()) follower.changed_at = context_.now();
   }
 }
 
@@ -280,8 +280,23 @@ std::vector<std::string> FollowerSet::wanted_nodes() const {
     zones[id] = reported ? link->second->state().zone() : context_.zones[id];
   }
   const ShardId shard = shard_of(record_);
-  return choose_replicas(shard, std::move(zones), preferred_leader(context_.placement(shard)),
-                         context_.config.factor);
+  const std::string& home = preferred_leader(context_.placement(shard));
+  std::vector<std::string> wanted = choose_replicas(shard, zones, home, context_.config.factor);
+  // A shard that cannot be served without absent nodes does not wait for `replace_after`. It gets
+  // additional replicas, and keeps the absent ones, which then need no snapshot when they return.
+  const auto is_present = [this](const std::string& node) {
+    return node == context_.self() ||
+           context_.links.at(node)->down_for() < context_.timeouts.stall();
+  };
+  const auto missing = record_.min_in_sync() - std::ranges::count_if(wanted, is_present);
+  if (missing <= 0) return wanted;
+  for (const std::string& node : wanted) zones.erase(node);
+  std::erase_if(zones, [&](const auto& node) { return !is_present(node.first); });
+  for (std::string& node :
+       choose_replicas(shard, std::move(zones), home, static_cast<std::uint32_t>(missing))) {
+    wanted.push_back(std::move(node));
+  }
+  return wanted;
 }
 
 }  // namespace segue::node

@@ -227,8 +227,9 @@ void FollowerStream::on_tick() {
 }
 
 bool FollowerStream::needs_snapshot() const {
+  const ReplicaLink* link = context_.link(node_);
   return fresh_ && state_ == State::kNoCopy && known_version_ == record_.version() &&
-         log_.base().index > 0 && is_responsive();
+         log_.base().index > 0 && is_responsive() && link != nullptr && !link->health().disk_full();
 }
 
 bool FollowerStream::is_stalled() const {

@@ -51,8 +51,8 @@ class FollowerStream {
   /// Returns true if the follower knows its new copy id, and the log in memory is not enough for
   /// it.
   bool needs_snapshot() const;
-  /// Returns true if the next entries to send are no longer in memory.
-  bool needs_wal() const { return sent_.index < log_.base().index; }
+  /// Returns true from when the follower needs the WAL until it has been sent the entire log.
+  bool is_catching_up() const { return feed_ != nullptr || needs_wal(); }
   /// Returns true if publishers must wait, so that the follower gains on the log.
   bool holds_publishers() const {
     return feed_ != nullptr && feed_->convergence.holds_publishers() && is_healthy() &&
@@ -81,6 +81,8 @@ class FollowerStream {
   std::uint64_t oldest_sendable() const;
   /// Starts or ends catching up from the WAL, or finds that the follower needs a snapshot.
   void update_feed();
+  /// Returns true if the next entries to send are no longer in memory.
+  bool needs_wal() const { return sent_.index < log_.base().index; }
   bool has_next_entry() const;
   ReplicaLog::Entry take_next_entry();
   /// Returns true if the follower has synced nothing for much longer than its peers would need.

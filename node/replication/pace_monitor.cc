@@ -59,8 +59,14 @@ void PaceMonitor::on_iteration(Duration busy) {
 
 void PaceMonitor::end_period(Duration threshold) {
   pace_.set_iteration_us(to_pace_us(std::exchange(longest_iteration_, {})));
+  pace_.set_written_bytes(disk_.bytes - disk_before_.bytes);
   const std::string disk = judge_disk(threshold);
   const std::string links = judge_links(threshold);
+  // A node that catches up saturates its disk, which proves nothing next to peers with little load.
+  const bool is_busier = std::ranges::all_of(peers_, [this](const PeerPace& peer) {
+    return pace_.written_bytes() > kSlowFactor * peer.pace.written_bytes() + kBytesPerWrite;
+  });
+  if (!disk.empty() && is_busier) return;
   if (!disk.empty()) return count_period(Cause::kDisk, disk);
   count_period(links.empty() ? Cause::kNone : Cause::kLink, links);
 }
@@ -85,6 +91,10 @@ std::string PaceMonitor::judge_disk(Duration threshold) {
 
 std::string PaceMonitor::judge_links(Duration threshold) {
   const std::optional<Duration> others = usual(self_, round_trip_of);
+  // A slow node leads no shard, so too little bandwidth now delays only the direction towards it.
+  const auto judged_round_trip = [this](const PeerPace& peer) {
+    return cause_ == Cause::kLink ? peer.longer_round_trip : peer.round_trip;
+  };
   std::vector<Duration> round_trips;
   std::vector<const PeerPace*> slow;
   for (const PeerPace& peer : peers_) {
@@ -94,7 +104,7 @@ std::string PaceMonitor::judge_links(Duration threshold) {
                                std::chrono::microseconds(peer.pace.iteration_us()));
     round_trips.push_back(std::max(peer.round_trip - busy, Duration::zero()));
     if (others && !is_slow(peer.node) &&
-        round_trips.back() > std::max(threshold, kSlowFactor * *others)) {
+        judged_round_trip(peer) - busy > std::max(threshold, kSlowFactor * *others)) {
       slow.push_back(&peer);
     }
   }
@@ -109,7 +119,7 @@ std::string PaceMonitor::judge_links(Duration threshold) {
   if (std::ranges::none_of(slow, gives_way)) return {};
   std::vector<std::string> links;
   for (const PeerPace* peer : slow) {
-    links.push_back(fmt::format("{} to {}", in_milliseconds(peer->round_trip), peer->node));
+    links.push_back(fmt::format("{} to {}", in_milliseconds(judged_round_trip(*peer)), peer->node));
   }
   return fmt::format(
       "its network is slow: a round trip takes {}, against {} between its peers. Check these links "

@@ -22,6 +22,8 @@ struct PeerPace {
   /// The shorter of the round trips that the two nodes measure on their links to each other. A link
   /// that is merely busy with log entries delays only one of them.
   Duration round_trip{};
+  /// The longer of those two.
+  Duration longer_round_trip{};
 };
 
 /// Decides whether this node's disk or network is much slower than those of its peers, and how much

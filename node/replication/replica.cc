@@ -373,7 +373,10 @@ v1::Vote Replica::on_poll(const std::string& node, const v1::Poll& poll) {
   leader_restarted_ |= node == record()->leader();
   if (!follower_) {
     if (!changing_copy_) vote.set_result(v1::Vote::RESULT_NO_COPY);
-    vote.set_suspects_leader(suspects_leader());
+    // A node without a replica gets no heartbeats for the shard, so it judges by its link.
+    const bool listed = find_replica(*record(), context_.self()) != nullptr;
+    vote.set_suspects_leader(suspects_leader() && (listed || leader_restarted_ ||
+                                                   context_.link(record()->leader()) == nullptr));
   } else if (suspects_leader()) {
     follower_->start_session();
     follower_->await_claim();
@@ -469,6 +472,12 @@ bool Replica::delays_shutdown() const {
 }
 
 // ---- Reports
+
+bool Replica::is_out_of_sync() const {
+  const v1::ReplicaSet::Replica* listed =
+      record() != nullptr ? find_replica(*record(), context_.self()) : nullptr;
+  return listed != nullptr && (!listed->in_sync() || usable_log() == nullptr);
+}
 
 std::string Replica::problem() const {
   if (leader_) return leader_->problem();

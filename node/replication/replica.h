@@ -39,6 +39,8 @@ class Replica {
   ReplicaLeader* leader() { return leader_ ? &*leader_ : nullptr; }
   /// Returns the id of the copy that may arrive as a snapshot, or 0.
   std::uint64_t awaited_copy() const;
+  /// Returns true if the record lists this node, but its copy is unusable or not in sync.
+  bool is_out_of_sync() const;
   const StaleCopy& stale_copy() const { return stale_; }
   /// Deletes the copy if it has been set aside.
   void discard_set_aside_copy();

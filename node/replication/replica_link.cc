@@ -46,7 +46,8 @@ void ReplicaLink::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
 
 std::optional<PeerPace> ReplicaLink::pace() const {
   if (!is_up() || !pace_) return std::nullopt;
-  return PeerPace{link_.node_id(), *pace_, std::min(round_trip_, reverse_round_trip_)};
+  const auto [shorter, longer] = std::minmax(round_trip_, reverse_round_trip_);
+  return PeerPace{link_.node_id(), *pace_, shorter, longer};
 }
 
 void ReplicaLink::ping() {

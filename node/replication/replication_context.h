@@ -49,6 +49,7 @@ struct ReplicationStatistics {
   std::uint64_t handovers = 0;  // shards that it has handed over
   std::uint64_t rebuilds = 0;   // snapshots that it has sent
   std::uint64_t damaged_copies = 0;
+  std::uint64_t out_of_sync = 0;  // replicas on this node that are unusable or not in sync
   std::uint64_t set_aside_copies = 0;
   std::uint64_t retained_bytes = 0;  // committed entries in memory
   bool etcd_reachable = false;

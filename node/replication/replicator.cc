@@ -1,6 +1,7 @@
 #include "node/replication/replicator.h"
 
 #include <fmt/core.h>
+#include <google/protobuf/arena.h>
 
 #include <algorithm>
 #include <utility>
@@ -389,7 +390,8 @@ void Replicator::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 Status Replicator::on_requests(PeerId peer, const std::string& serialized,
                                const SharedBytes& bytes) {
   const auto found = callers_.find(peer);
-  v1::ReplicationRequests requests;
+  google::protobuf::Arena arena;
+  auto& requests = *google::protobuf::Arena::CreateMessage<v1::ReplicationRequests>(&arena);
   if (!is_active()) return Status(Code::kFrameError, "this node is not configured for replication");
   if (found == callers_.end() || !requests.ParseFromString(serialized)) {
     return Status(Code::kFrameError, "invalid replication requests");
@@ -509,8 +511,8 @@ std::optional<ReplicationStatistics> Replicator::statistics() const {
   if (!is_active()) return std::nullopt;
   ReplicationStatistics current = context_.counted;
   current.retained_bytes = context_.host.logs().retained_bytes;
-  current.set_aside_copies = std::ranges::count_if(
-      replicas_, [](const Replica& replica) { return replica.stale_copy().is_set_aside(); });
+  current.out_of_sync = count_out_of_sync();
+  current.set_aside_copies = count_set_aside();
   current.etcd_reachable = records_.is_reachable();
   current.frozen_shards = records_.frozen_shards();
   current.slow = context_.pace.cause();
@@ -526,15 +528,19 @@ std::string Replicator::readiness_problem() {
   const std::string store = records_.problem();
   if (awaits_etcd_ || !store.empty()) return "waiting for etcd: " + store;
   if (lacked_source_) return kNoSourceProblem;
-  const std::uint64_t behind = count_out_of_sync(reports());
+  if (context_.catalog.has_diverged() || count_set_aside() > 0)
+    return "this node has set aside data that the cluster has lost; run `segue status`";
+  const std::uint64_t behind = count_out_of_sync();
   return behind == 0 ? "" : "catching up: " + counted(behind, "replica") + " not in sync";
 }
 
-std::uint64_t count_out_of_sync(const std::vector<v1::ReplicaReport>& replicas) {
-  return std::ranges::count_if(replicas, [](const v1::ReplicaReport& replica) {
-    return replica.role() == v1::ReplicaReport::ROLE_NONE ||
-           !is_in_sync(replica.replica_set(), replica.node());
-  });
+std::uint64_t Replicator::count_out_of_sync() const {
+  return std::ranges::count_if(replicas_, &Replica::is_out_of_sync);
+}
+
+std::uint64_t Replicator::count_set_aside() const {
+  return std::ranges::count_if(
+      replicas_, [](const Replica& replica) { return replica.stale_copy().is_set_aside(); });
 }
 
 }  // namespace segue::node

@@ -111,6 +111,8 @@ class Replicator final : public TransferOwner {
   void step_rebuild();
   void end_rebuild();
   void continue_leaving();
+  std::uint64_t count_out_of_sync() const;
+  std::uint64_t count_set_aside() const;
 
   const std::uint32_t shard_count_;
   PlacementRecords& records_;
@@ -143,8 +145,5 @@ class Replicator final : public TransferOwner {
   bool health_changed_ = false;
   bool state_changed_ = false;
 };
-
-/// Returns the number of `replicas` that are missing or outside the in-sync set.
-std::uint64_t count_out_of_sync(const std::vector<v1::ReplicaReport>& replicas);
 
 }  // namespace segue::node

@@ -59,8 +59,9 @@ void StaleCopy::on_tick() {
   }
   const auto copy = context_.node.copies.copy(shard_);
   if (!copy || storing_ || context_.now() < next_attempt_) return;
-  // The mark is removed if the record names the copy again, because it was forced to lead.
-  if (copy->set_aside != is_set_aside()) return store_mark(*copy);
+  // The mark is removed if the record names the copy again, because it was forced to lead. After a
+  // restart, an old record from the copy's own log names it too, so wait for etcd.
+  if (copy->set_aside != is_set_aside() && context_.records.has_read()) return store_mark(*copy);
   if (!stale || copy->set_aside || is_replaceable() || committed().epoch == 0) return;
   ReplicaLink* link = context_.link(record()->leader());
   if (link == nullptr) return;

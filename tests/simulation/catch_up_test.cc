@@ -154,6 +154,24 @@ TEST(CatchUpScenario, TheLogYieldsWhenSpaceIsShort) {
   });
 }
 
+TEST(CatchUpScenario, TheLogYieldsWhileAFollowerWithAFullDiskWaitsForIt) {
+  Layout layout = kLittleMemory;
+  layout.free_disk_limit = 4 << 20;
+  Scenario::play(layout, [&](Scenario& s) {
+    Absence absence(s);
+    SimulatedNode& full = s.follower(0);
+    full.limit_disk(0);
+    absence.publish(600);
+    s.run_for(1s);
+    EXPECT_GT(absence.held_bytes(), 0u);
+    for (SimulatedNode& node : s.cluster().nodes()) {
+      if (&node != &full) node.limit_disk(layout.free_disk_limit + (1 << 20));
+    }
+    EXPECT_TRUE(s.within(3s, [&] { return absence.held_bytes() == 0; }));
+    for (SimulatedNode& node : s.cluster().nodes()) node.limit_disk(1 << 30);
+  });
+}
+
 TEST(CatchUpScenario, TheLogIsReleasedWhenTheReplicaIsReplaced) {
   Layout layout{.nodes = 4, .factor = 3, .replace_after = 20s, .memory_limit = 1 << 20};
   Scenario::play(layout, [](Scenario& s) {

@@ -12,7 +12,7 @@ namespace {
 
 /// Returns limits so small that a few seconds of traffic recycle WAL files, write checkpoints and
 /// compact segments.
-ClusterConfig small_config(World& world) {
+ClusterConfig small_config(World& world, const Layout& layout) {
   ClusterConfig config;
   config.cluster = "simulation";
   config.shards = Cluster::kShards;
@@ -22,7 +22,7 @@ ClusterConfig small_config(World& world) {
   config.storage.segment_bytes = std::uint64_t{8 << 10} << world.below(3);
   config.storage.checkpoint_wal_bytes = std::uint64_t{256 << 10} << world.below(4);
   config.storage.checkpoint_interval = world.one_in(2) ? 1s : 60s;
-  config.storage.free_disk_limit = 16 << 10;
+  config.storage.free_disk_limit = layout.free_disk_limit;
   config.gc.min_messages = 2;
   config.gc.min_bytes = 1 << 10;
   config.timeouts.link_heartbeat = 500ms;
@@ -51,7 +51,7 @@ Layout Layout::random_replicated(std::uint64_t seed) {
 }
 
 Cluster::Cluster(World& world, Network& network, const Layout& layout)
-    : world_(world), network_(network), layout_(layout), config_(small_config(world)) {
+    : world_(world), network_(network), layout_(layout), config_(small_config(world, layout)) {
   if (layout.factor > 0 && !layout.converts) configure_replication();
   while (nodes_.size() < layout.nodes) configure_node();
   for (SimulatedNode& founder : nodes_) founder.start();

@@ -23,6 +23,7 @@ struct Layout {
   std::chrono::milliseconds replace_after = ReplicationConfig().replace_after;
   std::uint64_t memory_limit = 0;  // 0 selects a random one for each node
   std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;
+  std::uint64_t free_disk_limit = 16 << 10;
 
   static Layout random_replicated(std::uint64_t seed);
 };

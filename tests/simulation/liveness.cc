@@ -80,6 +80,7 @@ bool Liveness::must_be_served(ShardId shard) {
   std::uint32_t healthy = 0;
   std::uint32_t members = 0;
   bool proven = false;
+  SimulatedNode* last_member = nullptr;
   for (const v1::ReplicaSet::Replica& replica : record.replicas()) {
     SimulatedNode& holder = cluster_.node(replica.node());
     if (!holder.is_up()) continue;
@@ -92,13 +93,25 @@ bool Liveness::must_be_served(ShardId shard) {
     const node::ReplicaLog* log = holder.log(shard);
     if (!replica.in_sync() || log == nullptr || holder.copy_id(shard) != replica.copy()) continue;
     ++members;
+    last_member = &holder;
     proven |= runs_[holder.id()].complete_copies.contains({shard, replica.copy()}) ||
               (shutdown.epoch() == record.epoch() &&
                log->last() >= node::LogPosition{shutdown.last_epoch(), shutdown.last_index()});
   }
   // Members also prove a copy complete by comparing their logs.
   proven |= members >= std::min(std::max(record.min_in_sync(), 2u), count_in_sync(record));
-  return proven && healthy >= record.min_in_sync();
+  return proven && healthy + count_spare_nodes(record, *last_member) >= record.min_in_sync();
+}
+
+std::uint32_t Liveness::count_spare_nodes(const v1::ReplicaSet& record, SimulatedNode& member) {
+  std::uint32_t spare = 0;
+  for (const auto& [id, listed] : member.process().catalog().state().members()) {
+    SimulatedNode& other = cluster_.node(id);
+    spare += listed.state() == v1::NodeMember::STATE_ACTIVE &&
+             find_replica(record, id) == nullptr && other.is_up() && can_use_etcd(other) &&
+             catalog_index_of(other) >= newest_catalog_;
+  }
+  return spare;
 }
 
 }  // namespace segue::simulation

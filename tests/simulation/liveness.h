@@ -13,8 +13,8 @@
 namespace segue::simulation {
 
 /// Checks that a replicated shard is served within a bound whenever etcd answers, and `min_in_sync`
-/// of its replicas are on healthy nodes, one of them with a provably complete copy. A node is
-/// healthy if it runs and no fault is in effect, however many other nodes are down.
+/// nodes are healthy, one of them with a provably complete copy. A node is healthy if it runs and
+/// no fault is in effect, however many other nodes are down.
 class Liveness {
  public:
   /// Leaves room for a takeover and a rebuild, with several slow requests to etcd for each.
@@ -37,6 +37,8 @@ class Liveness {
   void check();
   void observe(SimulatedNode& member);
   bool must_be_served(ShardId shard);
+  /// Returns the number of healthy nodes on which `member` could add a replica.
+  std::uint32_t count_spare_nodes(const v1::ReplicaSet& record, SimulatedNode& member);
 
   World& world_;
   Cluster& cluster_;

@@ -82,7 +82,7 @@ std::vector<SimulatedNode*> catalog_nodes_beside(Scenario& s, ShardId shard) {
 TEST(DeadLetters, FollowAFailoverWhileTheCatalogIsDown) {
   Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
     ShardId shard{1};
-    while (catalog_nodes_beside(s, shard).size() < 2) ASSERT_LT(++shard.value, Cluster::kShards);
+    while (catalog_nodes_beside(s, shard).size() < 3) ASSERT_LT(++shard.value, Cluster::kShards);
     QueuePlan plan{.kind = QueuePlan::kExpiring, .backlog = true};
     do {
       plan.name = s.name_on(shard);

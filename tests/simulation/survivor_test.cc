@@ -62,6 +62,42 @@ TEST(Survivor, TakesOverFromALeaderThatIsCutOff) {
   });
 }
 
+TEST(Survivor, ContinuesWithANodeThatHadNoReplica) {
+  for (const bool leader_survives : {false, true}) {
+    SCOPED_TRACE(testing::Message() << "leader survives: " << leader_survives);
+    Scenario::play(Scenario::kFiveNodes, [&](Scenario& s) {
+      const Degraded nodes(s);
+      s.stop(leader_survives ? nodes.member : nodes.leader);
+      for (std::uint16_t shard = 0; shard < Cluster::kShards; ++shard)
+        EXPECT_TRUE(s.confirms_within(20s, ShardId(shard))) << "shard " << shard;
+      // The absent nodes keep their replicas, so that they need no snapshot when they return.
+      EXPECT_EQ(s.record().replicas_size(), 4);
+    });
+  }
+}
+
+TEST(Survivor, ResumesAfterAShutdownWithANodeThatHadNoReplica) {
+  Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
+    const Degraded nodes(s);
+    shut_down_together(s, {&nodes.member});
+    shut_down_together(s, {&nodes.leader});
+    nodes.leader.keep_down(0s);
+    EXPECT_TRUE(s.confirms_within(20s));
+  });
+}
+
+TEST(Survivor, DoesNotReplaceALeaderThatANodeWithoutAReplicaReaches) {
+  Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
+    const Degraded nodes(s);
+    const std::uint64_t epoch = s.record().epoch();
+    s.network().partition(nodes.leader, nodes.member, 40s);
+    s.network().partition(nodes.member, nodes.leader, 40s);
+    s.run_for(2s);
+    EXPECT_TRUE(s.confirms_within(30s));
+    EXPECT_EQ(s.record().epoch(), epoch);
+  });
+}
+
 TEST(Survivor, DoesNotReplaceALeaderThatOthersHear) {
   Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
     const Degraded nodes(s);

@@ -18,7 +18,9 @@ class PaceMonitorTest : public ::testing::Test {
     disk_.total += sync;
     peer_.set_sync_us(to_pace_us(peer_sync));
     peer_.set_round_trip_us(200);
-    monitor_.update(disk_, {{"n1", peer_, round_trip_}, {"n2", peer_, round_trip_}});
+    const Duration longer = round_trip_ + congestion_;
+    monitor_.update(disk_,
+                    {{"n1", peer_, round_trip_, longer}, {"n2", peer_, round_trip_, longer}});
     monitor_.end_period(15ms);
   }
   /// Returns the number of such periods until the verdict changes, or 0 if it does not.
@@ -36,6 +38,7 @@ class PaceMonitorTest : public ::testing::Test {
   storage::LogTimings disk_;
   v1::NodePace peer_;
   Duration round_trip_ = 200us;
+  Duration congestion_{};  // the additional delay in one direction
 };
 
 TEST_F(PaceMonitorTest, IgnoresSmallDelaysAndEquallySlowPeers) {
@@ -44,7 +47,15 @@ TEST_F(PaceMonitorTest, IgnoresSmallDelaysAndEquallySlowPeers) {
 }
 
 TEST_F(PaceMonitorTest, IgnoresTheLargeWritesOfASaturatedDisk) {
+  peer_.set_written_bytes(64 << 20);
   EXPECT_EQ(periods_until_change(500ms, 30ms, 64 << 20), 0);
+}
+
+TEST_F(PaceMonitorTest, IgnoresADiskThatWritesMuchMoreThanItsPeers) {
+  peer_.set_written_bytes(2 << 20);
+  EXPECT_EQ(periods_until_change(500ms, 1ms, 30 << 20), 0);
+  peer_.set_written_bytes(30 << 20);
+  EXPECT_EQ(periods_until_change(500ms, 1ms, 30 << 20), 6);
 }
 
 TEST_F(PaceMonitorTest, IgnoresOccasionalStalls) {
@@ -61,6 +72,17 @@ TEST_F(PaceMonitorTest, DoesNotBlameTheNetworkForBusyEventLoops) {
   peer_.set_iteration_us(100);
   EXPECT_EQ(periods_until_change(1ms, 1ms), 6);
   EXPECT_EQ(monitor_.cause(), PaceMonitor::Cause::kLink);
+}
+
+TEST_F(PaceMonitorTest, KeepsANodeOutWhileEntriesQueueOnItsSlowLink) {
+  congestion_ = 300ms;
+  EXPECT_EQ(periods_until_change(1ms, 1ms), 0);
+  round_trip_ = 300ms;
+  EXPECT_EQ(periods_until_change(1ms, 1ms), 6);
+  round_trip_ = 200us;
+  EXPECT_EQ(periods_until_change(1ms, 1ms), 0);
+  congestion_ = {};
+  EXPECT_EQ(periods_until_change(1ms, 1ms), 20);
 }
 
 TEST_F(PaceMonitorTest, DemandsALongerRecoveryAfterEachRelapse) {
