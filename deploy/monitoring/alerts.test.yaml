@@ -202,6 +202,19 @@ tests:
               summary: n1 dropped a damaged copy of a shard.
               runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
 
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_set_aside_copies{member="n3"}', values: 0x4 2x5}
+    alert_rule_test:
+      - {alertname: SegueCopySetAside, eval_time: 4m}
+      - alertname: SegueCopySetAside
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, member: n3}
+            exp_annotations:
+              summary: n3 has confirmed messages that the cluster has lost. Keep its data directory.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecopysetaside
+
   # Damage that is found during recovery is counted before the first scrape.
   - interval: 1m
     input_series:

@@ -103,6 +103,13 @@ groups:
           summary: "{{ $labels.member }} dropped a damaged copy of a shard."
           runbook_url: docs/how-to/respond-to-alerts.md#seguecopydamaged
 
+      - alert: SegueCopySetAside
+        expr: segue_node_set_aside_copies > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} has confirmed messages that the cluster has lost. Keep its data directory."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguecopysetaside
+
       - alert: SegueDiskFull
         expr: segue_node_alarm{alarm="disk_full"} == 1
         for: 1m

@@ -3,6 +3,7 @@
 import shutil
 
 from cluster import eventually
+from monitoring import request
 from test_replication_commands import LINES, fill_queue, outcome, refusal, status, wait_until_healthy
 
 
@@ -92,6 +93,8 @@ def test_the_cluster_can_go_back_to_a_node_that_has_later_queues(replicated):
     restore_old_disks(replicated, change)
     replicated.wait_for_log("n3", "event=catalog_diverged .*keep this node's data directory")
     eventually(lambda: "Node n3: it has committed catalog changes and entries" in refusal(replicated, "status"))
+    assert "new, empty data directory" in refusal(replicated, "shard", "discard-copies", "n3", "--yes")
+    eventually(lambda: "has set aside" in request(replicated, "n3", "/readyz")[1])
 
     # This is the procedure in docs/how-to/respond-to-failures.md.
     for name in ("r1", "n1", "n2", "n3"):
@@ -101,6 +104,7 @@ def test_the_cluster_can_go_back_to_a_node_that_has_later_queues(replicated):
     replicated.start("n3")
     replicated.start("r1")
     replicated.wait_for_log("r1", "event=node_up")
+    eventually(lambda: status(replicated)["nodes"][-1]["set_aside_shards"])
     eventually(lambda: outcome(replicated, "shard", "force-leader", "all", "n3", "--yes")[0] == 0)
     replicated.start("n1")
     replicated.start("n2")

@@ -24,7 +24,7 @@ def refusal(cluster, *arguments):
 
 
 def status(cluster):
-    return json.loads(outcome(cluster, "status", "--json")[1])
+    return json.loads(outcome(cluster, "status", "--json")[1].splitlines()[-1])  # after any notices of waiting
 
 
 def wait_until_healthy(cluster):

@@ -41,7 +41,7 @@ std::string replica_counts(const v1::ClusterStatusOk& cluster) {
   std::set<std::size_t> counts;
   for (const v1::ShardDescription& shard : cluster.shards()) {
     const v1::ReplicaSet& set = newest_replica_set(shard);
-    if (set.version() > 0) counts.insert(set.replicas_size());
+    if (set.version() > 0) counts.insert(set.factor());
   }
   if (counts.empty()) return {};
   std::string most = counted(*counts.rbegin(), "replica") + " per shard\n";
@@ -347,6 +347,12 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
   }
   out += blocked_shards(cluster);
+  if (!cluster.catalog_available() && !cluster.shards().empty() && cluster.shards(0).available()) {
+    out +=
+        "\nIf the catalog stays unavailable, check the router's log for "
+        "`catalog_leader_is_behind`. "
+        "Routers refuse an older catalog until they are restarted";
+  }
   if (const auto numbers = under_replicated_shards(cluster); !numbers.empty()) {
     out += fmt::format("\n{} under-replicated ({}); see `segue shard list`",
                        counted(numbers.size(), "shard"), ranges(numbers));

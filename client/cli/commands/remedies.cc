@@ -154,6 +154,15 @@ class DiscardCopies final : public SessionCommand {
     client::Admin& admin = connection.admin();
     const auto cluster = cluster_status(admin);
     if (!cluster) return report(console, kAction, cluster.error());
+    if (const v1::NodeDescription* node = find_node(*cluster, node_);
+        node != nullptr && node->catalog_diverged()) {
+      return fail(console,
+                  fmt::format("node {} also has catalog changes that the cluster has lost, so its "
+                              "copies cannot be rebuilt. To accept the loss, start it with a new, "
+                              "empty data directory, and restart the routers",
+                              printable(node_)),
+                  kExitRefused);
+    }
     const std::vector<std::uint32_t> shards = set_aside_shards(*cluster);
     if (shards.empty()) {
       return fail(console, fmt::format("node {} has set no copy aside", printable(node_)),

@@ -135,23 +135,20 @@ TEST(ClusterText, DescribesReplicas) {
   for (v1::ShardDescription& shard : *given.mutable_shards()) {
     shard.MergeFrom(text_proto<v1::ShardDescription>(R"(
         placement {mode: MODE_REPLICATED
-                   replica_set {version: 1 replicas {node: 'n1' in_sync: true} replicas {node: 'n2'}}}
+                   replica_set {version: 1 factor: 3
+                                replicas {node: 'n1' in_sync: true} replicas {node: 'n2'}}}
         replicas {followers {node: 'n2' lag_entries: 5}})"));
     shard.mutable_replicas(0)->set_node(shard.node());
     shard.mutable_replicas(0)->set_role(v1::ReplicaReport::ROLE_LEADER);
     if (shard.shard() < 3) shard.set_problem("too few replicas");
   }
-  EXPECT_TRUE(has(cluster_text(given, false), "\n2 replicas per shard\nCatalog"));
+  EXPECT_TRUE(has(cluster_text(given, false), "\n3 replicas per shard\nCatalog"));
   EXPECT_TRUE(has(shards_text(given), "n2 5 entries behind"));
   EXPECT_TRUE(has(shards_text(given), "\nshards 0-2: too few replicas\n"));
   given.mutable_nodes(1)->set_connected(false);
   EXPECT_TRUE(has(shards_text(given), "n2 down"));
-  given.mutable_shards(0)
-      ->mutable_placement()
-      ->mutable_replica_set()
-      ->mutable_replicas()
-      ->RemoveLast();
-  EXPECT_TRUE(has(cluster_text(given, false), "\n1 to 2 replicas per shard\nIf this difference"));
+  given.mutable_shards(0)->mutable_placement()->mutable_replica_set()->set_factor(2);
+  EXPECT_TRUE(has(cluster_text(given, false), "\n2 to 3 replicas per shard\nIf this difference"));
 }
 
 TEST(ClusterText, ReportsAConversionThatHasNotStarted) {
