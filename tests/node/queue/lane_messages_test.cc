@@ -40,5 +40,17 @@ TEST(QueueRecovery, DeadLettersKeepTheirTransientIdUntilTheLastIsForwarded) {
   EXPECT_EQ(saved.dead().transient_id(), 0u);
 }
 
+TEST(QueueRecovery, ATransientQueueThatBecomesDurableFlagsItsEarlierDeliveries) {
+  QueueTotals totals;
+  LaneMessages messages(QueueId{1}, ShardId{0}, totals);
+  messages.set_durability(QueueDurability::kTransient);
+  messages.apply_enqueue(Sequence{1}, make_batch(2, 10), {}, 0);
+  v1::LaneHandover handover;
+  messages.hand_over(handover);
+  v1::QueueState state;
+  ASSERT_TRUE(messages.save(state));
+  EXPECT_EQ(state.delivery_mark(), 2u);
+}
+
 }  // namespace
 }  // namespace segue::node
