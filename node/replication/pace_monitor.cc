@@ -97,17 +97,20 @@ std::string PaceMonitor::judge_links(Duration threshold) {
   };
   std::vector<Duration> round_trips;
   std::vector<const PeerPace*> slow;
+  bool peer_is_to_blame = false;
   for (const PeerPace& peer : peers_) {
     if (peer.round_trip == Duration::zero()) continue;
     // A ping and its reply can each wait for the rest of one iteration and all of the next.
     const Duration busy = 2 * (std::chrono::microseconds(pace_.iteration_us()) +
                                std::chrono::microseconds(peer.pace.iteration_us()));
     round_trips.push_back(std::max(peer.round_trip - busy, Duration::zero()));
-    if (others && !is_slow(peer.node) &&
-        judged_round_trip(peer) - busy > std::max(threshold, kSlowFactor * *others)) {
-      slow.push_back(&peer);
-    }
+    if (!others || judged_round_trip(peer) - busy <= std::max(threshold, kSlowFactor * *others))
+      continue;
+    if (!is_slow(peer.node)) slow.push_back(&peer);
+    peer_is_to_blame |= is_slow(peer.node) && peer.pace.slow_links() > 0;
   }
+  // This node can give way before the report of a peer with further slow links has crossed theirs.
+  if (cause_ == Cause::kLink && slow.empty() && peer_is_to_blame) score_ = 0;
   std::ranges::sort(round_trips);
   pace_.set_round_trip_us(
       round_trips.empty() ? 0 : to_pace_us(round_trips[(round_trips.size() - 1) / 2]));

@@ -85,6 +85,24 @@ TEST_F(PaceMonitorTest, KeepsANodeOutWhileEntriesQueueOnItsSlowLink) {
   EXPECT_EQ(periods_until_change(1ms, 1ms), 20);
 }
 
+TEST_F(PaceMonitorTest, RecoversAtOnceIfTheOtherEndOfTheLinkIsToBlame) {
+  peer_.set_round_trip_us(200);
+  v1::NodePace other_end = peer_;
+  const auto run = [&] {
+    monitor_.update(disk_, {{"n1", peer_, 200us, 200us}, {"n2", other_end, 2s, 2s}});
+    monitor_.end_period(15ms);
+  };
+  // The report of n2 is delayed by its own slow links.
+  for (int period = 0; period < 6; ++period) run();
+  ASSERT_TRUE(monitor_.is_slow("n3"));
+  other_end.set_verdict(v1::NodePace::VERDICT_SLOW);
+  run();
+  EXPECT_TRUE(monitor_.is_slow("n3"));
+  other_end.set_slow_links(1);
+  run();
+  EXPECT_FALSE(monitor_.is_slow("n3"));
+}
+
 TEST_F(PaceMonitorTest, DemandsALongerRecoveryAfterEachRelapse) {
   for (const int recovery : {20, 40, 80, 160, 320, 600, 600}) {
     EXPECT_EQ(periods_until_change(20ms, 1ms), 6);
