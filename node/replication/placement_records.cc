@@ -61,7 +61,7 @@ void PlacementRecords::learn(const v1::ReplicaSet& record) {
 }
 
 bool PlacementRecords::can_swap(ShardId shard) const {
-  return is_reachable() && !frozen_.contains(shard) && !is_swapping(shard);
+  return is_reachable() && frozen_.empty() && !is_swapping(shard);
 }
 
 bool PlacementRecords::is_swapping(ShardId shard) const {
@@ -108,9 +108,7 @@ void PlacementRecords::step() {
 std::vector<RecordSwap> PlacementRecords::pending_swaps() const {
   std::vector<RecordSwap> swaps;
   for (const auto& [shard, known] : known_) {
-    if (known.swap && !frozen_.contains(shard) && !restores_.contains(shard)) {
-      swaps.push_back(*known.swap);
-    }
+    if (known.swap && frozen_.empty() && !restores_.contains(shard)) swaps.push_back(*known.swap);
   }
   for (const auto& [shard, swap] : restores_) swaps.push_back(swap);
   return swaps;

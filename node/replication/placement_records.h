@@ -42,6 +42,7 @@ class PlacementRecords {
   std::uint64_t changes() const { return changes_; }
 
   /// Returns true if the store works, agrees with this node, and has no swap pending for the shard.
+  /// It must agree on every shard: if it has lost one change, it may have lost unknown ones too.
   bool can_swap(ShardId shard) const;
   /// Returns true from swap() until the shard's record has changed.
   bool is_swapping(ShardId shard) const;

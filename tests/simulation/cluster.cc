@@ -120,7 +120,8 @@ void Cluster::check_log(const SimulatedNode& stepped, ShardId shard) {
   const bool member = is_in_sync(record, stepped.id()) && !stepped.has_lost_data() &&
                       find_replica(record, stepped.id())->copy() == stepped.copy_id(shard);
   const bool leads = log->leading_epoch() == record.epoch();
-  if ((member || leads) && log->synced() < history.committed) {
+  // A forked record misstates the roles, which is a known limit of restoring etcd from a snapshot.
+  if ((member || leads) && log->synced() < history.committed && !etcd_.is_forked(shard)) {
     world_.fail(fmt::format("{} lacks a committed entry: {} has synced {} of {} in shard {}",
                             leads ? "leader" : "in-sync replica", stepped.id(), log->synced(),
                             history.committed, shard.value));

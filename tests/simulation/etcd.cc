@@ -97,7 +97,10 @@ void Etcd::apply(const node::RecordSwap& swap) {
   SEGUE_CHECK(written.ParseFromString(swap.value));
   world_.trace("etcd", describe_record(written));
   const auto first = tokens_.try_emplace({swap.shard, written.version()}, written.token()).first;
-  if (first->second != written.token()) world_.record("record_forked");
+  if (first->second != written.token()) {
+    forked_.insert(swap.shard);
+    world_.record("record_forked");
+  }
   world_.record("record_changed");
 }
 

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "node/replication/record_store.h"
@@ -41,6 +42,7 @@ class Etcd {
   /// newer can then write a second record with the same version, which is recorded as
   /// "record_forked".
   void roll_back(std::size_t to);
+  bool is_forked(ShardId shard) const { return forked_.contains(shard); }
 
  private:
   class Connection;
@@ -63,6 +65,7 @@ class Etcd {
   std::vector<node::StoredRecords> history_;  // the records before each swap
   std::map<ShardId, v1::ReplicaSet> written_;
   std::map<std::pair<ShardId, std::uint64_t>, std::uint64_t> tokens_;  // by shard and version
+  std::set<ShardId> forked_;
   std::map<const Host*, TimePoint> partitions_;
   TimePoint stopped_until_{};
   TimePoint mute_until_{};

@@ -301,6 +301,24 @@ TEST(Scenario, 13_EtcdLosesItsData) {
   }
 }
 
+TEST(Scenario, 13_OneLostChangeFreezesAllShards) {
+  Scenario::play(kThree, [](Scenario& s) {
+    // A node cannot know which changes it has missed, so any other record may be outdated too.
+    const std::size_t backup = s.etcd().revision();
+    const ShardId other{2};
+    s.move(other, s.leader(other).id() == "n1" ? "n2" : "n1");
+    s.run_until("a record changes", [&] { return s.etcd().revision() > backup; });
+    s.settle();
+    s.etcd().roll_back(backup);
+    const std::size_t revision = s.etcd().revision();
+    s.run_for(5s);
+    s.stop(s.leader());
+    s.run_for(5s);
+    EXPECT_EQ(s.etcd().revision(), revision);
+    s.admin().start_recovering();
+  });
+}
+
 TEST(Scenario, 14_AnyFileOfOneReplicaIsDamaged) {
   Scenario::sweep(kThree, 5, [](Scenario& s, std::uint64_t step) {
     const QueuePlan& queue = s.add_queue({.name = s.name_on(kShard), .backlog = true});
