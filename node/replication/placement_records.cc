@@ -124,7 +124,9 @@ void PlacementRecords::start_exchange() {
   exchanging_ = true;
   exchange_began_ = clock_.now();
   next_exchange_ = exchange_began_ + kRecordReadInterval;
-  store_->exchange(std::move(swaps), writing_ ? write_timeout_ : read_timeout_);
+  // A write is followed by a read, so it needs at least as long.
+  store_->exchange(std::move(swaps),
+                   writing_ ? std::max(write_timeout_, read_timeout_) : read_timeout_);
 }
 
 void PlacementRecords::adapt_timeout(bool succeeded) {
