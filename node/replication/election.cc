@@ -35,7 +35,9 @@ void Election::poll() {
 }
 
 void Election::on_vote(const std::string& node, const v1::Vote& vote) {
-  if (vote.version() == record_.version()) answers_[node] = {vote, context_.now()};
+  if (vote.version() != record_.version()) return;
+  answers_[node] = {vote, context_.now()};
+  if (vote.result() == v1::Vote::RESULT_GRANTED && !granted_at_) granted_at_ = context_.now();
 }
 
 const v1::Vote* Election::find_vote(const std::string& node) const {
@@ -77,7 +79,8 @@ bool Election::supports_takeover(LogPosition last) const {
         return vote && (vote->result() == v1::Vote::RESULT_GRANTED || vote->suspects_leader());
       });
   // A takeover keeps the silent members, and must wait to remove them. An ordinary claim is faster,
-  // so leave time for one if a member may still grant the poll, or has a better log.
+  // so leave time for one if a member may still grant the poll, or has a better log. That
+  // member may have heard from the leader for longer, so its time starts with its vote.
   Duration wait = context_.timeouts.heartbeat();
   for (const v1::ReplicaSet::Replica& replica : record_.replicas()) {
     if (replica.node() == context_.self()) continue;
@@ -87,7 +90,8 @@ bool Election::supports_takeover(LogPosition last) const {
                                   : replica.node() != record_.leader();
     if (replica.in_sync() && may_help) wait = context_.timeouts.lease();
   }
-  return supporters >= record_.min_in_sync() && context_.now() - began_ >= wait;
+  return supporters >= record_.min_in_sync() &&
+         context_.now() - granted_at_.value_or(began_) >= wait;
 }
 
 std::string Election::problem(bool proven) const {

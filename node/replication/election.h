@@ -42,6 +42,7 @@ class Election {
   ReplicationContext& context_;
   const v1::ReplicaSet& record_;
   const TimePoint began_;
+  std::optional<TimePoint> granted_at_;  // of the first granted vote
   std::map<std::string, Answer> answers_;
 };
 

@@ -197,6 +197,8 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
   using State = FollowerStream::State;
   std::vector<v1::ReplicaSet::Replica*> failed;
   std::size_t doubtful = 0;  // members that may be about to fail too
+  std::size_t late = 0;      // members whose replies are too old to support the lease
+  bool failed_recently = false;
   for (v1::ReplicaSet::Replica& replica : *next.mutable_replicas()) {
     const FollowerStream* follower = find(replica.node());
     if (follower == nullptr || (rebuilding != 0 && replica.copy() == rebuilding)) continue;
@@ -210,10 +212,15 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
       replica.set_in_sync(follower->synced() >= std::max(log_.applied(), first_index_));
     } else if (replica.in_sync() && !follower->is_healthy()) {
       failed.push_back(&replica);
+      failed_recently |= follower->silent_for() < context_.timeouts.stall();
     } else if (replica.in_sync() && follower->silent_for() >= context_.timeouts.lease() / 2) {
       ++doubtful;
+    } else if (replica.in_sync() && follower->unanswered_for() >= context_.timeouts.lease()) {
+      ++late;
     }
   }
+  // Over links that have just become slow, one member's replies resume before the other's.
+  if (failed_recently || context_.pace.is_slow_or_suspect(context_.self())) doubtful += late;
   // If too many fail at once, it may be this node that is cut off. Keep them in the in-sync set, so
   // that they can elect another leader.
   if (count_in_sync(next) - failed.size() - doubtful < needed_in_sync(next)) return;

@@ -125,6 +125,21 @@ TEST(SlowNodes, OneEndOfASingleSlowLinkGivesWay) {
   });
 }
 
+TEST(SlowNodes, ALeaderWithSlowLinksKeepsItsFollowersEligible) {
+  Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
+    SimulatedNode& slow = s.leader();
+    Duration delay = 550ms;
+    for (SimulatedNode& node : s.cluster().nodes()) {
+      if (&node != &slow) s.network().slow_down(slow, node, std::exchange(delay, 900ms), kLasting);
+    }
+    EXPECT_FALSE(s.within(8s, [&] {
+      const v1::ReplicaSet& record = s.record(Scenario::kShard);
+      return record.leader() == slow.id() && count_in_sync(record) < 3;
+    }));
+    EXPECT_TRUE(s.confirms_within(1s));
+  });
+}
+
 TEST(SlowNodes, OneOfFiveIsAvoided) {
   Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
     SimulatedNode& slow = s.leader();
