@@ -218,8 +218,6 @@ void LaneMessages::hand_over(v1::LaneHandover& saved) {
   write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
   save_backoff(sets_->backoff, *saved.mutable_resting());
   history_.hand_over(saved);
-  // A transient queue logs no delivery mark, but needs one if replication makes it durable.
-  if (!durable()) apply_mark(window_.applied_through());
 
   end_unacked(unacked_);
   if (sets_.allocated()) sets_.edit().requeued = sets_.edit().removing = sets_.edit().dying = {};

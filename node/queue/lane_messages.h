@@ -49,7 +49,12 @@ class LaneMessages {
   ShardId shard() const { return shard_; }
   bool durable() const { return durability_ != QueueDurability::kTransient; }
   QueueDurability durability() const { return durability_; }
-  void set_durability(QueueDurability durability) { durability_ = durability; }
+  void set_durability(QueueDurability durability) {
+    const bool was_durable = durable();
+    durability_ = durability;
+    // A transient queue logs no delivery mark, but needs one if replication makes it durable.
+    if (durable() && !was_durable) apply_mark(window_.applied_through());
+  }
 
   MessageWindow& window() { return window_; }
   const MessageWindow& window() const { return window_; }

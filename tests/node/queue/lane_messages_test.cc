@@ -45,8 +45,7 @@ TEST(QueueRecovery, ATransientQueueThatBecomesDurableFlagsItsEarlierDeliveries) 
   LaneMessages messages(QueueId{1}, ShardId{0}, totals);
   messages.set_durability(QueueDurability::kTransient);
   messages.apply_enqueue(Sequence{1}, make_batch(2, 10), {}, 0);
-  v1::LaneHandover handover;
-  messages.hand_over(handover);
+  messages.set_durability(QueueDurability::kSync);
   v1::QueueState state;
   ASSERT_TRUE(messages.save(state));
   EXPECT_EQ(state.delivery_mark(), 2u);
