@@ -271,8 +271,7 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, Queue& queue
                                  v1::QueueReply& reply) {
   const std::string name = queue.display_name();
   const std::uint64_t ready = queue.ready();
-  std::uint64_t dead = queue.dead();
-  queue.each_lane([&](const Lane& lane) { dead += lane.messages.dying(); });
+  const std::uint64_t dead = queue.dead();
   const std::uint64_t delayed = queue.delayed();
   const auto refuse = [&](Cause::Reason reason, std::string text) {
     const Status error(Code::kPreconditionFailed, std::move(text));

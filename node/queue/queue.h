@@ -122,9 +122,9 @@ struct Queue : Lane {
            (delay_lane != nullptr ? delay_lane->messages.ready() : 0);
   }
   std::uint64_t unacked() const { return total_of<&LaneMessages::unacked>(); }
-  /// Returns the number of dead letters waiting to be forwarded.
+  /// Returns the number of dead letters waiting to be logged or forwarded.
   std::uint64_t dead() const {
-    std::uint64_t sum = 0;
+    std::uint64_t sum = total_of<&LaneMessages::dying>();
     each_lane([&](const Lane& lane) { sum += lane.messages.dead().count(); });
     return sum;
   }

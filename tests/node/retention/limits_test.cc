@@ -226,6 +226,17 @@ TEST_F(Limits, UncommittedDeadLetterDoesNotCountTowardLimit) {
   EXPECT_EQ(status(1).dead_lettering(), 1u);
 }
 
+TEST_F(Limits, ADeadLetterIsCountedBeforeItsRecordCommits) {
+  declare_limited(1, {.messages = 1, .dead_letters = true});
+  publish({"a"}, {1});
+  run_until_idle();
+  const auto held = get(903, 1);
+  disk.commit_on_flush = false;
+  settle(903, held.messages.at(0).number, held.messages.at(0).number, v1::OUTCOME_REJECT);
+  run_iteration();
+  EXPECT_EQ(status(1).dead_lettering(), 1u);
+}
+
 TEST_F(Limits, RejectedDeadLettersSurviveRestartsAndAreRejectedOnce) {
   declare_limited(1, {.messages = 1, .dead_letters = true});
   publish_as("p", 1, {"a", "b"}, 1);
