@@ -185,7 +185,10 @@ void Replica::drop_unneeded_files() {
   if (is_changing_copy() || forcing_) return;
   stale_.on_tick();
   const bool listed = find_replica(*record(), context_.self()) != nullptr;
-  if (!listed || follower_) context_.node.copies.discard_staged(shard_);
+  // After a restart, the record comes from the catalog at first, and may predate the rebuild.
+  if (context_.records.has_read() && (!listed || follower_)) {
+    context_.node.copies.discard_staged(shard_);
+  }
   // An intact copy stays until its replacement is complete, so that it can be forced to lead.
   const ReplicaLog* log = context_.host.log(shard_);
   if ((!listed || log == nullptr || !log->damage().empty()) && stale_.is_replaceable()) drop_copy();

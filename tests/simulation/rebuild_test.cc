@@ -104,6 +104,7 @@ TEST(Rebuild, ContinuesAfterAnInterruption) {
     Scenario::play(kRebuildLayout, [&](Scenario& s) {
       SimulatedNode& stale = s.follower(0);
       make_stale(s, stale, s.add_queue({.name = s.name_on(kRebuilt), .backlog = true}));
+      s.stop_traffic();  // new messages would add to the bytes left
       run_until_left(s, stale, 2 * kCopyRate);
       fault(s, stale);
       s.run_until("the snapshot has ended",
