@@ -161,6 +161,12 @@ class Clients:
                         raise
                 await asyncio.sleep(DECLARE_INTERVAL)
 
+        async def change(event, call, name):
+            began = time.monotonic()
+            await request(call, name)
+            self._record(event, name=name)
+            self._served["catalog"] = began
+
         async def look_up(name):
             try:
                 await request(connection.declare_exchange, name, passive=True)
@@ -173,17 +179,13 @@ class Clients:
         for number in itertools.count():
             if self._stopping:
                 break
-            began = time.monotonic()
             try:
-                await request(connection.declare_exchange, f"x{number}")
-                self._record("declare", name=f"x{number}")
+                await change("declare", connection.declare_exchange, f"x{number}")
                 if number >= EXCHANGES:
                     await look_up(old := f"x{number - EXCHANGES}")
-                    await request(connection.delete_exchange, old)
-                    self._record("delete", name=old)
+                    await change("delete", connection.delete_exchange, old)
                 if number >= 2 * EXCHANGES:
                     await look_up(f"x{number - 2 * EXCHANGES}")
-                self._served["catalog"] = began
             except segue.Error as error:
                 self._record_error("catalog", error, name=f"x{number - EXCHANGES}")
             await asyncio.sleep(DECLARE_INTERVAL)
