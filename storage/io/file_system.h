@@ -24,6 +24,9 @@ class File {
   virtual Result<std::size_t> read(std::uint64_t offset, char* to, std::size_t size) = 0;
   /// Writes `chunks` contiguously at `offset` (pwritev).
   virtual Status write(std::uint64_t offset, std::span<const std::string_view> chunks) = 0;
+  /// Makes later writes to a file that was opened for direct I/O go through the page cache, or past
+  /// it again. This is only a hint.
+  virtual void use_page_cache(bool /*cached*/) {}
   /// Asks the kernel to start writeback of a range, to shorten a later sync(). This is only a hint
   /// and guarantees no durability.
   virtual void begin_sync(std::uint64_t /*offset*/, std::uint64_t /*size*/) {}

@@ -123,6 +123,11 @@ Status PosixFile::write(std::uint64_t offset, std::span<const std::string_view> 
   return Status::ok();
 }
 
+void PosixFile::use_page_cache(bool cached) {
+  if (!direct_ || cached == cached_) return;
+  if (::fcntl(descriptor_.get(), F_SETFL, cached ? 0 : O_DIRECT) == 0) cached_ = cached;
+}
+
 void PosixFile::begin_sync(std::uint64_t offset, std::uint64_t size) {
   static_cast<void>(::sync_file_range(descriptor_.get(), static_cast<off_t>(offset),
                                       static_cast<off_t>(size), SYNC_FILE_RANGE_WRITE));

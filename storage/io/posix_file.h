@@ -42,6 +42,7 @@ class PosixFile final : public File {
 
   Result<std::size_t> read(std::uint64_t offset, char* to, std::size_t size) override;
   Status write(std::uint64_t offset, std::span<const std::string_view> chunks) override;
+  void use_page_cache(bool cached) override;
   void begin_sync(std::uint64_t offset, std::uint64_t size) override;
   Status allocate(std::uint64_t size) override;
   Status sync() override;
@@ -51,6 +52,7 @@ class PosixFile final : public File {
  private:
   FileDescriptor descriptor_;
   bool direct_;
+  bool cached_ = false;  // O_DIRECT is suspended
 };
 
 }  // namespace segue::storage

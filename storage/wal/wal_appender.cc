@@ -8,6 +8,12 @@
 
 namespace segue::storage {
 
+namespace {
+
+constexpr std::uint64_t kWritebackBytes = 256 << 10;
+
+}  // namespace
+
 WalAppender::WalAppender(WalFiles& files, std::uint64_t last_group,
                          const std::atomic<bool>& stopping)
     : files_(files), stopping_(stopping), next_sequence_(last_group + 1), synced_(last_group) {}
@@ -36,7 +42,15 @@ Status WalAppender::write_small(std::span<const LogRecord> records,
     group_.add(record);
     note_highest(record, progress);
   }
-  return write_gathered(/*may_wait=*/false, progress);
+  if (std::ranges::any_of(records, &LogRecord::sync)) {
+    return write_gathered(/*may_wait=*/false, progress);
+  }
+  // A direct write would wait for the disk, although nobody needs these records to be durable yet.
+  const std::uint64_t begin = position_;
+  SEGUE_RETURN_IF_ERROR(write_gathered(/*may_wait=*/false, progress, /*cached=*/true));
+  // Start writeback early, so that the next sync stays short.
+  if (begin / kWritebackBytes != position_ / kWritebackBytes) file_.file->begin_sync(0, position_);
+  return Status::ok();
 }
 
 Status WalAppender::add(const LogRecord& record, std::vector<WalFileProgress>& progress) {
@@ -87,16 +101,18 @@ Status WalAppender::finish(std::vector<WalFileProgress>& progress) {
   return write_gathered(/*may_wait=*/true, progress);
 }
 
-Status WalAppender::write_gathered(bool may_wait, std::vector<WalFileProgress>& progress) {
+Status WalAppender::write_gathered(bool may_wait, std::vector<WalFileProgress>& progress,
+                                   bool cached) {
   if (!group_.is_open()) return Status::ok();
-  SEGUE_RETURN_IF_ERROR(write_group(may_wait));
+  SEGUE_RETURN_IF_ERROR(write_group(may_wait, cached));
   progress.back().used_bytes = position_;
   progress.back().file_bytes = file_.bytes;
   progress.back().last_group = next_sequence_ - 1;
   return Status::ok();
 }
 
-Status WalAppender::write_group(bool may_wait) {
+Status WalAppender::write_group(bool may_wait, bool cached) {
+  file_.file->use_page_cache(cached);
   const std::string_view bytes = group_.finish();
   Status written = file_.file->write(position_, std::span(&bytes, 1));
   // Retry while the disk is full. Overwriting a partial write is safe, because its records have not

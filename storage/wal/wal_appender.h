@@ -77,9 +77,9 @@ class WalAppender {
 
  private:
   void begin_group();
-  Status write_group(bool may_wait);
+  Status write_group(bool may_wait, bool cached = false);
   Status next_file();
-  Status write_gathered(bool may_wait, std::vector<WalFileProgress>& progress);
+  Status write_gathered(bool may_wait, std::vector<WalFileProgress>& progress, bool cached = false);
   bool group_fits(std::uint64_t bytes) const;
   void note_highest(const LogRecord& record, std::vector<WalFileProgress>& progress);
 
