@@ -12,6 +12,7 @@
 
 namespace segue::storage {
 
+class DiskBudget;
 struct WalFileUse;
 
 struct WalOptions {
@@ -37,6 +38,8 @@ struct WalOptions {
   std::function<void(const Status&)> fatal;
   /// If set, called on the writing thread with the duration of each sync. Must not block.
   std::function<void(Duration)> synced = {};
+  /// If set, learns how long clients wait for the log. Must outlive the writer.
+  DiskBudget* budget = nullptr;
   /// Called on any thread after an old WAL file that was kept for reuse is deleted because of bad
   /// sectors. The status names the file and offset.
   std::function<void(const Status&)> spare_dropped;

@@ -182,6 +182,9 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   copy_table_.translate(committed);
   copies_.held_log().poll();
   if (collector_) collector_->poll(now());
+  if (DiskBudget* budget = executor_->budget(); budget != nullptr && collector_) {
+    budget->set_pressure(collector_->pressure(free_bytes_));
+  }
   // If compaction ran out of disk space, free some by deleting an old WAL file that is kept only
   // for reuse.
   if (collector_ && collector_->take_space_request()) wal_->give_up_spare_file();

@@ -114,6 +114,7 @@ WalOptions FileDiskDataCenter::wal_options() {
   wal.wakeup = options_.wakeup;
   wal.fatal = options_.fatal;
   wal.synced = options_.wal_synced;
+  wal.budget = executor_->budget();
   wal.spare_dropped = [this](const Status& reason) {
     context_.log.warn("wal_spare_dropped", {{"reason", reason},
                                             {"effect", "none: the file held no live data"},

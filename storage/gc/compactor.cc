@@ -143,7 +143,7 @@ GcStats Compactor::stats() const {
   stats.paused_queues = paused_.size();
   for (const QueueId queue : paused_) {
     const auto debt = debts_.find(queue);
-    if (debt != debts_.end()) stats.paused_debt_bytes += debt->second;
+    if (debt != debts_.end()) stats.paused_debt_bytes += debt->second.bytes;
   }
   stats.waiting_queues = queues_.size() + awaiting_quiet_.size() + (copy_ != nullptr ? 1 : 0);
   return stats;
@@ -204,14 +204,25 @@ void Compactor::forget(QueueId queue) {
 }
 
 void Compactor::set_debt(QueueId queue, std::uint64_t bytes) {
-  const auto found = debts_.find(queue);
-  if (found != debts_.end()) {
-    stats_.debt_bytes -= found->second;
-    debts_.erase(found);
+  Debt debt{bytes, bytes};
+  if (const auto old = debts_.extract(queue)) {
+    stats_.debt_bytes -= old.mapped().bytes;
+    debt_growth_ -= old.mapped().growth();
+    if (!paused_.contains(queue)) debt.lowest = std::min(bytes, old.mapped().lowest);
   }
   if (bytes == 0) return;
-  debts_[queue] = bytes;
+  debts_[queue] = debt;
   stats_.debt_bytes += bytes;
+  debt_growth_ += debt.growth();
+}
+
+double Compactor::pressure(std::uint64_t free_bytes) const {
+  const auto ratio = [](std::uint64_t part, std::uint64_t limit) {
+    return static_cast<double>(part) / static_cast<double>(limit + 1);
+  };
+  const std::uint64_t max_growth =
+      std::max(options_.thresholds.segment_bytes, (stats_.debt_bytes - debt_growth_) / 4);
+  return std::max(ratio(debt_growth_, max_growth), ratio(stats_.debt_bytes, free_bytes));
 }
 
 void Compactor::sweep() {

@@ -66,6 +66,9 @@ class Compactor {
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
   GcStats stats() const;
+  /// Returns how urgent compaction is, for DiskBudget::set_pressure(). It is 1 or more if the debt
+  /// has grown by a quarter and by a segment, or is as large as the disk's `free_bytes`.
+  double pressure(std::uint64_t free_bytes) const;
 
  private:
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
@@ -78,6 +81,13 @@ class Compactor {
     std::uint64_t settled_count = 0;
     // The time when compaction may start, provided that no more messages are settled.
     TimePoint quiet_at;
+  };
+  /// The garbage of a queue that is over its space bound.
+  struct Debt {
+    std::uint64_t bytes = 0;
+    std::uint64_t lowest = 0;  // since the queue exceeded the bound
+
+    std::uint64_t growth() const { return bytes - lowest; }
   };
 
   void enqueue(QueueId queue);
@@ -112,7 +122,8 @@ class Compactor {
   std::uint64_t measured_bytes_ = 0;
   // Total bytes copied by all compactions, even failed ones. Used to report the copy rate.
   std::uint64_t slice_bytes_ = 0;
-  std::unordered_map<QueueId, std::uint64_t> debts_;
+  std::unordered_map<QueueId, Debt> debts_;
+  std::uint64_t debt_growth_ = 0;  // the sum of Debt::growth()
   std::unordered_map<QueueId, GcOverrides> overrides_;
   std::set<QueueId> paused_;
   std::set<QueueId> forced_;                     // queues with an unfinished `segue gc run`

@@ -5,14 +5,6 @@
 
 namespace segue::storage {
 
-namespace {
-
-/// Keeps idle-priority jobs from starving. One of them runs a step each time this many
-/// normal-priority jobs have run.
-constexpr int kBulkJobsPerIdleStep = 8;
-
-}  // namespace
-
 BackgroundThread::BackgroundThread(std::function<void()> wakeup)
     : wakeup_(std::move(wakeup)), thread_([this] { run(); }) {}
 
@@ -33,13 +25,11 @@ void BackgroundThread::post_idle(BackgroundJob job) {
 }
 
 void BackgroundThread::push(std::deque<BackgroundJob>& lane, BackgroundJob job) {
-  bool was_idle = false;
   {
     const std::lock_guard lock(mutex_);
-    was_idle = !busy_;
     lane.push_back(std::move(job));
   }
-  if (was_idle) work_.notify_one();
+  work_.notify_one();
 }
 
 void BackgroundThread::post_done(std::function<void()> done) {
@@ -85,15 +75,6 @@ void BackgroundThread::abandon() {
 }
 
 BackgroundJob* BackgroundThread::take(Current& current) {
-  std::unique_lock lock(mutex_);
-  if (abandoned_) return nullptr;
-  if (queues_empty() && !current.bulk.step && !current.idle.step) {
-    busy_ = false;
-    idle_.notify_all();
-    work_.wait(lock, [this] { return stopping_ || !queues_empty(); });
-  }
-  if (abandoned_) return nullptr;
-  busy_ = true;
   const auto next_of = [](std::deque<BackgroundJob>& lane, BackgroundJob& job) {
     if (job.step) return true;
     if (lane.empty()) return false;
@@ -101,24 +82,36 @@ BackgroundJob* BackgroundThread::take(Current& current) {
     lane.pop_front();
     return true;
   };
-  if (next_of(urgent_, current.urgent)) return &current.urgent;
-  const bool between = !current.bulk.step;
-  const bool idle_due = between && current.since_idle >= kBulkJobsPerIdleStep;
-  if (idle_due || (between && bulk_.empty())) {
-    current.since_idle = 0;
-    if (next_of(idle_jobs_, current.idle)) return &current.idle;
+  std::unique_lock lock(mutex_);
+  while (!abandoned_) {
+    busy_ = true;
+    if (next_of(urgent_, current.urgent)) return &current.urgent;
+    if (current.bulk.step) return &current.bulk;
+    const bool has_idle_job = next_of(idle_jobs_, current.idle);
+    const TimePoint idle_at = bulk_.empty() ? budget_.allowed_at() : budget_.due_at();
+    if (has_idle_job && clock_.now() >= idle_at) return &current.idle;
+    if (next_of(bulk_, current.bulk)) return &current.bulk;
+    if (has_idle_job) {
+      work_.wait_for(lock, idle_at - clock_.now());
+      continue;
+    }
+    busy_ = false;
+    idle_.notify_all();
+    if (stopping_) break;
+    work_.wait(lock);
   }
-  if (between) ++current.since_idle;
-  return next_of(bulk_, current.bulk) ? &current.bulk : nullptr;
+  return nullptr;
 }
 
 void BackgroundThread::run() {
   Current current;
   while (BackgroundJob* const job = take(current)) {
+    budget_.begin_step(/*deferrable=*/job == &current.idle, clock_.now());
     const bool finished = job->step();
     // Urgent jobs run to completion.
     while (job == &current.urgent && !finished && !job->step()) {
     }
+    budget_.end_step(clock_.now());
     if (!finished && job != &current.urgent) continue;
     auto done = std::move(job->done);
     *job = {};  // release the job's resources before reporting completion

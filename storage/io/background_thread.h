@@ -7,6 +7,8 @@
 #include <thread>
 #include <utility>
 
+#include "storage/io/disk_budget.h"
+
 namespace segue::storage {
 
 /// Disk work that runs off the reactor thread.
@@ -20,8 +22,8 @@ struct BackgroundJob {
 /// Runs jobs in the background at three priorities, each in FIFO order.
 ///
 /// Bulk jobs run one at a time. Urgent jobs run first, even between two steps of a bulk job. Idle
-/// jobs run when nothing else is queued, but get an occasional step under load so that they do not
-/// starve.
+/// jobs are deferrable: they run when nothing else is queued and the DiskBudget allows it, and
+/// between bulk jobs as far as its floor requires.
 ///
 /// Call only from the reactor thread. The queues are unbounded, so callers must limit their
 /// outstanding jobs.
@@ -40,6 +42,8 @@ class BackgroundExecutor {
   /// Stops as soon as the running job returns from step(). Discards all unfinished jobs and pending
   /// callbacks.
   virtual void abandon() = 0;
+  /// Returns the budget that paces the idle jobs, or null if they are not paced.
+  virtual DiskBudget* budget() { return nullptr; }
 };
 
 /// A BackgroundExecutor with its own thread. `mutex_` guards the queues and is never held while a
@@ -58,6 +62,7 @@ class BackgroundThread final : public BackgroundExecutor {
   void poll() override;
   void stop() override;
   void abandon() override;
+  DiskBudget* budget() override { return &budget_; }
 
  private:
   void run();
@@ -66,9 +71,6 @@ class BackgroundThread final : public BackgroundExecutor {
     BackgroundJob urgent;
     BackgroundJob bulk;
     BackgroundJob idle;
-    /// The number of bulk jobs started since idle-priority jobs last had a turn. Used to keep
-    /// idle-priority jobs from starving.
-    int since_idle = 0;
   };
   /// Waits for work and returns the job whose step() should run next, or null if the thread should
   /// exit.
@@ -78,6 +80,8 @@ class BackgroundThread final : public BackgroundExecutor {
   void finish(std::function<void()> done);
 
   std::function<void()> wakeup_;
+  const SystemClock clock_;
+  DiskBudget budget_;
   std::mutex mutex_;
   std::condition_variable work_;
   std::condition_variable idle_;
@@ -85,7 +89,7 @@ class BackgroundThread final : public BackgroundExecutor {
   std::deque<BackgroundJob> urgent_;
   std::deque<BackgroundJob> idle_jobs_;
   std::deque<std::function<void()>> done_;
-  bool busy_ = false;
+  bool busy_ = false;  // true while any job is unfinished
   bool stopping_ = false;
   bool abandoned_ = false;
   std::thread thread_;

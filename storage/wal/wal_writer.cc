@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "storage/io/disk_budget.h"
 #include "storage/io/file_system.h"
 #include "storage/wal/held_wal_files.h"
 #include "storage/wal/wal_format.h"
@@ -169,6 +170,7 @@ bool WalWriter::write_inline() {
     return false;
   }
   Report report;
+  const TimePoint began = clock_.now();
   Status status = appender_.write_small(queued_, report.progress);
   if (status.code() == Code::kNoSpace) {
     disown();
@@ -177,6 +179,7 @@ bool WalWriter::write_inline() {
   const bool sync = std::any_of(queued_.begin(), queued_.end(),
                                 [](const LogRecord& record) { return record.sync; });
   if (status && sync) status = sync_log();
+  if (options_.budget != nullptr) options_.budget->on_log_write(began, clock_.now());
   if (status && !sync && !unsynced_since_) {
     note_unsynced();
     signal_.notify();  // wake the WAL thread so that it schedules an fsync for these records
@@ -460,7 +463,12 @@ void WalWriter::write_handovers(const std::vector<Handover>& taken) {
   Report report;
   note_writing();
   const Status status = write_records(taken, report);
-  report.took = clock_.now() - writing_since_.exchange(TimePoint::max(), std::memory_order_relaxed);
+  const TimePoint began = writing_since_.exchange(TimePoint::max(), std::memory_order_relaxed);
+  report.took = clock_.now() - began;
+  const auto is_awaited = [](const Handover& one) { return !has_only_acks(one.records); };
+  if (options_.budget != nullptr && std::ranges::any_of(taken, is_awaited)) {
+    options_.budget->on_log_write(began, began + report.took);
+  }
   if (status.code() == Code::kNoSpace) {
     stop_status_ = status;
     return;

@@ -1,0 +1,89 @@
+#include "storage/io/disk_budget.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace segue::storage {
+
+namespace {
+
+constexpr Duration kAdjustInterval = std::chrono::milliseconds(100);
+constexpr double kToleratedSlowdown = 1.15;
+constexpr double kShareIncrease = 0.01;  // per interval
+constexpr int kAveragedWrites = 64;
+/// Deferrable work may make up for the steps that it missed in this long, for example behind a
+/// checkpoint.
+constexpr Duration kMaxCredit = std::chrono::milliseconds(100);
+/// Bounds the pause after a step that a stalled disk has prolonged.
+constexpr Duration kMaxPause = std::chrono::seconds(1);
+
+/// Returns the period in which work that `took` so long has `share` of the time.
+Duration period_of(Duration took, double share) {
+  return std::chrono::duration_cast<Duration>(took / share);
+}
+
+}  // namespace
+
+void DiskBudget::on_log_write(TimePoint began, TimePoint ended) {
+  const std::lock_guard lock(mutex_);
+  const Duration took = ended - began;
+  if (!deferring_ && deferred_until_ <= began) {
+    undisturbed_ +=
+        (took - undisturbed_) / (undisturbed_ == Duration::zero() ? 1 : kAveragedWrites);
+  }
+  last_log_write_ = ended;
+  log_time_ += took;
+  ++log_writes_;
+  if (ended >= adjusted_at_ + kAdjustInterval) adjust(ended);
+}
+
+void DiskBudget::adjust(TimePoint now) {
+  const Duration average = std::exchange(log_time_, {}) / std::exchange(log_writes_, 0);
+  if (average > kToleratedSlowdown * undisturbed_) {
+    share_ = std::max(share_ / 2, kMinShare);
+  } else if (deferring_ || deferred_until_ > adjusted_at_) {
+    // Only a share that is in use has proved harmless.
+    share_ = std::min(share_ + kShareIncrease, kMaxShare);
+  }
+  adjusted_at_ = now;
+}
+
+void DiskBudget::begin_step(bool deferrable, TimePoint now) {
+  const std::lock_guard lock(mutex_);
+  deferring_ = deferrable;
+  step_began_ = now;
+}
+
+void DiskBudget::end_step(TimePoint now) {
+  const std::lock_guard lock(mutex_);
+  const Duration took = now - step_began_;
+  allowed_at_ =
+      std::min(std::max(allowed_at_, step_began_) + period_of(took, std::max(share_, floor())),
+               now + kMaxPause);
+  if (!std::exchange(deferring_, false)) return;
+  deferred_until_ = now;
+  due_at_ = std::min(std::max(due_at_, step_began_ - kMaxCredit) + period_of(took, floor()),
+                     now + kMaxPause);
+}
+
+TimePoint DiskBudget::allowed_at() const {
+  const std::lock_guard lock(mutex_);
+  return std::min({allowed_at_, due_at_, last_log_write_ + kIdleAfter});
+}
+
+TimePoint DiskBudget::due_at() const {
+  const std::lock_guard lock(mutex_);
+  return due_at_;
+}
+
+double DiskBudget::share() const {
+  const std::lock_guard lock(mutex_);
+  return std::max(share_, floor());
+}
+
+double DiskBudget::floor() const {
+  const double pressure = std::clamp(pressure_.load(std::memory_order_relaxed), 0.0, 1.0);
+  return kMinShare + pressure * (kMaxFloor - kMinShare);
+}
+
+}  // namespace segue::storage

@@ -1,0 +1,65 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+
+#include "common/base/clock.h"
+
+namespace segue::storage {
+
+/// Decides how much of the disk's time a node's background work may take while clients wait for the
+/// write-ahead log. See docs/design/garbage-collection.md.
+///
+/// The budget is a share of the time, so it fits any disk and any kind of work. All background work
+/// uses it up, but only deferrable work waits for it, as in SILK (Balmau and others, 2019). The
+/// share halves when log writes slow down, and grows slowly otherwise. It never falls below a
+/// floor, which rises with the pressure.
+///
+/// Thread-safe: the log's writer and the background thread both report here. `mutex_` is held only
+/// for arithmetic.
+class DiskBudget {
+ public:
+  static constexpr double kMinShare = 0.08;
+  /// The most that the share grows to by itself. The pauses show how fast the undisturbed log is.
+  static constexpr double kMaxShare = 0.5;
+  static constexpr double kMaxFloor = 0.8;
+  /// Clients count as idle if they have not waited for the log for this long.
+  static constexpr Duration kIdleAfter = std::chrono::milliseconds(100);
+
+  /// Records a write and sync of the log that a client waited for.
+  void on_log_write(TimePoint began, TimePoint ended);
+  /// Call before and after each step of background work.
+  void begin_step(bool deferrable, TimePoint now);
+  void end_step(TimePoint now);
+  /// Sets how urgent the deferrable work is, from 0 for the lowest floor to 1 for the highest.
+  void set_pressure(double pressure) { pressure_.store(pressure, std::memory_order_relaxed); }
+
+  /// Returns when the next deferrable step may begin, if no other work is waiting.
+  TimePoint allowed_at() const;
+  /// Returns when the floor entitles deferrable work to a step, even ahead of other work.
+  TimePoint due_at() const;
+  double share() const;
+
+ private:
+  double floor() const;
+  void adjust(TimePoint now);
+
+  std::atomic<double> pressure_{0};
+  mutable std::mutex mutex_;
+  double share_ = kMinShare;
+  TimePoint allowed_at_{};
+  TimePoint due_at_{};
+  TimePoint step_began_{};
+  bool deferring_ = false;      // a deferrable step is running
+  TimePoint deferred_until_{};  // when the last one ended
+  TimePoint last_log_write_{};
+  /// The moving average of the log writes that did not overlap deferrable work. 0 if unknown.
+  Duration undisturbed_{};
+  // All log writes since `adjusted_at_`.
+  Duration log_time_{};
+  std::int64_t log_writes_ = 0;
+  TimePoint adjusted_at_{};
+};
+
+}  // namespace segue::storage
