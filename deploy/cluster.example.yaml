@@ -27,11 +27,6 @@ shards: 32
 # Unit: bytes. From 64MiB to 16TiB. Default: 512MiB.
 memory_limit: 512MiB
 
-# Microseconds for which a busy router or node polls for input before it sleeps. Polling lowers
-# latency but uses CPU time. 0 turns it off.
-# Unit: count. From 0 to 10000. Default: 300.
-busy_poll_us: 300
-
 # When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: N}
 # confirms after the write, which survives a process crash but not a power loss. A queue can
 # override this with x-durability.
@@ -170,7 +165,8 @@ gc:
   # storage.segment_bytes.
   # Unit: count. From 1 to 100. Default: 75.
   merge_percent: 75
-  # Base copy rate of garbage collection per node. The rate rises as garbage accumulates.
+  # Base copy rate of garbage collection per node. The rate rises as garbage accumulates, and falls if
+  # the copies would delay confirms.
   # Unit: bytes. From 64KiB to 1TiB. Default: 64MiB.
   bytes_per_second: 64MiB
 

@@ -33,12 +33,16 @@ constexpr std::uint64_t kSpareCheckpoints = 2;
 // The WAL that a shard move may keep for its target, in checkpoint intervals.
 constexpr std::uint64_t kHeldCheckpoints = 3;
 
+// A crash within this time of an ack redelivers the message.
+constexpr std::chrono::milliseconds kAckDelay{10};
+
 MemoryDataCenter::Options memory_options(const ClusterConfig& config, const NodeConfig& self,
                                          std::uint64_t incarnation, const Clock& clock) {
   MemoryDataCenter::Options options;
   options.incarnation = incarnation;
   options.first_dead_number = first_dead_number_at(clock.wall_ms());
   options.memory_limit = self.memory_limit;
+  options.ack_delay = kAckDelay;
   options.free_disk_limit = config.storage.free_disk_limit;
   options.backup_bytes_per_second = config.gc.bytes_per_second;
   if (!config.storage.backup_directory.empty()) {

@@ -54,7 +54,11 @@ bool Reactor::run_iteration() {
   parts_.disk.flush();
 
   // If the write-ahead log was idle, flush() may have committed its records synchronously.
-  more |= take_commits();
+  // Their deliveries then leave together with their confirms, and wake the router only once.
+  if (take_commits()) {
+    parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
+    more = true;
+  }
   if (!draining_) more |= parts_.replicator.step();
   parts_.catalog.publish(now_);
   if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||

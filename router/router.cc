@@ -355,13 +355,17 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
   node->last_frame_at = components_->time.now;
   if (!frame.has_state()) node->last_traffic_at = components_->time.now;
   components_->memory.on_input(bodies.size());
+  const auto on_confirms = [&](const v1::ShardConfirms& all) {
+    for (const v1::ShardConfirm& confirm : all.confirms()) {
+      components_->publish.shards().on_confirm(*node, confirm);
+    }
+  };
   switch (frame.body_case()) {
     case v1::NodeFrame::kConfirms:
-      for (const v1::ShardConfirm& confirm : frame.confirms().confirms()) {
-        components_->publish.shards().on_confirm(*node, confirm);
-      }
+      on_confirms(frame.confirms());
       break;
     case v1::NodeFrame::kDeliveries:
+      on_confirms(frame.deliveries().confirms());
       return components_->delivery.on_deliveries(*node, *frame.mutable_deliveries(), bodies);
     case v1::NodeFrame::kConsumerEvents:
       components_->delivery.on_consumer_events(*node, frame.consumer_events());
@@ -427,7 +431,13 @@ bool Router::has_pending_work() const {
          std::ranges::any_of(components_->protocols, &WireProtocol::has_pending_work);
 }
 
+TimePoint Router::next_timer() const {
+  return std::min(components_->delivery.next_timer(), components_->nodes.next_timer());
+}
+
 void Router::end_iteration() {
+  update_time();
+  components_->delivery.send_due_receipts();
   components_->delivery.recheck_access();
   components_->publish.scheduler().run();
   for (WireProtocol* protocol : components_->protocols) protocol->begin_iteration();
@@ -440,7 +450,7 @@ void Router::end_iteration() {
     components_->lists.end_iteration();
     components_->publish.end_iteration();
     components_->core.end_iteration();
-    components_->nodes.flush(components_->catalog.state());
+    components_->nodes.flush(components_->catalog.state(), components_->time.now);
     used_core = false;
     for (WireProtocol* protocol : components_->protocols) used_core |= protocol->end_iteration();
   } while (used_core || components_->node_went_down);

@@ -82,6 +82,8 @@ class Router {
   void end_iteration();
   /// Returns true if end_iteration() has work left, so that the loop must not sleep.
   bool has_pending_work() const;
+  /// Returns when end_iteration() must run again, even if nothing else happens.
+  TimePoint next_timer() const;
 
   // ---- shutdown
 

@@ -66,7 +66,6 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
     : config_(config),
       self_(*config.find_router(router_id)),
       log_(log),
-      poller_(std::chrono::microseconds(config.busy_poll_us)),
       clients_(context_, poller_, client_listener(config, self_), clock_, log),
       router_(config, router_id, *this, clock_, random_, log,
               [this](Task work, Task done) {
@@ -122,12 +121,7 @@ Status RouterProcess::listen_for_amqp(const char* listener, const std::string& a
   if (address.empty()) return {};
   const auto wanted = config_.amqp.require_client_certificate ? http::ClientCertificate::kRequired
                                                               : http::ClientCertificate::kOptional;
-  const auto handler = [this](http::StreamEvent event) {
-    mailbox_.post([this, posted = std::move(event)]() mutable {
-      router_.on_stream_event(WireProtocolId::kAmqp, posted);
-    });
-  };
-  SEGUE_ASSIGN_OR_RETURN(bound, http_.listen_for_streams(address, handler, transport, wanted));
+  SEGUE_ASSIGN_OR_RETURN(bound, http_.listen_for_streams(address, streams_, transport, wanted));
   log_.info("amqp_listening", {{"listener", listener}, {"address", bound}});
   if (transport == http::Server::Transport::kPlain && !is_local_endpoint("tcp://" + address)) {
     log_.warn("amqp_not_encrypted",
@@ -145,6 +139,7 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 
 void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
   poller_.add_fd(mailbox_.fd());
+  poller_.add_fd(streams_.fd());
   while (true) {
     const TimePoint tick = next_tick_;
     const bool more = run_iteration();
@@ -172,6 +167,7 @@ bool RouterProcess::run_iteration() {
   const TimePoint now = clock_.now();
   const bool more = nodes_.poll(now) || frames == kMaxClientFramesPerIteration;
   mailbox_.poll();
+  streams_.poll(now);
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
     if (const auto live = gauge_.poll(now)) {
@@ -186,7 +182,7 @@ bool RouterProcess::run_iteration() {
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }
   router_.end_iteration();
-  return more || router_.has_pending_work();
+  return more || router_.has_pending_work() || streams_.has_pending_work();
 }
 
 Status RouterProcess::reload(const ClusterConfig& config) {
@@ -200,7 +196,7 @@ Status RouterProcess::reload(const ClusterConfig& config) {
 }
 
 void RouterProcess::sleep() {
-  poller_.wait(std::min(next_tick_, nodes_.next_timer()) - clock_.now());
+  poller_.wait(std::min({next_tick_, nodes_.next_timer(), router_.next_timer()}) - clock_.now());
 }
 
 void RouterProcess::shut_down(ShutdownSignals& signals) {

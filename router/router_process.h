@@ -28,8 +28,8 @@ namespace segue::router {
 /// Returns the number of file descriptors that a router needs in addition to client connections.
 std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes);
 
-/// Owns a Router, its sockets and its event loop. All work except password hashing and HTTP
-/// runs on the thread that calls run().
+/// Owns a Router, its sockets and its event loop. All work except password hashing, TLS
+/// handshakes and HTTP runs on the thread that calls run().
 class RouterProcess final : private ClientOutput {
  public:
   /// Requires that `config` lists `router_id`. `config` and `log` must outlive this object.
@@ -82,6 +82,9 @@ class RouterProcess final : private ClientOutput {
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};
   http::Mailbox mailbox_;
+  http::StreamSet streams_{mailbox_, [this](http::StreamEvent& event) {
+                             router_.on_stream_event(WireProtocolId::kAmqp, event);
+                           }};
   api::WorkerPool background_{kMaxBackgroundTasks};
   api::ManagementServer management_;
   metrics::Exporter exporter_{

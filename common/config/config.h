@@ -207,7 +207,6 @@ struct ClusterConfig {
   LimitsConfig limits;
   TimeoutsConfig timeouts;
   std::uint64_t memory_limit = 512ull << 20;
-  std::uint32_t busy_poll_us = 300;
   SecurityConfig security;
   HttpConfig http;
   AmqpConfig amqp;

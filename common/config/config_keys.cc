@@ -43,10 +43,6 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Memory limit of each node process (MEMORY in `segue status`). 'auto' uses 80 % of the "
      "cgroup's limit, and is the default in the container image.",
      SEGUE_FIELD(memory_limit)},
-    {"busy_poll_us", kCount, false, "300", 0, 10'000, "",
-     "Microseconds for which a busy router or node polls for input before it sleeps. Polling "
-     "lowers latency but uses CPU time. 0 turns it off.",
-     SEGUE_FIELD(busy_poll_us)},
     {"durability", kChoice, false, "sync", kNone, kNone, "sync",
      "When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: "
      "N} confirms after the write, which survives a process crash but not a power loss. A queue "
@@ -170,7 +166,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "storage.segment_bytes.",
      SEGUE_FIELD(gc.merge_percent)},
     {"gc.bytes_per_second", kSize, false, "64MiB", 64 * kKiB, kTiB, "",
-     "Base copy rate of garbage collection per node. The rate rises as garbage accumulates.",
+     "Base copy rate of garbage collection per node. The rate rises as garbage accumulates, and "
+     "falls if the copies would delay confirms.",
      SEGUE_FIELD(gc.bytes_per_second)},
 
     {"moves.bytes_per_second", kSize, false, "32MiB", 0, kTiB, "",

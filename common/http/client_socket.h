@@ -6,6 +6,7 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -30,7 +31,8 @@ class ClientSocket {
   };
 
   explicit ClientSocket(Accepted accepted)
-      : socket_(std::move(accepted.socket)), io_(socket_.native_handle()) {
+      : socket_(std::move(accepted.socket)),
+        io_(std::make_unique<SocketIo>(socket_.native_handle())) {
     boost::system::error_code ignored;
     socket_.set_option(boost::asio::ip::tcp::no_delay(true), ignored);
     socket_.set_option(Socket::keep_alive(true), ignored);
@@ -42,7 +44,7 @@ class ClientSocket {
   const IpAddress& address() const { return address_; }
   /// Returns true if a PROXY header has declared that address() is not the source of the input.
   bool is_anonymous() const { return anonymous_; }
-  const SSL* tls() const { return io_.tls(); }
+  const SSL* tls() const { return io_->tls(); }
   bool is_open() const { return open_; }
   Socket::executor_type executor() { return socket_.get_executor(); }
 
@@ -51,7 +53,7 @@ class ClientSocket {
   void read_proxy_header(std::function<void(const Status&)> done, std::string input = {}) {
     when(Next::kReadable, [this, report = std::move(done), seen = std::move(input)]() mutable {
       std::array<char, ProxyHeader::kMaxBytes> space;
-      const auto [bytes, next] = io_.read({space.data(), space.size() - seen.size()});
+      const auto [bytes, next] = io_->read({space.data(), space.size() - seen.size()});
       // The owner's first read notices the end too.
       if (next == Next::kEnded) return report({});
       const Result<std::optional<ProxyHeader>> parsed =
@@ -62,7 +64,7 @@ class ClientSocket {
       address_ = header.client.value_or(address_);
       anonymous_ = header.bytes > 0 && !header.client;
       if (seen.size() > header.bytes) before_read_ = Next::kNothing;
-      io_.put_back(seen.substr(header.bytes));
+      io_->put_back(seen.substr(header.bytes));
       report({});
     });
   }
@@ -72,7 +74,7 @@ class ClientSocket {
   /// Returns the number of bytes, which can be 0, or nullopt at the end of the input.
   std::optional<std::size_t> read(std::span<char> space) {
     if (before_read_ == Next::kEnded) return std::nullopt;
-    const SocketIo::Progress done = io_.read(space);
+    const SocketIo::Progress done = io_->read(space);
     before_read_ = done.next;
     return done.bytes;
   }
@@ -80,19 +82,19 @@ class ClientSocket {
   /// Writes at least one of `bytes`, which must stay valid, and passes their number to `done`.
   /// Passes 0 if the connection has failed.
   void write(std::string_view bytes, std::function<void(std::size_t)> done) {
-    const SocketIo::Progress sent = io_.write(bytes);
+    const SocketIo::Progress sent = io_->write(bytes);
     if (sent.bytes > 0 || sent.next == Next::kEnded) {
       return when(Next::kNothing, std::bind_front(std::move(done), sent.bytes));
     }
     when(sent.next, std::bind_front(&ClientSocket::write, this, bytes, std::move(done)));
   }
-  /// Tells the client that no output follows. Later input is only fit to be discarded.
-  void end_output() {
-    io_.end_tls();
-    boost::system::error_code ignored;
-    socket_.shutdown(Socket::shutdown_send, ignored);
-  }
+  void end_output() { io_->end_output(); }
 
+  /// Gives the connection away, and leaves this object closed. Requires that nothing is pending.
+  std::shared_ptr<OpenSocket> release() {
+    open_ = false;
+    return std::make_shared<OpenSocket>(socket_.release(), std::move(io_));
+  }
   void close() {
     open_ = false;
     boost::system::error_code ignored;
@@ -114,7 +116,7 @@ class ClientSocket {
   }
 
   Socket socket_;
-  SocketIo io_;
+  std::unique_ptr<SocketIo> io_;
   IpAddress address_;
   Next before_read_ = Next::kReadable;
   bool anonymous_ = false;

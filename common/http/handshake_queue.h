@@ -75,7 +75,7 @@ class HandshakeQueue {
       });
       running_.splice(running_.end(), waiting_, first);
       ++running_by_address_[first->address];
-      first->socket->io_.start_tls(certificate_->get(), first->wanted);
+      first->socket->io_->start_tls(certificate_->get(), first->wanted);
       step(first);
     }
     if (running_.empty() || std::exchange(timer_is_set_, true)) return;
@@ -101,7 +101,7 @@ class HandshakeQueue {
     if (!worker_) worker_.emplace(1);
     handshake->socket->lent_ = true;
     ++steps_;
-    boost::asio::post(*worker_, [this, handshake, &io = handshake->socket->io_] {
+    boost::asio::post(*worker_, [this, handshake, &io = *handshake->socket->io_] {
       std::string failure;
       const Next next = io.handshake(failure);
       boost::asio::post(io_, [=, this] { on_step(handshake, next, failure); });

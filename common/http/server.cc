@@ -21,7 +21,6 @@
 #include <tuple>
 
 #include "common/http/handshake_queue.h"
-#include "common/http/socket_stream.h"
 
 namespace segue::http {
 
@@ -54,29 +53,6 @@ struct Gate {
     const std::lock_guard lock(mutex);
     if (io != nullptr) asio::post(*io, std::move(task));
   }
-};
-
-/// Passes the calls of other threads to a SocketStream.
-class StreamProxy final : public Stream {
- public:
-  StreamProxy(std::shared_ptr<Gate> gate, std::weak_ptr<SocketStream> target)
-      : gate_(std::move(gate)), target_(std::move(target)) {}
-
-  void read_until(std::uint64_t offset) override { post(&SocketStream::read_until, offset); }
-  void write(std::string bytes) override { post(&SocketStream::write, std::move(bytes)); }
-  void close(bool end_output) override { post(&SocketStream::close, end_output); }
-  void abort() override { post(&SocketStream::abort); }
-
- private:
-  template <typename... Arguments>
-  void post(void (SocketStream::*call)(Arguments...), Arguments... arguments) {
-    gate_->post([weak = target_, call, ... values = std::move(arguments)]() mutable {
-      if (const auto target = weak.lock()) (target.get()->*call)(std::move(values)...);
-    });
-  }
-
-  const std::shared_ptr<Gate> gate_;
-  const std::weak_ptr<SocketStream> target_;
 };
 
 /// Takes the new connections of all listeners through the PROXY header and the TLS handshake.
@@ -462,7 +438,7 @@ struct Server::Loop {
   const std::shared_ptr<Gate> gate = std::make_shared<Gate>();
   Entrance entrance{io};
   std::vector<std::shared_ptr<Acceptor>> acceptors;
-  StreamTable streams;
+  std::uint64_t last_stream = 0;
   std::thread thread{[this] {
     const auto keep_running = asio::make_work_guard(io);
     io.run();
@@ -506,30 +482,34 @@ Result<std::string> Server::listen(const std::string& address, const Limits& lim
   });
 }
 
-Result<std::string> Server::listen_for_streams(const std::string& address, StreamHandler handler,
+Result<std::string> Server::listen_for_streams(const std::string& address, StreamSet& streams,
                                                Transport transport,
                                                ClientCertificate client_certificate) {
-  return accept_on(address, [=](Loop& running, Accepted client) {
+  return accept_on(address, [=, &streams](Loop& running, Accepted client) {
     using Type = StreamEvent::Type;
-    const std::uint64_t id = ++running.streams.last_id;
-    const auto stream = running.streams.open[id] =
-        std::make_shared<SocketStream>(std::move(client), id, running.streams, handler);
-    ClientSocket& socket = stream->socket();
-    handler({Type::kOpened, id, socket.address().text(), 0,
-             std::make_shared<StreamProxy>(running.gate, stream)});
+    const std::uint64_t id = ++running.last_stream;
+    const auto socket = std::make_shared<ClientSocket>(std::move(client));
+    streams.add(id, socket->address().text(), [gate = running.gate, weak = std::weak_ptr(socket)] {
+      gate->post([weak] {
+        if (const auto opening = weak.lock()) opening->close();
+      });
+    });
     running.entrance.open(
-        socket, {transport, client_certificate},
-        [&, id](const Status& header) {
-          handler(header ? StreamEvent{Type::kProxied, id, socket.address().text()}
-                         : StreamEvent{Type::kBadProxy, id, header.message()});
+        *socket, {transport, client_certificate},
+        [&streams, id, socket](const Status& header) {
+          streams.report(header ? StreamEvent{Type::kProxied, id, socket->address().text()}
+                                : StreamEvent{Type::kBadProxy, id, header.message()});
         },
-        [&, id, stream](const std::optional<std::string>& failure) {
-          if (failure) return stream->fail(*failure);
-          if (const SSL* const tls = socket.tls()) {
-            handler({Type::kSecured, id, client_name_of(*tls), 0, nullptr,
-                     client_verifier_of(*tls, running.entrance.certificate)});
+        [&streams, &running, id, socket](const std::optional<std::string>& failure) {
+          if (failure) {
+            socket->close();
+            return streams.report({Type::kClosed, id, *failure});
           }
-          stream->start();
+          if (const SSL* const tls = socket->tls()) {
+            streams.report({Type::kSecured, id, client_name_of(*tls), 0, nullptr,
+                            client_verifier_of(*tls, running.entrance.certificate)});
+          }
+          streams.hand_over(id, socket->release());
         });
   });
 }

@@ -10,7 +10,7 @@
 #include "common/http/message.h"
 #include "common/http/proxy.h"
 #include "common/http/socket_io.h"
-#include "common/http/stream.h"
+#include "common/http/stream_set.h"
 
 namespace segue::http {
 
@@ -49,9 +49,9 @@ class Server {
   /// Transport::kTls requires an earlier set_certificate().
   Result<std::string> listen(const std::string& address, const Limits& limits, Handler handler,
                              Transport transport = Transport::kPlain);
-  /// Like listen(), but passes on the bytes of each connection instead of speaking HTTP. The
-  /// handler must limit the number of connections.
-  Result<std::string> listen_for_streams(const std::string& address, StreamHandler handler,
+  /// Like listen(), but hands each connection to `streams` instead of speaking HTTP. `streams` must
+  /// outlive the server, and its handler must limit the number of connections.
+  Result<std::string> listen_for_streams(const std::string& address, StreamSet& streams,
                                          Transport transport, ClientCertificate client_certificate);
   /// Sets the certificate for new TLS connections, and the memory for all unfinished handshakes.
   /// Open connections are not affected.

@@ -3,6 +3,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <cerrno>
 
@@ -110,11 +111,13 @@ SocketIo::Next SocketIo::handshake(std::string& failure) {
   return next;
 }
 
-void SocketIo::end_tls() {
-  if (tls_ == nullptr) return;
-  begin_tls_call(0);
-  SSL_shutdown(tls_.get());
-  tls_.reset();
+void SocketIo::end_output() {
+  if (tls_ != nullptr) {
+    begin_tls_call(0);
+    SSL_shutdown(tls_.get());  // sends close_notify if there is room for it
+    tls_.reset();
+  }
+  ::shutdown(descriptor_, SHUT_WR);
 }
 
 void SocketIo::begin_tls_call(std::size_t input_bytes) {
@@ -126,6 +129,10 @@ SocketIo::Next SocketIo::after_tls_call(int result) const {
   const int error = SSL_get_error(tls_.get(), result);
   if (error == SSL_ERROR_WANT_READ) return Next::kReadable;
   return error == SSL_ERROR_WANT_WRITE ? Next::kWritable : Next::kEnded;
+}
+
+OpenSocket::~OpenSocket() {
+  ::close(descriptor_);
 }
 
 }  // namespace segue::http

@@ -51,8 +51,8 @@ class SocketIo {
   /// Continues the TLS handshake. Returns kNothing once it has succeeded. With kEnded, sets
   /// `failure` unless the client has simply disconnected.
   Next handshake(std::string& failure);
-  /// Sends close_notify if there is room for it. Later reads return undecrypted bytes.
-  void end_tls();
+  /// Tells the client that no output follows. Later input is only fit to be discarded.
+  void end_output();
   /// Returns null for a connection without TLS.
   const SSL* tls() const { return tls_.get(); }
 
@@ -71,6 +71,23 @@ class SocketIo {
   std::size_t tls_received_ = 0;
   // OpenSSL skips records without data, so an endless stream of them would keep it from returning.
   std::size_t tls_receive_limit_ = 0;
+};
+
+/// Owns the descriptor of a connection that is ready for its application protocol.
+class OpenSocket {
+ public:
+  OpenSocket(int descriptor, std::unique_ptr<SocketIo> io)
+      : descriptor_(descriptor), io_(std::move(io)) {}
+  ~OpenSocket();
+  OpenSocket(const OpenSocket&) = delete;
+  OpenSocket& operator=(const OpenSocket&) = delete;
+
+  int descriptor() const { return descriptor_; }
+  SocketIo& io() { return *io_; }
+
+ private:
+  const int descriptor_;
+  const std::unique_ptr<SocketIo> io_;
 };
 
 }  // namespace segue::http

@@ -11,15 +11,17 @@
 namespace segue::http {
 
 /// Controls an accepted TCP or TLS connection that carries another protocol than HTTP. The calls
-/// do not block, and do nothing once the connection or its server has ended. Thread-safe.
+/// do not block, and do nothing once the connection or its StreamSet has ended. Event loop only.
 class Stream {
  public:
   virtual ~Stream() = default;
 
-  /// Lets the server read until it has received `offset` bytes in total. It reads nothing at first.
+  /// Allows reading until the stream has received `offset` bytes in total. It reads nothing at
+  /// first.
   virtual void read_until(std::uint64_t offset) = 0;
-  /// Queues bytes for writing. The caller must bound them, with the help of kWritten events.
-  virtual void write(std::string bytes) = 0;
+  /// Returns the number of bytes that the socket has taken at once, and queues the rest. The caller
+  /// must bound the queue, with the help of kWritten events.
+  virtual std::size_t write(std::string bytes) = 0;
   /// Writes the queued bytes and discards input, until the client closes or two seconds have
   /// passed. With `end_output`, the client sees the end of the stream right after those bytes.
   virtual void close(bool end_output) = 0;
@@ -34,7 +36,7 @@ struct StreamEvent {
     kBadProxy,  // `text` is the problem with a PROXY header; kClosed follows
     kSecured,   // `text` is the common name of the client's verified certificate, or empty
     kData,      // `text` has arrived
-    kWritten,   // `bytes` more bytes have been written to the socket
+    kWritten,   // `bytes` more queued bytes have been written to the socket
     kClosed,    // always last; `text` is the reason if the TLS handshake has failed
   };
 
@@ -46,8 +48,5 @@ struct StreamEvent {
   /// Set in kSecured if the client has a certificate. Checks that it is still valid.
   std::function<Status()> verify_certificate = {};
 };
-
-/// Handles an event. Runs on the server's thread and must not block.
-using StreamHandler = std::function<void(StreamEvent)>;
 
 }  // namespace segue::http

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <utility>
+#include <chrono>
 #include <zmq.hpp>
 
 #include "common/base/check.h"
@@ -14,6 +14,11 @@ namespace segue {
 /// call on the socket can consume that announcement, so all calls go through use().
 class PolledSocket {
  public:
+  using Clock = std::chrono::steady_clock;
+  /// Covers the loop iterations that handle one message, and bounds the delay of other input while
+  /// the loop is too busy to poll. Must be shorter than the delay of ZapHandler's replies.
+  static constexpr auto kPollLifetime = std::chrono::microseconds(300);
+
   PolledSocket(zmq::context_t& context, zmq::socket_type type)
       : socket_(context, type), descriptor_(socket_.get(zmq::sockopt::fd)) {}
 
@@ -23,10 +28,11 @@ class PolledSocket {
   }
   int descriptor() const { return descriptor_; }
 
-  /// Receives a frame without blocking. Returns false if there is none, or if there was none when
-  /// the last poll ended and this is the first call since then.
+  /// Receives a frame without blocking. Returns false if there is none, or if there was none in a
+  /// poll that ended less than kPollLifetime ago.
   bool receive(zmq::message_t& frame) {
-    if (std::exchange(input_, Input::kNone) == Input::kNoneAtLastPoll) return false;
+    if (input_ == Input::kNoneAtLastPoll && Clock::now() < polled_at_ + kPollLifetime) return false;
+    input_ = Input::kNone;
     while (zmq_msg_recv(frame.handle(), socket_.handle(), ZMQ_DONTWAIT) < 0) {
       if (zmq_errno() == EAGAIN) return false;
       SEGUE_CHECK(zmq_errno() == EINTR);
@@ -45,7 +51,8 @@ class PolledSocket {
     input_ = Input::kNone;
     return true;
   }
-  void on_polled(bool readable) {
+  void on_polled(bool readable, Clock::time_point now) {
+    polled_at_ = now;
     if (input_ != Input::kUnknown) input_ = readable ? Input::kUnknown : Input::kNoneAtLastPoll;
   }
 
@@ -55,6 +62,7 @@ class PolledSocket {
   zmq::socket_t socket_;
   int descriptor_;
   Input input_ = Input::kUnknown;
+  Clock::time_point polled_at_{};
 };
 
 }  // namespace segue

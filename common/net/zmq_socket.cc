@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sched.h>
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
@@ -17,7 +16,6 @@
 #include <zmq.hpp>
 
 #include "common/base/check.h"
-#include "common/net/busy_poll.h"
 #include "common/net/name_lookup.h"
 #include "common/net/polled_socket.h"
 
@@ -387,38 +385,13 @@ void Wakeup::clear() {
 }
 
 struct Poller::Holder {
-  explicit Holder(Duration limit) : busy_poll(limit) {}
-
-  /// Returns the result of poll(2).
-  int poll(Duration timeout) {
-    timeout = std::clamp<Duration>(timeout, Duration::zero(), std::chrono::hours(24));
-    const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(timeout).count();
-    return ::poll(polled.data(), polled.size(), static_cast<int>(wait_ms));
-  }
-  int spin_then_poll(Duration timeout) {
-    const TimePoint start = clock.now();
-    const TimePoint spin_until = start + std::min(timeout, busy_poll.budget(start));
-    TimePoint now = start;
-    int ready = 0;
-    while (now < spin_until && (ready = poll({})) == 0) {
-      sched_yield();
-      const TimePoint before = std::exchange(now, clock.now());
-      busy_poll.on_yielded(now, now - before);
-    }
-    if (ready == 0) ready = poll(timeout - (now - start));
-    busy_poll.on_waited(clock.now() - start);
-    return ready;
-  }
-
   std::vector<PolledSocket*> sockets;
   std::vector<int> descriptors;
   std::vector<pollfd> polled;              // reused to avoid allocations
   Duration max_timeout = Duration::max();  // applies to the next wait
-  SystemClock clock;
-  BusyPoll busy_poll;
 };
 
-Poller::Poller(Duration busy_poll) : holder_(std::make_unique<Holder>(busy_poll)) {}
+Poller::Poller() : holder_(std::make_unique<Holder>()) {}
 Poller::~Poller() = default;
 
 void Poller::add(ZmqSocket& socket) {
@@ -452,12 +425,15 @@ void Poller::wait(Duration timeout) {
     polled.push_back({socket->descriptor(), POLLIN, 0});
   }
   for (const int descriptor : holder_->descriptors) polled.push_back({descriptor, POLLIN, 0});
-  if (holder_->spin_then_poll(timeout) < 0) {
+  timeout = std::clamp<Duration>(timeout, Duration::zero(), std::chrono::hours(24));
+  const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(timeout).count();
+  if (::poll(polled.data(), polled.size(), static_cast<int>(wait_ms)) < 0) {
     SEGUE_CHECK(errno == EINTR);
     return;
   }
+  const auto now = PolledSocket::Clock::now();
   for (std::size_t i = 0; i < holder_->sockets.size(); ++i) {
-    holder_->sockets[i]->on_polled(polled[i].revents != 0);
+    holder_->sockets[i]->on_polled(polled[i].revents != 0, now);
   }
 }
 

@@ -164,8 +164,7 @@ class Wakeup {
 /// immediately while any input is unread. Not thread-safe.
 class Poller {
  public:
-  /// While input is frequent, wait() polls for up to `busy_poll` before it sleeps.
-  explicit Poller(Duration busy_poll = {});
+  Poller();
   ~Poller();
   /// The socket must outlive the poller or be removed.
   void add(ZmqSocket& socket);

@@ -53,8 +53,16 @@ struct DiskBackedParts {
                   QueueTable& queues, const LoopTime& clock, AutoDelete& auto_delete,
                   UnusedQueues& unused)
       : disk(disk_center),
-        context{
-            disk, queues, output, log, memory, gate, clock, unflushed, options.first_dead_number},
+        context{disk,
+                queues,
+                output,
+                log,
+                memory,
+                gate,
+                clock,
+                unflushed,
+                options.first_dead_number,
+                options.ack_delay},
         damage(disk, queues, shards),
         read_ahead(damage, queues, shards, memory, log),
         flusher(disk, queues, memory, gate, clock, log),
@@ -167,13 +175,16 @@ struct MemoryDataCenter::Parts {
   }
   // Returns the time until the next timer that concerns queues or their messages.
   Duration next_timer_in() {
+    Duration soonest = unused.next_in();
+    for (const ShardSettler* settler : open().unflushed)
+      soonest = std::min(soonest, settler->flush_due_in());
     const std::int64_t next_ms =
         std::min({open().delays.next_ms(), queues.backoff_timers().next_ms(),
                   catalog_loaded ? queues.head_timers().next_ms() : kNever});
-    if (next_ms == kNever) return unused.next_in();
+    if (next_ms == kNever) return soonest;
     const std::chrono::milliseconds left(
         std::clamp<std::int64_t>(next_ms - clock.wall_ms, 0, kMaxExpirationMs));
-    return std::min<Duration>(left, unused.next_in());
+    return std::min<Duration>(left, soonest);
   }
   // Logs when publishing becomes blocked or unblocked, but not when only the reason changes.
   void log_gate() {
@@ -490,7 +501,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
     open.length.end_iteration();
   }
   open.dead_letters.end_iteration();
-  for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush();
+  for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush_if_due();
   open.spiller.end_iteration();
   open.checkpointer.step();
   open.flusher.step();
@@ -505,10 +516,10 @@ bool MemoryDataCenter::has_pending_work() const {
   const DiskBackedParts& open = *parts_->with_disk;
   const bool drops = parts_->catalog_loaded &&
                      (!parts_->queues.over_length().empty() || open.expiry.has_pending_work());
-  return drops || !parts_->queues.ready().empty() || !open.unflushed.empty() ||
-         open.checkpointer.has_pending_work() || open.subscriptions.has_pending_work() ||
-         open.tasks.has_pending_work() || open.delays.has_pending_work() ||
-         open.dead_letters.has_pending_work() || parts_->next_timer_in() == Duration::zero();
+  return drops || !parts_->queues.ready().empty() || open.checkpointer.has_pending_work() ||
+         open.subscriptions.has_pending_work() || open.tasks.has_pending_work() ||
+         open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
+         parts_->next_timer_in() == Duration::zero();
 }
 
 std::optional<Duration> MemoryDataCenter::next_timer_in() const {
@@ -518,7 +529,10 @@ std::optional<Duration> MemoryDataCenter::next_timer_in() const {
 }
 
 void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
-  for (const auto& [id, shard] : parts_->open().shards.all()) shard->settler.drops().flush();
+  for (const auto& [id, shard] : parts_->open().shards.all()) {
+    shard->settler.flush();
+    shard->settler.drops().flush();
+  }
   parts_->open().checkpointer.begin_shutdown(std::move(done));
 }
 

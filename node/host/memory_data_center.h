@@ -63,6 +63,8 @@ class MemoryDataCenter {
     std::uint64_t incarnation = 0;
     /// The lowest number that a new dead letter may get.
     std::uint64_t first_dead_number = 1;
+    /// See ShardContext.
+    Duration ack_delay{};
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
     /// Returns how many bytes the WAL may grow before a checkpoint starts.

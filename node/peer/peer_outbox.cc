@@ -48,7 +48,14 @@ void PeerOutbox::add(v1::CatalogFeed feed) {
 }
 
 void PeerOutbox::flush() {
+  constexpr std::size_t kMaxSharedConfirmBytes = 4096;
   flush(catalog_replies_);
+  if (confirms_.items > 0 && events_.items == 0 && deliveries_.items > 0 &&
+      confirms_.frame.ByteSizeLong() <= kMaxSharedConfirmBytes) {
+    deliveries_.frame.mutable_deliveries()->mutable_confirms()->Swap(
+        confirms_.frame.mutable_confirms());
+    confirms_.items = 0;
+  }
   flush(confirms_);
   flush(events_);
   flush(deliveries_);

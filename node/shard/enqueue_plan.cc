@@ -98,8 +98,8 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   proposed.next_sequence = target.first.next(count);
   // Always fsync dead letters. Each one gets a number, which the target queue uses to detect
   // duplicates. If a crash caused a number to be reused, the target would drop a new message.
-  sync_ = sync_ || dead || messages.durability() == QueueDurability::kSync;
   if (dead) {
+    sync_ = true;
     target.first_dead_number = proposed.next_dead_number;
     proposed.next_dead_number += count;
     proposed.dead += count;
@@ -113,6 +113,12 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
       messages.ready() + target.first.value - messages.window().end().value;
   if (!lane.schedule && queue.has_consumers() && backlog < kMarkedBacklog) {
     target.mark = Sequence{proposed.next_sequence.value - 1};
+  }
+  // A lost mark must not cover earlier messages, which would return without the redelivered flag.
+  // A lost id must not have caused a confirmed message to be dropped as its duplicate.
+  const bool marks_earlier = target.mark != Sequence{0} && proposed.mark.next() < target.first;
+  if (!skips_sync_ || marks_earlier || queue.dedupe) {
+    sync_ = sync_ || messages.durability() == QueueDurability::kSync;
   }
   if (from_client_ && queue.dedupe) {
     target.dedupe = queue.dedupe->limits();

@@ -30,6 +30,9 @@ class EnqueuePlan {
               bool from_client)
       : state_(state), context_(context), batch_(std::move(batch)), from_client_(from_client) {}
 
+  /// Omits the sync where only these messages are at risk. See v1::ShardPublish.skips_sync.
+  void skip_sync() { skips_sync_ = true; }
+
   /// Adds messages for the queue `queue` to the plan. Drops duplicates, sets delayed messages
   /// aside, and refuses messages that exceed a reject-publish limit.
   void offer(Queue& queue, Positions positions);
@@ -86,6 +89,7 @@ class EnqueuePlan {
   std::vector<v1::QueueRefusal> refusals_;
   bool logged_duplicates_ = false;
   bool sync_ = false;
+  bool skips_sync_ = false;
 };
 
 }  // namespace segue::node

@@ -31,10 +31,12 @@ struct ShardContext {
   MemoryBudget& memory;
   AdmissionControl& admission;
   const LoopTime& clock;
-  /// The shards that have acks or requeues to write to the log in this loop iteration.
+  /// The shards that have acks or requeues to write to the log.
   std::vector<ShardSettler*>& unflushed;
   /// The lowest number that a new dead letter may get.
   std::uint64_t first_dead_number = 1;
+  /// How long a few acks that nobody awaits may wait to share a write with other commands.
+  Duration ack_delay{};
 };
 
 }  // namespace segue::node

@@ -73,6 +73,7 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   const bool from_client = producer_kind(publish.producer_id()) == ProducerKind::kClient;
   Work work{*checked, EnqueuePlan(state_, context_, checked->batch, from_client)};
   work.multiplies = publish.multiplies();
+  if (publish.skips_sync()) work.plan.skip_sync();
   if (const Status status = plan_targets(publish, work); !status) {
     work.plan.abandon();
     return refuse(peer, publish.batch_id(), status);

@@ -16,6 +16,9 @@ constexpr std::int64_t kBackoffStepMs = 5;
 /// The maximum number of expired message ranges that one search for a deliverable message removes.
 constexpr int kMaxExpiredPerDelivery = 1000;
 
+/// This many acks are worth a write of their own.
+constexpr std::uint64_t kMaxWaitingAcks = 256;
+
 std::int64_t round_up(std::int64_t until_ms) {
   return (until_ms + kBackoffStepMs - 1) / kBackoffStepMs * kBackoffStepMs;
 }
@@ -66,7 +69,9 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   }
   if (lane.logged()) {
     removals_.add(lane.messages.id(), sequences);
-    schedule_flush();
+    waiting_acks_ += sequences.count();
+    const bool may_wait = reason == RemovalReason::kAcked && waiting_acks_ < kMaxWaitingAcks;
+    schedule_flush(may_wait ? context_.ack_delay : Duration::zero());
   } else {
     lane.messages.apply_settle(sequences, context_.disk);
   }
@@ -256,8 +261,21 @@ void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
   }
 }
 
+Duration ShardSettler::flush_due_in() const {
+  const bool shares_write = leader_.has_pending() && leader_.last_index() > flushed_through_;
+  if (shares_write || sync_removals_ || !flush_scheduled_) return Duration::zero();
+  return std::max(flush_due_ - context_.clock.now, Duration::zero());
+}
+
+void ShardSettler::flush_if_due() {
+  if (flush_due_in() > Duration::zero()) return context_.unflushed.push_back(this);
+  flush();
+  flushed_through_ = leader_.last_index();
+}
+
 void ShardSettler::flush() {
   flush_scheduled_ = false;
+  waiting_acks_ = 0;
   // Log requeues before removals, because a message can be requeued, redelivered and removed in one
   // loop iteration.
   propose_batch<RequeueCommand>(requeues_, false);
@@ -287,9 +305,10 @@ void ShardSettler::reply_after_removals(DeferredReply reply, bool sync) {
   schedule_flush();
 }
 
-void ShardSettler::schedule_flush() {
-  if (flush_scheduled_) return;
-  flush_scheduled_ = true;
+void ShardSettler::schedule_flush(Duration delay) {
+  const TimePoint due = context_.clock.now + delay;
+  flush_due_ = flush_scheduled_ ? std::min(flush_due_, due) : due;
+  if (std::exchange(flush_scheduled_, true)) return;
   context_.unflushed.push_back(this);
 }
 

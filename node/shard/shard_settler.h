@@ -73,6 +73,10 @@ class ShardSettler {
   /// Submits the batched changes to the shard's log. If the log is out of space, keeps them for a
   /// later flush().
   void flush();
+  /// Returns the time for which the batched changes may still wait. See ShardContext::ack_delay.
+  Duration flush_due_in() const;
+  /// Calls flush(), or else stays in ShardContext::unflushed.
+  void flush_if_due();
   bool has_unflushed() const;
   /// Discards the changes that flush() has not submitted, and returns the replies that waited.
   std::vector<DeferredReply> abandon();
@@ -90,7 +94,7 @@ class ShardSettler {
   void dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason);
   void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool at_back);
   void on_requeued(Lane& lane, std::span<const NumberRange> ranges);
-  void schedule_flush();
+  void schedule_flush(Duration delay = {});
   template <typename Command>
   void propose_batch(SettlementBatch& batch, bool sync);
   void propose_dead(DeadBatch& dead);
@@ -104,6 +108,9 @@ class ShardSettler {
   std::vector<DeferredReply> replies_;
   bool sync_removals_ = false;
   bool flush_scheduled_ = false;
+  TimePoint flush_due_{};
+  std::uint64_t waiting_acks_ = 0;
+  LogIndex flushed_through_;  // the end of the log after the last flush()
 };
 
 }  // namespace segue::node

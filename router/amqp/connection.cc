@@ -51,8 +51,7 @@ void Connection::on_stream_event(http::StreamEvent& event) {
     input_.add(std::move(event.text));
     context_.link.on_memory_changed();
   } else if (event.type == Type::kWritten) {
-    if (context_.replies_backed_up()) context_.runnable.merge(context_.sleeping);
-    context_.written_bytes += event.bytes;
+    on_written(event.bytes);
   } else if (event.type == Type::kProxied) {
     context_.client.credentials.address = std::move(event.text);
   } else if (event.type == Type::kSecured) {
@@ -134,6 +133,7 @@ bool Connection::poll() {
     progress |= context_.link.has_events();
   }
   send_output();
+  context_.link.on_written(context_.written_bytes);
   allow_input();
   input_.compact();
   context_.link.on_memory_changed();
@@ -356,7 +356,16 @@ void Connection::send_output() {
   std::string bytes = context_.output.take();
   if (bytes.empty()) return;
   last_output_at_ = services_.time.now;
-  stream_->write(std::move(bytes));
+  const bool awaits_room = context_.replies_backed_up() || state_ > State::kOpen;
+  const std::size_t written = stream_->write(std::move(bytes));
+  if (written == 0) return;
+  on_written(written);
+  if (awaits_room) wake();
+}
+
+void Connection::on_written(std::size_t bytes) {
+  if (context_.replies_backed_up()) context_.runnable.merge(context_.sleeping);
+  context_.written_bytes += bytes;
 }
 
 void Connection::allow_input() {

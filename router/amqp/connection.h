@@ -87,6 +87,7 @@ class Connection final : private SessionLink::Owner {
   void send_tune();
   void log_in();
   void send_output();
+  void on_written(std::size_t bytes);
   void allow_input();
   std::uint64_t unwritten_bytes() const {
     return context_.output.offset() - context_.written_bytes;

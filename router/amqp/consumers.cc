@@ -18,6 +18,8 @@ namespace {
 constexpr Duration kMaxWaitForRoom = std::chrono::milliseconds(50);
 // The usual size of a delivery's frames, without its properties and body.
 constexpr std::size_t kDeliveryFrameBytes = 128;
+// Beyond this much unwritten output, direct replies wait in their queue.
+constexpr std::uint64_t kMaxOutputForReply = 256 << 10;
 
 }  // namespace
 
@@ -81,6 +83,7 @@ const std::string& Consumers::on_started(const Method& consume, const std::strin
   if (is_reply_queue(queue)) {
     reply_consumer_ = number;
     reply_address_ = std::string(kReplyAddressPrefix) + started.queue();
+    context_.services.requesters[reply_address_] = this;
   }
   return consumer.tag;
 }
@@ -142,7 +145,7 @@ void Consumers::remove(std::uint64_t number) {
   context_.auto_delete_consumers.erase(number);
   if (number != reply_consumer_) return;
   reply_consumer_ = 0;
-  reply_address_.clear();
+  context_.services.requesters.erase(std::exchange(reply_address_, {}));
 }
 
 // ---- deliveries
@@ -187,6 +190,29 @@ void Consumers::write(Delivery& delivery, std::uint32_t count) {
     output.content(channel_, header.properties, messages.body(message));
   }
   context_.link.on_delivered(delivery.consumer, first + count - 1, {start, output.offset() - 1});
+}
+
+bool Consumers::take_reply(std::string_view vhost, std::string_view serialized_header,
+                           const v1::MessageHeader& header, std::string_view body) {
+  if (vhost != context_.client.vhost) return false;
+  FrameWriter& output = context_.output;
+  const v1::Properties& properties = header.properties();
+  const bool needs_routing = !header.extra_routing_keys().empty() || properties.delay_ms() != 0 ||
+                             properties.deliver_at_ms() != 0 ||
+                             properties.headers().contains("x-death");
+  if (needs_routing || muted_ || !context_.delivering ||
+      output.offset() - context_.written_bytes + body.size() > kMaxOutputForReply) {
+    context_.services.requesters.erase(reply_address_);
+    return false;
+  }
+  const auto converted = context_.services.deliveries.convert(
+      serialized_header, vhost, std::nullopt, output.max_property_bytes());
+  output.method(channel_, MethodId::kBasicDeliver,
+                {consumers_.at(reply_consumer_).tag, tags_.add(reply_consumer_, {1, 1}, false),
+                 false, converted.exchange, converted.routing_key});
+  output.content(channel_, converted.properties, body);
+  context_.link.on_output_added();
+  return true;
 }
 
 void Consumers::release(const Delivery& delivery) {

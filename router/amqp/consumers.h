@@ -23,6 +23,9 @@ class Consumers {
   /// The references must outlive this object.
   Consumers(Context& context, ChannelNumber channel, DeliveryTags& tags)
       : context_(context), channel_(channel), tags_(tags) {}
+  ~Consumers() { context_.services.requesters.erase(reply_address_); }
+  Consumers(const Consumers&) = delete;
+  Consumers& operator=(const Consumers&) = delete;
 
   /// Implements basic.qos.
   void set_prefetch(std::uint32_t count, bool global);
@@ -33,6 +36,11 @@ class Consumers {
                                 const v1::ConsumeOk& started);
   /// Returns the address of the direct reply-to consumer, or an empty string if there is none.
   const std::string& reply_address() const { return reply_address_; }
+
+  /// Writes a message that was published to reply_address() in `vhost`. Returns false if it must
+  /// pass through the reply queue, as all later ones then must, to stay in order.
+  bool take_reply(std::string_view vhost, std::string_view serialized_header,
+                  const v1::MessageHeader& header, std::string_view body);
 
   /// These cancel consumers. They return true once that is complete. Otherwise the channel becomes
   /// runnable later, and must call again.

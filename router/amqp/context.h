@@ -14,6 +14,8 @@
 
 namespace segue::router::amqp {
 
+class Consumers;
+
 struct Options {
   AmqpConfig amqp;
   LimitsConfig limits;
@@ -34,6 +36,8 @@ struct Services {
   Logger& log;
   PublishConverter publishes{core};
   DeliveryConverter deliveries{catalog, log};
+  /// The channels that can take direct replies without a node, by their reply address.
+  std::map<std::string, Consumers*, std::less<>> requesters = {};
 };
 
 /// The client's identity and capabilities, from the handshake.

@@ -28,6 +28,8 @@ class PublishConverter {
   /// channel or connection. `properties` is the property list of the content header.
   Result<std::string_view> convert(const Sender& sender, const Method& publish,
                                    std::string_view properties);
+  /// Returns the result of the last convert() in parsed form.
+  const v1::MessageHeader& header() const { return header_; }
   /// Must be called before converting for another session, and after the catalog has changed.
   void forget() { reusable_ = false; }
 

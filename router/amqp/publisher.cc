@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "common/protocol/reply_queue.h"
+#include "router/amqp/consumers.h"
 #include "router/amqp/errors.h"
 
 namespace segue::router::amqp {
@@ -30,7 +32,8 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
       header, context_.services.publishes.convert(
                   {*session, context_.client.credentials.user, reply_address}, method, properties));
   if (mode_ != Mode::kTransaction) {
-    send(header, body);
+    const bool persistent = context_.services.publishes.header().properties().delivery_mode() == 2;
+    if (!reply_locally(header, body)) send(header, body, persistent || mode_ == Mode::kConfirm);
     return {};
   }
   buffered_bytes_ += sizeof(Buffered) + header.size() + body.size();
@@ -45,15 +48,33 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
                             limit));
 }
 
-void Publisher::send(std::string_view header, std::string_view body) {
+bool Publisher::reply_locally(std::string_view serialized_header, std::string_view body) {
+  const Services& services = context_.services;
+  const v1::MessageHeader& header = services.publishes.header();
+  if (!header.exchange().empty() || !header.routing_key().starts_with(kReplyAddressPrefix))
+    return false;
+  const auto found = services.requesters.find(header.routing_key());
+  if (found == services.requesters.end() ||
+      !found->second->take_reply(context_.client.vhost, serialized_header, header, body)) {
+    return false;
+  }
+  ++last_number_;
+  if (mode_ != Mode::kConfirm) return true;
+  confirmed_.add({last_number_, last_number_});
+  context_.runnable.insert(channel_);
+  return true;
+}
+
+void Publisher::send(std::string_view header, std::string_view body, bool needs_sync) {
   ++last_number_;
   unanswered_.add({last_number_, last_number_});
-  context_.batches.add(channel_, last_number_, header, body);
+  context_.batches.add(channel_, last_number_, header, body, needs_sync);
 }
 
 void Publisher::commit() {
   // Free each body once it is copied, so that a large transaction does not take twice its size.
-  for (auto& [header, body] : buffered_) send(header, std::string(std::move(body)));
+  for (auto& [header, body] : buffered_)
+    send(header, std::string(std::move(body)), /*needs_sync=*/true);
   rollback();
 }
 

@@ -47,7 +47,9 @@ class Publisher {
     std::string body;
   };
 
-  void send(std::string_view header, std::string_view body);
+  void send(std::string_view header, std::string_view body, bool needs_sync);
+  /// Returns true if the message is a direct reply, and a channel of this router has taken it.
+  bool reply_locally(std::string_view serialized_header, std::string_view body);
 
   Context& context_;
   const ChannelNumber channel_;

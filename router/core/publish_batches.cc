@@ -20,7 +20,7 @@ bool PublishBatches::fits(std::uint64_t bytes) const {
 }
 
 void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::string_view header,
-                         std::string_view body) {
+                         std::string_view body, bool needs_sync) {
   const std::uint64_t bytes = kMessageCost + header.size() + body.size();
   if (!fits(bytes)) flush();
   if (open_run_.unanswered > 0 && open_run_.channel != channel) {
@@ -36,6 +36,7 @@ void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::strin
   open_.add_sizes(static_cast<std::uint32_t>(body.size()));
   open_bodies_ += body;
   open_bytes_ += bytes;
+  open_needs_sync_ |= needs_sync;
 }
 
 void PublishBatches::flush() {
@@ -44,6 +45,7 @@ void PublishBatches::flush() {
     if (open_.headers_size() == 1) open_.clear_header_index();
     Batch& batch = waiting_.emplace_back();
     batch.count = static_cast<std::uint32_t>(open_.sizes_size());
+    batch.needs_sync = std::exchange(open_needs_sync_, false);
     batch.publish.set_first_seq(next_seq_ - batch.count);
     // Release the buffers, because most connections are idle most of the time.
     batch.publish.set_batch(std::exchange(open_, {}).SerializeAsString());
@@ -53,7 +55,7 @@ void PublishBatches::flush() {
   }
   for (; !waiting_.empty(); waiting_.pop_front()) {
     Session* const session = link_.session();
-    auto& [publish, bodies, count] = waiting_.front();
+    auto& [publish, bodies, count, needs_sync] = waiting_.front();
     if (session == nullptr || !core_.check_accepting() ||
         !session->ledger()->has_room(count, bodies.size() + kMessageCost * count,
                                      publish.batch().size())) {
@@ -61,7 +63,7 @@ void PublishBatches::flush() {
     }
     waiting_bytes_ -= publish.batch().size() + bodies.size();
     publish.set_settled_below(runs_.begin()->second.first_seq);
-    core_.publish(*session, publish, std::move(bodies));
+    core_.publish(*session, publish, std::move(bodies), /*skips_sync=*/!needs_sync);
   }
 }
 

@@ -24,9 +24,10 @@ class PublishBatches {
   PublishBatches(SessionCore& core, const LimitsConfig& limits, SessionLink& link)
       : core_(core), limits_(limits), link_(link) {}
 
-  /// Copies a message into the open batch. `header` is a serialized MessageHeader.
+  /// Copies a message into the open batch. `header` is a serialized MessageHeader. The batch is
+  /// synced before its delivery if any of its messages `needs_sync`.
   void add(ChannelNumber channel, std::uint64_t number, std::string_view header,
-           std::string_view body);
+           std::string_view body, bool needs_sync);
   /// Closes the open batch, and sends the batches for which there is credit.
   void flush();
   /// Forgets the publishes after flush(). Requires that the session has been dropped.
@@ -56,6 +57,7 @@ class PublishBatches {
     v1::RawPublish publish;
     SharedBytes bodies;
     std::uint32_t count;
+    bool needs_sync;
   };
 
   bool fits(std::uint64_t bytes) const;
@@ -68,6 +70,7 @@ class PublishBatches {
   v1::RawMessageBatch open_;
   std::string open_bodies_;
   std::uint64_t open_bytes_ = 0;
+  bool open_needs_sync_ = false;
   Run open_run_{};  // not in runs_ yet; empty if `unanswered` is 0
   std::list<Batch> waiting_;
   std::uint64_t waiting_bytes_ = 0;

@@ -73,11 +73,13 @@ class SessionCore {
   /// Requests and settles wait until the session's earlier publishes have been routed.
   void request(Session& session, v1::Request& request);
   /// Ignores the batch while the router is stopping. It stays unconfirmed, so the client resends it
-  /// after reconnecting. A management session cannot resend, and may finish its request.
-  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies) {
+  /// after reconnecting. A management session cannot resend, and may finish its request. For
+  /// `skips_sync`, see v1::ShardPublish.
+  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies,
+               bool skips_sync = false) {
     if (draining_ && !session.identity().management) return;
     if (session.status_only()) return close_without_catalog(session);
-    paths_.publish.on_publish(session, batch, std::move(bodies));
+    paths_.publish.on_publish(session, batch, std::move(bodies), skips_sync);
   }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session,
@@ -87,8 +89,10 @@ class SessionCore {
     return error;
   }
   void settle(Session& session, const v1::Settle& settle);
-  void received(Session& session, const v1::Received& received) {
-    paths_.delivery.on_received(session, received);
+  /// See DeliveryPath::on_received().
+  void received(Session& session, const v1::Received& received,
+                std::optional<std::uint64_t> bytes = std::nullopt) {
+    paths_.delivery.on_received(session, received, bytes);
   }
   /// Returns a token that counts towards the max_channels of the session's user for as long as it
   /// exists, or NOT_ALLOWED if the user has reached that limit.

@@ -154,8 +154,9 @@ void SessionLink::on_delivered(std::uint64_t consumer, std::uint64_t tag, Number
 
 void SessionLink::on_written(std::uint64_t offset) {
   for (; !unwritten_.empty() && unwritten_.front().bytes.last < offset; unwritten_.pop_front()) {
-    unwritten_bytes_ -= unwritten_.front().bytes.count();
-    if (session() != nullptr) core_.received(*session_, unwritten_.front().received);
+    const auto& [received, bytes] = unwritten_.front();
+    unwritten_bytes_ -= bytes.count();
+    if (session() != nullptr) core_.received(*session_, received, bytes.count());
   }
 }
 

@@ -53,6 +53,11 @@ class SessionLink {
 
   /// Reports that Owner::memory_bytes() may have changed.
   void on_memory_changed();
+  /// Reports that another connection has added to the owner's output.
+  void on_output_added() {
+    on_memory_changed();
+    owner_.wake();
+  }
 
   bool has_events() const { return !events_.empty(); }
   std::vector<Event> take_events() { return std::exchange(events_, {}); }

@@ -6,6 +6,20 @@
 
 namespace segue::router {
 
+std::uint64_t max_waiting_acks(const Consumer& consumer, const v1::PeerSettle& settle) {
+  constexpr std::uint64_t kLimit = 8;
+  const auto is_ack = [](const v1::SettledTags& tags) { return tags.outcome() == v1::OUTCOME_ACK; };
+  // Only AMQP consumers have a channel. The ZeroMQ clients batch their own acks.
+  if (consumer.channel == 0 || settle.confirm_id() != 0 ||
+      consumer.subscribe.prefetch_bytes() > 0 ||
+      !std::all_of(settle.settled().begin(), settle.settled().end(), is_ack)) {
+    return 0;
+  }
+  if (consumer.subscribe.prefetch_count() == 0) return kLimit;
+  const std::uint64_t half = consumer.subscribe.prefetch_count() / 2;
+  return std::min(kLimit, half - std::min(half, consumer.delivered - consumer.settled.count()));
+}
+
 const char* check_settled_tags(const v1::SettledTags& tags) {
   if (tags.tags().first() == 0) return "tags begin at 1";
   if (tags.tags().last() < tags.tags().first()) return "the range's last tag is before its first";

@@ -667,12 +667,18 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
     for (const v1::SettledTags& settled : translated.settle.settled()) {
       if (settled.outcome() == v1::OUTCOME_EXTEND) continue;
       consumer->settled.add({settled.tags().first(), settled.tags().last()});
+      const auto receipt = receipts_.find(consumer->id);
+      if (receipt != receipts_.end() &&
+          receipt->second.tag <= consumer->base + settled.tags().last()) {
+        receipts_.erase(receipt);  // the node takes the settle as a receipt
+      }
     }
     ranges += consumer->settled.ranges().size();
     if (join->confirm_id != 0) {
       translated.settle.set_confirm_id(confirms_.add(join, *consumer->route, consumer->id));
     }
-    routes_.send(*consumer->route, std::move(translated.settle));
+    const std::uint64_t max_waiting = max_waiting_acks(*consumer, translated.settle);
+    routes_.send(*consumer->route, std::move(translated.settle), max_waiting);
     remove_if_done(*consumer);
   }
   finish_settle(join, !translated.invalid.empty());
@@ -716,13 +722,33 @@ void DeliveryPath::settle_gets(Session& session, const v1::Settle& settle) {
   finish_settle(join, !settled.invalid.empty());
 }
 
-void DeliveryPath::on_received(Session& session, const v1::Received& received) {
-  Consumer* consumer = find(session, received.consumer());
+void DeliveryPath::on_received(Session& session, const v1::Received& received,
+                               std::optional<std::uint64_t> bytes) {
+  // Far below the 64 KiB for which a node assumes that a client has seen unreported deliveries.
+  constexpr std::uint64_t kMaxUnreportedBytes = 8 << 10;
+  constexpr Duration kMaxDelay = std::chrono::milliseconds(2);
+  const Consumer* consumer = find(session, received.consumer());
+  if (consumer == nullptr) return;
+  if (receipts_.empty()) receipts_due_ = time_.now + kMaxDelay;
+  Receipt& receipt = receipts_[consumer->id];
+  receipt = {received.tag(), receipt.bytes + bytes.value_or(kMaxUnreportedBytes)};
+  if (receipt.bytes < kMaxUnreportedBytes) return;
+  receipts_.erase(consumer->id);
+  send_receipt(consumer->id, received.tag());
+}
+
+void DeliveryPath::send_due_receipts() {
+  if (time_.now < next_timer()) return;
+  for (const auto& [id, receipt] : std::exchange(receipts_, {})) send_receipt(id, receipt.tag);
+}
+
+void DeliveryPath::send_receipt(ConsumerId id, std::uint64_t tag) {
+  const Consumer* consumer = find(id);
   if (consumer == nullptr || consumer->state == Consumer::State::kWaiting) return;
-  if (received.tag() <= consumer->base || received.tag() > consumer->last_tag()) return;
+  if (tag <= consumer->base || tag > consumer->last_tag()) return;
   v1::ConsumerCommand command;
   command.set_consumer(consumer->id.value);
-  command.set_received(received.tag() - consumer->base);
+  command.set_received(tag - consumer->base);
   routes_.send(*consumer->route, std::move(command));
 }
 

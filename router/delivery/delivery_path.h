@@ -45,7 +45,13 @@ class DeliveryPath {
   void get(const RequestContext& context, Session& session, const v1::QueueDefinition& queue,
            bool no_ack);
   void on_settle(Session& session, const v1::Settle& settle);
-  void on_received(Session& session, const v1::Received& received);
+  /// A receipt that is known to cover only a few `bytes` waits briefly, because an ack that follows
+  /// makes it unnecessary.
+  void on_received(Session& session, const v1::Received& received,
+                   std::optional<std::uint64_t> bytes);
+  /// Sends the receipts that have waited until next_timer().
+  void send_due_receipts();
+  TimePoint next_timer() const { return receipts_.empty() ? TimePoint::max() : receipts_due_; }
   void end_session(Session& session);
 
   // ---- permission changes
@@ -111,7 +117,13 @@ class DeliveryPath {
     std::optional<ConsumerId> consumer;  // nullopt for Get requests
   };
 
+  struct Receipt {
+    std::uint64_t tag = 0;
+    std::uint64_t bytes = 0;
+  };
+
   void recheck_access(const Reader& reader);
+  void send_receipt(ConsumerId id, std::uint64_t tag);
   Consumer* find(ConsumerId id);
   Consumer* find(const Session& session, std::uint64_t number);
   /// Returns null also for a consumer that is cancelled or being cancelled.
@@ -166,6 +178,8 @@ class DeliveryPath {
   std::unordered_map<SessionId, SessionConsumers> sessions_consumers_;
   /// The session and queue of each subscription that tracks gets, if the session reports timeouts.
   std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_gets_;
+  std::map<ConsumerId, Receipt> receipts_;  // not sent yet
+  TimePoint receipts_due_{};
   bool users_changed_ = false;  // since `unchecked_` was last filled
   std::deque<Reader> unchecked_;
   v1::RawDeliverFrame deliver_frame_;  // reused to avoid allocations

@@ -12,6 +12,9 @@ using Kind = v1::PeerFrame::BodyCase;
 constexpr std::size_t kFrameBytes = 1 << 20;
 // Bodies of at least this size get a frame of their own, which avoids copying them.
 constexpr std::size_t kMinZeroCopyBytes = 64 << 10;
+// Waiting settles leave with the next publish after the first delay, and alone after the second.
+constexpr Duration kMinSettleDelay = std::chrono::milliseconds(3);
+constexpr Duration kMaxSettleDelay = std::chrono::milliseconds(10);
 
 // Returns true if a new command of kind `a` may be sent ahead of a queued frame of kind `b`.
 // Reordering lets more commands of the same kind share one frame.
@@ -27,6 +30,7 @@ bool may_reorder(Kind a, Kind b) {
 
 NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes,
                                          CatalogIndex required_index) {
+  if (kind != Kind::kPublishes && kind != Kind::kSettles) release_settles();
   Frame* found = nullptr;
   for (auto frame = frames_.rbegin(); frame != frames_.rend(); ++frame) {
     const Kind queued_kind = frame->frame.body_case();
@@ -66,10 +70,34 @@ void NodeOutbox::consumers_resumed(const std::vector<ShardId>& pending) {
   for (const ShardId shard : pending) commands.add_pending_shards(shard.value);
 }
 
-void NodeOutbox::settle(v1::PeerSettle settle) {
-  const std::size_t bytes = sizeof settle + 32 * static_cast<std::size_t>(settle.settled_size());
-  Frame& frame = frame_for(Kind::kSettles, bytes, {});
-  *frame.frame.mutable_settles()->add_settles() = std::move(settle);
+void NodeOutbox::settle(v1::PeerSettle settle, std::uint64_t max_waiting) {
+  for (const v1::SettledTags& settled : settle.settled()) {
+    waiting_deliveries_ += settled.tags().last() - settled.tags().first() + 1;
+  }
+  waiting_.push_back(std::move(settle));
+  if (max_waiting == 0 || waiting_deliveries_ > max_waiting) release_settles();
+}
+
+void NodeOutbox::release_settles() {
+  for (v1::PeerSettle& settle : waiting_) {
+    const std::size_t bytes = sizeof settle + 32 * static_cast<std::size_t>(settle.settled_size());
+    Frame& frame = frame_for(Kind::kSettles, bytes, {});
+    *frame.frame.mutable_settles()->add_settles() = std::move(settle);
+  }
+  waiting_.clear();
+  waiting_deliveries_ = 0;
+  waiting_since_.reset();
+}
+
+bool NodeOutbox::is_due(TimePoint now) {
+  if (waiting_.empty()) return !empty();
+  if (!waiting_since_) waiting_since_ = now;
+  if (now >= *waiting_since_ + (empty() ? kMaxSettleDelay : kMinSettleDelay)) release_settles();
+  return !empty();
+}
+
+TimePoint NodeOutbox::next_timer() const {
+  return waiting_since_ ? *waiting_since_ + kMaxSettleDelay : TimePoint::max();
 }
 
 void NodeOutbox::queue_request(v1::QueueRequest request, CatalogIndex required_index) {

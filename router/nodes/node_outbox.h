@@ -1,9 +1,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/catalog/catalog_state.h"
 #include "router/nodes/node_channel.h"
@@ -24,15 +26,20 @@ class NodeOutbox {
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
   /// Notifies the node that the router has resubscribed its consumers, except on `pending` shards.
   void consumers_resumed(const std::vector<ShardId>& pending);
-  void settle(v1::PeerSettle settle);
+  /// Queues a settle. It waits briefly for further settles, which saves the node wake-ups, unless
+  /// more than `max_waiting` deliveries would be settled late. Only publishes overtake it.
+  void settle(v1::PeerSettle settle, std::uint64_t max_waiting = 0);
   void queue_request(v1::QueueRequest request, CatalogIndex required_index);
   void catalog_request(v1::CatalogRequest request);
   void catalog_follow(const CatalogPosition& after);
   void catalog_applied(CatalogIndex index);
 
   bool empty() const { return frames_.empty(); }
-  /// Discards all unsent frames.
-  void clear() { frames_.clear(); }
+  /// Returns true if there are frames to flush. Call again by next_timer().
+  bool is_due(TimePoint now);
+  TimePoint next_timer() const;
+  /// Discards all unsent output.
+  void clear() { *this = {}; }
   /// Sends the queued frames. Each names the version of `catalog` that it depends on, so that a
   /// node with a conflicting catalog can reject it.
   void flush(NodeChannel& channel, const CatalogState& catalog);
@@ -47,8 +54,13 @@ class NodeOutbox {
   };
 
   Frame& frame_for(Kind kind, std::size_t bytes, CatalogIndex required_index);
+  /// Moves the waiting settles into frames.
+  void release_settles();
 
   std::vector<Frame> frames_;
+  std::vector<v1::PeerSettle> waiting_;
+  std::uint64_t waiting_deliveries_ = 0;
+  std::optional<TimePoint> waiting_since_;
 };
 
 }  // namespace segue::router

@@ -74,10 +74,18 @@ bool NodeTable::any_congested() const {
                      [](const auto& node) { return node.second->channel->congested(); });
 }
 
-void NodeTable::flush(const CatalogState& catalog) {
+void NodeTable::flush(const CatalogState& catalog, TimePoint now) {
   for (const auto& [id, node] : nodes_) {
-    if (node->up && !node->outbox.empty()) node->outbox.flush(*node->channel, catalog);
+    if (node->up && node->outbox.is_due(now)) node->outbox.flush(*node->channel, catalog);
   }
+}
+
+TimePoint NodeTable::next_timer() const {
+  TimePoint next = TimePoint::max();
+  for (const auto& [id, node] : nodes_) {
+    if (node->up) next = std::min(next, node->outbox.next_timer());
+  }
+  return next;
 }
 
 }  // namespace segue::router

@@ -57,8 +57,10 @@ class NodeTable {
   /// Returns true if a connected node has a link to `router`.
   bool any_reaches_router(const std::string& router) const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
-  /// Sends the frames queued for every connected node.
-  void flush(const CatalogState& catalog);
+  /// Sends the frames that are due for every connected node.
+  void flush(const CatalogState& catalog, TimePoint now);
+  /// Returns when flush() must be called again.
+  TimePoint next_timer() const;
 
  private:
   std::map<std::string, std::unique_ptr<Node>, std::less<>> nodes_;

@@ -72,9 +72,9 @@ void ShardRoutes::send(const ShardRoute& route, v1::ConsumerCommand command,
   hold(entry, entry.held, std::move(command));
 }
 
-void ShardRoutes::send(const ShardRoute& route, v1::PeerSettle settle) {
+void ShardRoutes::send(const ShardRoute& route, v1::PeerSettle settle, std::uint64_t max_waiting) {
   settle.set_shard(route.shard.value);
-  if (route.usable()) return route.node->outbox.settle(std::move(settle));
+  if (route.usable()) return route.node->outbox.settle(std::move(settle), max_waiting);
   Entry& entry = routes_.at(route.shard);
   hold(entry, entry.held, std::move(settle));
 }

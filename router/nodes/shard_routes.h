@@ -81,7 +81,8 @@ class ShardRoutes {
 
   /// Sends the item now, or when the route reopens. Drops it if the node is down.
   void send(const ShardRoute& route, v1::ConsumerCommand command, CatalogIndex required_index = {});
-  void send(const ShardRoute& route, v1::PeerSettle settle);
+  /// See NodeOutbox::settle() for `max_waiting`.
+  void send(const ShardRoute& route, v1::PeerSettle settle, std::uint64_t max_waiting = 0);
 
   /// Pauses the route because its node has reported that it is not serving the shard.
   void on_not_leader(const ShardRoute& route);

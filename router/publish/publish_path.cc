@@ -160,7 +160,8 @@ std::optional<v1::Error> PublishPath::check_header(const Session& session,
   return bad_property(header.properties());
 }
 
-void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies) {
+void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies,
+                             bool skips_sync) {
   const std::size_t body_bytes = bodies.size();
   auto batch = MessageBatch::parse(SharedBytes::from(std::move(*publish.mutable_batch())),
                                    std::move(bodies));
@@ -177,9 +178,10 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!admitted) return session.close(admitted);
   counts_.received += count;
 
-  route_batch(session,
-              {*std::move(batch), publish.first_seq(), publish.settled_below(), cost, time_},
-              /*released=*/false);
+  route_batch(
+      session,
+      {*std::move(batch), publish.first_seq(), publish.settled_below(), cost, time_, skips_sync},
+      /*released=*/false);
 }
 
 bool PublishPath::awaits_catalog(const Received& received) const {
@@ -612,6 +614,7 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
       *wire.mutable_producer_id() += kDelayedCopySuffix;
     wire.set_producer_session(ledger->options().producer_session);
     wire.set_settled_below(incoming.received.settled_below);
+    wire.set_skips_sync(incoming.received.skips_sync);
     wire.set_body_bytes(batch.bodies.size());
     wire.set_batch(std::move(batch.batch));
     for (v1::QueueTarget& target : part.targets) *wire.add_targets() = std::move(target);

@@ -45,7 +45,7 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Writes a rejection to the audit log if a permission, a quota or a precondition caused it.
   void audit_rejection(const Session& session, const v1::Error& error) const;
   /// Handles a Publish frame. Closes the session on a protocol violation.
-  void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
+  void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies, bool skips_sync);
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
   void release_held();
   RoutingScheduler& scheduler() { return scheduler_; }
@@ -103,6 +103,7 @@ class PublishPath final : private InflightPublishes::Listener {
     std::uint64_t settled_below;
     std::uint64_t cost;
     LoopTime time;
+    bool skips_sync;
   };
   /// The state of a batch until it has been routed and split.
   struct Incoming {

@@ -24,6 +24,8 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
  public:
   // ---- test controls
 
+  /// LogRecord::sync of the last record that append() accepted.
+  bool last_record_syncs = false;
   /// If false, flushed records are committed only by commit().
   bool commit_on_flush = true;
   /// If false, stores, loads, checkpoints and background jobs complete only through finish().
@@ -138,6 +140,7 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
     const auto last = last_index_.find(record.shard);
     SEGUE_CHECK(last == last_index_.end() || record.index == last->second.next());
     last_index_[record.shard] = record.index;
+    last_record_syncs = record.sync;
     std::string bodies;
     for (const SharedBytes& body : record.bodies) bodies.append(body.view());
     queued_.push_back({record.shard, record.epoch, record.index,

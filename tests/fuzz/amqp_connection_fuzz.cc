@@ -15,7 +15,7 @@ namespace amqp = segue::router::amqp;
 class CheckedStream final : public segue::http::Stream {
  public:
   void read_until(std::uint64_t) override {}
-  void write(std::string bytes) override {
+  std::size_t write(std::string bytes) override {
     unreported += bytes.size();
     amqp::FrameReader reader;
     reader.add(std::move(bytes));
@@ -23,6 +23,7 @@ class CheckedStream final : public segue::http::Stream {
       const amqp::Frame frame = reader.next(SIZE_MAX).value().value();
       SEGUE_CHECK(frame.type != amqp::Frame::Type::kMethod || amqp::Method::parse(frame.payload));
     }
+    return 0;
   }
   void close(bool) override {}
   void abort() override {}

@@ -7,8 +7,9 @@ import time
 import pytest
 from pika import spec
 
-from amqp_client import Closed, properties
+from amqp_client import Closed, Connection, Message, properties
 from cluster import eventually
+from monitoring import Scrape, wait_for
 
 REPLY_TO = "amq.rabbitmq.reply-to"
 
@@ -288,6 +289,57 @@ def test_a_shared_prefetch_neither_hoards_nor_flags_messages(connect, channel, p
     for queue in queues:
         assert [message.body for message in received if message.method.routing_key == queue] == \
             [b"%d" % number for number in range(5)]
+
+
+def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(cluster, connect, channel):
+    caller = connect().channel()
+    caller.consume(REPLY_TO, no_ack=True)
+    caller.publish("q", encoded=properties(reply_to=REPLY_TO))
+    address = eventually(lambda: channel.get("q")).properties.reply_to
+    channel.call(spec.Confirm.Select())
+    for node in "n1", "n2":
+        cluster.pause(node)
+    channel.publish(address, b"first", encoded=properties(correlation_id="c"))
+    reply = caller.receive()
+    assert (reply.body, reply.properties.correlation_id, reply.method.routing_key) == (b"first", "c", address)
+    assert not channel.await_confirms([1])
+    for node in "n1", "n2":
+        cluster.resume(node)
+
+    # The caller reads none of these yet, so the later ones must wait in its reply queue.
+    sizes = [100_000 + number if number % 2 else number for number in range(200)]
+    for size in sizes:
+        channel.publish(address, bytes(size))
+    assert not channel.await_confirms(range(2, 202))
+    assert [len(caller.receive().body) for _ in sizes] == sizes
+
+
+def test_only_messages_that_are_persistent_or_confirmed_wait_for_a_sync(make_cluster):
+    cluster = make_cluster(nodes=1)
+    channel = Connection(cluster.address(listener="amqp")).channel()
+    channel.declare("q")
+    channel.consume("q", no_ack=True)
+
+    def syncs_of(count, **options):
+        before = Scrape(cluster, "n1")("segue_node_fsync_duration_seconds_count")
+        for _ in range(count):
+            channel.publish("q", **options)
+            while not isinstance(channel.receive(), Message):
+                pass  # a confirm
+        return Scrape(cluster, "n1")("segue_node_fsync_duration_seconds_count") - before
+
+    assert syncs_of(200) < 100
+    assert syncs_of(20, encoded=properties(delivery_mode=2)) >= 20
+    channel.call(spec.Confirm.Select())
+    assert syncs_of(20) >= 20
+
+
+def test_a_lone_ack_reaches_the_node_without_further_traffic(cluster, channel):
+    channel.call(spec.Basic.Qos(prefetch_count=100))
+    channel.consume("q")
+    channel.publish("q")
+    channel.ack(channel.receive().method.delivery_tag)
+    wait_for(cluster, "segue_node_acked_messages_total", 1, "n1", "n2")
 
 
 def test_direct_replies_go_to_the_channel_that_asked(cluster, connect, channel):

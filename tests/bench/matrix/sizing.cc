@@ -17,8 +17,6 @@ namespace {
 constexpr const char* kSmallNodes =
     "  wal_file_bytes: 1MiB\n  wal_reserve_bytes: 1MiB\n  segment_bytes: 1MiB\n"
     "limits:\n  max_message_bytes: 64KiB\n  max_frame_bytes: 256KiB\nshards: 1024\n";
-// Busy polling would count waiting as CPU time.
-constexpr const char* kNoPolling = "busy_poll_us: 0\n";
 
 /// Cumulative resource use. n1 leads the catalog, and n2 stands for any other node.
 struct ClusterUsage {
@@ -68,8 +66,8 @@ Status measure_cluster_overhead(const BenchmarkOptions& options, std::uint32_t n
   constexpr int kDeclares = 100;
   const std::string name = fmt::format("{} nodes", nodes);
   options.progress(name);
-  auto started = TestBed::start_nodes(options.directory + "/sizing", options.binaries, nodes,
-                                      std::string(kSmallNodes) + kNoPolling);
+  auto started =
+      TestBed::start_nodes(options.directory + "/sizing", options.binaries, nodes, kSmallNodes);
   if (!started) return started.status();
   TestBed& bed = **started;
   auto connection = connect(bed);
@@ -106,7 +104,7 @@ Status measure_cluster_overhead(const BenchmarkOptions& options, std::uint32_t n
 }
 
 Status measure_cpu_per_message(const BenchmarkOptions& options, Results& results) {
-  auto bed = TestBed::start_nodes(options.directory + "/sizing", options.binaries, 1, kNoPolling);
+  auto bed = TestBed::start_nodes(options.directory + "/sizing", options.binaries, 1, "");
   if (!bed) return bed.status();
   struct Traffic {
     const char* name;

@@ -36,6 +36,58 @@ TEST_F(PublishSemantics, S02_QueueCanOverrideClusterDurabilityWithSync) {
   EXPECT_EQ(confirm_of(strong)->durability(), v1::DURABILITY_SYNC);
 }
 
+TEST_F(PublishSemantics, S02_AMessageThatNobodyAwaitsSkipsTheSyncUnlessOthersDependOnIt) {
+  const auto syncs = [this](std::uint64_t queue) {
+    v1::ShardPublish message = publish_of({"a"}, {queue});
+    message.set_batch_id(++last_batch);
+    message.set_skips_sync(true);
+    center->on_publish(kRouter, message, joined({"a"}));
+    const bool synced = disk.last_record_syncs;
+    run_until_idle();
+    return synced;
+  };
+  declare(1);
+  subscribe(1, 1);
+  EXPECT_FALSE(syncs(1));
+  EXPECT_EQ(take_bodies(1), (Bodies{"a"}));
+  publish({"b"}, {1});
+  EXPECT_TRUE(disk.last_record_syncs);
+
+  declare(2);
+  publish({"persistent"}, {2});
+  run_until_idle();
+  subscribe(2, 2);
+  EXPECT_TRUE(syncs(2)) << "its delivery mark also covers the earlier message";
+
+  v1::QueueDefinition definition = define(3);
+  (*definition.mutable_arguments())["x-deduplication-window"].set_int_value(1000);
+  center->add_queue(definition);
+  EXPECT_TRUE(syncs(3));
+}
+
+TEST_F(PublishSemantics, S02_AnAckWaitsBrieflyToShareTheWriteOfAPublish) {
+  options.ack_delay = std::chrono::milliseconds(10);
+  open();
+  declare(1);
+  subscribe(1, 1);
+  publish({"a", "b"}, {1});
+  run_until_idle();
+  const std::size_t records = disk.log().size();
+  settle(1, 1, 1);
+  run_until_idle();
+  EXPECT_EQ(disk.log().size(), records);
+  publish({"c"}, {1});
+  run_until_idle();
+  EXPECT_EQ(disk.log().size(), records + 2);
+
+  settle(1, 2, 2);
+  run_until_idle();
+  EXPECT_EQ(center->next_timer_in(), options.ack_delay);
+  clock.advance(options.ack_delay);
+  run_until_idle();
+  EXPECT_EQ(disk.log().size(), records + 3);
+}
+
 TEST_F(PublishSemantics, S02_ATransientQueueIsEmptyAfterARestart) {
   declare(1, false);
   publish({"a"}, {1});

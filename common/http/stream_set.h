@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <utility>
+
+#include "common/base/clock.h"
+#include "common/http/mailbox.h"
+#include "common/http/socket_io.h"
+#include "common/http/stream.h"
+
+namespace segue::http {
+
+/// Reads and writes raw connections on the caller's event loop. A Server accepts them on its own
+/// thread, and hands each over after its PROXY header and TLS handshake.
+class StreamSet {
+ public:
+  /// `handler` runs inside poll() and Mailbox::poll(). `mailbox` must outlive this object.
+  StreamSet(Mailbox& mailbox, std::function<void(StreamEvent&)> handler);
+  /// Closes all connections, without an event.
+  ~StreamSet();
+  StreamSet(const StreamSet&) = delete;
+  StreamSet& operator=(const StreamSet&) = delete;
+
+  // ---- called on the server's thread
+
+  /// Announces a connection. `cancel` closes it while the server still has it.
+  void add(std::uint64_t id, std::string address, std::function<void()> cancel);
+  /// Passes on an event of a connection that the server still has. kClosed ends the connection.
+  void report(StreamEvent event);
+  void hand_over(std::uint64_t id, std::shared_ptr<OpenSocket> socket);
+
+  // ---- called on the event loop
+
+  /// Returns a descriptor that is readable while a socket is ready.
+  int fd() const { return epoll_; }
+  /// Serves the ready sockets in turn, up to a limit on bytes. Call in every loop iteration, and at
+  /// least once per second.
+  void poll(TimePoint now);
+  /// Returns true if the loop must call poll() without sleeping.
+  bool has_pending_work() const { return !ready_.empty(); }
+
+ private:
+  class Connection;
+
+  Connection* find(std::uint64_t id);
+
+  Mailbox& mailbox_;
+  const std::function<void(StreamEvent&)> handler_;
+  const int epoll_;
+  TimePoint now_{};
+  std::unordered_map<std::uint64_t, std::shared_ptr<Connection>> connections_;
+  std::deque<std::uint64_t> ready_;
+  std::deque<std::pair<TimePoint, std::uint64_t>> lingering_;  // by deadline
+  std::string scratch_;  // for reads, so that an idle connection needs no buffer of its own
+};
+
+}  // namespace segue::http
