@@ -90,7 +90,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 catalog, usage, routes, sessions, time, audit, log),
         delivery(config.limits, config.timeouts.request, catalog, routes, sessions, node_requests,
                  time, log),
-        memory(shares, sessions, delivery, log),
+        memory(shares, sessions, delivery, publish.shards(), time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         queues(lookup, node_requests, delivery),
         lists(lookup, node_requests, usage, sessions),

@@ -18,13 +18,14 @@ std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
   return total - std::min(total, used);
 }
 
-// Notifies the client of how much credit it may use to fill `memory_bytes`. Windows are powers of
-// two, so that they rarely change.
-void send_window(Session& session, std::uint64_t memory_bytes) {
+// Notifies the client of how much credit it may use to fill `memory_bytes`, up to `max_window`.
+// Windows are powers of two, so that they rarely change.
+void send_window(Session& session, std::uint64_t memory_bytes, std::uint64_t max_window) {
   PublishLedger& ledger = *session.ledger();
   const std::uint64_t current = ledger.options().window_bytes;
   const std::uint64_t window = std::clamp<std::uint64_t>(
-      std::bit_floor(memory_bytes / ledger.amplification()), 1, ledger.options().credit_bytes);
+      std::bit_floor(std::min(max_window, memory_bytes / ledger.amplification())), 1,
+      ledger.options().credit_bytes);
   if (current == 0 || current == window) return;
   ledger.set_window(window);
   v1::RouterFrame frame;
@@ -46,11 +47,14 @@ void MemoryGovernor::review() {
   holders_.clear();
   std::uint64_t held = 0;
   std::vector<Session*> publishers;
+  std::vector<std::uint64_t> published;  // by each of the publishers since the last review
   sessions_.for_each([&](Session& session) {
     if (!session.open() || session.ended()) return;
     PublishLedger& ledger = *session.ledger();
-    if (std::exchange(ledger.active, false) || ledger.unconfirmed() > 0)
+    if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       publishers.push_back(&session);
+      published.push_back(std::exchange(ledger.recent_bytes, 0));
+    }
     const std::uint64_t bytes =
         ledger.held_bytes() + deliveries_.held_bytes(session) + session.output().unsent_bytes();
     if (bytes > 0) holders_.emplace_back(bytes, &session);
@@ -63,7 +67,10 @@ void MemoryGovernor::review() {
   if (held > budget_) shed(held - budget_);
   // Windows close well before sessions are shed, and leave a share for the next publisher.
   const std::uint64_t share = left_after(budget_ - budget_ / 4, held) / (publishers.size() + 1);
-  for (Session* session : publishers) send_window(*session, share);
+  bulk_window_.update(published, publishes_.idle_commit_time(), time_.now);
+  for (std::size_t i = 0; i < publishers.size(); ++i) {
+    send_window(*publishers[i], share, bulk_window_.of(published[i]));
+  }
 }
 
 void MemoryGovernor::shed(std::uint64_t excess) {

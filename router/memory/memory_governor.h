@@ -8,6 +8,8 @@
 #include "common/process/logging.h"
 #include "router/base/memory_shares.h"
 #include "router/delivery/delivery_path.h"
+#include "router/publish/bulk_window.h"
+#include "router/publish/inflight_publishes.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
@@ -15,12 +17,17 @@ namespace segue::router {
 /// Keeps the memory that sessions hold within what the rest of the process leaves free.
 ///
 /// Publishers are slowed down first, by shrinking their windows. If the budget is exceeded anyway,
-/// the sessions that hold the most are closed. Not thread-safe.
+/// the sessions that hold the most are closed. The windows also follow BulkWindow. Not thread-safe.
 class MemoryGovernor {
  public:
   MemoryGovernor(MemoryShares shares, SessionTable& sessions, const DeliveryPath& deliveries,
-                 Logger& log)
-      : shares_(shares), sessions_(sessions), deliveries_(deliveries), log_(log) {}
+                 const InflightPublishes& publishes, const LoopTime& time, Logger& log)
+      : shares_(shares),
+        sessions_(sessions),
+        deliveries_(deliveries),
+        publishes_(publishes),
+        time_(time),
+        log_(log) {}
 
   /// Records the measured memory use of the whole process.
   void on_measured(std::uint64_t bytes) { measured_ = bytes; }
@@ -46,7 +53,10 @@ class MemoryGovernor {
   const MemoryShares shares_;
   SessionTable& sessions_;
   const DeliveryPath& deliveries_;
+  const InflightPublishes& publishes_;
+  const LoopTime& time_;
   Logger& log_;
+  BulkWindow bulk_window_;
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::optional<std::uint64_t> measured_;
   std::uint64_t input_bytes_ = 0;  // since the last review

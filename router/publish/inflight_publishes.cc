@@ -103,6 +103,14 @@ std::size_t InflightPublishes::pending() const {
   return count;
 }
 
+Duration InflightPublishes::idle_commit_time() const {
+  Duration slowest{};
+  for (const auto& [node, peer] : peers_) {
+    slowest = std::max(slowest, peer.fastest_commit.value_or(slowest));
+  }
+  return slowest;
+}
+
 // ---- sending
 
 void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
@@ -192,6 +200,10 @@ void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) 
   } else {
     if (backlog.paused) refuse_overtaken(backlog, *found->second);
     backlog.backoff = kMinBackoff;
+    if (confirm.durability() == v1::DURABILITY_SYNC && !found->second->wire.skips_sync()) {
+      const Duration took = time_.now - found->second->received_at;
+      backlog.peer->fastest_commit = std::min(took, backlog.peer->fastest_commit.value_or(took));
+    }
     report_stored(*found->second, confirm);
     complete(backlog, found);
   }
@@ -320,6 +332,7 @@ void InflightPublishes::on_node_up(Node& node) {
 
 void InflightPublishes::on_node_down(Node& node) {
   Peer& peer = peer_of(node);
+  peer.fastest_commit.reset();
   for (auto& [shard, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
     recall_in_flight(backlog);

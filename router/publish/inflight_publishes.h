@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
@@ -64,6 +65,9 @@ class InflightPublishes {
   /// Returns the number of publishes that were sent and await a node's reply.
   std::size_t in_flight() const { return in_flight_; }
   std::size_t pending() const;
+  /// Returns the time that the slowest node needs for a synced publish when it is idle, or 0 if
+  /// none is known.
+  Duration idle_commit_time() const;
   /// Returns the reason why the shard cannot accept publishes, or "" if it is available.
   std::string unavailable_reason(ShardId shard, Node* node) const;
 
@@ -95,6 +99,7 @@ class InflightPublishes {
     Node* node = nullptr;
     std::uint64_t window_bytes = 0;
     std::uint64_t in_flight_bytes = 0;
+    std::optional<Duration> fastest_commit;  // on the current link
     std::string blocked_reason;
     std::deque<Backlog*> runnable;
   };

@@ -40,7 +40,7 @@ Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::u
   published_ += count;
   unconfirmed_ += count;
   published_bytes_ += cost;
-  active = true;
+  recent_bytes += cost;
   return Status::ok();
 }
 

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <cstdint>
+#include <limits>
+#include <span>
+
+#include "common/base/clock.h"
+
+namespace segue::router {
+
+/// Keeps bulk publishers from delaying the others.
+///
+/// A publish waits for all unconfirmed bytes that reached its node earlier. So while any session
+/// publishes lightly, the bulk publishers together may have only as much unconfirmed as keeps the
+/// disks busy. That is their rate times a few commit times (Little's law). Not thread-safe.
+class BulkWindow {
+ public:
+  static constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
+
+  /// Starts a new period. `published` has the bytes that each publisher sent in the previous one.
+  /// `commit_time` is the time from a publish to its confirm on an idle node.
+  void update(std::span<const std::uint64_t> published, Duration commit_time, TimePoint now);
+  /// Returns the limit on the unconfirmed bytes of a session that had sent `published` bytes.
+  std::uint64_t of(std::uint64_t published) const {
+    return published > bulk_bytes_ ? window_ : kUnlimited;
+  }
+
+ private:
+  TimePoint updated_at_{};
+  TimePoint light_until_{};       // a light publisher is expected until then
+  std::uint64_t bulk_bytes_ = 0;  // more than this in the previous period counts as bulk
+  std::uint64_t window_ = kUnlimited;
+};
+
+}  // namespace segue::router

@@ -1,0 +1,48 @@
+#include "router/publish/bulk_window.h"
+
+#include <gtest/gtest.h>
+
+#include <vector>
+
+namespace segue::router {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::uint64_t kBulk = 10 << 20;  // per period of 100 ms
+constexpr std::uint64_t kLight = 1000;
+
+class BulkWindowTest : public ::testing::Test {
+ protected:
+  BulkWindowTest() { pass({}); }
+  void pass(const std::vector<std::uint64_t>& published, Duration commit_time = 200us) {
+    window_.update(published, commit_time, now_ += 100ms);
+  }
+
+  BulkWindow window_;
+  TimePoint now_ = TimePoint() + 1h;
+};
+
+TEST_F(BulkWindowTest, BulkPublishersAloneAreNotLimited) {
+  pass({kLight});  // the end of a bulk publisher's first period
+  pass({kBulk, kBulk});
+  EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
+}
+
+TEST_F(BulkWindowTest, BulkPublishersShareAWindowWhileALightOneIsActive) {
+  pass({kBulk, kLight, kBulk});
+  EXPECT_EQ(window_.of(kBulk), 256u << 10);
+  EXPECT_EQ(window_.of(kLight), BulkWindow::kUnlimited);
+  for (int i = 0; i < 9; ++i) pass({kBulk});
+  EXPECT_EQ(window_.of(kBulk), 512u << 10);
+  pass({kBulk});
+  EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
+}
+
+TEST_F(BulkWindowTest, SlowCommitsWidenTheWindow) {
+  pass({kBulk, kLight}, 25ms);
+  EXPECT_EQ(window_.of(kBulk), 2 * kBulk);
+}
+
+}  // namespace
+}  // namespace segue::router
