@@ -37,7 +37,8 @@ constexpr Benchmark kBenchmarks[] = {
     {"drain", measure_drain, 1'000'000,
      "Consumes a backlog of {0} messages of 1 KiB, from disk and from memory."},
     {"garbage", measure_garbage, 1'000'000,
-     "Latency at half the maximum throughput while GC compacts another queue.\nThat queue has {0} "
+     "Latency at half the maximum throughput until GC has compacted another queue.\nThat queue has "
+     "{0} "
      "messages of 1 KiB, two thirds of them acknowledged."},
     {"queues", measure_queues, 100'000,
      "Declares and lists {0} queues on one node, then kills and restarts the node."},

@@ -4,7 +4,10 @@
 #include <cinttypes>
 #include <csignal>
 #include <cstdio>
+#include <optional>
 
+#include "peers/amqp_connection.h"
+#include "peers/application_run.h"
 #include "peers/broker.h"
 #include "peers/load_run.h"
 #include "peers/support.h"
@@ -14,11 +17,18 @@ namespace {
 
 constexpr const char* kPeerLoadUsage = R"(usage: peer_load BROKER PORT MODE [NAME=VALUE...]
 
-BROKER  segue, classic or quorum (RabbitMQ's queue types), nats or redis, on 127.0.0.1
+BROKER  segue, classic or quorum (RabbitMQ's queue types), nats or redis
+PORT    a port of 127.0.0.1, or for classic and quorum also an amqp:// URL
 MODE    both     publish and consume
         publish  publish into a backlog
         consume  publish a backlog of `messages`, then measure consuming it
         clean    delete the queues that a failed run left behind
+        Only for classic and quorum, with a write for each publish and each ack:
+        requests  `connections` callers that each wait for their direct reply
+        tasks     `connections` publishers with confirms, and one worker
+        workers   `connections` workers on a backlog of `messages`
+        gets      the same with basic.get
+        connects  `connections` clients that open a connection for each message
 
 seconds=2      length of the run
 size=1024      bytes in a message body
@@ -28,6 +38,7 @@ window=1000    most unconfirmed messages on a connection
 prefetch=1000  most unacknowledged messages of a queue
 rate=0         if not 0, publish this many messages a second and report the confirm latency
 messages=0     if not 0, end the run after this many messages
+bulk=0         if not 0, also publish up to this many messages of 16 KiB to a second queue
 ids=0          if 1, give each message a unique id
 headers=0      if 1, give each message three application headers
 tls=0          if 1, connect with TLS; only for classic and quorum
@@ -62,6 +73,7 @@ void apply_setting(Workload& workload, std::string_view setting) {
                                {"window", &workload.window},
                                {"prefetch", &workload.prefetch},
                                {"rate", &workload.rate},
+                               {"bulk", &workload.bulk},
                                {"messages", &workload.messages}}) {
     if (name != known) continue;
     *number = parse_setting<std::size_t>(value);
@@ -70,11 +82,26 @@ void apply_setting(Workload& workload, std::string_view setting) {
   fail("unknown setting '" + std::string(name) + "'");
 }
 
-Mode parse_mode(const std::string& name) {
+void parse_address(std::string address, Workload& workload) {
+  if (!address.starts_with("amqp://")) {
+    workload.port = parse_setting<std::uint16_t>(address);
+    return;
+  }
+  amqp_connection_info url;
+  check_amqp(amqp_parse_url(address.data(), &url), "parse the URL");
+  workload.port = static_cast<std::uint16_t>(url.port);
+  workload.host = url.host;
+  workload.vhost = url.vhost;
+  workload.user = url.user;
+  workload.password = url.password;
+}
+
+/// Returns nullopt for the patterns of ApplicationRun.
+std::optional<Mode> parse_mode(const std::string& name) {
   if (name == "both") return Mode::kPublishAndConsume;
   if (name == "publish") return Mode::kPublish;
   if (name == "consume") return Mode::kConsume;
-  fail("unknown mode '" + name + "'");
+  return std::nullopt;
 }
 
 void check_workload(const Workload& workload, Mode mode) {
@@ -105,6 +132,7 @@ void print_measurement(const Measurement& result) {
     std::printf(R"(, "p50_ms": %.3f, "p99_ms": %.3f)", sorted[sorted.size() / 2],
                 sorted[sorted.size() * 99 / 100]);
   }
+  if (result.bulk_rate > 0) std::printf(R"(, "bulk_rate": %.1f)", result.bulk_rate);
   std::puts("}");
 }
 
@@ -114,14 +142,18 @@ int run_peer_load(const std::vector<std::string>& arguments) {
     return 2;
   }
   Workload workload;
-  workload.port = parse_setting<std::uint16_t>(arguments[1]);
+  parse_address(arguments[1], workload);
   for (std::size_t i = 3; i < arguments.size(); ++i) apply_setting(workload, arguments[i]);
   const auto broker = make_broker(arguments[0], workload);
-  if (arguments[2] != "clean") {
-    const auto mode = parse_mode(arguments[2]);
-    check_workload(workload, mode);
+  if (const auto mode = parse_mode(arguments[2])) {
+    check_workload(workload, *mode);
     broker->create_queues();
-    print_measurement(LoadRun(*broker, workload, mode).measure());
+    print_measurement(LoadRun(*broker, workload, *mode).measure());
+  } else if (arguments[2] != "clean") {
+    if (workload.bulk > 0 && workload.queues < 2) fail("bulk requires two queues");
+    if (workload.rate > 0 && workload.connections > 1) fail("rate requires a single connection");
+    broker->create_queues();
+    print_measurement(ApplicationRun(*broker, workload).measure(arguments[2]));
   }
   broker->delete_queues();
   return 0;

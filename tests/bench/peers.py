@@ -13,8 +13,10 @@ import sys
 import tempfile
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 import peers_report
+from costs import Costs
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
 from cluster import BIN, SOURCE, free_ports, running_cluster  # noqa: E402
@@ -45,6 +47,20 @@ WORKLOADS = {
     "latency": Workload("confirm at 1,000/s", "both", "rate=1000"),
     "backlog": Workload("16 KiB into a backlog", "publish", f"size=16384 messages={(1 << 30) // 16384}"),
     "connections": Workload("1,000 connections, one publish each", "publish", "connections=1000 window=1"),
+    **{name: Workload(*details, skips=("segue", "nats", "redis")) for name, details in {
+        "rpc-1": ("request and reply, 1 caller", "requests", "prefetch=10"),
+        "rpc-50": ("request and reply, 50 callers", "requests", "prefetch=10 connections=50"),
+        "work-queue": ("work queue, each message acked alone", "tasks", "window=200 prefetch=200"),
+        "confirm-each-50": ("50 publishers that wait for each confirm", "tasks", "window=1 prefetch=200 connections=50"),
+        "workers-1": ("1 worker, prefetch 1", "workers", "prefetch=1 messages=100000"),
+        "workers-100": ("100 workers, prefetch 1", "workers", "prefetch=1 messages=200000 connections=100"),
+        "get": ("basic.get", "gets", "messages=100000"),
+        "connect": ("a connection per request", "connects", "connections=4"),
+        "steady-200": ("200 messages/s", "tasks", "prefetch=200 rate=200"),
+        "steady-2000": ("2,000 messages/s", "tasks", "prefetch=200 rate=2000"),
+        "beside-backlog": ("2,000 messages/s beside a bulk publisher", "tasks",
+                           "prefetch=200 rate=2000 queues=2 bulk=262144"),
+    }.items()},
 }
 
 
@@ -53,7 +69,19 @@ def version_of(program):
     return re.search(r"\d+\.\d+\.\d+", output)[0]
 
 
-# Each of the following context managers runs a server, and yields its port, its version and any TLS port.
+class Server(NamedTuple):
+    address: object  # a port or an AMQP URL
+    version: str
+    tls_port: int = 0
+    pids: tuple = ()  # of the processes whose costs are reported
+
+
+def listening_pids(port):
+    sockets = subprocess.check_output(["ss", "-Hltnp", f"sport = :{port}"], text=True)
+    return tuple({int(pid) for pid in re.findall(r"pid=(\d+)", sockets)})
+
+
+# Each of the following context managers runs a server, and yields its Server.
 
 
 @contextlib.contextmanager
@@ -64,7 +92,7 @@ def run_segue(options, directory, amqp=False):
                          settings={"http": {"certificate_file": certificate, "key_file": key}}) as cluster:
         addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
         port, tls_port = (int(address.rpartition(":")[2]) for address in addresses)
-        yield port, version_of(BIN / "segue-node"), tls_port
+        yield Server(port, version_of(BIN / "segue-node"), tls_port, [each.pid for each in cluster.processes.values()])
 
 
 def run_segue_amqp(options, directory):
@@ -75,7 +103,7 @@ def run_segue_amqp(options, directory):
 def run_rabbitmq(options, directory):
     (tls_port,) = free_ports(1)
     with rabbitmq(options.rabbitmq_server, directory, tls=(tls_port, *make_certificate(directory))) as port:
-        yield port, rabbitmq_version(port), tls_port
+        yield Server(port, rabbitmq_version(port), tls_port, listening_pids(port))
 
 
 @contextlib.contextmanager
@@ -83,7 +111,7 @@ def run_nats(options, directory):
     (port,) = free_ports(1)
     settings = ["--addr", "127.0.0.1", "--port", str(port), "--jetstream", "--store_dir", directory]
     with server([options.nats_server, *settings], port, directory):
-        yield port, version_of(options.nats_server)
+        yield Server(port, version_of(options.nats_server))
 
 
 @contextlib.contextmanager
@@ -92,7 +120,14 @@ def run_redis(options, directory):
     settings = ["--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "",
                 "--appendonly", "yes", "--appendfsync", "always"]
     with server([options.redis_server, *settings], port, directory):
-        yield port, version_of(options.redis_server)
+        yield Server(port, version_of(options.redis_server))
+
+
+def run_elsewhere(url):
+    """Returns a context manager like those above for a broker that is already running."""
+    parts = urlsplit(url)
+    pids = listening_pids(parts.port or 5672) if parts.hostname in ("127.0.0.1", "localhost") else ()
+    return lambda options, directory: contextlib.nullcontext(Server(url, "unknown", pids=pids))
 
 
 class Broker(NamedTuple):
@@ -114,7 +149,7 @@ BROKERS = {
 
 
 def start_servers(options, directory, stack):
-    """Starts each server once. Returns the port and the version for each broker whose server started."""
+    """Starts each server once. Returns the Server of each broker whose server started."""
     started = {}
     for run in dict.fromkeys(BROKERS[name].run for name in options.brokers):
         try:
@@ -124,48 +159,53 @@ def start_servers(options, directory, stack):
     return {name: started[BROKERS[name].run] for name in options.brokers if BROKERS[name].run in started}
 
 
-def measure(options, broker, port, workload):
+def measure(options, broker, server, workload):
     """Returns the driver's result, or a dictionary with the key "error"."""
 
     def drive(mode):
-        command = [options.driver, BROKERS[broker].adapter or broker, str(port), mode, f"seconds={options.seconds}",
+        address = server.tls_port if "tls=1" in workload.settings else server.address
+        command = ["timeout", "--verbose", str(options.seconds + SETUP_TIMEOUT), options.driver,
+                   BROKERS[broker].adapter or broker, str(address), mode, f"seconds={options.seconds}",
                    *workload.settings.split()]
-        return subprocess.run(command, capture_output=True, text=True, timeout=options.seconds + SETUP_TIMEOUT)
+        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     # Data that the previous broker has not synced would otherwise be written during this run.
     os.sync()
-    try:
-        run = drive(workload.mode)
-        if run.returncode == 0:
-            return json.loads(run.stdout)
-        error = (run.stderr.strip() or f"exit status {run.returncode}").splitlines()[-1].removeprefix("error: ")
-    except subprocess.TimeoutExpired:
-        error = "timed out"
-    with contextlib.suppress(subprocess.TimeoutExpired):
-        drive("clean")
-    return {"error": error}
+    line, totals = "", {}
+    with drive(workload.mode) as run, contextlib.ExitStack() as stack:
+        for line in run.stdout:
+            if line == "begin\n" and server.pids:
+                costs = stack.enter_context(Costs(server.pids))
+            elif line == "end\n" and server.pids:
+                totals = costs.stop()
+    if run.returncode == 0:
+        result = json.loads(line)
+        return result | {name: total / result["rate"] for name, total in totals.items() if result["rate"]}
+    drive("clean").communicate()
+    return {"error": line.strip().removeprefix("error: ") or f"exit status {run.returncode}"}
 
 
 def compare(options, servers):
     """Runs every round, and returns the raw data of the report."""
-    runs = {name: {broker: [] for broker in options.brokers if broker not in WORKLOADS[name].skips}
+    runs = {name: {broker: [] for broker in options.brokers
+                   if broker not in WORKLOADS[name].skips and (name != "tls" or broker not in options.amqp)}
             for name in options.workloads}
     for number in range(options.rounds):
         for name, results in runs.items():
             for broker in reversed(results) if number % 2 else results:
                 if broker in servers:
-                    port = servers[broker][2 if name == "tls" else 0]
-                    result = measure(options, broker, port, WORKLOADS[name])
+                    result = measure(options, broker, servers[broker], WORKLOADS[name])
                 else:
                     result = {"error": "the server did not start"}
                 print(f"round {number + 1}, {name}, {broker}: {json.dumps(result)}", file=sys.stderr)
                 results[broker].append(result)
     return {
-        "title": options.title,
+        "title": re.sub(r"//[^/@ ]*@", "//", options.title),  # without the logins in URLs
         "cpus": len(os.sched_getaffinity(0)),
         "rounds": options.rounds,
         "seconds": options.seconds,
-        "brokers": {name: {"title": BROKERS[name].title, "version": servers[name][1] if name in servers else "unknown",
+        "brokers": {name: {"title": BROKERS[name].title,
+                           "version": servers[name].version if name in servers else "unknown",
                            "durability": BROKERS[name].durability} for name in options.brokers},
         "workloads": {name: {"title": WORKLOADS[name].title, "mode": WORKLOADS[name].mode,
                              "settings": WORKLOADS[name].settings, "runs": results} for name, results in runs.items()},
@@ -182,6 +222,8 @@ def parse_options():
     add = parser.add_argument
     add("workloads", nargs="*", metavar="WORKLOAD", help=f"default: all of {', '.join(WORKLOADS)}")
     add("--brokers", type=lambda text: text.split(","), default=list(BROKERS), help=f"default: {','.join(BROKERS)}")
+    add("--amqp", action="append", default=[], metavar="NAME=URL",
+        help="also measure the AMQP broker that is running at this amqp:// URL; may be repeated")
     add("--rounds", type=int, default=3, help="default: 3")
     add("--seconds", type=float, default=2, help="the length of each run; default: 2")
     add("--output", type=Path, help="write peers.json, PEERS.md and peers.svg to this directory")
@@ -194,6 +236,11 @@ def parse_options():
     add("--data-dir", type=Path, default=SOURCE / "build/bench", help="a directory on the disk to measure")
     options = parser.parse_intermixed_args()
     options.workloads = options.workloads or list(WORKLOADS)
+    if not all(re.match(r"[\w-]+=amqp://", each) for each in options.amqp):
+        parser.error("--amqp expects NAME=amqp://HOST:PORT")
+    options.amqp = dict(each.split("=", 1) for each in options.amqp)
+    BROKERS.update({name: Broker(name, run_elsewhere(url), "unknown", "classic") for name, url in options.amqp.items()})
+    options.brokers = list(dict.fromkeys([*options.brokers, *options.amqp]))
     for kind, names, known in ("workload", options.workloads, WORKLOADS), ("broker", options.brokers, BROKERS):
         if unknown := set(names) - set(known):
             parser.error(f"unknown {kind} {unknown.pop()}; expected one of {', '.join(known)}")

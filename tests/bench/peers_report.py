@@ -4,7 +4,8 @@ import statistics
 from html import escape
 from typing import NamedTuple
 
-UNITS = {"rate": "messages/s", "p50_ms": "p50 in ms", "p99_ms": "p99 in ms"}
+UNITS = {"rate": "messages/s", "bulk_rate": "bulk messages/s", "p50_ms": "p50 in ms", "p99_ms": "p99 in ms",
+         "cpu_us": "CPU µs per message", "wakeups": "wake-ups per message", "syscalls": "system calls per message"}
 CHART_WORKLOADS = ["headline", "50-queues-ids", "one-at-a-time", "prefetch-1", "backlog", "connections"]
 
 
@@ -15,7 +16,7 @@ class Target(NamedTuple):
     broker: str
     reference: str
     bound: float
-    metric: str = "rate"  # a rate must reach the bound, and a latency must stay below it
+    metric: str = "rate"  # a rate must reach the bound, and any other metric must stay below it
     subject: str = "segue"
 
 
@@ -33,6 +34,12 @@ TARGETS = [
     *(Target(workload, queue_type, workload, 4, subject="amqp")
       for workload in ("headline", "one-queue", "50-queues", "50-queues-ids", "tls")
       for queue_type in ("classic", "quorum")),
+    *(Target(workload, "classic", workload, bound, metric, "amqp") for workload, bound, metric in [
+        ("rpc-1", 1.5, "rate"), ("rpc-1", 1, "rate"), ("rpc-50", 4, "rate"), ("work-queue", 4, "rate"),
+        ("confirm-each-50", 2.5, "rate"), ("workers-1", 2, "rate"), ("workers-100", 3.5, "rate"), ("get", 0.8, "rate"),
+        ("connect", 3, "rate"), ("steady-200", 0.35, "cpu_us"), ("steady-200", 0.6, "cpu_us"),
+        ("steady-2000", 0.35, "cpu_us"), ("steady-2000", 0.6, "cpu_us"), ("beside-backlog", 0.25, "p50_ms"),
+        ("beside-backlog", 0.5, "p50_ms")]),
 ]
 
 
@@ -69,15 +76,20 @@ def table(heading, rows):
 def result_rows(data):
     """Yields the title, the metric and each broker's rounds for every row of the results."""
     for name, workload in data["workloads"].items():
-        for metric in ["p50_ms", "p99_ms"] if name == "latency" else ["rate"]:
+        main = "p50_ms" if "rate=" in workload["settings"] else "rate"
+        for metric in UNITS:
             results = {broker: rounds(data, name, broker, metric) for broker in data["brokers"]}
-            yield f"{workload['title']}, {UNITS[metric]}", metric, results
+            if metric != main:
+                # Only some brokers, or none, have this metric.
+                results = {broker: each if metric != "rate" and any(each) else [] for broker, each in results.items()}
+            if any(results.values()):
+                yield f"{workload['title']}, {UNITS[metric]}", metric, results
 
 
 def median_rows(data):
     for title, metric, results in result_rows(data):
         medians = [value for value in map(median, results.values()) if value is not None]
-        best = (max if metric == "rate" else min)(medians, default=0)
+        best = (max if metric.endswith("rate") else min)(medians, default=0)
         yield [title, *(f"**{summary(each)}**" if median(each) == best else summary(each) for each in results.values())]
 
 
@@ -139,7 +151,7 @@ def markdown(data):
 def chart(data):
     """Returns an SVG image with a panel of median rates for each of the main workloads. Panels have their own scale."""
     names = [name for name in CHART_WORKLOADS if name in data["workloads"]]
-    names = names or [name for name in data["workloads"] if name != "latency"]
+    names = names or [name for name in data["workloads"] if "rate=" not in data["workloads"][name]["settings"]]
     panel_width, label_width, bar_width, line = 400, 125, 190, 18
     panel_height = line * (len(data["brokers"]) + 2)
     shapes = []

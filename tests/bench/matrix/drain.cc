@@ -1,6 +1,5 @@
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
-#include "tests/bench/matrix/latency_rounds.h"
 #include "tests/bench/matrix/test_bed.h"
 
 namespace segue::bench {

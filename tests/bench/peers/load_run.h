@@ -24,6 +24,8 @@ struct Measurement {
   std::uint64_t consumed = 0;
   /// Messages per second. If both sides are measured, the rate of the slower side.
   double rate = 0;
+  /// Messages per second of the bulk publisher that ran beside the workload, if any.
+  double bulk_rate = 0;
   /// The sorted confirm latencies of a workload with a fixed rate.
   std::vector<double> latencies_ms;
 };

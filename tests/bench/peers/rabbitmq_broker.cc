@@ -1,7 +1,5 @@
 // RabbitMQ, through librabbitmq: durable queues, persistent messages, confirms and manual acks.
 #include <amqp.h>
-#include <amqp_ssl_socket.h>
-#include <amqp_tcp_socket.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
@@ -11,19 +9,14 @@
 #include <set>
 #include <utility>
 
+#include "amqp_connection.h"
 #include "broker.h"
 #include "support.h"
 
 namespace segue::bench::peers {
 namespace {
 
-constexpr amqp_channel_t kAmqpChannel = 1;
-constexpr int kAmqpFrameBytes = 128 << 10;
 constexpr std::size_t kAmqpFrameOverhead = 8;
-
-amqp_bytes_t amqp_view(std::string_view text) {
-  return {text.size(), const_cast<char*>(text.data())};
-}
 
 amqp_table_entry_t amqp_text_entry(std::string_view name, std::string_view value) {
   amqp_table_entry_t entry{};
@@ -32,54 +25,6 @@ amqp_table_entry_t amqp_text_entry(std::string_view name, std::string_view value
   entry.value.value.bytes = amqp_view(value);
   return entry;
 }
-
-/// Returns `status` unless it is one of the library's errors, which are negative.
-int check_amqp(int status, const std::string& action) {
-  if (status < 0) fail("cannot " + action + ": " + amqp_error_string2(status));
-  return status;
-}
-
-/// A connection with one open channel.
-class AmqpConnection {
- public:
-  explicit AmqpConnection(const Workload& workload) : state_(amqp_new_connection()) {
-    amqp_socket_t* const socket =
-        workload.tls ? amqp_ssl_socket_new(state_) : amqp_tcp_socket_new(state_);
-    if (workload.tls) {
-      // The benchmark's servers use a throwaway certificate on loopback.
-      amqp_ssl_socket_set_verify_peer(socket, 0);
-      amqp_ssl_socket_set_verify_hostname(socket, 0);
-    }
-    check_amqp(amqp_socket_open(socket, "127.0.0.1", workload.port), "connect");
-    const auto reply =
-        amqp_login(state_, "/", 0, kAmqpFrameBytes, 0, AMQP_SASL_METHOD_PLAIN, "guest", "guest");
-    if (reply.reply_type != AMQP_RESPONSE_NORMAL) fail("cannot log in");
-    amqp_channel_open(state_, kAmqpChannel);
-    check_reply("channel.open");
-  }
-  AmqpConnection(const AmqpConnection&) = delete;
-  AmqpConnection& operator=(const AmqpConnection&) = delete;
-  ~AmqpConnection() {
-    amqp_connection_close(state_, AMQP_REPLY_SUCCESS);
-    amqp_destroy_connection(state_);
-  }
-
-  amqp_connection_state_t get() const { return state_; }
-
-  /// Fails unless the latest synchronous method succeeded.
-  void check_reply(const std::string& method) const {
-    if (amqp_get_rpc_reply(state_).reply_type != AMQP_RESPONSE_NORMAL) fail(method + " failed");
-  }
-
-  /// Waits up to `timeout` for input. The library's own timeouts are rounded to milliseconds.
-  bool has_input(std::chrono::microseconds timeout) const {
-    return amqp_frames_enqueued(state_) || amqp_data_in_buffer(state_) ||
-           wait_for_socket(amqp_get_sockfd(state_), POLLIN, timeout);
-  }
-
- private:
-  amqp_connection_state_t state_;
-};
 
 /// Collects the frames of many publishes for one write. amqp_basic_publish() makes three system
 /// calls for each message, which would take CPU time from the broker.

@@ -10,6 +10,11 @@ namespace segue::bench::peers {
 /// The settings of one run. The usage text in peer_load.cc describes them.
 struct Workload {
   std::uint16_t port = 0;
+  // Only AMQP brokers can have another host or login.
+  std::string host = "127.0.0.1";
+  std::string vhost = "/";
+  std::string user = "guest";
+  std::string password = "guest";
   double seconds = 2;
   std::size_t size = 1024;
   std::size_t queues = 1;
@@ -18,6 +23,7 @@ struct Workload {
   std::size_t prefetch = 1000;
   std::size_t rate = 0;
   std::size_t messages = 0;
+  std::size_t bulk = 0;
   bool ids = false;
   bool headers = false;
   bool tls = false;

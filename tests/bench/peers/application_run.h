@@ -1,0 +1,59 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "broker.h"
+#include "load_run.h"
+
+namespace segue::bench::peers {
+
+/// One run of a workload that behaves like an ordinary AMQP application: every connection has its
+/// own thread, and every publish and every ack is a write of its own.
+class ApplicationRun {
+ public:
+  /// `broker` must be an AMQP broker whose queues exist. The references must outlive this object.
+  ApplicationRun(Broker& broker, const Workload& workload) : broker_(broker), workload_(workload) {}
+
+  /// Runs the pattern with this name, which the usage text in peer_load.cc describes. Prints a line
+  /// when the measurement begins and another when it ends, so that the caller can observe the
+  /// broker.
+  Measurement measure(const std::string& pattern);
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  void start(const std::string& pattern);
+  void start_threads(std::size_t count, std::function<void()> body);
+
+  // Each of these is the body of one thread.
+  void call();
+  void answer();
+  void publish();
+  void publish_steadily();
+  void work();
+  void get();
+  void reconnect();
+
+  /// Publishes up to `count` messages in batches, and adds the confirmed ones to `confirmed`.
+  void fill(std::size_t queue, std::size_t count, std::size_t size,
+            std::atomic<std::uint64_t>& confirmed);
+
+  Broker& broker_;
+  const Workload& workload_;
+  const std::string body_ = std::string(workload_.size, 'x');
+  std::atomic<bool> measuring_ = false;
+  std::atomic<bool> stopping_ = false;
+  std::atomic<std::uint64_t> published_ = 0;
+  std::atomic<std::uint64_t> completed_ = 0;
+  std::atomic<std::uint64_t> bulk_confirmed_ = 0;
+  std::vector<double> latencies_ms_;  // owned by the thread of publish_steadily() until it ends
+  std::vector<std::thread> threads_;
+};
+
+}  // namespace segue::bench::peers
