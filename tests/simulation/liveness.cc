@@ -36,7 +36,6 @@ void Liveness::check() {
   for (SimulatedNode& member : cluster_.nodes()) {
     if (member.is_up()) observe(member);
   }
-  note_catalog_outage();
   for (std::uint16_t number = 0; number < Cluster::kShards; ++number) {
     const ShardId shard(number);
     std::optional<TimePoint>& since = waiting_since_[number];
@@ -48,19 +47,6 @@ void Liveness::check() {
       for (SimulatedNode& member : cluster_.nodes()) member.trace_state();
       world_.fail(fmt::format("no progress: shard {} has enough replicas, but is down", number));
     }
-  }
-}
-
-/// A router cannot restore its consumers on a node that lacks catalog changes which the router has
-/// seen. Without a catalog leader, that can last longer than the node reserves their roles.
-void Liveness::note_catalog_outage() {
-  const bool has_record = cluster_.etcd().record(kCatalogCarrier).version() > 0;
-  if (!has_record || cluster_.owner(kCatalogCarrier) != nullptr) catalog_led_at_ = world_.now();
-  const auto lags = [this](SimulatedNode& member) {
-    return member.is_up() && catalog_index_of(member) < newest_catalog_;
-  };
-  if (world_.now() - catalog_led_at_ > 4s && std::ranges::any_of(cluster_.nodes(), lags)) {
-    world_.record("router_disturbed");
   }
 }
 

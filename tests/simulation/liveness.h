@@ -35,7 +35,6 @@ class Liveness {
   };
 
   void check();
-  void note_catalog_outage();
   void observe(SimulatedNode& member);
   bool must_be_served(ShardId shard);
   /// Returns the number of healthy nodes on which `member` could add a replica.
@@ -46,7 +45,6 @@ class Liveness {
   const Faults& faults_;
   std::map<std::string, Run> runs_;  // by node
   std::uint64_t newest_catalog_ = 0;
-  TimePoint catalog_led_at_ = world_.now();
   std::array<std::optional<TimePoint>, Cluster::kShards> waiting_since_;
 };
 
