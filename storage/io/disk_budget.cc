@@ -76,11 +76,6 @@ TimePoint DiskBudget::due_at() const {
   return due_at_;
 }
 
-double DiskBudget::share() const {
-  const std::lock_guard lock(mutex_);
-  return std::max(share_, floor());
-}
-
 double DiskBudget::floor() const {
   const double pressure = std::clamp(pressure_.load(std::memory_order_relaxed), 0.0, 1.0);
   return kMinShare + pressure * (kMaxFloor - kMinShare);

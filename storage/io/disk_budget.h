@@ -39,7 +39,6 @@ class DiskBudget {
   TimePoint allowed_at() const;
   /// Returns when the floor entitles deferrable work to a step, even ahead of other work.
   TimePoint due_at() const;
-  double share() const;
 
  private:
   double floor() const;
