@@ -237,7 +237,8 @@ void StreamSet::poll(TimePoint now) {
     if (Connection* const connection = find(lingering_.front().second)) connection->abort();
   }
   if (connections_.empty() && ready_.empty()) return;
-  // A socket that still awaits its turn keeps its position, so none can starve.
+  // Ready sockets join the end of `ready_`. Those that the previous call had no time to serve stay
+  // at its front, so that busy connections cannot starve the others.
   std::array<epoll_event, kSocketsPerPoll> events;
   const int count = ::epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), 0);
   for (const epoll_event& event : std::span(events).first(std::max(count, 0))) {

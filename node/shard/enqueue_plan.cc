@@ -114,8 +114,9 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   if (!lane.schedule && queue.has_consumers() && backlog < kMarkedBacklog) {
     target.mark = Sequence{proposed.next_sequence.value - 1};
   }
-  // A lost mark must not cover earlier messages, which would return without the redelivered flag.
-  // A lost id must not have caused a confirmed message to be dropped as its duplicate.
+  // Sync anyway if losing this record would harm other messages. Its delivery mark may cover
+  // earlier messages, which would then be redelivered without the flag. Its deduplication id may
+  // cause a later, confirmed message to be dropped as a duplicate.
   const bool marks_earlier = target.mark != Sequence{0} && proposed.mark.next() < target.first;
   if (!skips_sync_ || marks_earlier || queue.dedupe) {
     sync_ = sync_ || messages.durability() == QueueDurability::kSync;

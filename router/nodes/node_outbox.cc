@@ -12,7 +12,8 @@ using Kind = v1::PeerFrame::BodyCase;
 constexpr std::size_t kFrameBytes = 1 << 20;
 // Bodies of at least this size get a frame of their own, which avoids copying them.
 constexpr std::size_t kMinZeroCopyBytes = 64 << 10;
-// Waiting settles leave with the next publish after the first delay, and alone after the second.
+// A delayed ack is sent along with a publish once it has waited for kMinSettleDelay. Without a
+// publish, it is sent after kMaxSettleDelay.
 constexpr Duration kMinSettleDelay = std::chrono::milliseconds(3);
 constexpr Duration kMaxSettleDelay = std::chrono::milliseconds(10);
 

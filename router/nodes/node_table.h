@@ -59,7 +59,7 @@ class NodeTable {
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
   /// Sends the frames that are due for every connected node.
   void flush(const CatalogState& catalog, TimePoint now);
-  /// Returns when flush() must be called again.
+  /// Returns the time by which flush() must run to send delayed acks, or max() if there are none.
   TimePoint next_timer() const;
 
  private:

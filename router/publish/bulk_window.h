@@ -20,7 +20,8 @@ class BulkWindow {
   /// Starts a new period. `published` has the bytes that each publisher sent in the previous one.
   /// `commit_time` is the time from a publish to its confirm on an idle node.
   void update(std::span<const std::uint64_t> published, Duration commit_time, TimePoint now);
-  /// Returns the limit on the unconfirmed bytes of a session that had sent `published` bytes.
+  /// Returns how many unconfirmed bytes a session may have, given that it sent `published` bytes in
+  /// the previous period. Returns kUnlimited for a light publisher.
   std::uint64_t of(std::uint64_t published) const {
     return published > bulk_bytes_ ? window_ : kUnlimited;
   }

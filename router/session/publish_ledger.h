@@ -99,7 +99,8 @@ class PublishLedger {
   /// True while a Confirm frame is scheduled for this session. PublishPath checks it to avoid
   /// scheduling a second one.
   bool listed = false;
-  /// The credit that admit() has charged since MemoryGovernor last reviewed the window.
+  /// The bytes that the session has published, including kMessageCost per message, since
+  /// MemoryGovernor last reset this counter.
   std::uint64_t recent_bytes = 0;
   /// The number of this session's batches that are unsent or awaiting a node's reply. A client
   /// batch counts once for each shard that it goes to.

@@ -96,7 +96,7 @@ void parse_address(std::string address, Workload& workload) {
   workload.password = url.password;
 }
 
-/// Returns nullopt for the patterns of ApplicationRun.
+/// Returns the LoadRun mode with this name, or nullopt for any other name, such as "requests".
 std::optional<Mode> parse_mode(const std::string& name) {
   if (name == "both") return Mode::kPublishAndConsume;
   if (name == "publish") return Mode::kPublish;

@@ -19,7 +19,7 @@ inline amqp_bytes_t amqp_view(std::string_view text) {
   return {text.size(), const_cast<char*>(text.data())};
 }
 
-/// Returns `status` unless it is one of the library's errors, which are negative.
+/// Returns `status`, a result of librabbitmq. Ends the process with an error if it is negative.
 inline int check_amqp(int status, const std::string& action) {
   if (status < 0) fail("cannot " + action + ": " + amqp_error_string2(status));
   return status;
@@ -58,7 +58,8 @@ class AmqpConnection {
     if (amqp_get_rpc_reply(state_).reply_type != AMQP_RESPONSE_NORMAL) fail(method + " failed");
   }
 
-  /// Waits up to `timeout` for input. The library's own timeouts are rounded to milliseconds.
+  /// Returns true if input arrives within `timeout`. Polls the socket itself, because librabbitmq
+  /// rounds timeouts to milliseconds.
   bool has_input(std::chrono::microseconds timeout) const {
     return amqp_frames_enqueued(state_) || amqp_data_in_buffer(state_) ||
            wait_for_socket(amqp_get_sockfd(state_), POLLIN, timeout);
