@@ -22,6 +22,10 @@ void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   parts_.catalog.on_peer_lost(peer, identity);
 }
 
+void PeerDispatch::on_peer_held(PeerId peer, bool held) {
+  parts_.memory.on_peer_held(peer, held);
+}
+
 bool PeerDispatch::prepare(const v1::PeerFrame& frame) {
   LocalQueues& queues = parts_.catalog.local_queues();
   if (!queues.has_stale_queues()) return true;

@@ -435,6 +435,10 @@ void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& req
   parts_->open().requests.on_request(peer, request);
 }
 
+void MemoryDataCenter::on_peer_held(PeerId peer, bool held) {
+  parts_->open().subscriptions.awaited().on_router_held(peer, held);
+}
+
 void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   parts_->open().traffic.on_peer_up(peer, identity);
 }

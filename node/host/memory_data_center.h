@@ -136,6 +136,8 @@ class MemoryDataCenter {
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   /// Records who the peer is, so that its consumers can move between nodes.
   void on_peer_up(PeerId peer, const PeerIdentity& identity);
+  /// See PeerHandler::on_peer_held().
+  void on_peer_held(PeerId peer, bool held);
   /// Cancels the peer's consumers and requeues their unsettled messages.
   void on_peer_lost(PeerId peer, LinkEnding ending = LinkEnding::kOther);
   /// Returns true while time must not count as a client's absence. See AbsenceClock.

@@ -288,6 +288,7 @@ bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
 }
 
 void LinkServer::hold(Peer& peer, WireMessage message) {
+  if (peer.held.empty()) handler_->on_peer_held(peer.id, true);
   peer.held_bytes += message.header.size() + message.bodies.size() + kHeldFrameBytes;
   peer.held.push_back(std::move(message));
   if (peer.held_bytes > options_.held_bytes) {
@@ -325,6 +326,7 @@ void LinkServer::release_held(Peer& peer) {
     SharedBytes bodies = std::move(message.bodies);
     dispatch(peer, *frame, std::move(bodies));
     peer.held.pop_front();
+    if (peer.held.empty()) handler_->on_peer_held(peer.id, false);
   }
 }
 

@@ -32,6 +32,29 @@ TEST(Roles, SurviveTheLossOfOneRoutersLinks) {
   });
 }
 
+// A node holds the frames of a router that has seen a newer catalog, including its resubscriptions.
+TEST(Roles, SurviveWhileTheNodeLacksTheRoutersCatalog) {
+  for (const std::size_t router : {0, 1}) {
+    Simulation simulation(1);
+    Cluster& cluster = simulation.cluster();
+    simulation.start_contest();
+    simulation.run_for(2s);
+    simulation.world().record("fault");
+    for (const char* node : {"n2", "n3"})
+      simulation.network().partition(cluster.node("n1"), cluster.node(node), 12s);
+    v1::Request request;
+    request.mutable_set_policy()->set_name("unused");
+    request.mutable_set_policy()->set_pattern("^unused$");
+    (*request.mutable_set_policy()->mutable_definition())["max-length"].set_int_value(1);
+    simulation.ask(request);
+    for (const char* node : {"n2", "n3"})
+      simulation.network().partition(cluster.node(node), cluster.routers()[router], 1500ms);
+    simulation.run_for(15s);
+    simulation.finish();
+    EXPECT_EQ(simulation.world().failure(), "") << "router " << router;
+  }
+}
+
 TEST(Roles, SurviveAMoveWhoseSourceOrTargetDies) {
   for (const char* victim : {"n2", "n3"}) {
     for (const char* event : {"shard_sealed", "shard_moved"}) {
