@@ -144,6 +144,13 @@ bool Cluster::has_recovered(const SimulatedNode& replica) {
     if (log == nullptr || find_replica(record, replica.id())->copy() != replica.copy_id(shard) ||
         log->applied() < history_[number].committed || owner(shard) == nullptr)
       return false;
+    // The leader may still commit the entries that the replica acknowledged before the loss.
+    const v1::ReplicaReport leader = owner(shard)->report(shard);
+    for (const v1::ReplicaReport::Follower& follower : leader.followers()) {
+      if (follower.node() == replica.id() &&
+          log->synced() < leader.last_index() - follower.lag_entries())
+        return false;
+    }
   }
   return true;
 }
