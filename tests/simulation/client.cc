@@ -44,6 +44,7 @@ void Client::call(v1::Request request, OnReply on_reply) {
 Duration Client::iterate() {
   if (!link_) connect();
   if (const std::string reason = receive(); !reason.empty()) {
+    if (!open_) on_attempt_failed();
     if (std::exchange(open_, false)) ledger_.on_disruption(id() + " lost its session: " + reason);
     transport_.reset();
     link_.reset();

@@ -26,6 +26,8 @@ class Client : public Host {
 
   /// Called when a new session is open.
   virtual void on_open() {}
+  /// Called when a connection ends before its session is open.
+  virtual void on_attempt_failed() {}
   /// Called for every frame except Close.
   virtual void on_frame(const v1::RouterFrame& /*frame*/, std::string_view /*bodies*/) {}
   /// Takes the client's next action in an open session. Returns the time until the following one.
@@ -38,6 +40,7 @@ class Client : public Host {
   bool awaits_reply() const { return !calls_.empty(); }
 
   Ledger& ledger_;
+  std::uint64_t catalog_index_ = 0;  // a router must have this index to open the next session
 
  private:
   Duration iterate() override;
@@ -51,7 +54,6 @@ class Client : public Host {
   std::optional<Link> link_;
   bool open_ = false;
   TimePoint next_action_{};
-  std::uint64_t catalog_index_ = 0;
   std::uint64_t last_request_ = 0;
   std::map<std::uint64_t, OnReply> calls_;
 };

@@ -44,6 +44,8 @@ class Operator final : public Client {
 
  private:
   Duration act() override;
+  /// Runs the command again, which starts with no knowledge of the catalog.
+  void on_attempt_failed() override { catalog_index_ = 0; }
   void on_frame(const v1::RouterFrame& frame, std::string_view bodies) override;
   void send_next_request();
   void poll_status();
