@@ -1,3 +1,4 @@
+#include "common/process/cached_pid.h"
 #include "node/program.h"
 
 int main(int argc, char** argv) {

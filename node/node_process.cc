@@ -254,7 +254,9 @@ void NodeProcess::run(ConfigReloader& reloader) {
     }
     exporter_.on_iteration();
     mailbox_.poll();
-    if (!reactor.run_iteration()) sleep();
+    const bool busy = reactor.run_iteration();
+    poller_.wait(busy ? Duration::zero() : reactor.idle_time());
+    if (poller_.may_be_ready(wakeup_.fd())) wakeup_.clear();
   }
   reactor.finish();
   listener_.set_linger(std::chrono::milliseconds(200));
@@ -274,12 +276,6 @@ void NodeProcess::run(ConfigReloader& reloader) {
 std::string NodeProcess::readiness_problem() {
   if (node_.reactor().is_stopping()) return "shutting down";
   return node_.replicator().readiness_problem();
-}
-
-void NodeProcess::sleep() {
-  const Duration idle = node_.reactor().idle_time();
-  if (idle > Duration::zero()) poller_.wait(idle);
-  wakeup_.clear();
 }
 
 Status NodeProcess::reload(const ClusterConfig& config) {

@@ -55,7 +55,6 @@ class NodeProcess final : private NodePlatform {
   /// Binds the listener, unless it is already bound.
   Status bind();
   Status listen();
-  void sleep();
   void on_signal();
   /// Returns why the node is not ready, or an empty string.
   std::string readiness_problem();

@@ -6,6 +6,7 @@
 #include "common/config/config_reloader.h"
 #include "common/config/server_startup.h"
 #include "common/net/zmq_socket.h"
+#include "common/process/cached_pid.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/logging.h"
 #include "common/process/memory_trim.h"

@@ -139,10 +139,9 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 
 void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
   poller_.add_fd(mailbox_.fd());
-  poller_.add_fd(streams_.fd());
   while (true) {
     const TimePoint tick = next_tick_;
-    const bool more = run_iteration();
+    run_iteration();
     if (next_tick_ != tick) {
       if (const int signal = signals.take(); signal != 0) {
         log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
@@ -150,11 +149,11 @@ void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
       }
       reloader.poll(std::bind_front(&RouterProcess::reload, this));
     }
-    if (!more) sleep();
   }
 }
 
-bool RouterProcess::run_iteration() {
+void RouterProcess::run_iteration() {
+  poller_.wait(wake_at_ - clock_.now());
   exporter_.on_iteration();
   WireMessage message;
   int frames = 0;
@@ -182,7 +181,8 @@ bool RouterProcess::run_iteration() {
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }
   router_.end_iteration();
-  return more || router_.has_pending_work() || streams_.has_pending_work();
+  const bool busy = more || router_.has_pending_work() || streams_.has_pending_work();
+  wake_at_ = busy ? now : std::min({next_tick_, nodes_.next_timer(), router_.next_timer()});
 }
 
 Status RouterProcess::reload(const ClusterConfig& config) {
@@ -195,23 +195,17 @@ Status RouterProcess::reload(const ClusterConfig& config) {
   return {};
 }
 
-void RouterProcess::sleep() {
-  poller_.wait(std::min({next_tick_, nodes_.next_timer(), router_.next_timer()}) - clock_.now());
-}
-
 void RouterProcess::shut_down(ShutdownSignals& signals) {
   router_.begin_drain();
+  poller_.wake_within(Duration::zero());
   const TimePoint deadline = clock_.now() + config_.timeouts.shutdown;
   const auto drained = [&] { return router_.drained() && management_.idle(); };
-  while (!drained() && clock_.now() < deadline && signals.take() == 0) {
-    if (!run_iteration() && !drained()) sleep();
-  }
+  while (!drained() && clock_.now() < deadline && signals.take() == 0) run_iteration();
   router_.close_sessions();
+  poller_.wake_within(Duration::zero());
   // Let the clients on streams read the reason, and answer.
   const TimePoint lingered = clock_.now() + kLinger;
-  while (router_.stream_count() > 0 && clock_.now() < lingered) {
-    if (!run_iteration()) sleep();
-  }
+  while (router_.stream_count() > 0 && clock_.now() < lingered) run_iteration();
   nodes_.close(clock_.now());
   log_.info("router_drained", {{"complete", router_.drained()}});
 }

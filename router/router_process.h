@@ -57,9 +57,8 @@ class RouterProcess final : private ClientOutput {
     clients_.extend_login(peer, extra);
   }
   void renew_login(std::string_view peer) override { clients_.renew_login(peer); }
-  /// Runs one loop iteration. Returns true if more work may be pending.
-  bool run_iteration();
-  void sleep();
+  /// Waits until there is work or a timer is due, and then runs one loop iteration.
+  void run_iteration();
   Status load_certificate(const ClusterConfig& config);
   Status listen_for_amqp(const char* listener, const std::string& address,
                          http::Server::Transport transport);
@@ -78,11 +77,12 @@ class RouterProcess final : private ClientOutput {
   Router router_;
   NodeLinks nodes_;
   TimePoint next_tick_{};
+  TimePoint wake_at_{};
   bool has_seen_users_ = false;
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};
   http::Mailbox mailbox_;
-  http::StreamSet streams_{mailbox_, [this](http::StreamEvent& event) {
+  http::StreamSet streams_{mailbox_, poller_, [this](http::StreamEvent& event) {
                              router_.on_stream_event(WireProtocolId::kAmqp, event);
                            }};
   api::WorkerPool background_{kMaxBackgroundTasks};

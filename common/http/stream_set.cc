@@ -1,13 +1,9 @@
 #include "common/http/stream_set.h"
 
 #include <sys/epoll.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <list>
-
-#include "common/base/check.h"
 
 namespace segue::http {
 namespace {
@@ -18,7 +14,6 @@ using Type = StreamEvent::Type;
 // The most that one connection reads or writes in one turn.
 constexpr std::size_t kTurnBytes = 256 << 10;
 constexpr std::size_t kBytesPerPoll = 1 << 20;
-constexpr std::size_t kSocketsPerPoll = 256;
 constexpr std::chrono::seconds kCloseLinger{2};
 
 }  // namespace
@@ -66,13 +61,17 @@ class StreamSet::Connection final : public Stream {
   void start(std::shared_ptr<OpenSocket> socket) {
     if (ended_) return;
     socket_ = std::move(socket);
+    set_.by_descriptor_[socket_->descriptor()] = this;
     cancel_ = nullptr;
     before_read_ = Next::kNothing;  // the server may have read ahead
     schedule();
   }
 
   void end() {
-    set_interest(0);
+    if (socket_ != nullptr) {
+      set_interest(0);
+      set_.by_descriptor_.erase(socket_->descriptor());
+    }
     socket_.reset();
     ended_ = closing_ = true;
   }
@@ -118,14 +117,8 @@ class StreamSet::Connection final : public Stream {
     }
   }
 
-  // A socket without interest is removed, because epoll would keep reporting its errors.
   bool set_interest(std::uint32_t events) {
-    if (events == interest_) return true;
-    epoll_event event{events, {.u64 = id_}};
-    const int operation = events == 0      ? EPOLL_CTL_DEL
-                          : interest_ == 0 ? EPOLL_CTL_ADD
-                                           : EPOLL_CTL_MOD;
-    if (::epoll_ctl(set_.epoll_, operation, socket_->descriptor(), &event) != 0) return false;
+    if (!set_.poller_.change_events(socket_->descriptor(), interest_, events)) return false;
     interest_ = events;
     return true;
   }
@@ -187,17 +180,14 @@ class StreamSet::Connection final : public Stream {
   std::size_t sent_ = 0;  // of output_.front()
 };
 
-StreamSet::StreamSet(Mailbox& mailbox, std::function<void(StreamEvent&)> handler)
+StreamSet::StreamSet(Mailbox& mailbox, Poller& poller, std::function<void(StreamEvent&)> handler)
     : mailbox_(mailbox),
+      poller_(poller),
       handler_(std::move(handler)),
-      epoll_(::epoll_create1(EPOLL_CLOEXEC)),
-      scratch_(kTurnBytes, '\0') {
-  SEGUE_CHECK(epoll_ >= 0);
-}
+      scratch_(kTurnBytes, '\0') {}
 
 StreamSet::~StreamSet() {
   for (const auto& [id, connection] : connections_) connection->end();
-  ::close(epoll_);
 }
 
 StreamSet::Connection* StreamSet::find(std::uint64_t id) {
@@ -236,13 +226,11 @@ void StreamSet::poll(TimePoint now) {
   for (; !lingering_.empty() && lingering_.front().first <= now; lingering_.pop_front()) {
     if (Connection* const connection = find(lingering_.front().second)) connection->abort();
   }
-  if (connections_.empty() && ready_.empty()) return;
   // Ready sockets join the end of `ready_`. Those that the previous call had no time to serve stay
   // at its front, so that busy connections cannot starve the others.
-  std::array<epoll_event, kSocketsPerPoll> events;
-  const int count = ::epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), 0);
-  for (const epoll_event& event : std::span(events).first(std::max(count, 0))) {
-    find(event.data.u64)->on_ready(event.events);
+  for (const auto [descriptor, events] : poller_.ready()) {
+    const auto found = by_descriptor_.find(descriptor);
+    if (found != by_descriptor_.end()) found->second->on_ready(events);
   }
   std::size_t bytes = 0;
   for (std::size_t turns = ready_.size(); turns > 0 && bytes < kBytesPerPoll; --turns) {

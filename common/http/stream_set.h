@@ -19,8 +19,8 @@ namespace segue::http {
 /// thread, and hands each over after its PROXY header and TLS handshake.
 class StreamSet {
  public:
-  /// `handler` runs inside poll() and Mailbox::poll(). `mailbox` must outlive this object.
-  StreamSet(Mailbox& mailbox, std::function<void(StreamEvent&)> handler);
+  /// `handler` runs inside poll() and Mailbox::poll(). The references must outlive this object.
+  StreamSet(Mailbox& mailbox, Poller& poller, std::function<void(StreamEvent&)> handler);
   /// Closes all connections, without an event.
   ~StreamSet();
   StreamSet(const StreamSet&) = delete;
@@ -36,10 +36,8 @@ class StreamSet {
 
   // ---- called on the event loop
 
-  /// Returns a descriptor that is readable while a socket is ready.
-  int fd() const { return epoll_; }
-  /// Serves the ready sockets in turn, up to a limit on bytes. Call in every loop iteration, and at
-  /// least once per second.
+  /// Serves the ready sockets in turn, up to a limit on bytes. Call once after each Poller::wait(),
+  /// and at least once per second.
   void poll(TimePoint now);
   /// Returns true if the loop must call poll() without sleeping.
   bool has_pending_work() const { return !ready_.empty(); }
@@ -50,10 +48,11 @@ class StreamSet {
   Connection* find(std::uint64_t id);
 
   Mailbox& mailbox_;
+  Poller& poller_;
   const std::function<void(StreamEvent&)> handler_;
-  const int epoll_;
   TimePoint now_{};
   std::unordered_map<std::uint64_t, std::shared_ptr<Connection>> connections_;
+  std::unordered_map<int, Connection*> by_descriptor_;
   std::deque<std::uint64_t> ready_;
   std::deque<std::pair<TimePoint, std::uint64_t>> lingering_;  // by deadline
   std::string scratch_;  // for reads, so that an idle connection needs no buffer of its own

@@ -1,14 +1,15 @@
 #include "common/net/zmq_socket.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <signal.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
 #include <fmt/core.h>
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstdlib>
 #include <cstring>
@@ -134,7 +135,7 @@ struct ZmqContext::Holder {
 };
 
 ZmqContext::ZmqContext() : holder_(std::make_unique<Holder>()) {
-  holder_->context.set(zmq::ctxopt::max_sockets, 4096);
+  holder_->context.set(zmq::ctxopt::max_sockets, 16384);
 }
 
 ZmqContext::~ZmqContext() = default;
@@ -146,6 +147,10 @@ struct ZmqSocket::Holder {
   ~Holder() {
     // Stop the monitor first, or ZeroMQ's I/O thread could block forever on sending an event.
     if (events) zmq_socket_monitor(socket.use().handle(), nullptr, 0);
+  }
+
+  std::vector<PolledSocket*> parts() {
+    return events ? std::vector{&socket, &*events} : std::vector{&socket};
   }
 
   PolledSocket socket;
@@ -385,56 +390,93 @@ void Wakeup::clear() {
 }
 
 struct Poller::Holder {
+  static constexpr std::size_t kMaxReady = 256;
+
+  const int epoll = epoll_create1(EPOLL_CLOEXEC);
   std::vector<PolledSocket*> sockets;
-  std::vector<int> descriptors;
-  std::vector<pollfd> polled;              // reused to avoid allocations
+  std::vector<Ready> ready;
   Duration max_timeout = Duration::max();  // applies to the next wait
 };
 
-Poller::Poller() : holder_(std::make_unique<Holder>()) {}
-Poller::~Poller() = default;
+Poller::Poller() : holder_(std::make_unique<Holder>()) {
+  SEGUE_CHECK(holder_->epoll >= 0);
+}
+
+Poller::~Poller() {
+  close(holder_->epoll);
+}
 
 void Poller::add(ZmqSocket& socket) {
-  holder_->sockets.push_back(&socket.holder_->socket);
-  if (socket.holder_->events) holder_->sockets.push_back(&*socket.holder_->events);
+  for (PolledSocket* part : socket.holder_->parts()) {
+    holder_->sockets.push_back(part);
+    add_fd(part->descriptor());
+  }
 }
 
 void Poller::remove(ZmqSocket& socket) {
-  std::erase(holder_->sockets, &socket.holder_->socket);
-  if (socket.holder_->events) std::erase(holder_->sockets, &*socket.holder_->events);
+  for (PolledSocket* part : socket.holder_->parts()) {
+    std::erase(holder_->sockets, part);
+    remove_fd(part->descriptor());
+  }
 }
 
 void Poller::add_fd(int fd) {
-  holder_->descriptors.push_back(fd);
+  SEGUE_CHECK(change_events(fd, 0, EPOLLIN));
 }
 
 void Poller::remove_fd(int fd) {
-  std::erase(holder_->descriptors, fd);
+  change_events(fd, EPOLLIN, 0);
+}
+
+bool Poller::change_events(int fd, std::uint32_t from, std::uint32_t to) {
+  if (from == to) return true;
+  epoll_event event{to, {.fd = fd}};
+  // A descriptor without events is removed, because epoll would keep reporting its errors.
+  const int operation = to == 0 ? EPOLL_CTL_DEL : from == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+  return epoll_ctl(holder_->epoll, operation, fd, &event) == 0;
 }
 
 void Poller::wake_within(Duration timeout) {
   holder_->max_timeout = std::min(holder_->max_timeout, timeout);
 }
 
-void Poller::wait(Duration timeout) {
+int Poller::fd() const {
+  return holder_->epoll;
+}
+
+Duration Poller::prepare_wait(Duration timeout) {
   timeout = std::min(timeout, std::exchange(holder_->max_timeout, Duration::max()));
-  std::vector<pollfd>& polled = holder_->polled;
-  polled.clear();
-  for (PolledSocket* socket : holder_->sockets) {
-    if (!socket->prepare_poll()) timeout = Duration::zero();
-    polled.push_back({socket->descriptor(), POLLIN, 0});
-  }
-  for (const int descriptor : holder_->descriptors) polled.push_back({descriptor, POLLIN, 0});
-  timeout = std::clamp<Duration>(timeout, Duration::zero(), std::chrono::hours(24));
-  const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(timeout).count();
-  if (::poll(polled.data(), polled.size(), static_cast<int>(wait_ms)) < 0) {
+  const bool may_block = timeout > Duration::zero() &&
+                         std::ranges::all_of(holder_->sockets, &PolledSocket::prepare_poll);
+  return may_block ? std::min<Duration>(timeout, std::chrono::hours(24)) : Duration::zero();
+}
+
+void Poller::wait(Duration timeout) {
+  const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(prepare_wait(timeout)).count();
+  std::array<epoll_event, Holder::kMaxReady> events;
+  const int count = epoll_wait(holder_->epoll, events.data(), static_cast<int>(events.size()),
+                               static_cast<int>(wait_ms));
+  holder_->ready.clear();
+  if (count < 0) {
     SEGUE_CHECK(errno == EINTR);
     return;
   }
-  const auto now = PolledSocket::Clock::now();
-  for (std::size_t i = 0; i < holder_->sockets.size(); ++i) {
-    holder_->sockets[i]->on_polled(polled[i].revents != 0, now);
+  for (const epoll_event& event : std::span(events).first(static_cast<std::size_t>(count))) {
+    holder_->ready.push_back({event.data.fd, event.events});
   }
+  const auto now = PolledSocket::Clock::now();
+  for (PolledSocket* socket : holder_->sockets) {
+    socket->on_polled(may_be_ready(socket->descriptor()), now);
+  }
+}
+
+std::span<const Poller::Ready> Poller::ready() const {
+  return holder_->ready;
+}
+
+bool Poller::may_be_ready(int fd) const {
+  return holder_->ready.size() == Holder::kMaxReady ||
+         std::ranges::find(holder_->ready, fd, &Ready::fd) != holder_->ready.end();
 }
 
 ShutdownSignals::ShutdownSignals() {

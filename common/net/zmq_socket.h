@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -160,23 +161,43 @@ class Wakeup {
   int fd_;
 };
 
-/// Waits for sockets and file descriptors to become readable. Level-triggered: wait() returns
-/// immediately while any input is unread. Not thread-safe.
+/// Waits for sockets and file descriptors. Level-triggered: wait() returns immediately while any
+/// input is unread. Uses one file descriptor. Not thread-safe.
 class Poller {
  public:
+  struct Ready {
+    int fd;
+    std::uint32_t events;  // as in epoll_ctl(2)
+  };
+
   Poller();
   ~Poller();
   /// The socket must outlive the poller or be removed.
   void add(ZmqSocket& socket);
   void remove(ZmqSocket& socket);
+  /// These watch for input. Removing a descriptor that is not watched does nothing.
   void add_fd(int fd);
   void remove_fd(int fd);
-  /// Blocks until any item is readable, a signal interrupts, or `timeout` (rounded up to
-  /// milliseconds) elapses. May return early. Does not report which item is ready; the caller tries
-  /// them all. The first attempt on a socket that was idle costs no system call.
+  /// Changes the events that are watched on `fd`, where 0 is none. Returns false if the kernel has
+  /// no memory for that.
+  bool change_events(int fd, std::uint32_t from, std::uint32_t to);
+
+  /// Blocks until any item is ready, a signal interrupts, or `timeout` (rounded up to milliseconds)
+  /// elapses. May return early. Afterwards, the caller tries all its ZeroMQ sockets. The first
+  /// attempt on a socket that was idle costs no system call.
   void wait(Duration timeout);
+  /// Returns the descriptors that the last wait() found ready, at most 256. The others follow in
+  /// turn.
+  std::span<const Ready> ready() const;
+  /// Returns false if the last wait() found that `fd` was not ready.
+  bool may_be_ready(int fd) const;
   /// Makes the next wait() block for at most `timeout`.
   void wake_within(Duration timeout);
+
+  /// To nest this poller in another one, call prepare_wait(), wait for fd() for at most the time
+  /// that it returns, and then call wait() with a timeout of zero.
+  int fd() const;
+  Duration prepare_wait(Duration timeout);
 
  private:
   struct Holder;
