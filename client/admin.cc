@@ -62,7 +62,7 @@ std::future<Result<DeclaredQueue>> Admin::declare_queue_async(const std::string&
 }
 
 Result<DeclaredQueue> Admin::declare_queue(const std::string& name, const QueueOptions& options) {
-  return wait<DeclaredQueue>(core_, [&] { return declare_queue_async(name, options); });
+  return wait<DeclaredQueue>([&] { return declare_queue_async(name, options); });
 }
 
 Result<DeclaredQueue> Admin::find_queue(const std::string& name) {
@@ -87,8 +87,7 @@ std::future<Result<std::optional<std::uint64_t>>> Admin::delete_queue_async(
 
 Result<std::optional<std::uint64_t>> Admin::delete_queue(const std::string& name,
                                                          const DeleteQueueOptions& options) {
-  return wait<std::optional<std::uint64_t>>(core_,
-                                            [&] { return delete_queue_async(name, options); });
+  return wait<std::optional<std::uint64_t>>([&] { return delete_queue_async(name, options); });
 }
 
 Result<std::uint64_t> Admin::purge_queue(const std::string& name) {
@@ -108,7 +107,7 @@ std::future<Result<QueueDescription>> Admin::queue_status_async(const std::strin
 }
 
 Result<QueueDescription> Admin::queue_status(const std::string& name) {
-  return wait<QueueDescription>(core_, [&] { return queue_status_async(name); });
+  return wait<QueueDescription>([&] { return queue_status_async(name); });
 }
 
 // ---- exchanges and bindings
@@ -129,7 +128,7 @@ std::future<Status> Admin::declare_exchange_async(const std::string& name,
 }
 
 Status Admin::declare_exchange(const std::string& name, const ExchangeOptions& options) {
-  return wait<void>(core_, [&] { return declare_exchange_async(name, options); });
+  return wait<void>([&] { return declare_exchange_async(name, options); });
 }
 
 Status Admin::find_exchange(const std::string& name) {
@@ -160,7 +159,7 @@ std::future<Status> Admin::bind_async(const Binding& binding) {
 }
 
 Status Admin::bind(const Binding& binding) {
-  return wait<void>(core_, [&] { return bind_async(binding); });
+  return wait<void>([&] { return bind_async(binding); });
 }
 
 Status Admin::unbind(const Binding& binding) {
@@ -262,7 +261,7 @@ Result<Admin::BrowsePage> browse_page(ConnectionCore& core, const std::string& q
   request.mutable_browse()->set_after(after);
   request.mutable_browse()->set_max_bytes(max_bytes);
   request.mutable_browse()->set_delayed(delayed);
-  return wait<Admin::BrowsePage>(core, [&] {
+  return wait<Admin::BrowsePage>([&] {
     auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
     core.request(std::move(request), true, core.admin_timeout(),
                  [promise](const Result<v1::Reply>& reply, const SharedBytes& bodies) {

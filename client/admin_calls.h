@@ -77,8 +77,8 @@ inline std::future<Status> send_request(ConnectionCore& core, v1::Request reques
 /// Runs `call`, which returns a future, and waits for its result. Fails on the I/O thread, which
 /// would deadlock waiting for a reply that only that thread can read.
 template <typename T, typename Call>
-Result<T> wait(ConnectionCore& core, Call call) {
-  if (core.on_io_thread()) {
+Result<T> wait(Call call) {
+  if (IoThread::is_current()) {
     return Error{
         ErrorCode::kNotAllowed,
         {},
@@ -91,7 +91,7 @@ Result<T> wait(ConnectionCore& core, Call call) {
 template <typename T = void, typename Convert = std::nullptr_t>
 Result<T> fetch(Admin& admin, v1::Request request, Convert convert = nullptr) {
   ConnectionCore& core = ConnectionCore::of(admin);
-  return wait<T>(core, [&] { return send_request<T>(core, std::move(request), convert); });
+  return wait<T>([&] { return send_request<T>(core, std::move(request), convert); });
 }
 
 }  // namespace segue::client

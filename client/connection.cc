@@ -11,7 +11,7 @@ namespace segue::client {
 
 Result<Connection> Connection::open(ConnectionOptions options) {
   // ZeroMQ aborts if it cannot create the descriptors for its threads.
-  constexpr int kDescriptorsNeeded = 12;
+  constexpr int kDescriptorsNeeded = 15;
   if (const auto available = check_free_descriptors(kDescriptorsNeeded); !available) {
     return Error{ErrorCode::kResourceError, {}, available.message()};
   }
@@ -20,8 +20,8 @@ Result<Connection> Connection::open(ConnectionOptions options) {
     return Error{ErrorCode::kInvalidArgument, {}, loaded.status().message()};
   }
   const std::size_t max_frame_bytes = options.max_receive_frame_bytes;
-  return ConnectionCore::open(std::move(options), [&](Wakeup& wakeup) {
-    return std::make_unique<RouterLink>(wakeup, max_frame_bytes, keys);
+  return ConnectionCore::open(std::move(options), [&](ZmqContext& context, Wakeup& wakeup) {
+    return std::make_unique<RouterLink>(context, wakeup, max_frame_bytes, keys);
   });
 }
 

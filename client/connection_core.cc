@@ -73,7 +73,7 @@ ConnectionCore::ConnectionCore(ConnectionOptions options, const MakeTransport& m
       session_(options_, producer_id_, {publishes_, requests_, consumers_, *this}),
       policy_(options_.routers,
               {options_.reconnect_min, options_.reconnect_max, options_.attempt_timeout}, random_),
-      transport_(make_transport(mailbox_->wakeup())),
+      transport_(make_transport(thread_->context(), mailbox_->wakeup())),
       publisher_(*this),
       admin_(*this),
       admin_timeout_(options_.request_timeout) {}
@@ -84,9 +84,12 @@ ConnectionCore::~ConnectionCore() {
 
 Result<Connection> ConnectionCore::open(ConnectionOptions options,
                                         const MakeTransport& make_transport) {
+  if (IoThread::is_current()) {
+    return Error{ErrorCode::kNotAllowed, {}, "cannot call open() on the I/O thread"};
+  }
   if (Status valid = check(options); !valid) return valid.error();
   std::shared_ptr<ConnectionCore> core(new ConnectionCore(std::move(options), make_transport));
-  core->thread_ = std::thread([raw = core.get()] { raw->run(); });
+  core->thread_->add(core->transport_->poller().fd(), [raw = core.get()] { return raw->run(); });
   if (Status connected = core->wait_until_connected(); !connected) {
     core->stop();
     return connected.error();
@@ -118,11 +121,15 @@ Status ConnectionCore::wait_until_connected() {
 
 // ---- the I/O thread
 
-void ConnectionCore::run() {
-  mailbox_->set_io_thread(std::this_thread::get_id());
-  while (!stopping_) {
-    poll(clock_.now());
-    if (!stopping_) sleep(clock_.now());
+std::optional<TimePoint> ConnectionCore::run() {
+  transport_->poller().wait(Duration::zero());
+  mailbox_->end_sleep(transport_->poller().may_be_ready(mailbox_->wakeup().fd()));
+  poll(clock_.now());
+  if (!stopping_) {
+    const TimePoint now = clock_.now();
+    const TimePoint until = deadline(now);
+    if (until <= now || !mailbox_->begin_sleep()) return now;
+    return now + transport_->prepare_wait(until - now);
   }
   session_.send_close();
   transport_->disconnect();
@@ -132,6 +139,7 @@ void ConnectionCore::run() {
   requests_.fail_all(connection_closed());
   consumers_.close(connection_closed());
   window_.close();
+  return std::nullopt;
 }
 
 void ConnectionCore::poll(TimePoint now) {
@@ -211,7 +219,7 @@ void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
   }
 }
 
-void ConnectionCore::sleep(TimePoint now) {
+TimePoint ConnectionCore::deadline(TimePoint now) const {
   TimePoint until = session_.deadline(now);
   if (const auto due = requests_.deadline(); due && !congested_) until = std::min(until, *due);
   if (session_.phase() != Session::Phase::kReady) {
@@ -221,9 +229,7 @@ void ConnectionCore::sleep(TimePoint now) {
                                : attempt_->start;
     until = std::min(until, next);
   }
-  if (until <= now || !mailbox_->begin_sleep()) return;
-  transport_->wait(until - now);
-  mailbox_->end_sleep();
+  return until;
 }
 
 void ConnectionCore::set_state(ConnectionState state, const std::optional<Error>& reason) {
@@ -295,7 +301,7 @@ void ConnectionCore::request(v1::Request request, bool repeatable,
 
 Result<Consumer> ConnectionCore::subscribe(const std::string& queue, const ConsumerOptions& options,
                                            Consumer::Handler handler) {
-  if (on_io_thread()) {
+  if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, queue, "cannot call subscribe() on the I/O thread"};
   }
   v1::Consume consume;
@@ -317,12 +323,12 @@ void ConnectionCore::unsubscribe(const std::shared_ptr<ConsumerCore>& consumer) 
   auto done = std::make_shared<std::promise<Status>>();
   const bool posted =
       mailbox_->post([this, consumer, done] { consumers_.cancel(consumer, clock_.now(), done); });
-  if (posted && !on_io_thread()) done->get_future().wait();
+  if (posted && !IoThread::is_current()) done->get_future().wait();
 }
 
 Status ConnectionCore::set_prefetch(std::uint64_t consumer, std::uint32_t messages,
                                     std::uint64_t bytes) {
-  if (on_io_thread()) {
+  if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, {}, "cannot call set_prefetch() on the I/O thread"};
   }
   auto done = std::make_shared<std::promise<Status>>();
@@ -335,7 +341,7 @@ Status ConnectionCore::set_prefetch(std::uint64_t consumer, std::uint32_t messag
 
 Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bool no_ack) {
   using Polled = Result<std::optional<Delivery>>;
-  if (on_io_thread()) {
+  if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, queue, "cannot call get() on the I/O thread"};
   }
   auto promise = std::make_shared<std::promise<Polled>>();
@@ -351,7 +357,7 @@ Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bo
 }
 
 Status ConnectionCore::close(std::chrono::milliseconds timeout) {
-  if (on_io_thread()) {
+  if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, {}, "cannot call close() on the I/O thread"};
   }
   {
@@ -382,7 +388,7 @@ void ConnectionCore::stop() {
   if (closed_) return;
   closed_ = true;
   mailbox_->post([this] { stopping_ = true; });
-  if (thread_.joinable()) thread_.join();
+  thread_->finish(transport_->poller().fd());
   set_state(ConnectionState::kClosed, std::nullopt);
 }
 

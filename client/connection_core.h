@@ -9,10 +9,10 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "client/consumer_set.h"
 #include "client/link/io_mailbox.h"
+#include "client/link/io_thread.h"
 #include "client/link/reconnect_policy.h"
 #include "client/link/request_table.h"
 #include "client/link/router_transport.h"
@@ -24,12 +24,12 @@
 
 namespace segue::client {
 
-/// Implements Connection. Owns its components and runs the I/O thread, which is the only thread
-/// that touches the session, the request table and the consumer set.
+/// Implements Connection. Owns its components and runs them on an I/O thread, which is the only
+/// thread that touches the session, the request table and the consumer set.
 class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>,
                              private SessionEvents {
  public:
-  using MakeTransport = std::function<std::unique_ptr<RouterTransport>(Wakeup&)>;
+  using MakeTransport = std::function<std::unique_ptr<RouterTransport>(ZmqContext&, Wakeup&)>;
 
   /// Like Connection::open(), but uses the transport that `make_transport` returns.
   static Result<Connection> open(ConnectionOptions options, const MakeTransport& make_transport);
@@ -42,7 +42,6 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   Publisher& publisher() { return publisher_; }
   Admin& admin() { return admin_; }
   static ConnectionCore& of(Admin& admin) { return admin.core_; }
-  bool on_io_thread() const { return mailbox_->on_io_thread(); }
 
   /// Sends `request`. `done` runs on the I/O thread, or inline if the request is invalid or the
   /// connection is closed.
@@ -68,16 +67,18 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   ConnectionCore(ConnectionOptions options, const MakeTransport& make_transport);
 
   Status wait_until_connected();
-  /// Stops the I/O thread and fails all pending operations with CLOSED.
+  /// Leaves the I/O thread and fails all pending operations with CLOSED.
   void stop();
 
   // ---- I/O thread
-  void run();
+  /// The connection's IoThread::Task.
+  std::optional<TimePoint> run();
   void poll(TimePoint now);
   void receive(TimePoint now);
   void try_router(TimePoint now);
   void lose_session(const Error& reason, TimePoint now);
-  void sleep(TimePoint now);
+  /// Returns when poll() must run again even if no event occurs.
+  TimePoint deadline(TimePoint now) const;
   void set_state(ConnectionState state, const std::optional<Error>& reason);
   void on_ready(const v1::HelloOk& hello) override;
   void on_blocked(const v1::Blocked& blocked) override;
@@ -88,6 +89,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   SystemClock clock_;
   SystemRandom random_;
   const std::string producer_id_;
+  const std::shared_ptr<IoThread> thread_ = IoThread::acquire();
   const std::shared_ptr<IoMailbox> mailbox_;
   PublishWindow window_;
   PublishSender publishes_;
@@ -121,7 +123,6 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
 
   std::mutex close_mutex_;
   bool closed_ = false;
-  std::thread thread_;
 };
 
 }  // namespace segue::client

@@ -33,7 +33,7 @@ Result<Deliveries> Consumer::next_batch(std::size_t max, std::chrono::millisecon
     return Error{ErrorCode::kNotAllowed, core_->queue(),
                  "cannot pull deliveries from a consumer that has a handler"};
   }
-  if (core_->mailbox().on_io_thread()) {
+  if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, core_->queue(),
                  "cannot wait for a delivery on the I/O thread"};
   }

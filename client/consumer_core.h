@@ -40,7 +40,6 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::uint64_t number() const { return number_; }
   const std::string& queue() const { return queue_; }
   const ConsumerOptions& options() const { return options_; }
-  IoMailbox& mailbox() const { return *mailbox_; }
 
   // ---- application threads
 

@@ -9,22 +9,22 @@ namespace segue::client {
 
 Result<std::uint64_t> Publisher::publish(const PreparedHeader& header, std::string_view body) {
   if (!header.status()) return header.status().error();
-  return core_.window().publish(*header.wire(), body, !core_.on_io_thread());
+  return core_.window().publish(*header.wire(), body, !IoThread::is_current());
 }
 
 Result<std::uint64_t> Publisher::publish(const MessageHeader& header, std::string_view body) {
   const Result<std::string> wire = serialize_header(header);
   if (!wire) return wire.error();
-  return core_.window().publish(*wire, body, !core_.on_io_thread());
+  return core_.window().publish(*wire, body, !IoThread::is_current());
 }
 
 Result<std::uint64_t> Publisher::publish(Message message) {
-  return core_.window().publish(std::move(message), nullptr, !core_.on_io_thread());
+  return core_.window().publish(std::move(message), nullptr, !IoThread::is_current());
 }
 
 Result<std::uint64_t> Publisher::publish(
     Message message, std::function<void(const Result<Confirmation>&)> on_settled) {
-  return core_.window().publish(std::move(message), std::move(on_settled), !core_.on_io_thread());
+  return core_.window().publish(std::move(message), std::move(on_settled), !IoThread::is_current());
 }
 
 std::future<Result<Confirmation>> Publisher::publish_confirmed(Message message) {
@@ -38,7 +38,7 @@ std::future<Result<Confirmation>> Publisher::publish_confirmed(Message message) 
 }
 
 Status Publisher::wait_for_confirms(std::chrono::milliseconds timeout) {
-  if (core_.on_io_thread()) {
+  if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, {}, "cannot wait for confirms on the I/O thread"};
   }
   return core_.window().wait_for_confirms(timeout);

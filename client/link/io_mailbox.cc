@@ -45,11 +45,11 @@ bool IoMailbox::begin_sleep() {
   return state_.compare_exchange_strong(expected, State::kSleeping);
 }
 
-void IoMailbox::end_sleep() {
+void IoMailbox::end_sleep(bool signalled) {
   state_.exchange(State::kNotified);
-  // Always clear the wake-up signal, because one can arrive after the thread has already woken. If
-  // it stayed set, the thread could never sleep again.
-  wakeup_.clear();
+  // A signal can arrive after the thread has already woken, so the state does not show it. If it
+  // stayed set, the thread could never sleep again.
+  if (signalled) wakeup_.clear();
 }
 
 void IoMailbox::close() {

@@ -4,7 +4,6 @@
 #include <functional>
 #include <memory>
 #include <mutex>
-#include <thread>
 #include <vector>
 
 #include "common/net/zmq_socket.h"
@@ -30,22 +29,19 @@ class IoMailbox {
   /// Guarantees that the I/O thread starts a new loop iteration, which sees every write made before
   /// this call. Makes a system call only if the thread is asleep.
   void wake();
-  bool on_io_thread() const {
-    return io_thread_.load(std::memory_order_relaxed) == std::this_thread::get_id();
-  }
 
   // ---- I/O thread
 
   Wakeup& wakeup() { return wakeup_; }
-  void set_io_thread(std::thread::id id) { io_thread_.store(id); }
   /// Returns the posted commands and clears any pending wake-up. Call it before reading other
   /// shared state, or a change that wake() announced could be missed.
   std::vector<Command> take_commands();
   std::vector<std::shared_ptr<ConsumerCore>> take_dirty();
-  /// Returns true if the thread may now block on wakeup(), after which it must call end_sleep().
+  /// Returns true if the thread may now wait for wakeup(), after which it must call end_sleep().
   /// Returns false if wake() was called since take_commands().
   bool begin_sleep();
-  void end_sleep();
+  /// `signalled` tells whether wakeup() may be readable.
+  void end_sleep(bool signalled);
   /// Rejects further work. Commands that were already posted remain available to take_commands().
   void close();
 
@@ -54,7 +50,6 @@ class IoMailbox {
 
   Wakeup wakeup_;
   std::atomic<State> state_{State::kWorking};
-  std::atomic<std::thread::id> io_thread_{};
   std::mutex mutex_;
   bool closed_ = false;
   std::vector<Command> commands_;

@@ -22,9 +22,11 @@ ZmqSocket::Options socket_options(std::size_t max_frame_bytes, const CurveKeys& 
 
 }  // namespace
 
-RouterLink::RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes, ClientKeys keys)
+RouterLink::RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes,
+                       ClientKeys keys)
     : max_frame_bytes_(max_frame_bytes),
       keys_(std::move(keys)),
+      context_(context),
       connection_(std::in_place, context_, poller_, socket_options(max_frame_bytes_, keys_.curve)) {
   poller_.add_fd(wakeup.fd());
 }
@@ -70,10 +72,6 @@ std::string_view RouterLink::broken() {
       break;
   }
   return {};
-}
-
-void RouterLink::wait(Duration timeout) {
-  poller_.wait(timeout);
 }
 
 }  // namespace segue::client

@@ -13,8 +13,10 @@ namespace segue::client {
 /// The ZeroMQ implementation of RouterTransport.
 class RouterLink final : public RouterTransport {
  public:
-  /// `wakeup` must outlive the link. Receiving a frame over `max_frame_bytes` drops the connection.
-  RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes, ClientKeys keys = {});
+  /// The references must outlive the link. Receiving a frame over `max_frame_bytes` drops the
+  /// connection.
+  RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes,
+             ClientKeys keys = {});
   ~RouterLink() override;
 
   segue::Status connect(const std::string& endpoint) override;
@@ -26,12 +28,12 @@ class RouterLink final : public RouterTransport {
     return connection_->failure() == ZmqSocket::Failure::kHandshake;
   }
   std::uint64_t received_bytes() override { return connection_->received_bytes(); }
-  void wait(Duration timeout) override;
+  Poller& poller() override { return poller_; }
 
  private:
   const std::size_t max_frame_bytes_;
   ClientKeys keys_;
-  ZmqContext context_;
+  ZmqContext& context_;
   Poller poller_;
   std::optional<OutgoingConnection> connection_;  // always set; replaced when the keys change
   std::string broken_;

@@ -29,8 +29,10 @@ class RouterTransport {
   virtual bool handshake_failed() { return false; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes() { return 0; }
-  /// Blocks until a frame arrives, the I/O thread's Wakeup is signalled, or `timeout` expires.
-  virtual void wait(Duration timeout) = 0;
+  /// Returns the poller that is ready when a frame arrives or the connection's Wakeup is signalled.
+  virtual Poller& poller() = 0;
+  /// Returns how long the I/O thread may wait for poller(), at most `timeout`.
+  virtual Duration prepare_wait(Duration timeout) { return poller().prepare_wait(timeout); }
 };
 
 }  // namespace segue::client

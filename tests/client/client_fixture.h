@@ -41,7 +41,7 @@ class ClientTest : public ::testing::Test {
     return options;
   }
   Result<Connection> try_open(ConnectionOptions settings) {
-    return ConnectionCore::open(std::move(settings), [this](Wakeup& wakeup) {
+    return ConnectionCore::open(std::move(settings), [this](ZmqContext&, Wakeup& wakeup) {
       return std::make_unique<FakeTransport>(FakeNetwork{{"one", &one_}, {"two", &two_}}, wakeup);
     });
   }

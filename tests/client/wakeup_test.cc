@@ -13,7 +13,7 @@
 namespace segue::client {
 namespace {
 
-/// Ignores the timeout of wait(), and runs a hook after sending the first Publish frame.
+/// Ignores the timeout of prepare_wait(), and runs a hook after sending the first Publish frame.
 class TimerlessTransport final : public FakeTransport {
  public:
   TimerlessTransport(FakeRouter& router, Wakeup& wakeup, std::function<void()>& after_publish)
@@ -24,7 +24,7 @@ class TimerlessTransport final : public FakeTransport {
     if (with_bodies && after_publish_) std::exchange(after_publish_, nullptr)();
     return sent;
   }
-  void wait(Duration) override { FakeTransport::wait(std::chrono::hours(1)); }
+  Duration prepare_wait(Duration) override { return std::chrono::hours(1); }
 
  private:
   std::function<void()>& after_publish_;
@@ -35,7 +35,7 @@ class ClientWakeup : public ClientTest {
   Connection open_without_timers(ConnectionOptions settings = options()) {
     settings.attempt_timeout = kLong;
     one_.edit([](auto& behaviour) { behaviour.hello_ok.set_heartbeat_ms(3'600'000); });
-    return *ConnectionCore::open(std::move(settings), [this](Wakeup& wakeup) {
+    return *ConnectionCore::open(std::move(settings), [this](ZmqContext&, Wakeup& wakeup) {
       wakeup_ = &wakeup;
       return std::make_unique<TimerlessTransport>(one_, wakeup, after_publish_);
     });

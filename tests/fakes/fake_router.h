@@ -1,7 +1,5 @@
 #pragma once
 
-#include <poll.h>
-
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -327,19 +325,23 @@ using FakeNetwork = std::map<std::string, FakeRouter*>;
 /// Connects a client to the routers of a FakeNetwork.
 class FakeTransport : public RouterTransport {
  public:
-  FakeTransport(FakeNetwork network, Wakeup& wakeup)
-      : network_(std::move(network)), wakeup_(wakeup) {}
+  FakeTransport(FakeNetwork network, Wakeup& wakeup) : network_(std::move(network)) {
+    poller_.add_fd(wakeup.fd());
+  }
 
   segue::Status connect(const std::string& endpoint) override {
     const auto at = network_.find(endpoint);
     if (at == network_.end()) return {Code::kInvalidConfig, "no such endpoint: " + endpoint};
+    disconnect();
     router_ = at->second;
     inbox_ = std::make_shared<FakeRouter::Inbox>();
+    poller_.add_fd(inbox_->fd());
     router_->attach(inbox_);
     return segue::Status::ok();
   }
   void disconnect() override {
     router_ = nullptr;
+    if (inbox_) poller_.remove_fd(inbox_->fd());
     inbox_.reset();
   }
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool) override {
@@ -353,16 +355,14 @@ class FakeTransport : public RouterTransport {
   std::string_view broken() override {
     return router_ != nullptr && router_->refuses() ? "nothing is listening" : "";
   }
-  void wait(Duration timeout) override {
-    if (!broken().empty()) return;
-    pollfd fds[2] = {{wakeup_.fd(), POLLIN, 0}, {inbox_ ? inbox_->fd() : -1, POLLIN, 0}};
-    const auto ms = std::chrono::ceil<std::chrono::milliseconds>(timeout);
-    poll(fds, 2, static_cast<int>(ms.count()));
+  Poller& poller() override { return poller_; }
+  Duration prepare_wait(Duration timeout) override {
+    return broken().empty() ? timeout : Duration::zero();
   }
 
  private:
   const FakeNetwork network_;
-  Wakeup& wakeup_;
+  Poller poller_;
   FakeRouter* router_ = nullptr;
   std::shared_ptr<FakeRouter::Inbox> inbox_;
 };

@@ -29,8 +29,11 @@ struct ServerInfo {
 
 /// A connection to a Segue cluster through any one of its routers.
 ///
-/// The connection runs its own I/O thread and reconnects automatically. Each reconnect starts a new
-/// session, in which unconfirmed messages are resent and consumers are resubscribed.
+/// The connection reconnects automatically. Each reconnect starts a new session, in which
+/// unconfirmed messages are resent and consumers are resubscribed.
+///
+/// Connections share their I/O threads, of which a process has at most one per CPU. A handler that
+/// runs on an I/O thread therefore delays other connections, and cannot make blocking calls on any.
 ///
 /// Thread-safe, except for moving and destruction. Consumers and deliveries may outlive the
 /// connection; their calls then fail with CLOSED or do nothing.

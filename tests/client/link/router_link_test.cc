@@ -12,7 +12,8 @@ TEST(RouterLink, DiscardsFramesQueuedOnARefusedConnection) {
   const TempDir directory;
   const std::string endpoint = "ipc://" + directory.path() + "/r";
   Wakeup wakeup;
-  RouterLink link(wakeup, 1 << 20);
+  ZmqContext link_context;
+  RouterLink link(link_context, wakeup, 1 << 20);
   ASSERT_TRUE(link.connect(endpoint).is_ok());
   ASSERT_TRUE(link.send("stale", {}, false));
   ASSERT_TRUE(eventually([&] { return !link.broken().empty(); }));
