@@ -158,6 +158,10 @@ void NodeSnapshot::write_storage(metrics::Report& report) const {
   report.counter("segue_node_gc_reclaimed_bytes_total", "Disk space freed from segments.")
       .add(gc.reclaimed_bytes + gc.dropped_bytes);
   report.gauge("segue_node_gc_debt_bytes", "Garbage that awaits compaction.").add(gc.debt_bytes);
+  report
+      .gauge("segue_node_gc_publish_limit_bytes_per_second",
+             "The rate to which each router slows publishes for compaction, or 0.")
+      .add(gc.publish_limit);
   report.gauge("segue_node_gc_paused", "1 while compaction is paused for the entire node.")
       .add(gc.paused);
   report.counter("segue_node_scrubbed_bytes_total", "Bytes verified by the scrubber.")

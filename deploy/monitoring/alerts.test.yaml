@@ -453,6 +453,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_node_gc_publish_limit_bytes_per_second{member="n1"}', values: 5e7x10}
+      - {series: 'segue_node_gc_publish_limit_bytes_per_second{member="n2"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: SeguePublishesSlowed, eval_time: 4m}
+      - alertname: SeguePublishesSlowed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 slows publishes, because its disk cannot keep up with the garbage.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguepublishesslowed
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_node_failed_moves{member="n1"}', values: 0x4 1x5}
     alert_rule_test:
       - {alertname: SegueMoveFailed, eval_time: 5m}

@@ -224,6 +224,14 @@ groups:
           summary: "{{ $labels.member }} has over 1 GiB of garbage and is not compacting it."
           runbook_url: docs/how-to/respond-to-alerts.md#seguegarbagecollectionstalled
 
+      - alert: SeguePublishesSlowed
+        expr: segue_node_gc_publish_limit_bytes_per_second > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} slows publishes, because its disk cannot keep up with the garbage."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguepublishesslowed
+
       - alert: SegueMoveFailed
         expr: segue_node_failed_moves > 0
         for: 1m

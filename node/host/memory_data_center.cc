@@ -145,6 +145,7 @@ struct MemoryDataCenter::Parts {
   PolicySource* policies = nullptr;
   bool catalog_loaded = false;
   bool gate_was_closed = false;
+  bool was_limited = false;
 
   DiskBackedParts& open() {
     SEGUE_CHECK(with_disk != nullptr);
@@ -195,6 +196,13 @@ struct MemoryDataCenter::Parts {
     } else {
       log.info("publishes_unblocked", {});
     }
+  }
+  void log_publish_limit(bool limited) {
+    if (std::exchange(was_limited, limited) == limited) return;
+    if (!limited) return log.info("publishes_at_full_speed", {});
+    log.warn("publishes_slowed",
+             {{"reason", "the disk cannot carry both the publishes and garbage collection"},
+              {"advice", "use a faster disk or more nodes, or acknowledge messages in order"}});
   }
   void set_time(TimePoint now, std::int64_t wall_ms) {
     absence.advance_to(now);
@@ -469,8 +477,10 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   DiskBackedParts& open = parts.open();
   parts.set_time(now, wall_ms);
   parts.gate.check_memory();
-  parts.gate.check_disk(open.disk.stats(), now);
+  const storage::DiskStats disk = open.disk.stats();
+  parts.gate.check_disk(disk, now);
   parts.log_gate();
+  parts.log_publish_limit(disk.gc.publish_limit > 0);
   parts.auto_delete.on_tick();
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
@@ -568,6 +578,7 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_memory_limit(parts.memory.limit());
   state.set_disk_free_bytes(disk.free_bytes);
   state.set_wal_bytes(disk.wal_bytes);
+  state.set_publish_limit(disk.gc.publish_limit);
   state.set_quarantined(disk.quarantined);
   state.set_queues(parts.queues.size());
   const QueueTotals totals = parts.queues.totals();

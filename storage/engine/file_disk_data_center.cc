@@ -72,6 +72,7 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
   if (!options_.outer_log_ends.empty()) {
     outer_log_ends_.emplace(tolerant_files_, directory_->path(), options_.outer_log_ends);
   }
+  files_.pace_deletions(executor_->budget());
   context_.report_damage = [this](SegmentDamage damage) {
     const std::lock_guard lock(damage_mutex_);
     if (options_.damage_found) damage_.push_back(std::move(damage));
@@ -87,6 +88,7 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
 FileDiskDataCenter::~FileDiskDataCenter() {
   // Stop the background thread before destroying the members it uses. No callbacks run.
   executor_->abandon();
+  files_.pace_deletions(nullptr);
 }
 
 // ---- the `log_ends` file, which records how far the WAL is durable
@@ -165,6 +167,10 @@ Status FileDiskDataCenter::append(LogRecord record) {
   const ShardId shard = record.shard;
   SEGUE_CHECK(!copy_table_.file(shard).copy.dropped);
   const LogIndex index = record.index = copy_table_.stored_index(shard, record.index);
+  if (collector_ && !record.bodies.empty()) {
+    collector_->on_published(record.command.size());
+    for (const SharedBytes& bodies : record.bodies) collector_->on_published(bodies.size());
+  }
   SEGUE_RETURN_IF_ERROR(wal_->append(std::move(record)));
   copy_table_.note_end(shard, index);
   return {};

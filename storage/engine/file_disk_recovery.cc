@@ -25,8 +25,8 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   if (free.is_ok()) set_free_bytes(*free);
   SEGUE_ASSIGN_OR_RETURN(has_log_ends, load_log_ends());
   SEGUE_RETURN_IF_ERROR(segments_.worker().quarantine.load());
-  std::optional<WalPrefetch> prefetch(std::in_place, files_, directory_->path_of("wal"),
-                                      options_.segments_read_ahead ? executor_.get() : nullptr);
+  auto prefetch = std::make_unique<WalPrefetch>(
+      files_, directory_->path_of("wal"), options_.segments_read_ahead ? executor_.get() : nullptr);
   SegmentRecovery segment_recovery(context_, segments_);
   auto shards = segment_recovery.run();
   prefetch.reset();  // prefetching would compete with verification for the disk

@@ -26,6 +26,9 @@ constexpr std::uint64_t kRateDoublingBytes = 256ull << 20;
 constexpr Duration kReserveRetryDelay = std::chrono::seconds(10);
 constexpr int kMaxScansPerPoll = 16;
 constexpr int kSweepBatchSize = 64;
+/// Publishers are slowed once the queues that are over their bound have grown by this many
+/// segments.
+constexpr std::uint64_t kToleratedGrowthSegments = 4;
 constexpr Duration kRateWindow = std::chrono::seconds(1);
 /// The threshold for `segue gc run`. It compacts a segment if unsettled messages make up less than
 /// this percentage of the segment's bytes.
@@ -132,18 +135,27 @@ void Compactor::measure(TimePoint now) {
   const double seconds = std::chrono::duration<double>(now - measured_at_).count();
   stats_.bytes_per_second =
       static_cast<std::uint64_t>(static_cast<double>(slice_bytes_ - measured_bytes_) / seconds);
+  // Acks alone raise the garbage, but only publishes make the files grow. If compaction is paused
+  // or failing, slowing the publishers would not help it.
+  const bool outpaced =
+      stats_.bytes_per_second > 0 &&
+      total_debt_.files.growth(kToleratedGrowthSegments * options_.thresholds.segment_bytes) > 1;
+  const auto published = static_cast<double>(std::exchange(published_bytes_, 0));
+  publish_limit_.adjust(outpaced, static_cast<std::uint64_t>(published / seconds));
   measured_at_ = now;
   measured_bytes_ = slice_bytes_;
 }
 
 GcStats Compactor::stats() const {
   GcStats stats = stats_;
+  stats.debt_bytes = total_debt_.garbage.bytes;
+  stats.publish_limit = publish_limit_.bytes_per_second();
   stats.dropped_bytes = store_.dropped_bytes();
   stats.running = sweep_.has_value() || !forced_.empty();
   stats.paused_queues = paused_.size();
   for (const QueueId queue : paused_) {
     const auto debt = debts_.find(queue);
-    if (debt != debts_.end()) stats.paused_debt_bytes += debt->second.bytes;
+    if (debt != debts_.end()) stats.paused_debt_bytes += debt->second.garbage.bytes;
   }
   stats.waiting_queues = queues_.size() + awaiting_quiet_.size() + (copy_ != nullptr ? 1 : 0);
   return stats;
@@ -203,26 +215,31 @@ void Compactor::forget(QueueId queue) {
   set_debt(queue, 0);
 }
 
-void Compactor::set_debt(QueueId queue, std::uint64_t bytes) {
-  Debt debt{bytes, bytes};
-  if (const auto old = debts_.extract(queue)) {
-    stats_.debt_bytes -= old.mapped().bytes;
-    debt_growth_ -= old.mapped().growth();
-    if (!paused_.contains(queue)) debt.lowest = std::min(bytes, old.mapped().lowest);
+void Compactor::set_debt(QueueId queue, std::uint64_t garbage, std::uint64_t file_bytes) {
+  Debt debt{{garbage, garbage}, {file_bytes, file_bytes}};
+  const auto old = debts_.extract(queue);
+  for (Level Debt::*level : {&Debt::garbage, &Debt::files}) {
+    Level& current = debt.*level;
+    Level& total = total_debt_.*level;
+    if (old) {
+      const Level& previous = old.mapped().*level;
+      total = {total.bytes - previous.bytes, total.lowest - previous.lowest};
+      if (!paused_.contains(queue)) current.lowest = std::min(current.lowest, previous.lowest);
+    }
+    if (garbage > 0) total = {total.bytes + current.bytes, total.lowest + current.lowest};
   }
-  if (bytes == 0) return;
-  debts_[queue] = debt;
-  stats_.debt_bytes += bytes;
-  debt_growth_ += debt.growth();
+  if (garbage > 0) debts_[queue] = debt;
+}
+
+double Compactor::Level::growth(std::uint64_t min_tolerated) const {
+  return static_cast<double>(bytes - lowest) /
+         static_cast<double>(std::max(min_tolerated, lowest / 4));
 }
 
 double Compactor::pressure(std::uint64_t free_bytes) const {
-  const auto ratio = [](std::uint64_t part, std::uint64_t limit) {
-    return static_cast<double>(part) / static_cast<double>(limit + 1);
-  };
-  const std::uint64_t max_growth =
-      std::max(options_.thresholds.segment_bytes, (stats_.debt_bytes - debt_growth_) / 4);
-  return std::max(ratio(debt_growth_, max_growth), ratio(stats_.debt_bytes, free_bytes));
+  const Level& garbage = total_debt_.garbage;
+  return std::max(garbage.growth(options_.thresholds.segment_bytes),
+                  static_cast<double>(garbage.bytes) / (static_cast<double>(free_bytes) + 1));
 }
 
 void Compactor::sweep() {
@@ -275,13 +292,15 @@ bool Compactor::begin_step(QueueId queue) {
   std::vector<SegmentUsage> usage;
   usage.reserve(table->segments().size());
   garbage_ = 0;
+  std::uint64_t file_bytes = 0;
   for (const auto& segment : table->segments()) {
     usage.push_back(segment_usage(*segment));
     garbage_ += usage.back().garbage();
+    file_bytes += usage.back().bytes;
   }
   const GcThresholds configured = thresholds_of(queue);
   const bool over_bound = exceeds_space_bound(usage, configured);
-  set_debt(queue, over_bound ? garbage_ : 0);
+  set_debt(queue, over_bound ? garbage_ : 0, file_bytes);
   if (paused_.contains(queue)) return false;
   const bool requested = forced_.contains(queue);
   const GcThresholds thresholds = requested ? forced(configured) : configured;
@@ -297,7 +316,8 @@ bool Compactor::begin_step(QueueId queue) {
   }
   // Postpone non-urgent compaction until the consumers are idle: they may be about to settle the
   // messages that would be copied.
-  const bool urgent = over_bound || requested || has_oversized(usage, configured);
+  const bool urgent = over_bound || requested || nears_space_bound(usage, configured) ||
+                      has_oversized(usage, configured);
   if (!urgent && !is_quiet(queue, *table)) return false;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
   if (!step) return false;

@@ -13,6 +13,7 @@
 #include "common/base/clock.h"
 #include "storage/api/gc_options.h"
 #include "storage/gc/gc_reserve.h"
+#include "storage/gc/publish_limit.h"
 #include "storage/gc/segment_copier.h"
 #include "storage/gc/segment_gc_policy.h"
 #include "storage/io/background_thread.h"
@@ -38,6 +39,8 @@ class Compactor {
 
   /// Starts any work that is due. Call on every loop iteration.
   void poll(TimePoint now);
+  /// Counts published bytes, for GcStats::publish_limit.
+  void on_published(std::uint64_t bytes) { published_bytes_ += bytes; }
   /// Stops starting new work. A compaction in progress is abandoned after its current background
   /// job.
   void stop() { stopped_ = true; }
@@ -82,17 +85,24 @@ class Compactor {
     // The time when compaction may start, provided that no more messages are settled.
     TimePoint quiet_at;
   };
-  /// The garbage of a queue that is over its space bound.
-  struct Debt {
+  /// A size in bytes, and its lowest value since the queue exceeded its space bound.
+  struct Level {
     std::uint64_t bytes = 0;
-    std::uint64_t lowest = 0;  // since the queue exceeded the bound
+    std::uint64_t lowest = 0;
 
-    std::uint64_t growth() const { return bytes - lowest; }
+    /// Returns the growth as a multiple of the tolerated one: a quarter, or `min_tolerated`.
+    double growth(std::uint64_t min_tolerated) const;
+  };
+  /// The sizes of a queue that is over its space bound.
+  struct Debt {
+    Level garbage;
+    Level files;
   };
 
   void enqueue(QueueId queue);
   void measure(TimePoint now);
-  void set_debt(QueueId queue, std::uint64_t bytes);
+  /// A `garbage` of 0 means that the queue is within its bound.
+  void set_debt(QueueId queue, std::uint64_t garbage, std::uint64_t file_bytes = 0);
   GcThresholds thresholds_of(QueueId queue) const;
   static GcThresholds forced(GcThresholds thresholds);
   /// Schedules the next batch of queues for compaction during a `segue gc run` on all queues.
@@ -123,7 +133,9 @@ class Compactor {
   // Total bytes copied by all compactions, even failed ones. Used to report the copy rate.
   std::uint64_t slice_bytes_ = 0;
   std::unordered_map<QueueId, Debt> debts_;
-  std::uint64_t debt_growth_ = 0;  // the sum of Debt::growth()
+  Debt total_debt_;
+  std::uint64_t published_bytes_ = 0;  // since `measured_at_`
+  PublishLimit publish_limit_;
   std::unordered_map<QueueId, GcOverrides> overrides_;
   std::set<QueueId> paused_;
   std::set<QueueId> forced_;                     // queues with an unfinished `segue gc run`

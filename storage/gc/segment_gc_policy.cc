@@ -163,6 +163,16 @@ bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresho
   return bytes > 2 * valid + thresholds.slack_bytes;
 }
 
+bool nears_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
+  std::uint64_t scattered = 0;
+  std::uint64_t valid = 0;
+  for (const SegmentUsage& segment : segments) {
+    if (&segment != &segments.front()) scattered += segment.garbage();
+    valid += segment.valid_bytes;
+  }
+  return scattered > valid / 2 + thresholds.slack_bytes;
+}
+
 bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
   return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return is_oversized(segment, thresholds);

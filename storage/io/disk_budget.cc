@@ -56,14 +56,22 @@ void DiskBudget::begin_step(bool deferrable, TimePoint now) {
 
 void DiskBudget::end_step(TimePoint now) {
   const std::lock_guard lock(mutex_);
-  const Duration took = now - step_began_;
-  allowed_at_ =
-      std::min(std::max(allowed_at_, step_began_) + period_of(took, std::max(share_, floor())),
-               now + kMaxPause);
-  if (!std::exchange(deferring_, false)) return;
-  deferred_until_ = now;
-  due_at_ = std::min(std::max(due_at_, step_began_ - kMaxCredit) + period_of(took, floor()),
-                     now + kMaxPause);
+  charge(std::exchange(deferring_, false), step_began_, now);
+}
+
+void DiskBudget::add_deferrable_step(TimePoint began, TimePoint ended) {
+  const std::lock_guard lock(mutex_);
+  charge(true, began, ended);
+}
+
+void DiskBudget::charge(bool deferrable, TimePoint began, TimePoint ended) {
+  const Duration took = ended - began;
+  allowed_at_ = std::min(std::max(allowed_at_, began) + period_of(took, std::max(share_, floor())),
+                         ended + kMaxPause);
+  if (!deferrable) return;
+  deferred_until_ = ended;
+  due_at_ =
+      std::min(std::max(due_at_, began - kMaxCredit) + period_of(took, floor()), ended + kMaxPause);
 }
 
 TimePoint DiskBudget::allowed_at() const {

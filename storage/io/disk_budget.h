@@ -16,7 +16,7 @@ namespace segue::storage {
 /// share halves when log writes slow down, and grows slowly otherwise. It never falls below a
 /// floor, which rises with the pressure.
 ///
-/// Thread-safe: the log's writer and the background thread both report here. `mutex_` is held only
+/// Thread-safe: the log's writer and the background threads report here. `mutex_` is held only
 /// for arithmetic.
 class DiskBudget {
  public:
@@ -29,9 +29,11 @@ class DiskBudget {
 
   /// Records a write and sync of the log that a client waited for.
   void on_log_write(TimePoint began, TimePoint ended);
-  /// Call before and after each step of background work.
+  /// Call before and after each step of the background thread.
   void begin_step(bool deferrable, TimePoint now);
   void end_step(TimePoint now);
+  /// Records a deferrable step of another thread.
+  void add_deferrable_step(TimePoint began, TimePoint ended);
   /// Sets how urgent the deferrable work is, from 0 for the lowest floor to 1 for the highest.
   void set_pressure(double pressure) { pressure_.store(pressure, std::memory_order_relaxed); }
 
@@ -42,6 +44,7 @@ class DiskBudget {
 
  private:
   double floor() const;
+  void charge(bool deferrable, TimePoint began, TimePoint ended);
   void adjust(TimePoint now);
 
   std::atomic<double> pressure_{0};

@@ -13,10 +13,8 @@ namespace segue::storage {
 namespace {
 
 constexpr std::int64_t kTruncateStepBytes = 2 << 20;
-/// After each truncation step, pause for this multiple of its duration to let other I/O through.
-constexpr int kTruncatePauseFactor = 2;
-/// With more files than this queued, each is freed at once instead of being truncated gradually.
-constexpr std::size_t kMaxThrottledFiles = 4;
+/// With more files than this queued, the steps follow each other without a pause.
+constexpr std::size_t kMaxThrottledFiles = 8;
 
 /// Returns true if nobody else has the file open. The file is already unlinked, so nobody can open
 /// it later either, except through /proc/PID/fd.
@@ -84,17 +82,25 @@ void FileReleaser::truncate_gradually(int descriptor) {
   if (!is_only_descriptor(descriptor)) return;
   for (std::int64_t left = info.st_size; left > kTruncateStepBytes;) {
     left -= kTruncateStepBytes;
-    const auto began = std::chrono::steady_clock::now();
+    const TimePoint began = clock_.now();
     if (::ftruncate(descriptor, left) != 0) return;
-    if (!pause((std::chrono::steady_clock::now() - began) * kTruncatePauseFactor)) return;
+    if (!pause(began)) return;
   }
 }
 
-bool FileReleaser::pause(std::chrono::nanoseconds time) {
+void FileReleaser::set_budget(DiskBudget* budget) {
+  const std::lock_guard lock(mutex_);
+  budget_ = budget;
+}
+
+bool FileReleaser::pause(TimePoint began) {
   std::unique_lock lock(mutex_);
-  return !work_.wait_for(lock, time, [this] {
-    return stopping_ || drains_ > 0 || waiting_.size() > kMaxThrottledFiles;
-  });
+  const TimePoint now = clock_.now();
+  if (budget_ != nullptr) budget_->add_deferrable_step(began, now);
+  const Duration time = budget_ != nullptr ? budget_->allowed_at() - now : Duration::zero();
+  const auto is_awaited = [this] { return stopping_ || drains_ > 0; };
+  work_.wait_for(lock, time, [&] { return is_awaited() || waiting_.size() > kMaxThrottledFiles; });
+  return !is_awaited();
 }
 
 }  // namespace segue::storage

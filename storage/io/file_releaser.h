@@ -1,12 +1,12 @@
 #pragma once
 
-#include <chrono>
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
 #include <mutex>
 #include <thread>
 
+#include "storage/io/disk_budget.h"
 #include "storage/io/posix_file.h"
 
 namespace segue::storage {
@@ -32,18 +32,23 @@ class FileReleaser {
   void release(FileDescriptor descriptor);
   /// Blocks until all queued files are closed. Disables throttling while it waits.
   void drain();
+  /// Counts the steps as deferrable work of `budget`, which must stay valid until the next call.
+  /// Without a budget, they do not pause.
+  void set_budget(DiskBudget* budget);
 
  private:
   void run();
   void truncate_gradually(int descriptor);
-  /// Sleeps for `time`. Wakes early and returns false on shutdown, during drain(), or if too many
-  /// files are queued.
-  bool pause(std::chrono::nanoseconds time);
+  /// Sleeps until the budget allows another step after the one that `began` then. Wakes early if
+  /// too many files are queued. Returns false at once on shutdown and during drain().
+  bool pause(TimePoint began);
 
+  const SystemClock clock_;
   std::mutex mutex_;  // guards the members below
   std::condition_variable work_;
   std::condition_variable idle_;
   std::deque<FileDescriptor> waiting_;
+  DiskBudget* budget_ = nullptr;
   bool closing_ = false;
   int drains_ = 0;
   bool stopping_ = false;

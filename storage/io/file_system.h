@@ -12,6 +12,8 @@
 
 namespace segue::storage {
 
+class DiskBudget;
+
 /// An open file. Not thread-safe. Closing the file does not sync it.
 ///
 /// Calls retry on EINTR and after short transfers. They return NO_SPACE for ENOSPC and EDQUOT, and
@@ -76,6 +78,8 @@ class FileSystem {
   virtual Status link(const std::string& from, const std::string& to) = 0;
   /// Deletes a file. Succeeds if the file does not exist.
   virtual Status remove(const std::string& path) = 0;
+  /// Makes the freeing of deleted files share `budget`, until the next call. Null ends the pacing.
+  virtual void pace_deletions(DiskBudget* /*budget*/) {}
   /// Removes an empty directory; no error if missing.
   virtual Status remove_directory(const std::string& path) = 0;
   /// Creates a directory and its parents. Succeeds if the directory exists.

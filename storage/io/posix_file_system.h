@@ -21,6 +21,7 @@ class PosixFileSystem final : public FileSystem {
   Status rename(const std::string& from, const std::string& to) override;
   Status link(const std::string& from, const std::string& to) override;
   Status remove(const std::string& path) override;
+  void pace_deletions(DiskBudget* budget) override { releaser_.set_budget(budget); }
   Status remove_directory(const std::string& path) override;
   Status make_directories(const std::string& path) override;
   Status sync_directory(const std::string& path) override;

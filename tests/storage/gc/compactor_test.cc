@@ -126,6 +126,54 @@ TEST_F(CompactorTest, DoesNotCopyAheadOfAnActiveConsumer) {
   EXPECT_EQ(compactor_.stats().copies, 1u);
 }
 
+TEST_F(CompactorTest, CollectsScatteredGarbageBeforeTheBoundIsReached) {
+  fill(kQueue, 1000);
+  settle_except(kQueue, 500, 10);
+  ASSERT_LT(disk_bytes(), 2 * 550 * 1000u);
+  for (int i = 0; i < 20; ++i) poll();  // less than the quiet period
+  EXPECT_GT(compactor_.stats().copies, 0u);
+}
+
+TEST_F(CompactorTest, ThePressureRisesWithGrowingDebtAndWithAFillingDisk) {
+  GcOptions stopped = options();
+  stopped.bytes_per_second = 1;
+  Compactor compactor{harness_.context(), harness_.executor(), store_, stopped, clock_};
+  ASSERT_TRUE(compactor.command(GcCommand::kPause, kQueue).is_ok());
+  fill(kQueue, 1000);
+  settle_except(kQueue, 1000, 10);
+  compactor.poll(clock_.now());
+  const std::uint64_t debt = compactor.stats().debt_bytes;
+  EXPECT_LT(compactor.pressure(1000 * debt), 0.01);
+  EXPECT_NEAR(compactor.pressure(2 * debt), 0.5, 0.01);
+
+  ASSERT_TRUE(harness_.put(kQueue, {run_of(1001, 1500, 1000)}).is_ok());
+  ASSERT_TRUE(harness_.checkpoint().is_ok());
+  settle_except(kQueue, 1500, 10);
+  ASSERT_TRUE(compactor.command(GcCommand::kResume, kQueue).is_ok());
+  clock_.advance(milliseconds(50));
+  compactor.poll(clock_.now());
+  EXPECT_GT(compactor.pressure(1000 * debt), 1);
+}
+
+TEST_F(CompactorTest, LimitsPublishesOnlyWhileTheyOutpaceCompaction) {
+  // Each poll compacts at most one segment's worth of messages, which is less than is added.
+  constexpr std::uint64_t kAdded = 2000;
+  for (std::uint64_t end = kAdded; compactor_.stats().publish_limit == 0; end += kAdded) {
+    ASSERT_LT(end, 20 * kAdded);
+    ASSERT_TRUE(harness_.put(kQueue, {run_of(end - kAdded + 1, end, 1000)}).is_ok());
+    ASSERT_TRUE(harness_.checkpoint().is_ok());
+    for (std::uint64_t s = end - kAdded + 1; s <= end; ++s) {
+      if (s % 4 != 0) harness_.settle(kQueue, s, s);
+    }
+    compactor_.on_published(kAdded * 1000);
+    poll(std::chrono::seconds(1));
+  }
+  EXPECT_EQ(compactor_.stats().publish_limit, kAdded * 900);
+  poll_until_idle();
+  poll(std::chrono::seconds(1));
+  EXPECT_EQ(compactor_.stats().publish_limit, 0u);
+}
+
 TEST_F(CompactorTest, LeavesNoPolicyStepOnceQueuesAreQuietAndGcIsIdle) {
   for (std::uint64_t seed = 1; seed <= 20 && !HasFailure(); ++seed) {
     std::printf("seed %d\n", static_cast<int>(seed));

@@ -47,6 +47,12 @@ TEST_F(DiskBudgetTest, GrowsSlowlyAndBacksOffQuickly) {
   EXPECT_NEAR(run(1s, 700us), DiskBudget::kMinShare, 0.02);
 }
 
+TEST_F(DiskBudgetTest, StepsOfAnotherThreadDelayTheNextStep) {
+  budget_.on_log_write(now_, now_);
+  budget_.add_deferrable_step(now_, now_ + 12ms);
+  EXPECT_GE(budget_.allowed_at(), now_ + 40ms);
+}
+
 TEST_F(DiskBudgetTest, OtherWorkGoesFirstButLeavesTheFloor) {
   run(10s, 0us);
   run(2s, 0us, /*busy=*/true);
