@@ -23,6 +23,8 @@ class NodeOutbox {
   /// a node handles each frame in one step.
   void publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
                CatalogIndex required_index, std::uint64_t pairs = 0);
+  /// Lets the only queued frame wait until `time` for more output, with which it then leaves.
+  void hold_until(TimePoint time);
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
   /// Notifies the node that the router has resubscribed its consumers, except on `pending` shards.
   void consumers_resumed(const std::vector<ShardId>& pending);
@@ -35,8 +37,9 @@ class NodeOutbox {
   void catalog_applied(CatalogIndex index);
 
   bool empty() const { return frames_.empty(); }
-  /// Returns true if there are frames to flush. Call again by next_timer().
-  bool is_due(TimePoint now);
+  /// Ends the delays that are over, and returns true if there are frames to flush. Call again by
+  /// next_timer().
+  bool release_due(TimePoint now);
   TimePoint next_timer() const;
   /// Discards all unsent output.
   void clear() { *this = {}; }
@@ -58,6 +61,7 @@ class NodeOutbox {
   void release_settles();
 
   std::vector<Frame> frames_;
+  std::optional<TimePoint> held_until_;
   std::vector<v1::PeerSettle> waiting_;
   std::uint64_t waiting_deliveries_ = 0;
   std::optional<TimePoint> waiting_since_;

@@ -76,7 +76,7 @@ bool NodeTable::any_congested() const {
 
 void NodeTable::flush(const CatalogState& catalog, TimePoint now) {
   for (const auto& [id, node] : nodes_) {
-    if (node->up && node->outbox.is_due(now)) node->outbox.flush(*node->channel, catalog);
+    if (node->up && node->outbox.release_due(now)) node->outbox.flush(*node->channel, catalog);
   }
 }
 

@@ -17,6 +17,8 @@ static_assert(kMaxShards <= (1 << kShardBits));
 
 constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxBackoff = std::chrono::seconds(1);
+// How far publishes may run ahead of a node's rate limit. Covers the time between two ticks.
+constexpr Duration kPacingBurst = std::chrono::milliseconds(60);
 // Clients are not told that a shard is blocked while it pauses for less than this, as in a move.
 constexpr Duration kUnreportedPause = std::chrono::seconds(1);
 
@@ -92,6 +94,7 @@ bool InflightPublishes::fails_fast(const Backlog& backlog) const {
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
+  if (peer.paced_until > time_.now + kPacingBurst) return false;
   // A batch that alone exceeds the node's limit on unconfirmed bytes may still be sent when nothing
   // else is in flight.
   return peer.in_flight_bytes == 0 || peer.in_flight_bytes + cost <= peer.window_bytes;
@@ -121,12 +124,16 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
     listener_.on_refused(*publish, refusal(backlog, *publish));
     return;
   }
-  ++publish->ledger->pending;
+  PublishLedger& ledger = *publish->ledger;
+  const bool streams = ledger.rhythm.on_publish(backlog.peer, ledger.pending > 0, time_.now);
+  ++ledger.pending;
   PendingPublish& added = *publish;
   backlog.pending.emplace_hint(backlog.pending.end(), batch_id, std::move(publish));
   mark_unsent(backlog, added);
   if (available(backlog)) {
     run(backlog);
+    if (streams && added.sent && added.count == 1 && !added.wire.skips_sync())
+      backlog.peer->node->outbox.hold_until(time_.now + PublishRhythm::kMaxGap);
   } else {
     begin_waiting(backlog, added, unavailable_reason(backlog));
   }
@@ -173,7 +180,12 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   publish.sent = true;
   ++backlog.in_flight;
   ++in_flight_;
-  backlog.peer->in_flight_bytes += window_cost(publish);
+  Peer& peer = *backlog.peer;
+  peer.in_flight_bytes += window_cost(publish);
+  if (const std::uint64_t limit = peer.node->state.publish_limit(); limit > 0) {
+    peer.paced_until = std::max(peer.paced_until, time_.now) +
+                       std::chrono::microseconds(window_cost(publish) * 1'000'000 / limit);
+  }
   --backlog.unsent;
   auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
   while (backlog.unsent > 0 && next != backlog.pending.end() && next->second->sent) ++next;
@@ -464,6 +476,7 @@ void InflightPublishes::on_tick() {
     if (backlog.route->paused()) notify_waiting(backlog);
     if (backlog.unsent > 0 && !available(backlog)) refuse_unsent(backlog, timeout_);
   }
+  for (auto& [node, peer] : peers_) pump(peer);
 }
 
 }  // namespace segue::router

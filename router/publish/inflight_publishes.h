@@ -21,7 +21,7 @@ namespace segue::router {
 
 /// Sends publishes to the nodes and keeps them, per shard, until they are confirmed. A publish
 /// waits while its shard is down or blocked. It also waits while its node is at the limit on
-/// unconfirmed bytes (the window).
+/// unconfirmed bytes (the window), or has asked for a lower rate.
 ///
 /// Order is preserved per shard and session. After a reconnect or a move, unconfirmed publishes are
 /// resent before newer ones. If a node refuses a publish temporarily, the retry waits until all
@@ -100,6 +100,7 @@ class InflightPublishes {
     std::uint64_t window_bytes = 0;
     std::uint64_t in_flight_bytes = 0;
     std::optional<Duration> fastest_commit;  // on the current link
+    TimePoint paced_until{};  // when the sent bytes are within NodeState.publish_limit
     std::string blocked_reason;
     std::deque<Backlog*> runnable;
   };

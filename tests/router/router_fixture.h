@@ -205,8 +205,10 @@ class RouterFixture : public ::testing::Test {
     EXPECT_EQ(router->on_node_frame(node, frame, SharedBytes::from(bodies)), Status::ok());
     router->end_iteration();
   }
-  void node_state(const std::string& node, const std::string& blocked) {
+  void node_state(const std::string& node, const std::string& blocked,
+                  std::uint64_t publish_limit = 0) {
     v1::NodeFrame frame;
+    frame.mutable_state()->set_publish_limit(publish_limit);
     frame.mutable_state()->set_blocked_reason(blocked);
     frame.mutable_state()->set_leads_catalog(node == "n1");
     from_node(node, frame);

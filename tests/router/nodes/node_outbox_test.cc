@@ -41,29 +41,29 @@ TEST_F(NodeOutboxTest, AFewAcksWaitBrieflyForOtherOutput) {
   v1::PeerSettle ack;
   ack.add_settled()->mutable_tags();
   outbox.settle(ack, 2);
-  EXPECT_FALSE(outbox.is_due(now));
+  EXPECT_FALSE(outbox.release_due(now));
   outbox.settle(ack, 2);
-  EXPECT_FALSE(outbox.is_due(now + milliseconds(9)));
+  EXPECT_FALSE(outbox.release_due(now + milliseconds(9)));
   EXPECT_EQ(outbox.next_timer(), now + milliseconds(10));
-  EXPECT_TRUE(outbox.is_due(outbox.next_timer()));
+  EXPECT_TRUE(outbox.release_due(outbox.next_timer()));
   flush();
   EXPECT_EQ(outbox.next_timer(), TimePoint::max());
 
   for (int i = 0; i < 3; ++i) outbox.settle(ack, 2);
-  EXPECT_TRUE(outbox.is_due(now));
+  EXPECT_TRUE(outbox.release_due(now));
   flush();
 
   outbox.settle(ack, 2);
   publish(1);
-  EXPECT_TRUE(outbox.is_due(now));
+  EXPECT_TRUE(outbox.release_due(now));
   EXPECT_EQ(flush(), (Kinds{v1::PeerFrame::kPublishes}));
   publish(1);
-  EXPECT_TRUE(outbox.is_due(now + milliseconds(3)));
+  EXPECT_TRUE(outbox.release_due(now + milliseconds(3)));
   EXPECT_EQ(flush(), (Kinds{v1::PeerFrame::kPublishes, v1::PeerFrame::kSettles}));
 
   outbox.settle(ack, 2);
   request();
-  EXPECT_TRUE(outbox.is_due(now));
+  EXPECT_TRUE(outbox.release_due(now));
   EXPECT_EQ(flush(), (Kinds{v1::PeerFrame::kSettles, v1::PeerFrame::kQueueRequests}));
 }
 

@@ -71,6 +71,48 @@ TEST_F(InflightPublishesTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsR
   EXPECT_EQ(text_of(client->next_confirm().confirmed()), "2-4");
 }
 
+TEST_F(InflightPublishesTest, KeepsToTheRateThatANodeAsksFor) {
+  node_state("n1", "", /*publish_limit=*/100'000);
+  for (std::uint64_t seq = 1; seq <= 4; ++seq)
+    client->publish_to("a", seq, 1, std::string(20'000, 'x'));
+  client->publish_to("c", 5);
+  EXPECT_EQ(first_seqs(n1), Seqs{1});
+  EXPECT_EQ(first_seqs(n2), Seqs{5});
+  advance(milliseconds(100));
+  EXPECT_EQ(first_seqs(n1), Seqs{});
+  advance(milliseconds(100));
+  EXPECT_EQ(first_seqs(n1), Seqs{2});
+  node_state("n1", "");
+  advance(milliseconds(200));
+  EXPECT_EQ(first_seqs(n1), (Seqs{3, 4}));
+  EXPECT_TRUE(client->quiet());  // a slowed client is not told that it is blocked
+}
+
+TEST_F(InflightPublishesTest, SendsAStreamOfSingleMessagesInPairs) {
+  const auto publish_after = [&](int microseconds, std::uint64_t seq) {
+    advance(std::chrono::microseconds(microseconds));
+    client->publish_to("a", seq);
+    return first_seqs(n1);
+  };
+  EXPECT_EQ(publish_after(400, 1), Seqs{1});
+  EXPECT_EQ(publish_after(400, 2), Seqs{});
+  EXPECT_EQ(publish_after(400, 3), (Seqs{2, 3}));
+  EXPECT_EQ(publish_after(400, 4), Seqs{});
+  EXPECT_EQ(router->next_timer(), clock.now() + milliseconds(1));
+  advance(milliseconds(1));
+  EXPECT_EQ(first_seqs(n1), Seqs{4});
+  EXPECT_EQ(publish_after(400, 5), Seqs{5});  // the stream has ended
+}
+
+TEST_F(InflightPublishesTest, NeverDelaysAClientThatWaitsForEachConfirm) {
+  for (std::uint64_t seq = 1; seq <= 5; ++seq) {
+    advance(std::chrono::microseconds(400));
+    client->publish_to("a", seq);
+    ASSERT_EQ(first_seqs(n1), Seqs{seq});
+    confirm("n1", ids[seq]);
+  }
+}
+
 TEST_F(InflightPublishesTest, ReportsAFailedSendWithoutWaitingForATick) {
   n1.fail_send = [&] { router->on_node_down("n1", "send failed"); };
   client->publish_to("a", 1);
