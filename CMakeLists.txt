@@ -18,6 +18,9 @@ set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
 # Relative source paths let checkouts and the container build share one compiler cache.
 add_compile_options(-fno-omit-frame-pointer -ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 
+# Position-independent code otherwise forbids inlining public functions, and calls libraries through stubs.
+add_compile_options(-fno-semantic-interposition -fno-plt)
+
 find_program(SEGUE_CCACHE ccache)
 if(SEGUE_CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
