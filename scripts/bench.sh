@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/lib.sh
 
 commit=$(git rev-parse --short HEAD)
-generated=(RESULTS.md results.json scaling.svg PEERS.md peers.json peers.svg)
+generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg)
 if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
   commit+=' with uncommitted changes'
 fi

@@ -11,7 +11,6 @@
 #include "client/cli/local_cluster/local_cluster.h"
 #include "common/text/number_format.h"
 #include "tests/bench/matrix/benchmarks.h"
-#include "tests/bench/matrix/scaling_plot.h"
 #include "tests/bench/matrix/test_bed.h"
 
 namespace segue::bench {
@@ -21,7 +20,7 @@ struct Benchmark {
   const char* name;
   Status (*measure)(const BenchmarkOptions&, Results&);
   std::uint64_t default_count;
-  // A format string: {0}, {1} and {2} are the values of --count, --seconds and --bytes.
+  // A format string: {0} to {3} are the values of --count, --seconds, --bytes and --minutes.
   const char* description;
 };
 
@@ -40,6 +39,8 @@ constexpr Benchmark kBenchmarks[] = {
      "Latency at half the maximum throughput until GC has compacted another queue.\nThat queue has "
      "{0} "
      "messages of 1 KiB, two thirds of them acknowledged."},
+    {"garbage-slow-disk", measure_slow_garbage, 1'000'000,
+     "The same as `garbage`, with the node's disk throttled to 100 MB/s. Requires root."},
     {"queues", measure_queues, 100'000,
      "Declares and lists {0} queues on one node, then kills and restarts the node."},
     {"moves", measure_moves, 5 << 20,
@@ -57,8 +58,9 @@ constexpr Benchmark kBenchmarks[] = {
      "Publishes {0} messages of {2} B to one queue, kills and restarts the node, and consumes "
      "them."},
     {"churn", measure_churn, 200'000,
-     "Disk use at full load while a consumer holds {0} messages and acknowledges them in random "
-     "order.\nThe bound is twice the live bytes plus 4 MiB."},
+     "Disk use during {3} min at full load, while a consumer holds {0} messages and acknowledges "
+     "them in random order.\nThe bound is twice the live bytes plus 4 MiB. See [the "
+     "plot](churn.svg)."},
     {"patterns", measure_patterns, 200'000,
      "Disk use after most of {0} messages of 1 KiB are removed in different patterns.\nThe bound "
      "is twice the live bytes plus 4 MiB."},
@@ -76,7 +78,7 @@ struct Settings {
 std::string describe(const Benchmark& benchmark, const BenchmarkOptions& options) {
   const std::uint64_t count = options.count != 0 ? options.count : benchmark.default_count;
   return fmt::format(fmt::runtime(benchmark.description), grouped(count), options.seconds,
-                     options.bytes);
+                     options.bytes, options.minutes);
 }
 
 std::string cpu_model() {
@@ -130,8 +132,8 @@ Status run(const Settings& settings) {
   report.complete_from(*earlier);
   SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/results.json", report_to_json(report)));
   for (const Results& results : report.benchmarks) {
-    if (results.name != "scaling" || results.metrics.empty()) continue;
-    SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/scaling.svg", scaling_plot(results)));
+    if (results.plot.empty()) continue;
+    SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/" + results.name + ".svg", results.plot));
   }
   return write_file(settings.output + "/RESULTS.md", report_to_markdown(report));
 }
@@ -157,6 +159,8 @@ int main(int argc, char** argv) {
       ->check(CLI::IsMember(names).description(""));
   app.add_option("-r,--rounds", settings.rounds, "Rounds per benchmark")->check(CLI::Range(1, 100));
   app.add_option("-s,--seconds", options.seconds, "Duration of each throughput and latency run")
+      ->check(CLI::Range(1, 600));
+  app.add_option("-m,--minutes", options.minutes, "Duration of the churn benchmark")
       ->check(CLI::Range(1, 600));
   app.add_option("-n,--count", options.count,
                  "Number of messages or queues; 0 uses the benchmark's default");

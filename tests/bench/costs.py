@@ -21,11 +21,11 @@ def thread_counters(pids):
 
 
 class Costs(contextlib.AbstractContextManager):
-    """Counts from its creation until stop(). System calls need `perf`, and the permission to trace."""
+    """Counts from its creation until stop(). `traces` adds system calls, if `perf` may trace them."""
 
-    def __init__(self, pids):
+    def __init__(self, pids, traces):
         self._pids = pids
-        self._perf = shutil.which("perf") and subprocess.Popen(
+        self._perf = traces and shutil.which("perf") and subprocess.Popen(
             ["perf", "stat", "-x,", "-e", "raw_syscalls:sys_enter", "-p", ",".join(map(str, pids))],
             stderr=subprocess.PIPE, text=True)
         self._before = thread_counters(pids)

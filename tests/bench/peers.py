@@ -159,8 +159,8 @@ def start_servers(options, directory, stack):
     return {name: started[BROKERS[name].run] for name in options.brokers if BROKERS[name].run in started}
 
 
-def measure(options, broker, server, workload):
-    """Returns the driver's result, or a dictionary with the key "error"."""
+def measure(options, broker, server, workload, traces=False):
+    """Returns the driver's result, or a dictionary with the key "error". `traces` also counts system calls."""
 
     def drive(mode):
         address = server.tls_port if "tls=1" in workload.settings else server.address
@@ -175,7 +175,7 @@ def measure(options, broker, server, workload):
     with drive(workload.mode) as run, contextlib.ExitStack() as stack:
         for line in run.stdout:
             if line == "begin\n" and server.pids:
-                costs = stack.enter_context(Costs(server.pids))
+                costs = stack.enter_context(Costs(server.pids, traces))
             elif line == "end\n" and server.pids:
                 totals = costs.stop()
     if run.returncode == 0:
@@ -195,6 +195,10 @@ def compare(options, servers):
             for broker in reversed(results) if number % 2 else results:
                 if broker in servers:
                     result = measure(options, broker, servers[broker], WORKLOADS[name])
+                    # Tracing slows every system call, so it gets a run of its own.
+                    if number == 0 and "cpu_us" in result:
+                        traced = measure(options, broker, servers[broker], WORKLOADS[name], traces=True)
+                        result |= {key: traced[key] for key in traced.keys() & {"syscalls"}}
                 else:
                     result = {"error": "the server did not start"}
                 print(f"round {number + 1}, {name}, {broker}: {json.dumps(result)}", file=sys.stderr)

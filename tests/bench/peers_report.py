@@ -45,7 +45,8 @@ TARGETS = [
 
 def rounds(data, workload, broker, metric):
     """Returns the value of each round, with None for a failed run. The list is empty if nothing was run."""
-    return [run.get(metric) for run in data["workloads"].get(workload, {"runs": {}})["runs"].get(broker, [])]
+    runs = data["workloads"].get(workload, {"runs": {}})["runs"].get(broker, [])
+    return [run.get(metric) for run in (runs[:1] if metric == "syscalls" else runs)]  # counted only once
 
 
 def median(values):

@@ -22,6 +22,7 @@ struct BenchmarkOptions {
   std::uint64_t seconds = 4;   // duration of each throughput and latency run
   std::uint64_t count = 0;     // number of messages or queues, depending on the benchmark
   std::uint64_t bytes = 1024;  // body size for the backlog benchmark; at least 8
+  std::uint64_t minutes = 1;   // duration of the churn benchmark
   std::function<void(const std::string&)> progress;
 };
 
@@ -34,6 +35,7 @@ Status measure_encryption(const BenchmarkOptions& options, Results& results);
 Status measure_latency(const BenchmarkOptions& options, Results& results);
 Status measure_drain(const BenchmarkOptions& options, Results& results);
 Status measure_garbage(const BenchmarkOptions& options, Results& results);
+Status measure_slow_garbage(const BenchmarkOptions& options, Results& results);
 Status measure_queues(const BenchmarkOptions& options, Results& results);
 Status measure_moves(const BenchmarkOptions& options, Results& results);
 Status measure_scaling(const BenchmarkOptions& options, Results& results);

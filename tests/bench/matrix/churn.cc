@@ -1,17 +1,23 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
+#include <mutex>
 #include <optional>
 #include <random>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "client/cli/load/latency_histogram.h"
 #include "client/operator_calls.h"
 #include "segue/client.h"
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
+#include "tests/bench/matrix/plots.h"
 #include "tests/bench/matrix/test_bed.h"
 
 namespace segue::bench {
@@ -22,16 +28,18 @@ using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr seconds kRun{60};
+constexpr char kProbeQueue[] = "probe";
 
-/// The size of a queue's segment files at one moment.
+/// The size of a queue's segment files at one moment, and the confirm times of the second before.
 struct Sample {
   std::uint64_t file_bytes = 0;
-  std::uint64_t valid_bytes = 0;
-  std::uint64_t excess() const {
-    const std::uint64_t bound = 2 * valid_bytes + kSlackBytes;
-    return file_bytes > bound ? file_bytes - bound : 0;
-  }
+  std::uint64_t live_bytes = 0;   // of the unacknowledged messages, in memory or on disk
+  std::uint64_t valid_bytes = 0;  // of those on disk
+  double p50_ms = 0;
+  double longest_ms = 0;
+
+  std::uint64_t bound() const { return 2 * live_bytes + kSlackBytes; }
+  std::uint64_t excess() const { return file_bytes - std::min(file_bytes, bound()); }
 };
 
 /// Publishes on its own thread and connection until stopped.
@@ -72,6 +80,38 @@ class Source {
   std::thread thread_;
 };
 
+/// Times the confirms of one message every 10 ms, on its own thread and connection.
+class Probe {
+ public:
+  explicit Probe(client::Connection connection)
+      : connection_(std::move(connection)),
+        thread_([this](const std::stop_token& stop) { run(stop); }) {}
+
+  /// Stores the times since the previous call in `sample`.
+  void report(Sample& sample) {
+    const std::lock_guard lock(mutex_);
+    const cli::LatencyHistogram times = std::exchange(times_ns_, {});
+    sample.p50_ms = static_cast<double>(times.quantile(0.5)) / 1e6;
+    sample.longest_ms = static_cast<double>(times.max()) / 1e6;
+  }
+
+ private:
+  void run(const std::stop_token& stop) {
+    const auto message = client::Message::to_queue(kProbeQueue, "x");
+    for (; !stop.stop_requested(); std::this_thread::sleep_for(milliseconds(10))) {
+      const auto began = Clock::now();
+      connection_.publisher().publish_confirmed(message).wait();
+      const std::lock_guard lock(mutex_);
+      times_ns_.record(std::chrono::nanoseconds(Clock::now() - began).count());
+    }
+  }
+
+  client::Connection connection_;
+  std::mutex mutex_;
+  cli::LatencyHistogram times_ns_;
+  std::jthread thread_;
+};
+
 /// Holds `capacity` unacknowledged messages, and acknowledges a random one for each new delivery.
 class Holder {
  public:
@@ -100,7 +140,10 @@ class Holder {
 Result<Sample> sample(client::Admin& admin) {
   const auto listed = list_all_segments(admin, kQueue);
   if (!listed) return failed("list segments", listed.error());
+  const auto queue = admin.queue_status(kQueue);
+  if (!queue) return failed("describe the queue", queue.error());
   Sample sample;
+  sample.live_bytes = (queue->ready + queue->unacked) * kBodyBytes;
   for (const auto& segment : listed->segments()) {
     sample.file_bytes += segment.bytes();
     sample.valid_bytes += segment.valid_bytes();
@@ -119,12 +162,13 @@ struct Run {
   v1::GarbageDescription garbage;
 };
 
-Status churn(Run& run, client::Connection& connection, Source& source, std::uint64_t held) {
+Status churn(Run& run, client::Connection& connection, Source& source, Probe& probe,
+             const BenchmarkOptions& options) {
   client::ConsumerOptions wanted;
   wanted.prefetch = 0;
   auto consumer = connection.subscribe(kQueue, wanted);
   if (!consumer) return failed("consume", consumer.error());
-  Holder holder(held);
+  Holder holder(options.count);
   const auto began = Clock::now();
   auto next_sample = began + seconds(1);
   const auto take = [&](milliseconds timeout) -> Status {
@@ -133,13 +177,16 @@ Status churn(Run& run, client::Connection& connection, Source& source, std::uint
     for (client::Delivery delivery : *batch) holder.take(std::move(delivery));
     return Status::ok();
   };
-  while (Clock::now() < began + kRun) {
+  while (Clock::now() < began + std::chrono::minutes(options.minutes)) {
     SEGUE_RETURN_IF_ERROR(take(kStepTimeout));
     if (Clock::now() < next_sample) continue;
     next_sample += seconds(1);
     auto now = sample(connection.admin());
     if (!now) return now.status();
+    probe.report(*now);
     run.samples.push_back(*now);
+    options.progress(fmt::format("{:.0f} MiB in files, {:.0f} MiB live, longest confirm {:.0f} ms",
+                                 now->file_bytes / kMib, now->live_bytes / kMib, now->longest_ms));
   }
   run.published = source.published();
   run.acked = holder.acked();
@@ -164,6 +211,21 @@ Status churn(Run& run, client::Connection& connection, Source& source, std::uint
   return Status::ok();
 }
 
+std::string churn_plot(const std::vector<Sample>& samples, std::uint64_t minutes) {
+  const auto series = [&](const char* name, auto value_of, double unit) {
+    Series curve{name, {}};
+    for (const Sample& each : samples) curve.values.push_back(std::invoke(value_of, each) / unit);
+    return curve;
+  };
+  return time_plot(
+      {{"Segment files of the queue, MiB",
+        {series("on disk", &Sample::file_bytes, kMib), series("bound", &Sample::bound, kMib),
+         series("live", &Sample::live_bytes, kMib)}},
+       {"Confirms of another client in each second, ms",
+        {series("median", &Sample::p50_ms, 1), series("longest", &Sample::longest_ms, 1)}}},
+      static_cast<double>(minutes));
+}
+
 }  // namespace
 
 Status measure_churn(const BenchmarkOptions& options, Results& results) {
@@ -173,23 +235,32 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   if (!consuming) return consuming.status();
   auto publishing = connect(**started);
   if (!publishing) return publishing.status();
-  const auto declared = consuming->admin().declare_queue(kQueue);
-  if (!declared) return failed("declare", declared.error());
+  auto probing = connect(**started);
+  if (!probing) return probing.status();
+  for (const char* queue : {kQueue, kProbeQueue}) {
+    const auto declared = consuming->admin().declare_queue(queue);
+    if (!declared) return failed("declare", declared.error());
+  }
   options.progress("publishing and acknowledging at random");
   Run run;
   Source source(std::move(*publishing));
-  SEGUE_RETURN_IF_ERROR(churn(run, *consuming, source, options.count));
-  std::uint64_t peak_excess[2] = {};
+  Probe probe(std::move(*probing));
+  SEGUE_RETURN_IF_ERROR(churn(run, *consuming, source, probe, options));
+  results.plot = churn_plot(run.samples, options.minutes);
+  double peak_ratio[2] = {};
+  double peak_stored_ratio = 0;
   for (std::size_t i = 0; i < run.samples.size(); ++i) {
-    std::uint64_t& peak = peak_excess[2 * i / run.samples.size()];
-    peak = std::max(peak, run.samples[i].excess());
+    const Sample& each = run.samples[i];
+    const auto bytes = static_cast<double>(each.file_bytes);
+    double& peak = peak_ratio[2 * i / run.samples.size()];
+    peak = std::max(peak, bytes / each.bound());
+    peak_stored_ratio = std::max(peak_stored_ratio, bytes / (2 * each.valid_bytes + kSlackBytes));
   }
-  results.record("published/s", static_cast<double>(run.published) / kRun.count());
-  results.record("acknowledged/s", static_cast<double>(run.acked) / kRun.count());
-  results.record("peak disk use above the GC space guarantee, first half of the run, MiB",
-                 peak_excess[0] / kMib);
-  results.record("peak disk use above the GC space guarantee, second half of the run, MiB",
-                 peak_excess[1] / kMib);
+  results.record("published/s", static_cast<double>(run.published) / (60 * options.minutes));
+  results.record("acknowledged/s", static_cast<double>(run.acked) / (60 * options.minutes));
+  results.record("peak disk use / bound, first half of the run", peak_ratio[0]);
+  results.record("peak disk use / bound, second half of the run", peak_ratio[1], at_most(1));
+  results.record("peak disk use / bound without the live bytes in memory", peak_stored_ratio);
   results.record("time to reach the bound after the load, s", run.idle_seconds);
   results.record("copied, MiB", run.garbage.copied_bytes() / kMib);
   results.record("reclaimed, MiB",

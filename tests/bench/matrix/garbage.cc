@@ -11,6 +11,7 @@
 #include "segue/client.h"
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
+#include "tests/bench/matrix/quota.h"
 #include "tests/bench/matrix/test_bed.h"
 
 namespace segue::bench {
@@ -87,9 +88,10 @@ void record_quantile(Results& results, const char* name, double quantile,
   results.record(fmt::format("confirm {} ratio", name), with / without, target);
 }
 
-}  // namespace
-
-Status measure_garbage(const BenchmarkOptions& options, Results& results) {
+/// A `disk_bytes_per_second` of 0 leaves the disk at its full speed.
+Status measure_gc(const BenchmarkOptions& options, std::uint64_t disk_bytes_per_second,
+                  Results& results) {
+  Quota quota;
   auto started = TestBed::start(options.directory + "/garbage", options.binaries);
   if (!started) return started.status();
   const TestBed& bed = **started;
@@ -97,6 +99,9 @@ Status measure_garbage(const BenchmarkOptions& options, Results& results) {
   if (!connected) return connected.status();
   options.progress("creating garbage");
   SEGUE_RETURN_IF_ERROR(make_garbage(*connected, "garbage", options.count));
+  if (disk_bytes_per_second > 0) {
+    SEGUE_RETURN_IF_ERROR(quota.limit_disk(bed.pid("n1"), bed.directory(), disk_bytes_per_second));
+  }
   options.progress("measuring the maximum throughput");
   SEGUE_ASSIGN_OR_RETURN(full, run_period(bed, 0));
   const auto rate = static_cast<std::uint64_t>(full.publish_per_s() / 2);
@@ -132,6 +137,16 @@ Status measure_garbage(const BenchmarkOptions& options, Results& results) {
   results.record("reclaimed, MiB", node.reclaimed_bytes() / kMib);
   results.record("longest reactor pause, us", node.longest_pause_us());
   return Status::ok();
+}
+
+}  // namespace
+
+Status measure_garbage(const BenchmarkOptions& options, Results& results) {
+  return measure_gc(options, 0, results);
+}
+
+Status measure_slow_garbage(const BenchmarkOptions& options, Results& results) {
+  return measure_gc(options, 100'000'000, results);
 }
 
 }  // namespace segue::bench

@@ -34,6 +34,7 @@ struct Results {
   std::string description;
   std::string origin;  // the commit, date, command and machine of the run
   std::vector<Metric> metrics;
+  std::string plot = {};  // SVG of the last round, if the benchmark draws one; not stored in JSON
 
   /// Appends this round's `value` to the metric called `metric_name`, creating it if needed.
   void record(const std::string& metric_name, double value, const Target& target = {});

@@ -5,9 +5,9 @@
 
 #include "tests/bench/matrix/bench_client.h"
 #include "tests/bench/matrix/benchmarks.h"
-#include "tests/bench/matrix/cpu_quota.h"
 #include "tests/bench/matrix/placement.h"
-#include "tests/bench/matrix/scaling_plot.h"
+#include "tests/bench/matrix/plots.h"
+#include "tests/bench/matrix/quota.h"
 
 namespace segue::bench {
 namespace {
@@ -31,7 +31,7 @@ Result<double> load_each(const TestBed& bed, const std::vector<std::string>& que
 }
 
 Result<double> throughput_with_quota(const BenchmarkOptions& options, std::uint32_t nodes) {
-  CpuQuota quota;
+  Quota quota;
   auto bed = TestBed::start_nodes(options.directory + "/scaling", options.binaries, nodes);
   if (!bed) return bed.status();
   auto connection = connect(**bed);
@@ -47,7 +47,7 @@ Result<double> throughput_with_quota(const BenchmarkOptions& options, std::uint3
   load.count = 200'000;
   if (auto warm_up = load_each(**bed, queues, load); !warm_up) return warm_up;
   for (const v1::NodeDescription& node : cluster->nodes()) {
-    SEGUE_RETURN_IF_ERROR(quota.limit(static_cast<pid_t>(node.pid()), kScalingCpuPercent));
+    SEGUE_RETURN_IF_ERROR(quota.limit_cpu(static_cast<pid_t>(node.pid()), kScalingCpuPercent));
   }
   load.count.reset();
   load.duration = std::chrono::seconds(options.seconds);
@@ -70,6 +70,7 @@ Status measure_scaling(const BenchmarkOptions& options, Results& results) {
                      at_least(0.85));
     }
   }
+  results.plot = scaling_plot(results);
   return {};
 }
 
