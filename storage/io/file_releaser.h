@@ -43,7 +43,7 @@ class FileReleaser {
   /// too many files are queued. Returns false at once on shutdown and during drain().
   bool pause(TimePoint began);
 
-  const SystemClock clock_;
+  SystemClock clock_;
   std::mutex mutex_;  // guards the members below
   std::condition_variable work_;
   std::condition_variable idle_;
