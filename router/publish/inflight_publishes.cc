@@ -391,6 +391,7 @@ void InflightPublishes::on_route_opened(const ShardRoute& route) {
 
 void InflightPublishes::on_node_state(Node& node) {
   Peer& peer = peer_of(node);
+  if (node.state.publish_limit() == 0) peer.paced_until = {};
   const bool was_blocked = !peer.blocked_reason.empty();
   const bool is_blocked = !node.state.blocked_reason().empty();
   peer.blocked_reason = node.state.blocked_reason();

@@ -88,6 +88,16 @@ TEST_F(InflightPublishesTest, KeepsToTheRateThatANodeAsksFor) {
   EXPECT_TRUE(client->quiet());  // a slowed client is not told that it is blocked
 }
 
+TEST_F(InflightPublishesTest, StopsPacingAsSoonAsTheNodeLiftsItsLimit) {
+  node_state("n1", "", /*publish_limit=*/1000);
+  client->publish_to("a", 1, 1, std::string(20'000, 'x'));  // uses up 20 s of the limit
+  client->publish_to("a", 2);
+  EXPECT_EQ(first_seqs(n1), Seqs{1});
+  node_state("n1", "");
+  advance(milliseconds(50));
+  EXPECT_EQ(first_seqs(n1), Seqs{2});
+}
+
 TEST_F(InflightPublishesTest, SendsAStreamOfSingleMessagesInPairs) {
   const auto publish_after = [&](int microseconds, std::uint64_t seq) {
     advance(std::chrono::microseconds(microseconds));
