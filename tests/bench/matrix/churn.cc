@@ -33,12 +33,11 @@ constexpr char kProbeQueue[] = "probe";
 /// The size of a queue's segment files at one moment, and the confirm times of the second before.
 struct Sample {
   std::uint64_t file_bytes = 0;
-  std::uint64_t live_bytes = 0;   // of the unacknowledged messages, in memory or on disk
-  std::uint64_t valid_bytes = 0;  // of those on disk
+  std::uint64_t valid_bytes = 0;
   double p50_ms = 0;
   double longest_ms = 0;
 
-  std::uint64_t bound() const { return 2 * live_bytes + kSlackBytes; }
+  std::uint64_t bound() const { return 2 * valid_bytes + kSlackBytes; }
   std::uint64_t excess() const { return file_bytes - std::min(file_bytes, bound()); }
 };
 
@@ -100,7 +99,9 @@ class Probe {
     const auto message = client::Message::to_queue(kProbeQueue, "x");
     for (; !stop.stop_requested(); std::this_thread::sleep_for(milliseconds(10))) {
       const auto began = Clock::now();
-      connection_.publisher().publish_confirmed(message).wait();
+      const bool confirmed =
+          static_cast<bool>(connection_.publisher().publish_confirmed(message).get());
+      SEGUE_CHECK(confirmed);  // a rejection must not count as a fast confirm
       const std::lock_guard lock(mutex_);
       times_ns_.record(std::chrono::nanoseconds(Clock::now() - began).count());
     }
@@ -140,10 +141,7 @@ class Holder {
 Result<Sample> sample(client::Admin& admin) {
   const auto listed = list_all_segments(admin, kQueue);
   if (!listed) return failed("list segments", listed.error());
-  const auto queue = admin.queue_status(kQueue);
-  if (!queue) return failed("describe the queue", queue.error());
   Sample sample;
-  sample.live_bytes = (queue->ready + queue->unacked) * kBodyBytes;
   for (const auto& segment : listed->segments()) {
     sample.file_bytes += segment.bytes();
     sample.valid_bytes += segment.valid_bytes();
@@ -186,7 +184,7 @@ Status churn(Run& run, client::Connection& connection, Source& source, Probe& pr
     probe.report(*now);
     run.samples.push_back(*now);
     options.progress(fmt::format("{:.0f} MiB in files, {:.0f} MiB live, longest confirm {:.0f} ms",
-                                 now->file_bytes / kMib, now->live_bytes / kMib, now->longest_ms));
+                                 now->file_bytes / kMib, now->valid_bytes / kMib, now->longest_ms));
   }
   run.published = source.published();
   run.acked = holder.acked();
@@ -220,7 +218,7 @@ std::string churn_plot(const std::vector<Sample>& samples, std::uint64_t minutes
   return time_plot(
       {{"Segment files of the queue, MiB",
         {series("on disk", &Sample::file_bytes, kMib), series("bound", &Sample::bound, kMib),
-         series("live", &Sample::live_bytes, kMib)}},
+         series("live", &Sample::valid_bytes, kMib)}},
        {"Confirms of another client in each second, ms",
         {series("median", &Sample::p50_ms, 1), series("longest", &Sample::longest_ms, 1)}}},
       static_cast<double>(minutes));
@@ -247,20 +245,17 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   Probe probe(std::move(*probing));
   SEGUE_RETURN_IF_ERROR(churn(run, *consuming, source, probe, options));
   results.plot = churn_plot(run.samples, options.minutes);
-  double peak_ratio[2] = {};
-  double peak_stored_ratio = 0;
+  std::uint64_t peak_excess[2] = {};
   for (std::size_t i = 0; i < run.samples.size(); ++i) {
-    const Sample& each = run.samples[i];
-    const auto bytes = static_cast<double>(each.file_bytes);
-    double& peak = peak_ratio[2 * i / run.samples.size()];
-    peak = std::max(peak, bytes / each.bound());
-    peak_stored_ratio = std::max(peak_stored_ratio, bytes / (2 * each.valid_bytes + kSlackBytes));
+    std::uint64_t& peak = peak_excess[2 * i / run.samples.size()];
+    peak = std::max(peak, run.samples[i].excess());
   }
   results.record("published/s", static_cast<double>(run.published) / (60 * options.minutes));
   results.record("acknowledged/s", static_cast<double>(run.acked) / (60 * options.minutes));
-  results.record("peak disk use / bound, first half of the run", peak_ratio[0]);
-  results.record("peak disk use / bound, second half of the run", peak_ratio[1], at_most(1));
-  results.record("peak disk use / bound without the live bytes in memory", peak_stored_ratio);
+  results.record("peak disk use above the GC space guarantee, first half of the run, MiB",
+                 peak_excess[0] / kMib);
+  results.record("peak disk use above the GC space guarantee, second half of the run, MiB",
+                 peak_excess[1] / kMib, at_most(0));
   results.record("time to reach the bound after the load, s", run.idle_seconds);
   results.record("copied, MiB", run.garbage.copied_bytes() / kMib);
   results.record("reclaimed, MiB",
