@@ -4,11 +4,11 @@
 #include <string>
 
 #include "common/config/config_reloader.h"
-#include "common/http/mailbox.h"
 #include "common/http/server.h"
 #include "common/metrics/exporter.h"
 #include "common/metrics/histogram.h"
 #include "common/net/listener.h"
+#include "common/net/mailbox.h"
 #include "common/net/zmq_socket.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/catalog_fetcher.h"
@@ -78,7 +78,7 @@ class NodeProcess final : private NodePlatform {
   bool accepts_loss_ = false;
   metrics::Histogram wal_syncs_;
   Node node_;
-  http::Mailbox mailbox_;
+  Mailbox mailbox_;
   http::Server http_;
   metrics::Exporter exporter_;
 };

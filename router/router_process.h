@@ -10,10 +10,10 @@
 #include "common/base/running_clock.h"
 #include "common/config/config.h"
 #include "common/config/config_reloader.h"
-#include "common/http/mailbox.h"
 #include "common/http/server.h"
 #include "common/metrics/exporter.h"
 #include "common/net/listener.h"
+#include "common/net/mailbox.h"
 #include "common/process/logging.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
@@ -81,7 +81,7 @@ class RouterProcess final : private ClientOutput {
   bool has_seen_users_ = false;
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};
-  http::Mailbox mailbox_;
+  Mailbox mailbox_;
   http::StreamSet streams_{mailbox_, poller_, [this](http::StreamEvent& event) {
                              router_.on_stream_event(WireProtocolId::kAmqp, event);
                            }};

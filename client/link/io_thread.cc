@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <future>
+#include <mutex>
+#include <vector>
 
 #include "common/base/check.h"
 
@@ -40,18 +42,12 @@ bool IoThread::is_current() {
 IoThread::IoThread() : process_(::getpid()), thread_([this] { run(); }) {}
 
 IoThread::~IoThread() {
-  post([this] { stopping_ = true; });
+  mailbox_.post([this] { stopping_ = true; });
   thread_.join();
 }
 
-void IoThread::post(std::function<void()> command) {
-  const std::lock_guard lock(mutex_);
-  commands_.push_back(std::move(command));
-  wakeup_.signal();
-}
-
 void IoThread::add(int fd, Task task) {
-  post([this, fd, added = std::move(task)] {
+  mailbox_.post([this, fd, added = std::move(task)] {
     tasks_[fd].task = added;
     poller_.add_fd(fd);
     run_task(fd);
@@ -62,7 +58,7 @@ void IoThread::finish(int fd) {
   // A handler of another connection on this thread cannot wait for the thread.
   if (std::this_thread::get_id() == thread_.get_id()) return run_task(fd);
   const auto ended = std::make_shared<std::promise<void>>();
-  post([this, fd, ended] {
+  mailbox_.post([this, fd, ended] {
     run_task(fd);
     SEGUE_CHECK(!tasks_.contains(fd));
     ended->set_value();
@@ -72,7 +68,7 @@ void IoThread::finish(int fd) {
 
 void IoThread::run() {
   runs_connections = true;
-  poller_.add_fd(wakeup_.fd());
+  poller_.add_fd(mailbox_.fd());
   std::vector<int> runnable;
   while (!stopping_) {
     poller_.wait(timers_.empty() ? Duration::max() : timers_.begin()->first - clock_.now());
@@ -83,12 +79,7 @@ void IoThread::run() {
       runnable.push_back(at->second);
     }
     for (const int fd : runnable) run_task(fd);
-    if (!poller_.may_be_ready(wakeup_.fd())) continue;
-    std::unique_lock lock(mutex_);
-    wakeup_.clear();
-    const auto commands = std::exchange(commands_, {});
-    lock.unlock();
-    for (const auto& command : commands) command();
+    mailbox_.poll();
   }
 }
 

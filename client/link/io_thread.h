@@ -5,13 +5,12 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <thread>
 #include <utility>
-#include <vector>
 
+#include "common/net/mailbox.h"
 #include "common/net/zmq_socket.h"
 
 namespace segue::client {
@@ -46,16 +45,13 @@ class IoThread {
   };
 
   IoThread();
-  void post(std::function<void()> command);
   void run();
   void run_task(int fd);
 
   const pid_t process_;
   SystemClock clock_;
   ZmqContext context_;
-  Wakeup wakeup_;
-  std::mutex mutex_;  // guards `commands_`
-  std::vector<std::function<void()>> commands_;
+  Mailbox mailbox_;
 
   // Used only by `thread_`.
   Poller poller_;

@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "common/base/clock.h"
-#include "common/http/mailbox.h"
 #include "common/http/socket_io.h"
 #include "common/http/stream.h"
+#include "common/net/mailbox.h"
 
 namespace segue::http {
 

@@ -41,7 +41,7 @@ Duration thread_cpu_time() {
 
 class Exporter::State : public std::enable_shared_from_this<State> {
  public:
-  State(Member member, http::Mailbox& mailbox, NewSnapshot new_snapshot)
+  State(Member member, Mailbox& mailbox, NewSnapshot new_snapshot)
       : member_(std::move(member)), mailbox_(mailbox), new_snapshot_(std::move(new_snapshot)) {}
 
   // ---- On the event loop
@@ -165,7 +165,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
   }
 
   const Member member_;
-  http::Mailbox& mailbox_;
+  Mailbox& mailbox_;
   const NewSnapshot new_snapshot_;
   const SystemClock clock_{};
   const std::int64_t started_ms_ = clock_.wall_ms();
@@ -180,7 +180,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
   bool stopped_ = false;
 };
 
-Exporter::Exporter(Member member, http::Mailbox& mailbox, NewSnapshot new_snapshot)
+Exporter::Exporter(Member member, Mailbox& mailbox, NewSnapshot new_snapshot)
     : state_(std::make_shared<State>(std::move(member), mailbox, std::move(new_snapshot))) {}
 
 Exporter::~Exporter() {

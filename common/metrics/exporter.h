@@ -8,9 +8,9 @@
 #include <thread>
 
 #include "common/base/status.h"
-#include "common/http/mailbox.h"
 #include "common/http/server.h"
 #include "common/metrics/snapshot.h"
+#include "common/net/mailbox.h"
 #include "common/process/logging.h"
 
 namespace segue::metrics {
@@ -34,7 +34,7 @@ class Exporter {
 
   /// The event loop must poll `mailbox`, which must outlive the exporter. `new_snapshot` runs on
   /// the event loop, and only after the first on_tick().
-  Exporter(Member member, http::Mailbox& mailbox, NewSnapshot new_snapshot);
+  Exporter(Member member, Mailbox& mailbox, NewSnapshot new_snapshot);
   ~Exporter();
   Exporter(const Exporter&) = delete;
   Exporter& operator=(const Exporter&) = delete;

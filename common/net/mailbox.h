@@ -7,7 +7,7 @@
 
 #include "common/net/zmq_socket.h"
 
-namespace segue::http {
+namespace segue {
 
 /// Passes tasks from other threads to an event loop, which runs them in order. The senders must
 /// bound the number of tasks, for example to a few per connection.
@@ -43,4 +43,4 @@ class Mailbox {
   std::vector<std::function<void()>> tasks_;
 };
 
-}  // namespace segue::http
+}  // namespace segue
