@@ -217,18 +217,19 @@ void Compactor::forget(QueueId queue) {
 
 void Compactor::set_debt(QueueId queue, std::uint64_t garbage, std::uint64_t file_bytes) {
   Debt debt{{garbage, garbage}, {file_bytes, file_bytes}};
-  const auto old = debts_.extract(queue);
-  for (Level Debt::*level : {&Debt::garbage, &Debt::files}) {
-    Level& current = debt.*level;
-    Level& total = total_debt_.*level;
-    if (old) {
-      const Level& previous = old.mapped().*level;
-      total = {total.bytes - previous.bytes, total.lowest - previous.lowest};
-      if (!paused_.contains(queue)) current.lowest = std::min(current.lowest, previous.lowest);
+  if (const auto entry = debts_.extract(queue)) {
+    const Debt& old = entry.mapped();
+    total_debt_.garbage -= old.garbage;
+    total_debt_.files -= old.files;
+    if (!paused_.contains(queue)) {
+      debt.garbage.lowest = std::min(garbage, old.garbage.lowest);
+      debt.files.lowest = std::min(file_bytes, old.files.lowest);
     }
-    if (garbage > 0) total = {total.bytes + current.bytes, total.lowest + current.lowest};
   }
-  if (garbage > 0) debts_[queue] = debt;
+  if (garbage == 0) return;
+  debts_[queue] = debt;
+  total_debt_.garbage += debt.garbage;
+  total_debt_.files += debt.files;
 }
 
 double Compactor::Level::growth(std::uint64_t min_tolerated) const {

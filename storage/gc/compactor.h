@@ -90,7 +90,10 @@ class Compactor {
     std::uint64_t bytes = 0;
     std::uint64_t lowest = 0;
 
-    /// Returns the growth as a multiple of the tolerated one: a quarter, or `min_tolerated`.
+    void operator+=(const Level& other) { *this = {bytes + other.bytes, lowest + other.lowest}; }
+    void operator-=(const Level& other) { *this = {bytes - other.bytes, lowest - other.lowest}; }
+    /// Returns the growth above `lowest`, divided by the tolerated growth. That is a quarter of
+    /// `lowest`, but at least `min_tolerated` bytes.
     double growth(std::uint64_t min_tolerated) const;
   };
   /// The sizes of a queue that is over its space bound.
