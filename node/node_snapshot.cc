@@ -161,7 +161,7 @@ void NodeSnapshot::write_storage(metrics::Report& report) const {
   report
       .gauge("segue_node_gc_publish_limit_bytes_per_second",
              "The rate to which each router slows publishes for compaction, or 0.")
-      .add(gc.publish_limit);
+      .add(gc.publish_limit_bytes_per_second);
   report.gauge("segue_node_gc_paused", "1 while compaction is paused for the entire node.")
       .add(gc.paused);
   report.counter("segue_node_scrubbed_bytes_total", "Bytes verified by the scrubber.")

@@ -480,7 +480,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   const storage::DiskStats disk = open.disk.stats();
   parts.gate.check_disk(disk, now);
   parts.log_gate();
-  parts.log_publish_limit(disk.gc.publish_limit > 0);
+  parts.log_publish_limit(disk.gc.publish_limit_bytes_per_second > 0);
   parts.auto_delete.on_tick();
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
@@ -578,7 +578,7 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_memory_limit(parts.memory.limit());
   state.set_disk_free_bytes(disk.free_bytes);
   state.set_wal_bytes(disk.wal_bytes);
-  state.set_publish_limit(disk.gc.publish_limit);
+  state.set_publish_limit_bytes_per_second(disk.gc.publish_limit_bytes_per_second);
   state.set_quarantined(disk.quarantined);
   state.set_queues(parts.queues.size());
   const QueueTotals totals = parts.queues.totals();

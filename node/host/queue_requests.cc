@@ -369,7 +369,7 @@ void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, const Queu
   garbage.set_reclaimed_bytes(stats.reclaimed_bytes);
   garbage.set_dropped_bytes(stats.dropped_bytes);
   garbage.set_bytes_per_second(stats.bytes_per_second);
-  garbage.set_publish_limit(stats.publish_limit);
+  garbage.set_publish_limit_bytes_per_second(stats.publish_limit_bytes_per_second);
   garbage.set_last_pause_us(microseconds(stats.last_pause));
   garbage.set_longest_pause_us(microseconds(stats.longest_pause));
   garbage.set_scrub_bytes_per_second(disk.scrub.bytes_per_second);

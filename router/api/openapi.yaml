@@ -1299,7 +1299,7 @@ components:
         paused_queues: {type: integer}
         waiting_queues: {type: integer}
         debt_bytes: {type: integer}
-        publish_limit: {type: integer, description: "The bytes per second to which each router slows publishes, or 0."}
+        publish_limit_bytes_per_second: {type: integer, description: "The bytes per second to which each router slows publishes, or 0."}
         bytes_per_second: {type: integer}
         copies: {type: integer}
         failed_copies: {type: integer}

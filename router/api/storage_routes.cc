@@ -157,7 +157,7 @@ std::string garbage_json(const v1::GarbageDescription& gc) {
   json.field("paused", gc.paused()).field("running", gc.running());
   json.field("paused_queues", gc.paused_queues()).field("waiting_queues", gc.waiting_queues());
   json.field("debt_bytes", gc.debt_bytes()).field("bytes_per_second", gc.bytes_per_second());
-  json.field("publish_limit", gc.publish_limit());
+  json.field("publish_limit_bytes_per_second", gc.publish_limit_bytes_per_second());
   json.field("copies", gc.copies()).field("failed_copies", gc.failed_copies());
   json.field("copied_bytes", gc.copied_bytes()).field("reclaimed_bytes", gc.reclaimed_bytes());
   return json.field("dropped_bytes", gc.dropped_bytes()).end_object().take();

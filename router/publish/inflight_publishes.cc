@@ -125,15 +125,16 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
     return;
   }
   PublishLedger& ledger = *publish->ledger;
-  const bool streams = ledger.rhythm.on_publish(backlog.peer, ledger.pending > 0, time_.now);
+  const bool expects_more =
+      ledger.pipelining.on_publish(backlog.route->node, ledger.pending > 0, time_.now);
   ++ledger.pending;
   PendingPublish& added = *publish;
   backlog.pending.emplace_hint(backlog.pending.end(), batch_id, std::move(publish));
   mark_unsent(backlog, added);
   if (available(backlog)) {
     run(backlog);
-    if (streams && added.sent && added.count == 1 && !added.wire.skips_sync())
-      backlog.peer->node->outbox.hold_until(time_.now + PublishRhythm::kMaxGap);
+    if (expects_more && added.sent && added.count == 1 && !added.wire.skips_sync())
+      backlog.peer->node->outbox.hold_until(time_.now + PipeliningDetector::kMaxGap);
   } else {
     begin_waiting(backlog, added, unavailable_reason(backlog));
   }
@@ -182,7 +183,7 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   ++in_flight_;
   Peer& peer = *backlog.peer;
   peer.in_flight_bytes += window_cost(publish);
-  if (const std::uint64_t limit = peer.node->state.publish_limit(); limit > 0) {
+  if (const std::uint64_t limit = peer.node->state.publish_limit_bytes_per_second(); limit > 0) {
     peer.paced_until = std::max(peer.paced_until, time_.now) +
                        std::chrono::microseconds(window_cost(publish) * 1'000'000 / limit);
   }
@@ -391,7 +392,7 @@ void InflightPublishes::on_route_opened(const ShardRoute& route) {
 
 void InflightPublishes::on_node_state(Node& node) {
   Peer& peer = peer_of(node);
-  if (node.state.publish_limit() == 0) peer.paced_until = {};
+  if (node.state.publish_limit_bytes_per_second() == 0) peer.paced_until = {};
   const bool was_blocked = !peer.blocked_reason.empty();
   const bool is_blocked = !node.state.blocked_reason().empty();
   peer.blocked_reason = node.state.blocked_reason();

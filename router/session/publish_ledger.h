@@ -7,7 +7,7 @@
 #include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "router/base/ids.h"
-#include "router/session/publish_rhythm.h"
+#include "router/session/pipelining_detector.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
@@ -106,7 +106,7 @@ class PublishLedger {
   /// The number of this session's batches that are unsent or awaiting a node's reply. A client
   /// batch counts once for each shard that it goes to.
   std::size_t pending = 0;
-  PublishRhythm rhythm;
+  PipeliningDetector pipelining;
   /// The memory, beyond credit, of this session's input that waits in RoutingScheduler.
   std::uint64_t waiting_bytes = 0;
 

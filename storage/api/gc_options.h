@@ -67,7 +67,7 @@ struct GcStats {
   std::uint64_t paused_queues = 0;
   std::uint64_t bytes_per_second = 0;  // bytes copied during the last full second
   /// The bytes per second that each router may publish so that compaction keeps up. 0 is no limit.
-  std::uint64_t publish_limit = 0;
+  std::uint64_t publish_limit_bytes_per_second = 0;
   /// How long the reactor thread was blocked while swapping in the last compaction's output.
   Duration last_pause{};
   Duration longest_pause{};

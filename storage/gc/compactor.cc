@@ -149,7 +149,7 @@ void Compactor::measure(TimePoint now) {
 GcStats Compactor::stats() const {
   GcStats stats = stats_;
   stats.debt_bytes = total_debt_.garbage.bytes;
-  stats.publish_limit = publish_limit_.bytes_per_second();
+  stats.publish_limit_bytes_per_second = publish_limit_.bytes_per_second();
   stats.dropped_bytes = store_.dropped_bytes();
   stats.running = sweep_.has_value() || !forced_.empty();
   stats.paused_queues = paused_.size();

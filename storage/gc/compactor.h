@@ -39,7 +39,7 @@ class Compactor {
 
   /// Starts any work that is due. Call on every loop iteration.
   void poll(TimePoint now);
-  /// Counts published bytes, for GcStats::publish_limit.
+  /// Counts published bytes, for GcStats::publish_limit_bytes_per_second.
   void on_published(std::uint64_t bytes) { published_bytes_ += bytes; }
   /// Stops starting new work. A compaction in progress is abandoned after its current background
   /// job.

@@ -194,11 +194,11 @@ std::string garbage_text(const std::vector<v1::GarbageDescription>& nodes,
       table.add({node.node(), "-", "-", "-", "-", "-", "-", "-", "-", "-", "-"});
       continue;
     }
-    if (node.publish_limit() > 0) {
+    if (node.publish_limit_bytes_per_second() > 0) {
       errors += fmt::format(
           "\n{}: publishes are slowed to {}/s per router, because the disk cannot carry more "
           "beside garbage collection\n",
-          printable(node.node()), human_bytes(node.publish_limit()));
+          printable(node.node()), human_bytes(node.publish_limit_bytes_per_second()));
     }
     const bool busy = node.running() || node.waiting_queues() > 0;
     table.add({node.node(), node.paused() ? "PAUSED" : (busy ? "collecting" : "idle"),
@@ -235,7 +235,7 @@ std::string garbage_json(const std::vector<v1::GarbageDescription>& nodes,
     json.field("reclaimed_bytes", node.reclaimed_bytes());
     json.field("dropped_bytes", node.dropped_bytes());
     json.field("bytes_per_second", node.bytes_per_second());
-    json.field("publish_limit", node.publish_limit());
+    json.field("publish_limit_bytes_per_second", node.publish_limit_bytes_per_second());
     json.field("last_pause_us", node.last_pause_us());
     json.field("longest_pause_us", node.longest_pause_us());
     json.field("scrub_bytes_per_second", node.scrub_bytes_per_second());

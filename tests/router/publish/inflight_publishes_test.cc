@@ -72,7 +72,7 @@ TEST_F(InflightPublishesTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsR
 }
 
 TEST_F(InflightPublishesTest, KeepsToTheRateThatANodeAsksFor) {
-  node_state("n1", "", /*publish_limit=*/100'000);
+  node_state("n1", "", /*publish_limit_bytes_per_second=*/100'000);
   for (std::uint64_t seq = 1; seq <= 4; ++seq)
     client->publish_to("a", seq, 1, std::string(20'000, 'x'));
   client->publish_to("c", 5);
@@ -89,7 +89,7 @@ TEST_F(InflightPublishesTest, KeepsToTheRateThatANodeAsksFor) {
 }
 
 TEST_F(InflightPublishesTest, StopsPacingAsSoonAsTheNodeLiftsItsLimit) {
-  node_state("n1", "", /*publish_limit=*/1000);
+  node_state("n1", "", /*publish_limit_bytes_per_second=*/1000);
   client->publish_to("a", 1, 1, std::string(20'000, 'x'));  // uses up 20 s of the limit
   client->publish_to("a", 2);
   EXPECT_EQ(first_seqs(n1), Seqs{1});

@@ -158,7 +158,8 @@ TEST_F(CompactorTest, ThePressureRisesWithGrowingDebtAndWithAFillingDisk) {
 TEST_F(CompactorTest, LimitsPublishesOnlyWhileTheyOutpaceCompaction) {
   // Each poll compacts at most one segment's worth of messages, which is less than is added.
   constexpr std::uint64_t kAdded = 2000;
-  for (std::uint64_t end = kAdded; compactor_.stats().publish_limit == 0; end += kAdded) {
+  for (std::uint64_t end = kAdded; compactor_.stats().publish_limit_bytes_per_second == 0;
+       end += kAdded) {
     ASSERT_LT(end, 20 * kAdded);
     ASSERT_TRUE(harness_.put(kQueue, {run_of(end - kAdded + 1, end, 1000)}).is_ok());
     ASSERT_TRUE(harness_.checkpoint().is_ok());
@@ -168,10 +169,10 @@ TEST_F(CompactorTest, LimitsPublishesOnlyWhileTheyOutpaceCompaction) {
     compactor_.on_published(kAdded * 1000);
     poll(std::chrono::seconds(1));
   }
-  EXPECT_EQ(compactor_.stats().publish_limit, kAdded * 900);
+  EXPECT_EQ(compactor_.stats().publish_limit_bytes_per_second, kAdded * 900);
   poll_until_idle();
   poll(std::chrono::seconds(1));
-  EXPECT_EQ(compactor_.stats().publish_limit, 0u);
+  EXPECT_EQ(compactor_.stats().publish_limit_bytes_per_second, 0u);
 }
 
 TEST_F(CompactorTest, LeavesNoPolicyStepOnceQueuesAreQuietAndGcIsIdle) {
