@@ -67,11 +67,12 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   ConnectionCore(ConnectionOptions options, const MakeTransport& make_transport);
 
   Status wait_until_connected();
-  /// Leaves the I/O thread and fails all pending operations with CLOSED.
+  /// Disconnects, removes this connection from its I/O thread, and fails all pending operations
+  /// with CLOSED.
   void stop();
 
   // ---- I/O thread
-  /// The connection's IoThread::Task.
+  /// Handles input, commands and timers once. Returns the next deadline, or nullopt after stop().
   std::optional<TimePoint> run();
   void poll(TimePoint now);
   void receive(TimePoint now);

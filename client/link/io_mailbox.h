@@ -40,7 +40,8 @@ class IoMailbox {
   /// Returns true if the thread may now wait for wakeup(), after which it must call end_sleep().
   /// Returns false if wake() was called since take_commands().
   bool begin_sleep();
-  /// `signalled` tells whether wakeup() may be readable.
+  /// Marks the thread as awake. Clears the wake-up signal if the poller has reported it
+  /// (`signalled`).
   void end_sleep(bool signalled);
   /// Rejects further work. Commands that were already posted remain available to take_commands().
   void close();

@@ -55,7 +55,7 @@ void IoThread::add(int fd, Task task) {
 }
 
 void IoThread::finish(int fd) {
-  // A handler of another connection on this thread cannot wait for the thread.
+  // Run the task directly if the caller is a handler on this thread. Waiting would deadlock.
   if (std::this_thread::get_id() == thread_.get_id()) return run_task(fd);
   const auto ended = std::make_shared<std::promise<void>>();
   mailbox_.post([this, fd, ended] {

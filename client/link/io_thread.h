@@ -22,10 +22,11 @@ class IoThread {
   /// Does the work of one connection. Returns when to run again at the latest, or nullopt to end.
   using Task = std::function<std::optional<TimePoint>()>;
 
-  /// Returns a new thread if there are fewer than CPUs, and otherwise the one with the fewest
-  /// users.
+  /// Starts a thread if the process has fewer I/O threads than CPUs. Otherwise returns the thread
+  /// that has the fewest connections.
   static std::shared_ptr<IoThread> acquire();
-  /// Returns true on any I/O thread, where a call must not wait for any connection.
+  /// Returns true if the caller runs on an I/O thread. Blocking calls must then fail, because the
+  /// connection that they would wait for may need the same thread.
   static bool is_current();
   /// Requires that all tasks have ended.
   ~IoThread();
@@ -33,8 +34,8 @@ class IoThread {
   ZmqContext& context() { return context_; }
   /// Runs `task` now, and again whenever `fd` is readable. `fd` identifies the task until it ends.
   void add(int fd, Task task);
-  /// Blocks until the task of `fd` has ended, which its next run must do. Must not be called from
-  /// that task.
+  /// Runs the task of `fd` one last time, and waits for it. Requires that this run returns nullopt.
+  /// Must not be called from that task.
   void finish(int fd);
 
  private:
@@ -53,7 +54,7 @@ class IoThread {
   ZmqContext context_;
   Mailbox mailbox_;
 
-  // Used only by `thread_`.
+  // Only the I/O thread accesses these members, so they need no lock.
   Poller poller_;
   std::map<int, Entry> tasks_;
   std::set<std::pair<TimePoint, int>> timers_;

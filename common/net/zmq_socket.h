@@ -175,7 +175,8 @@ class Poller {
   /// The socket must outlive the poller or be removed.
   void add(ZmqSocket& socket);
   void remove(ZmqSocket& socket);
-  /// These watch for input. Removing a descriptor that is not watched does nothing.
+  /// Start and stop watching `fd` for input. Removing a descriptor that is not watched does
+  /// nothing.
   void add_fd(int fd);
   void remove_fd(int fd);
   /// Changes the events that are watched on `fd`, where 0 is none. Returns false if the kernel has

@@ -201,7 +201,7 @@ struct MemoryDataCenter::Parts {
     if (std::exchange(was_limited, limited) == limited) return;
     if (!limited) return log.info("publishes_at_full_speed", {});
     log.warn("publishes_slowed",
-             {{"reason", "the disk cannot carry both the publishes and garbage collection"},
+             {{"reason", "garbage grows faster than the disk can compact it"},
               {"advice", "use a faster disk or more nodes, or acknowledge messages in order"}});
   }
   void set_time(TimePoint now, std::int64_t wall_ms) {

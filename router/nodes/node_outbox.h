@@ -23,7 +23,8 @@ class NodeOutbox {
   /// a node handles each frame in one step.
   void publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
                CatalogIndex required_index, std::uint64_t pairs = 0);
-  /// Lets the only queued frame wait until `time` for more output, with which it then leaves.
+  /// Delays the flush until `time` or until more output is queued. Does nothing unless exactly one
+  /// publish is queued.
   void hold_until(TimePoint time);
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
   /// Notifies the node that the router has resubscribed its consumers, except on `pending` shards.

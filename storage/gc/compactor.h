@@ -39,7 +39,8 @@ class Compactor {
 
   /// Starts any work that is due. Call on every loop iteration.
   void poll(TimePoint now);
-  /// Counts published bytes, for GcStats::publish_limit_bytes_per_second.
+  /// Records that `bytes` of messages were logged. If compaction falls behind, the limit on
+  /// publishers starts from the rate that these calls show.
   void on_published(std::uint64_t bytes) { published_bytes_ += bytes; }
   /// Stops starting new work. A compaction in progress is abandoned after its current background
   /// job.

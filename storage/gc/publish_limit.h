@@ -5,9 +5,9 @@
 
 namespace segue::storage {
 
-/// The rate to which a node asks each router to hold its publishes, while the disk cannot carry
-/// both them and garbage collection. It starts at the current rate and changes by a tenth per
-/// second, so publishers see no sudden step.
+/// Computes the publish rate that a node allows each router while garbage collection falls behind.
+/// The limit starts at the current rate and changes by a tenth per second, so publishers see no
+/// sudden step.
 class PublishLimit {
  public:
   static constexpr std::uint64_t kMinBytesPerSecond = 1 << 20;

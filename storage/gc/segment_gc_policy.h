@@ -32,8 +32,8 @@ SegmentUsage segment_usage(const Segment& segment);
 /// Returns true if a queue's segments use too much disk space: more than twice their compacted size
 /// plus `slack_bytes`.
 bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
-/// Returns true if garbage has used half of the room below that bound. Ignores the first segment,
-/// which is the only one with garbage if messages are settled in order.
+/// Returns true if the garbage exceeds half of the valid bytes, plus `slack_bytes`. Ignores the
+/// first segment, which is the only one with garbage if messages are settled in order.
 bool nears_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 /// Returns true if a sealed segment is larger than `segment_bytes` and can be split.

@@ -32,7 +32,8 @@ class DiskBudget {
   /// Call before and after each step of the background thread.
   void begin_step(bool deferrable, TimePoint now);
   void end_step(TimePoint now);
-  /// Records a deferrable step of another thread.
+  /// Charges the budget for deferrable work that ran outside the background thread, such as freeing
+  /// part of a deleted file.
   void add_deferrable_step(TimePoint began, TimePoint ended);
   /// Sets how urgent the deferrable work is, from 0 for the lowest floor to 1 for the highest.
   void set_pressure(double pressure) { pressure_.store(pressure, std::memory_order_relaxed); }

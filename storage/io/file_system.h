@@ -78,7 +78,8 @@ class FileSystem {
   virtual Status link(const std::string& from, const std::string& to) = 0;
   /// Deletes a file. Succeeds if the file does not exist.
   virtual Status remove(const std::string& path) = 0;
-  /// Makes the freeing of deleted files share `budget`, until the next call. Null ends the pacing.
+  /// Frees the space of deleted files only as fast as `budget` allows. The budget must stay valid
+  /// until the next call. Null removes the limit.
   virtual void pace_deletions(DiskBudget* /*budget*/) {}
   /// Removes an empty directory; no error if missing.
   virtual Status remove_directory(const std::string& path) = 0;

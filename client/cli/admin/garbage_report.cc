@@ -196,8 +196,8 @@ std::string garbage_text(const std::vector<v1::GarbageDescription>& nodes,
     }
     if (node.publish_limit_bytes_per_second() > 0) {
       errors += fmt::format(
-          "\n{}: publishes are slowed to {}/s per router, because the disk cannot carry more "
-          "beside garbage collection\n",
+          "\n{}: publishes are slowed to {}/s per router, because garbage grows faster "
+          "than the disk can compact it\n",
           printable(node.node()), human_bytes(node.publish_limit_bytes_per_second()));
     }
     const bool busy = node.running() || node.waiting_queues() > 0;

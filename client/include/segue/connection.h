@@ -33,7 +33,8 @@ struct ServerInfo {
 /// unconfirmed messages are resent and consumers are resubscribed.
 ///
 /// Connections share their I/O threads, of which a process has at most one per CPU. A handler that
-/// runs on an I/O thread therefore delays other connections, and cannot make blocking calls on any.
+/// runs on an I/O thread therefore delays other connections, and its blocking calls fail with
+/// NOT_ALLOWED.
 ///
 /// Thread-safe, except for moving and destruction. Consumers and deliveries may outlive the
 /// connection; their calls then fail with CLOSED or do nothing.

@@ -23,11 +23,13 @@ class Quota {
 
   /// Limits all threads of `pid` together to `percent` of one core.
   Status limit_cpu(pid_t pid, int percent);
-  /// Limits the reads and the writes of `pid` on the disk of `path` to `bytes_per_second` each.
+  /// Throttles the process on the disk that stores `path`. It may read `bytes_per_second`, and also
+  /// write that much.
   Status limit_disk(pid_t pid, const std::string& path, std::uint64_t bytes_per_second);
 
  private:
-  /// Moves `pid` into a new group and returns its directory. `controller` is for version 1.
+  /// Moves `pid` into a new control group, and returns the group's directory. With cgroup version
+  /// 1, the group is in the hierarchy of `controller`.
   Result<std::filesystem::path> join(pid_t pid, std::string_view controller);
 
   std::vector<std::filesystem::path> groups_;
