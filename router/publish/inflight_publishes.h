@@ -100,8 +100,8 @@ class InflightPublishes {
     std::uint64_t window_bytes = 0;
     std::uint64_t in_flight_bytes = 0;
     std::optional<Duration> fastest_commit;  // on the current link
-    TimePoint
-        paced_until{};  // when the sent bytes are within NodeState.publish_limit_bytes_per_second
+    // When the bytes sent so far would have been sent at the node's publish limit.
+    TimePoint paced_until{};
     std::string blocked_reason;
     std::deque<Backlog*> runnable;
   };
