@@ -208,7 +208,7 @@ class RouterFixture : public ::testing::Test {
   void node_state(const std::string& node, const std::string& blocked,
                   std::uint64_t publish_limit_bytes_per_second = 0) {
     v1::NodeFrame frame;
-    frame.mutable_state()->set_publish_limit_bytes_per_second(publish_limit);
+    frame.mutable_state()->set_publish_limit_bytes_per_second(publish_limit_bytes_per_second);
     frame.mutable_state()->set_blocked_reason(blocked);
     frame.mutable_state()->set_leads_catalog(node == "n1");
     from_node(node, frame);
