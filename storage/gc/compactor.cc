@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ranges>
 #include <utility>
 
 #include "storage/segment/segment_index.h"
@@ -26,9 +27,6 @@ constexpr std::uint64_t kRateDoublingBytes = 256ull << 20;
 constexpr Duration kReserveRetryDelay = std::chrono::seconds(10);
 constexpr int kMaxScansPerPoll = 16;
 constexpr int kSweepBatchSize = 64;
-/// Publishers are slowed once the queues that are over their bound have grown by this many
-/// segments.
-constexpr std::uint64_t kToleratedGrowthSegments = 4;
 constexpr Duration kRateWindow = std::chrono::seconds(1);
 /// The threshold for `segue gc run`. It compacts a segment if unsettled messages make up less than
 /// this percentage of the segment's bytes.
@@ -64,7 +62,12 @@ struct Compactor::Removal {
 
 Compactor::Compactor(SegmentContext& context, BackgroundExecutor& executor, SegmentStore& store,
                      GcOptions options, const Clock& clock)
-    : context_(context), executor_(executor), store_(store), options_(options), clock_(clock) {
+    : context_(context),
+      executor_(executor),
+      store_(store),
+      options_(options),
+      clock_(clock),
+      debt_(options.thresholds.segment_bytes) {
   if (options.keeps_reserve) {
     reserve_ = std::make_shared<GcReserve>(context, options.thresholds.segment_bytes);
   }
@@ -135,11 +138,13 @@ void Compactor::measure(TimePoint now) {
   const double seconds = std::chrono::duration<double>(now - measured_at_).count();
   stats_.bytes_per_second =
       static_cast<std::uint64_t>(static_cast<double>(slice_bytes_ - measured_bytes_) / seconds);
-  // Acks alone raise the garbage, but only publishes make the files grow. If compaction is paused
-  // or failing, slowing the publishers would not help it.
-  const bool outpaced =
-      stats_.bytes_per_second > 0 &&
-      total_debt_.files.growth(kToleratedGrowthSegments * options_.thresholds.segment_bytes) > 1;
+  if (copy_ != nullptr) {
+    // Queues are scanned only between copies, and a copy can take long on a slow disk.
+    assess(copy_->copier.plan().queue->id);
+    for (const QueueId queue : queues_ | std::views::take(kMaxScansPerPoll)) assess(queue);
+  }
+  // If compaction is paused or failing, slowing the publishers would not help it.
+  const bool outpaced = !stats_.paused && !failing_ && debt_.is_outpaced();
   const auto published = static_cast<double>(std::exchange(published_bytes_, 0));
   publish_limit_.adjust(outpaced, static_cast<std::uint64_t>(published / seconds));
   measured_at_ = now;
@@ -148,15 +153,12 @@ void Compactor::measure(TimePoint now) {
 
 GcStats Compactor::stats() const {
   GcStats stats = stats_;
-  stats.debt_bytes = total_debt_.garbage.bytes;
+  stats.debt_bytes = debt_.bytes();
   stats.publish_limit_bytes_per_second = publish_limit_.bytes_per_second();
   stats.dropped_bytes = store_.dropped_bytes();
   stats.running = sweep_.has_value() || !forced_.empty();
   stats.paused_queues = paused_.size();
-  for (const QueueId queue : paused_) {
-    const auto debt = debts_.find(queue);
-    if (debt != debts_.end()) stats.paused_debt_bytes += debt->second.garbage.bytes;
-  }
+  for (const QueueId queue : paused_) stats.paused_debt_bytes += debt_.bytes_of(queue);
   stats.waiting_queues = queues_.size() + awaiting_quiet_.size() + (copy_ != nullptr ? 1 : 0);
   return stats;
 }
@@ -212,35 +214,19 @@ void Compactor::forget(QueueId queue) {
   deferred_.erase(queue);
   awaiting_quiet_.erase(queue);
   awaiting_credit_.erase(queue);
-  set_debt(queue, 0);
+  debt_.forget(queue);
 }
 
-void Compactor::set_debt(QueueId queue, std::uint64_t garbage, std::uint64_t file_bytes) {
-  Debt debt{{garbage, garbage}, {file_bytes, file_bytes}};
-  if (const auto entry = debts_.extract(queue)) {
-    const Debt& old = entry.mapped();
-    total_debt_.garbage -= old.garbage;
-    total_debt_.files -= old.files;
-    if (!paused_.contains(queue)) {
-      debt.garbage.lowest = std::min(garbage, old.garbage.lowest);
-      debt.files.lowest = std::min(file_bytes, old.files.lowest);
-    }
+std::vector<SegmentUsage> Compactor::assess(QueueId queue) {
+  std::vector<SegmentUsage> usage;
+  if (const SegmentTable* const table = store_.table(queue)) {
+    usage.reserve(table->segments().size());
+    for (const auto& segment : table->segments()) usage.push_back(segment_usage(*segment));
   }
-  if (garbage == 0) return;
-  debts_[queue] = debt;
-  total_debt_.garbage += debt.garbage;
-  total_debt_.files += debt.files;
-}
-
-double Compactor::Level::growth(std::uint64_t min_tolerated) const {
-  return static_cast<double>(bytes - lowest) /
-         static_cast<double>(std::max(min_tolerated, lowest / 4));
-}
-
-double Compactor::pressure(std::uint64_t free_bytes) const {
-  const Level& garbage = total_debt_.garbage;
-  return std::max(garbage.growth(options_.thresholds.segment_bytes),
-                  static_cast<double>(garbage.bytes) / (static_cast<double>(free_bytes) + 1));
+  // The garbage that piles up during a pause is collected without haste afterwards.
+  if (stats_.paused || paused_.contains(queue)) debt_.forget(queue);
+  debt_.update(queue, usage, thresholds_of(queue));
+  return usage;
 }
 
 void Compactor::sweep() {
@@ -282,7 +268,7 @@ bool Compactor::begin_step(QueueId queue) {
   if (table == nullptr) {  // the queue has no segments left
     forced_.erase(queue);
     deferred_.erase(queue);
-    set_debt(queue, 0);
+    debt_.forget(queue);
     return false;
   }
   // Reserve disk space for compaction lazily, once there are segments that could need it.
@@ -290,18 +276,10 @@ bool Compactor::begin_step(QueueId queue) {
       now_ >= next_reserve_) {
     fill_reserve();
   }
-  std::vector<SegmentUsage> usage;
-  usage.reserve(table->segments().size());
+  const std::vector<SegmentUsage> usage = assess(queue);
   garbage_ = 0;
-  std::uint64_t file_bytes = 0;
-  for (const auto& segment : table->segments()) {
-    usage.push_back(segment_usage(*segment));
-    garbage_ += usage.back().garbage();
-    file_bytes += usage.back().bytes;
-  }
+  for (const SegmentUsage& segment : usage) garbage_ += segment.garbage();
   const GcThresholds configured = thresholds_of(queue);
-  const bool over_bound = exceeds_space_bound(usage, configured);
-  set_debt(queue, over_bound ? garbage_ : 0, file_bytes);
   if (paused_.contains(queue)) return false;
   const bool requested = forced_.contains(queue);
   const GcThresholds thresholds = requested ? forced(configured) : configured;
@@ -317,8 +295,8 @@ bool Compactor::begin_step(QueueId queue) {
   }
   // Postpone non-urgent compaction until the consumers are idle: they may be about to settle the
   // messages that would be copied.
-  const bool urgent = over_bound || requested || nears_space_bound(usage, configured) ||
-                      has_oversized(usage, configured);
+  const bool urgent = requested || exceeds_space_bound(usage, configured) ||
+                      nears_space_bound(usage, configured) || has_oversized(usage, configured);
   if (!urgent && !is_quiet(queue, *table)) return false;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
   if (!step) return false;
@@ -380,7 +358,8 @@ void Compactor::end_copy() {
   const std::shared_ptr<Copy> copy = std::exchange(copy_, nullptr);
   SegmentCopier& copier = copy->copier;
   const CopyPlan& plan = copier.plan();
-  if (!copier.status().is_ok()) {
+  failing_ = !copier.status().is_ok();
+  if (failing_) {
     ++stats_.failed_copies;
     next_scan_ = now_ + kGcRetryDelay;
     if (copier.status().code() == Code::kNoSpace) {

@@ -12,6 +12,7 @@
 
 #include "common/base/clock.h"
 #include "storage/api/gc_options.h"
+#include "storage/gc/gc_debt.h"
 #include "storage/gc/gc_reserve.h"
 #include "storage/gc/publish_limit.h"
 #include "storage/gc/segment_copier.h"
@@ -70,9 +71,8 @@ class Compactor {
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
   GcStats stats() const;
-  /// Returns how urgent compaction is, for DiskBudget::set_pressure(). It is 1 or more if the debt
-  /// has grown by a quarter and by a segment, or is as large as the disk's `free_bytes`.
-  double pressure(std::uint64_t free_bytes) const;
+  /// Returns how urgent compaction is, for DiskBudget::set_pressure(). See GcDebt::pressure().
+  double pressure(std::uint64_t free_bytes) const { return debt_.pressure(free_bytes); }
 
  private:
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
@@ -86,27 +86,10 @@ class Compactor {
     // The time when compaction may start, provided that no more messages are settled.
     TimePoint quiet_at;
   };
-  /// A size in bytes, and its lowest value since the queue exceeded its space bound.
-  struct Level {
-    std::uint64_t bytes = 0;
-    std::uint64_t lowest = 0;
-
-    void operator+=(const Level& other) { *this = {bytes + other.bytes, lowest + other.lowest}; }
-    void operator-=(const Level& other) { *this = {bytes - other.bytes, lowest - other.lowest}; }
-    /// Returns the growth above `lowest`, divided by the tolerated growth. That is a quarter of
-    /// `lowest`, but at least `min_tolerated` bytes.
-    double growth(std::uint64_t min_tolerated) const;
-  };
-  /// The sizes of a queue that is over its space bound.
-  struct Debt {
-    Level garbage;
-    Level files;
-  };
-
   void enqueue(QueueId queue);
   void measure(TimePoint now);
-  /// A `garbage` of 0 means that the queue is within its bound.
-  void set_debt(QueueId queue, std::uint64_t garbage, std::uint64_t file_bytes = 0);
+  /// Returns the sizes of the queue's segments, and updates its debt.
+  std::vector<SegmentUsage> assess(QueueId queue);
   GcThresholds thresholds_of(QueueId queue) const;
   static GcThresholds forced(GcThresholds thresholds);
   /// Schedules the next batch of queues for compaction during a `segue gc run` on all queues.
@@ -136,8 +119,8 @@ class Compactor {
   std::uint64_t measured_bytes_ = 0;
   // Total bytes copied by all compactions, even failed ones. Used to report the copy rate.
   std::uint64_t slice_bytes_ = 0;
-  std::unordered_map<QueueId, Debt> debts_;
-  Debt total_debt_;
+  GcDebt debt_;
+  bool failing_ = false;               // the last copy failed
   std::uint64_t published_bytes_ = 0;  // since `measured_at_`
   PublishLimit publish_limit_;
   std::unordered_map<QueueId, GcOverrides> overrides_;

@@ -38,10 +38,6 @@ bool is_garbage(const SegmentUsage& segment, const GcThresholds& thresholds) {
   return large && segment.valid_bytes * 100 < segment.bytes * thresholds.valid_percent;
 }
 
-bool is_mostly_garbage(const SegmentUsage& segment) {
-  return segment.valid_bytes < segment.garbage();
-}
-
 class StepSelector {
  public:
   StepSelector(std::span<const SegmentUsage> segments, const GcThresholds& thresholds,
@@ -60,7 +56,7 @@ class StepSelector {
     }
     if (!best_ && exceeds_space_bound(segments_, thresholds_)) {
       for (std::size_t i = 0; i < segments_.size(); ++i) {
-        if (is_mostly_garbage(segments_[i])) offer_one(i);
+        if (segments_[i].is_mostly_garbage()) offer_one(i);
       }
     }
     if (best_) return best_;
@@ -189,7 +185,7 @@ bool waits_for_checkpoint(std::span<const SegmentUsage> segments, const GcThresh
   const bool beyond = exceeds_space_bound(segments, thresholds);
   return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return segment.state == SegmentState::kFull && segment.valid > 0 &&
-           (is_garbage(segment, thresholds) || (beyond && is_mostly_garbage(segment)));
+           (is_garbage(segment, thresholds) || (beyond && segment.is_mostly_garbage()));
   });
 }
 

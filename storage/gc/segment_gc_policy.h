@@ -24,6 +24,7 @@ struct SegmentUsage {
   std::uint64_t data_bytes = 0;  // size of the data file alone
 
   std::uint64_t garbage() const { return bytes > valid_bytes ? bytes - valid_bytes : 0; }
+  bool is_mostly_garbage() const { return valid_bytes < garbage(); }
 };
 
 /// Estimates how much of the segment's disk space its unsettled messages need.

@@ -175,6 +175,23 @@ TEST_F(CompactorTest, LimitsPublishesOnlyWhileTheyOutpaceCompaction) {
   EXPECT_EQ(compactor_.stats().publish_limit_bytes_per_second, 0u);
 }
 
+TEST_F(CompactorTest, LimitsPublishesDuringACopyThatMakesNoProgress) {
+  GcOptions stopped = options();
+  stopped.bytes_per_second = 0;
+  Compactor compactor{harness_.context(), harness_.executor(), store_, stopped, clock_};
+  constexpr std::uint64_t kAdded = 2000;
+  for (std::uint64_t end = kAdded; end <= 4 * kAdded; end += kAdded) {
+    ASSERT_TRUE(harness_.put(kQueue, {run_of(end - kAdded + 1, end, 1000)}).is_ok());
+    ASSERT_TRUE(harness_.checkpoint().is_ok());
+    settle_except(kQueue, end, 4);
+    compactor.on_published(kAdded * 1000);
+    clock_.advance(seconds(1));
+    compactor.poll(clock_.now());
+  }
+  ASSERT_EQ(compactor.stats().copies, 0u);
+  EXPECT_GT(compactor.stats().publish_limit_bytes_per_second, 0u);
+}
+
 TEST_F(CompactorTest, LeavesNoPolicyStepOnceQueuesAreQuietAndGcIsIdle) {
   for (std::uint64_t seed = 1; seed <= 20 && !HasFailure(); ++seed) {
     std::printf("seed %d\n", static_cast<int>(seed));
