@@ -166,13 +166,17 @@ ReplicaLog::Entry FollowerStream::take_next_entry() {
   return entry;
 }
 
-bool FollowerStream::has_unsent() const {
-  if (state_ != State::kStreaming || !has_next_entry()) return false;
+bool FollowerStream::withholds_entries() const {
   // Only the entries that commits wait for may add to a follower's shortage. Entries that it
   // already has add nothing, and it cannot apply and free them until it knows that they match.
   const ReplicaLink* link = context_.link(node_);
-  return link != nullptr && (!link->health().blocked() || joining || is_in_sync(record_, node_) ||
-                             sent_.index < received_);
+  return link != nullptr && link->health().blocked() && !joining && !is_in_sync(record_, node_) &&
+         sent_.index >= received_;
+}
+
+bool FollowerStream::has_unsent() const {
+  return state_ == State::kStreaming && has_next_entry() && context_.link(node_) != nullptr &&
+         !withholds_entries();
 }
 
 bool FollowerStream::send_entries(std::uint64_t keep_after) {
@@ -223,7 +227,10 @@ void FollowerStream::on_tick() {
     const std::uint64_t logged = log_.bytes_after(std::exchange(counted_, log_.last().index));
     if (is_healthy()) feed_->convergence.on_logged(logged);
   }
-  if (synced_ == log_.last().index) progress_at_ = context_.now();
+  // A follower is not stalled by entries that are withheld from it. It could otherwise never join
+  // a shard that needs it, and only a commit may end its shortage.
+  const bool awaits_joining = synced_ == sent_.index && !is_catching_up() && withholds_entries();
+  if (synced_ == log_.last().index || awaits_joining) progress_at_ = context_.now();
 }
 
 bool FollowerStream::needs_snapshot() const {

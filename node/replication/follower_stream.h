@@ -84,6 +84,8 @@ class FollowerStream {
   /// Returns true if the next entries to send are no longer in memory.
   bool needs_wal() const { return sent_.index < log_.base().index; }
   bool has_next_entry() const;
+  /// Returns true if the follower is short of memory or disk space, and commits do not wait for it.
+  bool withholds_entries() const;
   ReplicaLog::Entry take_next_entry();
   /// Returns true if the follower has synced nothing for much longer than its peers would need.
   bool is_stalled() const;

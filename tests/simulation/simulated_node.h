@@ -70,6 +70,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   /// Stops the WAL or the background thread, or both, for `duration`.
   void stall_disk(Duration duration);
   void stall_wal(Duration duration) { wal_busy_until_ = world_.now() + duration; }
+  void stall_background(Duration duration) { background_busy_until_ = world_.now() + duration; }
   /// Adds `delay` to every write of the WAL for `duration`, and slows the background thread too.
   void slow_down_disk(Duration delay, Duration duration) { disk_delay_.set(delay, duration); }
   /// Cancels a power cut that has not happened yet.

@@ -62,6 +62,28 @@ TEST(Survivor, TakesOverFromALeaderThatIsCutOff) {
   });
 }
 
+TEST(Survivor, ContinuesWithAReplicaThatBlocksPublishers) {
+  Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
+    SimulatedNode& blocked = s.follower(1);
+    SimulatedNode& member = s.follower(0);
+    blocked.stall_background(40s);
+    s.run_until("the node blocks publishers", [&] {
+      s.publish();
+      s.run_for(2ms);
+      return !blocked.process().memory().state().blocked_reason().empty();
+    });
+    s.cut_off_from_nodes(blocked);
+    s.run_for(4s);
+    ASSERT_TRUE(s.confirms_within(1s));
+    s.stop(member);
+    // The leader holds its entries back until etcd lets the replica join.
+    s.etcd().stop(5s);
+    s.cut_off_from_nodes(blocked, 0s);
+    s.run_for(5s);
+    EXPECT_TRUE(s.within(10s, [&] { return s.is_member(blocked) && s.is_served(); }));
+  });
+}
+
 TEST(Survivor, ContinuesWithANodeThatHadNoReplica) {
   for (const bool leader_survives : {false, true}) {
     SCOPED_TRACE(testing::Message() << "leader survives: " << leader_survives);
