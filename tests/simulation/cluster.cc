@@ -163,9 +163,10 @@ bool Cluster::is_redundant() {
 }
 
 bool Cluster::may_lose_a_disk() {
-  // Damage can stay hidden, so there is no telling when it has been healed.
+  // Damage can stay hidden, so there is no telling when it has been healed. A record that etcd has
+  // lost may exist on only one disk.
   return layout_.min_in_sync > 1 && is_redundant() && !world_.happened("file_damaged") &&
-         std::ranges::none_of(nodes_, &SimulatedNode::has_lost_data);
+         !etcd_.lacks_records() && std::ranges::none_of(nodes_, &SimulatedNode::has_lost_data);
 }
 
 SimulatedNode* Cluster::owner(ShardId shard) {

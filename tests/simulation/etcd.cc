@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace segue::simulation {
@@ -52,6 +53,15 @@ void Etcd::roll_back(std::size_t to) {
   if (to < history_.size()) records_ = history_[to];
   world_.record("records_lost");
   world_.trace("etcd", fmt::format("rolled back from revision {} to {}", revision(), to));
+}
+
+bool Etcd::lacks_records() const {
+  return std::ranges::any_of(written_, [this](const auto& last) {
+    const auto found = records_.find(last.first);
+    v1::ReplicaSet stored;
+    SEGUE_CHECK(found == records_.end() || stored.ParseFromString(found->second));
+    return stored.version() < last.second.version();
+  });
 }
 
 void Etcd::exchange(const MailboxPtr& mailbox, const std::vector<node::RecordSwap>& swaps,

@@ -42,6 +42,8 @@ class Etcd {
   /// newer can then write a second record with the same version, which is recorded as
   /// "record_forked".
   void roll_back(std::size_t to);
+  /// Returns true from a rollback until every lost record has been written again.
+  bool lacks_records() const;
   bool is_forked(ShardId shard) const { return forked_.contains(shard); }
 
  private:
