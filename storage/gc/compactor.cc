@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <ranges>
 #include <utility>
 
 #include "storage/segment/segment_index.h"
@@ -141,7 +140,8 @@ void Compactor::measure(TimePoint now) {
   if (copy_ != nullptr) {
     // Queues are scanned only between copies, and a copy can take long on a slow disk.
     assess(copy_->copier.plan().queue->id);
-    for (const QueueId queue : queues_ | std::views::take(kMaxScansPerPoll)) assess(queue);
+    const std::size_t scans = std::min<std::size_t>(queues_.size(), kMaxScansPerPoll);
+    for (std::size_t i = 0; i < scans; ++i) assess(queues_[i]);
   }
   // If compaction is paused or failing, slowing the publishers would not help it.
   const bool outpaced = !stats_.paused && !failing_ && debt_.is_outpaced();
