@@ -73,6 +73,7 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
     outer_log_ends_.emplace(tolerant_files_, directory_->path(), options_.outer_log_ends);
   }
   files_.pace_deletions(executor_->budget());
+  context_.budget = executor_->budget();
   context_.report_damage = [this](SegmentDamage damage) {
     const std::lock_guard lock(damage_mutex_);
     if (options_.damage_found) damage_.push_back(std::move(damage));

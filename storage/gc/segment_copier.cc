@@ -15,7 +15,6 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint64_t kCopyChunkBytes = 1u << 20;
 // Reading up to this many unneeded bytes between two records is faster than issuing another read.
 constexpr std::uint64_t kCopyGap = 64u << 10;
 constexpr std::uint32_t kMaxRecordsPerStep = 4096;
@@ -117,6 +116,7 @@ Status SegmentCopier::copy_some() {
 
 Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
                                    const std::vector<IndexEntry>& entries, std::size_t count) {
+  const std::uint64_t step_bytes = context_.step_bytes();
   const std::uint32_t base = ordinal_;
   const auto end_of = [&](std::size_t i) -> std::uint64_t {
     return i + 1 < entries.size() ? entries[i + 1].data_offset : source.records_end;
@@ -131,7 +131,7 @@ Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
   ordinal_ = next_valid(source, base + 1);
   for (; ordinal_ - base < count; ordinal_ = next_valid(source, ordinal_ + 1)) {
     const std::size_t i = ordinal_ - base;
-    if (end_of(i) - begin > kCopyChunkBytes || entries[i].data_offset - end > kCopyGap) break;
+    if (end_of(i) - begin > step_bytes || entries[i].data_offset - end > kCopyGap) break;
     taken += bytes_of(i);
     full_ = !fits(taken);
     if (full_) break;
@@ -161,7 +161,7 @@ Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
   }
   if (!damaged_.empty()) reader_.quarantine().set_aside(damaged_);
   damaged_.clear();
-  return chunk_.size() >= kCopyChunkBytes ? write_chunk(false) : Status();
+  return chunk_.size() >= step_bytes ? write_chunk(false) : Status();
 }
 
 void SegmentCopier::add_record(const CopySource& source, const IndexEntry& entry,

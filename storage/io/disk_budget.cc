@@ -11,6 +11,9 @@ constexpr Duration kAdjustInterval = std::chrono::milliseconds(100);
 constexpr double kToleratedSlowdown = 1.15;
 constexpr double kShareIncrease = 0.01;  // per interval
 constexpr int kAveragedWrites = 64;
+constexpr int kAveragedSizes = 8;
+/// Two steps fit beside each log write and its sync. Above one half, spills catch up with the log.
+constexpr double kStepPerLogWrite = 0.7;
 /// Deferrable work may make up for the steps that it missed in this long, for example behind a
 /// checkpoint.
 constexpr Duration kMaxCredit = std::chrono::milliseconds(100);
@@ -24,8 +27,9 @@ Duration period_of(Duration took, double share) {
 
 }  // namespace
 
-void DiskBudget::on_log_write(TimePoint began, TimePoint ended) {
+void DiskBudget::on_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended) {
   const std::lock_guard lock(mutex_);
+  log_write_bytes_ += (static_cast<double>(bytes) - log_write_bytes_) / kAveragedSizes;
   const Duration took = ended - began;
   if (!deferring_ && deferred_until_ <= began) {
     undisturbed_ +=
@@ -52,6 +56,7 @@ void DiskBudget::begin_step(bool deferrable, TimePoint now) {
   const std::lock_guard lock(mutex_);
   deferring_ = deferrable;
   step_began_ = now;
+  if (now >= last_log_write_ + kIdleAfter) log_write_bytes_ = 2 * kMaxStepBytes;
 }
 
 void DiskBudget::end_step(TimePoint now) {
@@ -82,6 +87,12 @@ TimePoint DiskBudget::allowed_at() const {
 TimePoint DiskBudget::due_at() const {
   const std::lock_guard lock(mutex_);
   return due_at_;
+}
+
+std::uint64_t DiskBudget::step_bytes() const {
+  const std::lock_guard lock(mutex_);
+  return std::clamp(static_cast<std::uint64_t>(log_write_bytes_ * kStepPerLogWrite), kMinStepBytes,
+                    kMaxStepBytes);
 }
 
 double DiskBudget::floor() const {

@@ -26,9 +26,11 @@ class DiskBudget {
   static constexpr double kMaxFloor = 0.8;
   /// Clients count as idle if they have not waited for the log for this long.
   static constexpr Duration kIdleAfter = std::chrono::milliseconds(100);
+  static constexpr std::uint64_t kMinStepBytes = 128 << 10;
+  static constexpr std::uint64_t kMaxStepBytes = 1 << 20;
 
   /// Records a write and sync of the log that a client waited for.
-  void on_log_write(TimePoint began, TimePoint ended);
+  void on_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended);
   /// Call before and after each step of the background thread.
   void begin_step(bool deferrable, TimePoint now);
   void end_step(TimePoint now);
@@ -42,6 +44,9 @@ class DiskBudget {
   TimePoint allowed_at() const;
   /// Returns when the floor entitles deferrable work to a step, even ahead of other work.
   TimePoint due_at() const;
+  /// Returns how many bytes a step should transfer. A log write and its sync can each wait for a
+  /// step, so the size follows that of recent log writes. It is largest while clients are idle.
+  std::uint64_t step_bytes() const;
 
  private:
   double floor() const;
@@ -57,6 +62,7 @@ class DiskBudget {
   bool deferring_ = false;      // a deferrable step is running
   TimePoint deferred_until_{};  // when the last one ended
   TimePoint last_log_write_{};
+  double log_write_bytes_ = 0;  // a moving average
   /// The moving average of the log writes that did not overlap deferrable work. 0 if unknown.
   Duration undisturbed_{};
   // All log writes since `adjusted_at_`.

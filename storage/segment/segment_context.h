@@ -7,6 +7,7 @@
 #include "common/base/status.h"
 #include "common/process/logging.h"
 #include "storage/api/segment_damage.h"
+#include "storage/io/disk_budget.h"
 #include "storage/io/file_system.h"
 
 namespace segue::storage {
@@ -27,6 +28,12 @@ struct SegmentContext {
   std::size_t kept_read_bytes = 8u << 20;  // maximum size of the pool of read buffers
   /// Reports damage to the owner of the engine. Thread-safe.
   std::function<void(SegmentDamage)> report_damage = [](const SegmentDamage&) {};
+  const DiskBudget* budget = nullptr;  // null if background work is not paced
+
+  /// Returns how many bytes to write or copy in one step of the background thread.
+  std::uint64_t step_bytes() const {
+    return budget != nullptr ? budget->step_bytes() : DiskBudget::kMaxStepBytes;
+  }
 
   /// Returns the result of a sync, after reporting a failure to `fatal`.
   Status check_sync(Status synced) const {

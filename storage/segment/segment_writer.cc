@@ -6,9 +6,8 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::size_t kChunkBytes = 1u << 20;
 constexpr std::uint64_t kLargeWriteBytes = 128u << 10;
-constexpr std::size_t kKeepBytes = 4 * kChunkBytes;
+constexpr std::size_t kKeepBytes = 4u << 20;
 
 }  // namespace
 
@@ -80,7 +79,7 @@ void SegmentWriter::add_message(QueueId queue, const SegmentWrite& write, const 
   entry.encode(entries_.data() + end, write.segment, write.timed);
 }
 
-Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
+Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write, std::uint64_t bytes,
                                  WriteProgress& progress) {
   const bool first = write.first_ordinal == 0 && progress.messages == 0;
   const auto access = write.records_end - write.data_offset >= kLargeWriteBytes
@@ -104,7 +103,7 @@ Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
   }
   WriteProgress next = progress;
   const std::uint64_t begin = chunk_offset_ + chunk_.size();
-  while (next.run < write.runs.size() && chunk_.size() < kChunkBytes) {
+  while (next.run < write.runs.size() && chunk_.size() < bytes) {
     const MessageRun& run = write.runs[next.run];
     add_message(queue.id, write, run, next.message);
     ++next.messages;

@@ -26,9 +26,10 @@ class SegmentWriter {
  public:
   explicit SegmentWriter(SegmentFiles& files) : files_(files) {}
 
-  /// Writes about 1 MiB of `write` and advances `progress`. The write is complete when
+  /// Writes about `bytes` of `write` and advances `progress`. The write is complete when
   /// progress.messages equals write.messages.
-  Status write_some(QueueFiles& queue, const SegmentWrite& write, WriteProgress& progress);
+  Status write_some(QueueFiles& queue, const SegmentWrite& write, std::uint64_t bytes,
+                    WriteProgress& progress);
   /// Writes the footer and truncates the file after it. Idempotent.
   Status seal(QueueFiles& queue, SegmentName segment, const SegmentFooter& footer);
 

@@ -134,7 +134,7 @@ bool SegmentStore::step_store(StoreCall& call) {
     return true;
   }
   const SegmentWrite& write = call.writes[call.write];
-  call.status = worker_.writer.write_some(files, write, call.progress);
+  call.status = worker_.writer.write_some(files, write, context_.step_bytes(), call.progress);
   if (!call.status.is_ok()) {
     files.failed_attempt = call.attempt;
     files.failure = call.status;

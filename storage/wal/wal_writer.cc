@@ -179,7 +179,7 @@ bool WalWriter::write_inline() {
   const bool sync = std::any_of(queued_.begin(), queued_.end(),
                                 [](const LogRecord& record) { return record.sync; });
   if (status && sync) status = sync_log();
-  if (options_.budget != nullptr) options_.budget->on_log_write(began, clock_.now());
+  if (options_.budget != nullptr) options_.budget->on_log_write(queued_bytes_, began, clock_.now());
   if (status && !sync && !unsynced_since_) {
     note_unsynced();
     signal_.notify();  // wake the WAL thread so that it schedules an fsync for these records
@@ -465,19 +465,17 @@ void WalWriter::write_handovers(const std::vector<Handover>& taken) {
   const Status status = write_records(taken, report);
   const TimePoint began = writing_since_.exchange(TimePoint::max(), std::memory_order_relaxed);
   report.took = clock_.now() - began;
+  report.handovers = taken.size();
+  for (const Handover& handover : taken) report.bytes += handover.bytes;
   const auto is_awaited = [](const Handover& one) { return !has_only_acks(one.records); };
   if (options_.budget != nullptr && std::ranges::any_of(taken, is_awaited)) {
-    options_.budget->on_log_write(began, began + report.took);
+    options_.budget->on_log_write(report.bytes, began, began + report.took);
   }
   if (status.code() == Code::kNoSpace) {
     stop_status_ = status;
     return;
   }
   if (!status) return fail(status);
-  for (const Handover& handover : taken) {
-    ++report.handovers;
-    report.bytes += handover.bytes;
-  }
   // The push cannot fail, because `reports_` has a slot for every batch that can be in flight.
   SEGUE_CHECK(reports_.push(report));
   if (!report_waits_.exchange(true) && options_.wakeup) options_.wakeup();

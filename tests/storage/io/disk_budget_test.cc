@@ -19,7 +19,7 @@ class DiskBudgetTest : public ::testing::Test {
       if (defers || busy) budget_.begin_step(defers, now_);
       for (int i = 0; i < 2; ++i, now_ += 1ms) {
         if (!has_clients_) continue;
-        budget_.on_log_write(now_, now_ + 200us + (defers ? disturbance : 0us));
+        budget_.on_log_write(log_write_bytes_, now_, now_ + 200us + (defers ? disturbance : 0us));
       }
       if (defers || busy) budget_.end_step(now_);
       if (defers) deferred += 2ms;
@@ -30,6 +30,7 @@ class DiskBudgetTest : public ::testing::Test {
   DiskBudget budget_;
   TimePoint now_ = TimePoint() + 1h;
   bool has_clients_ = true;
+  std::uint64_t log_write_bytes_ = 4096;
 };
 
 TEST_F(DiskBudgetTest, AnIdleNodeIsNotPaced) {
@@ -37,6 +38,18 @@ TEST_F(DiskBudgetTest, AnIdleNodeIsNotPaced) {
   has_clients_ = false;
   run(DiskBudget::kIdleAfter, 0us);
   EXPECT_EQ(run(1s, 0us), 1.0);
+}
+
+TEST_F(DiskBudgetTest, StepsAreSmallButKeepUpWithTheLog) {
+  run(1s, 0us);
+  EXPECT_EQ(budget_.step_bytes(), DiskBudget::kMinStepBytes);
+  log_write_bytes_ = 600 << 10;
+  run(1s, 0us);
+  EXPECT_GT(2 * budget_.step_bytes(), log_write_bytes_);
+  EXPECT_LT(budget_.step_bytes(), log_write_bytes_);
+  has_clients_ = false;
+  run(2 * DiskBudget::kIdleAfter, 0us);
+  EXPECT_EQ(budget_.step_bytes(), DiskBudget::kMaxStepBytes);
 }
 
 TEST_F(DiskBudgetTest, GrowsSlowlyAndBacksOffQuickly) {
@@ -48,7 +61,7 @@ TEST_F(DiskBudgetTest, GrowsSlowlyAndBacksOffQuickly) {
 }
 
 TEST_F(DiskBudgetTest, StepsOfAnotherThreadDelayTheNextStep) {
-  budget_.on_log_write(now_, now_);
+  budget_.on_log_write(log_write_bytes_, now_, now_);
   budget_.add_deferrable_step(now_, now_ + 12ms);
   EXPECT_GE(budget_.allowed_at(), now_ + 40ms);
 }
