@@ -58,6 +58,7 @@ WORKLOADS = {
         "connect": ("a connection per request", "connects", "connections=4"),
         "steady-200": ("200 messages/s", "tasks", "prefetch=200 rate=200"),
         "steady-2000": ("2,000 messages/s", "tasks", "prefetch=200 rate=2000"),
+        "bulk-alone": ("a bulk publisher alone", "workers", "prefetch=1 queues=2 bulk=262144"),
         "beside-backlog": ("2,000 messages/s beside a bulk publisher", "tasks",
                            "prefetch=200 rate=2000 queues=2 bulk=262144"),
     }.items()},
@@ -87,8 +88,9 @@ def listening_pids(port):
 @contextlib.contextmanager
 def run_segue(options, directory, amqp=False):
     certificate, key = make_certificate(directory)
-    with running_cluster(directory, nodes=1, host="127.0.0.1", production_defaults=True,
-                         router={"amqps_listen": "127.0.0.1:0"},
+    # Clients use TCP. The router reaches the node over a Unix socket, as with `segue up` and the Debian package.
+    with running_cluster(directory, nodes=1, production_defaults=True,
+                         router={"endpoint": f"tcp://127.0.0.1:{free_ports(1)[0]}", "amqps_listen": "127.0.0.1:0"},
                          settings={"http": {"certificate_file": certificate, "key_file": key}}) as cluster:
         addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
         port, tls_port = (int(address.rpartition(":")[2]) for address in addresses)

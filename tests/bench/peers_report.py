@@ -31,6 +31,7 @@ TARGETS = [
     Target("latency", "quorum", "latency", 1, "p99_ms"),
     Target("backlog", "classic", "backlog", 1.3),
     Target("connections", "quorum", "connections", 3),
+    Target("connections", "amqp", "connections", 0.7),
     *(Target(workload, queue_type, workload, 4, subject="amqp")
       for workload in ("headline", "one-queue", "50-queues", "50-queues-ids", "tls")
       for queue_type in ("classic", "quorum")),
@@ -40,6 +41,7 @@ TARGETS = [
         ("connect", 3, "rate"), ("steady-200", 0.35, "cpu_us"), ("steady-200", 0.6, "cpu_us"),
         ("steady-2000", 0.35, "cpu_us"), ("steady-2000", 0.6, "cpu_us"), ("beside-backlog", 0.25, "p50_ms"),
         ("beside-backlog", 0.5, "p50_ms")]),
+    Target("beside-backlog", "amqp", "bulk-alone", 0.8, "bulk_rate", "amqp"),
 ]
 
 
@@ -77,7 +79,8 @@ def table(heading, rows):
 def result_rows(data):
     """Yields the title, the metric and each broker's rounds for every row of the results."""
     for name, workload in data["workloads"].items():
-        main = "p50_ms" if "rate=" in workload["settings"] else "rate"
+        settings = workload["settings"]
+        main = "p50_ms" if "rate=" in settings else "bulk_rate" if "bulk=" in settings else "rate"
         for metric in UNITS:
             results = {broker: rounds(data, name, broker, metric) for broker in data["brokers"]}
             if metric != main:
@@ -101,7 +104,7 @@ def target_rows(data):
         if not own or not reference:
             continue
         ratios = [value / other if value and other else None for value, other in zip(own, reference)]
-        is_rate = target.metric == "rate"
+        is_rate = target.metric.endswith("rate")
         reached = {None if ratio is None else (ratio >= target.bound) == is_rate for ratio in ratios}
         verdict = "met" if reached == {True} else "missed" if reached == {False} else "inconclusive"
         title = f"{data['workloads'][target.workload]['title']}, {UNITS[target.metric]}"
