@@ -184,6 +184,7 @@ bool Channel::continue_closing() {
     if (open_->is_mid_request()) return true;
     // The client learns the outcome of its earlier publishes first.
     if (open_->has_unanswered_publishes()) return false;
+    open_->publisher().flush_confirms();
     context_.output.close(number_, failure_->error, failure_->cause);
     context_.services.log.info("amqp_channel_closed", {{"session", context_.link.id()},
                                                        {"channel", number_},

@@ -193,14 +193,15 @@ void Consumers::write(Delivery& delivery, std::uint32_t count) {
 }
 
 bool Consumers::take_reply(std::string_view vhost, std::string_view serialized_header,
-                           const v1::MessageHeader& header, std::string_view body) {
+                           const v1::MessageHeader& header, std::string_view body,
+                           bool follows_publishes) {
   if (vhost != context_.client.vhost) return false;
   FrameWriter& output = context_.output;
   const v1::Properties& properties = header.properties();
   const bool needs_routing = !header.extra_routing_keys().empty() || properties.delay_ms() != 0 ||
                              properties.deliver_at_ms() != 0 ||
                              properties.headers().contains("x-death");
-  if (needs_routing || muted_ || !context_.delivering ||
+  if (follows_publishes || needs_routing || muted_ || !context_.delivering ||
       output.offset() - context_.written_bytes + body.size() > kMaxOutputForReply) {
     context_.services.requesters.erase(reply_address_);
     return false;

@@ -55,7 +55,8 @@ bool Publisher::reply_locally(std::string_view serialized_header, std::string_vi
     return false;
   const auto found = services.requesters.find(header.routing_key());
   if (found == services.requesters.end() ||
-      !found->second->take_reply(context_.client.vhost, serialized_header, header, body)) {
+      !found->second->take_reply(context_.client.vhost, serialized_header, header, body,
+                                 /*follows_publishes=*/!idle())) {
     return false;
   }
   ++last_number_;

@@ -314,6 +314,23 @@ def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(clus
     assert [len(caller.receive().body) for _ in sizes] == sizes
 
 
+def test_a_direct_reply_does_not_overtake_earlier_publishes(cluster, connect, channel):
+    caller = connect().channel()
+    caller.consume(REPLY_TO, no_ack=True)
+    caller.publish("q", encoded=properties(reply_to=REPLY_TO))
+    address = eventually(lambda: channel.get("q")).properties.reply_to
+    channel.call(spec.Confirm.Select())
+    for node in "n1", "n2":
+        cluster.pause(node)
+    channel.connection.write(b"".join(channel.publish_frames(key, b"x") for key in ("q", address, "q")))
+    for _ in range(3):
+        assert not isinstance(caller.call(spec.Channel.Flow(active=True)), Message)
+    for node in "n1", "n2":
+        cluster.resume(node)
+    assert caller.receive().body == b"x"
+    assert not channel.await_confirms([1, 2, 3])
+
+
 def test_only_messages_that_are_persistent_or_confirmed_wait_for_a_sync(make_cluster):
     cluster = make_cluster(nodes=1)
     channel = Connection(cluster.address(listener="amqp")).channel()
