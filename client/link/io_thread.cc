@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <future>
 #include <mutex>
 #include <vector>
 
@@ -13,7 +12,7 @@ namespace segue::client {
 
 namespace {
 
-thread_local bool runs_connections = false;
+thread_local IoThread* current_thread = nullptr;
 
 }  // namespace
 
@@ -36,7 +35,7 @@ std::shared_ptr<IoThread> IoThread::acquire() {
 }
 
 bool IoThread::is_current() {
-  return runs_connections;
+  return current_thread != nullptr;
 }
 
 IoThread::IoThread() : process_(::getpid()), thread_([this] { run(); }) {}
@@ -56,18 +55,30 @@ void IoThread::add(int fd, Task task) {
 
 void IoThread::finish(int fd) {
   // Run the task directly if the caller is a handler on this thread. Waiting would deadlock.
-  if (std::this_thread::get_id() == thread_.get_id()) return run_task(fd);
+  if (current_thread == this) return run_task(fd);
   const auto ended = std::make_shared<std::promise<void>>();
+  const std::future<void> done = ended->get_future();
+  post_last_run(fd, ended);
+  if (current_thread == nullptr) return done.wait();
+  // The caller is a handler on another I/O thread. This thread may in turn be waiting for that one.
+  while (done.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) {
+    current_thread->mailbox_.poll();
+  }
+}
+
+void IoThread::post_last_run(int fd, std::shared_ptr<std::promise<void>> ended) {
   mailbox_.post([this, fd, ended] {
+    // Try again later if a handler of this very task is polling the mailbox in finish().
+    const auto found = tasks_.find(fd);
+    if (found != tasks_.end() && found->second.running) return post_last_run(fd, ended);
     run_task(fd);
     SEGUE_CHECK(!tasks_.contains(fd));
     ended->set_value();
   });
-  ended->get_future().wait();
 }
 
 void IoThread::run() {
-  runs_connections = true;
+  current_thread = this;
   poller_.add_fd(mailbox_.fd());
   std::vector<int> runnable;
   while (!stopping_) {

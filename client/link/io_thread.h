@@ -3,6 +3,7 @@
 #include <sys/types.h>
 
 #include <functional>
+#include <future>
 #include <map>
 #include <memory>
 #include <optional>
@@ -48,6 +49,7 @@ class IoThread {
   IoThread();
   void run();
   void run_task(int fd);
+  void post_last_run(int fd, std::shared_ptr<std::promise<void>> ended);
 
   const pid_t process_;
   SystemClock clock_;

@@ -4,8 +4,11 @@
 
 #include <deque>
 #include <future>
+#include <latch>
+#include <map>
 #include <set>
 #include <thread>
+#include <vector>
 
 #include "tests/client/client_fixture.h"
 
@@ -63,6 +66,23 @@ TEST_F(SharedIoThreads, LetAHandlerDestroyTheOtherConnections) {
     EXPECT_EQ(router.closed_by_client(), &router != &routers_.front());
   }
   EXPECT_TRUE(connections_.front().admin().declare_queue("q"));
+}
+
+TEST_F(SharedIoThreads, LetHandlersOnTwoThreadsDestroyEachOthersConnections) {
+  std::map<std::thread::id, std::vector<Connection*>> by_thread;
+  for (Connection& each : connections_) by_thread[run_in_handler(each, [] {})].push_back(&each);
+  if (by_thread.size() < 2) GTEST_SKIP() << "needs two CPUs";
+  const std::vector<Connection*>& one = by_thread.begin()->second;
+  const std::vector<Connection*>& other = by_thread.rbegin()->second;
+  std::latch in_handlers(2);
+  const auto destroy = [&](Connection* caller, Connection* victim) {
+    run_in_handler(*caller, [&] {
+      in_handlers.arrive_and_wait();
+      const Connection destroyed = std::move(*victim);
+    });
+  };
+  const std::jthread second(destroy, other[0], one[1]);
+  destroy(one[0], other[1]);
 }
 
 }  // namespace
