@@ -137,14 +137,17 @@ void Compactor::measure(TimePoint now) {
   const double seconds = std::chrono::duration<double>(now - measured_at_).count();
   stats_.bytes_per_second =
       static_cast<std::uint64_t>(static_cast<double>(slice_bytes_ - measured_bytes_) / seconds);
-  if (copy_ != nullptr) {
-    // Queues are scanned only between copies, and a copy can take long on a slow disk.
-    assess(copy_->copier.plan().queue->id);
-    const std::size_t scans = std::min<std::size_t>(queues_.size(), kMaxScansPerPoll);
-    for (std::size_t i = 0; i < scans; ++i) assess(queues_[i]);
+  // Queues are not scanned during a pause or a copy, which can take long on a slow disk.
+  if (copy_ != nullptr) assess(copy_->copier.plan().queue->id);
+  if (copy_ != nullptr || stats_.paused) {
+    for (int i = 0; i < kMaxScansPerPoll && std::cmp_less(i, queues_.size()); ++i) {
+      assess(queues_[next_assessed_++ % queues_.size()]);
+    }
   }
-  // If compaction is paused or failing, slowing the publishers would not help it.
-  const bool outpaced = !stats_.paused && !failing_ && debt_.is_outpaced();
+  // If compaction is paused, idle or failing, slowing the publishers would not help it.
+  const bool copies =
+      !stats_.paused && !failing_ && (copy_ != nullptr || stats_.bytes_per_second > 0);
+  const bool outpaced = copies && debt_.is_outpaced();
   const auto published = static_cast<double>(std::exchange(published_bytes_, 0));
   publish_limit_.adjust(outpaced, static_cast<std::uint64_t>(published / seconds));
   measured_at_ = now;

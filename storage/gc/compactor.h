@@ -119,6 +119,7 @@ class Compactor {
   std::uint64_t measured_bytes_ = 0;
   // Total bytes copied by all compactions, even failed ones. Used to report the copy rate.
   std::uint64_t slice_bytes_ = 0;
+  std::size_t next_assessed_ = 0;  // lets measure() visit `queues_` in turn
   GcDebt debt_;
   bool failing_ = false;               // the last copy failed
   std::uint64_t published_bytes_ = 0;  // since `measured_at_`

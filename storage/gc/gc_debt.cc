@@ -18,9 +18,8 @@ void GcDebt::update(QueueId queue, std::span<const SegmentUsage> segments,
   for (const SegmentUsage& segment : segments) {
     now.files += segment.bytes;
     now.valid += segment.valid_bytes;
-    if (&segment != &segments.front() && segment.is_mostly_garbage())
-      now.arrears += segment.garbage();
   }
+  now.arrears = arrears_bytes(segments, thresholds);
   if (exceeds_space_bound(segments, thresholds)) now.debt = now.files - now.valid;
   if (const auto found = queues_.find(queue); found != queues_.end()) {
     const Sizes& old = found->second;

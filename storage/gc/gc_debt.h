@@ -11,9 +11,8 @@ namespace segue::storage {
 
 /// Tracks how far garbage collection is behind, over all queues of a node. Not thread-safe.
 ///
-/// A queue's *arrears* are the garbage in its segments that are mostly garbage. Its first segment
-/// does not count, because a consumer that acknowledges in order empties it. Arrears that only
-/// shrink are not urgent, however large they are. See docs/design/garbage-collection.md.
+/// The urgency depends on the queues' arrears_bytes(). Arrears that only shrink are not urgent,
+/// however large they are. See docs/design/garbage-collection.md.
 class GcDebt {
  public:
   explicit GcDebt(std::uint64_t segment_bytes) : segment_bytes_(segment_bytes) {}

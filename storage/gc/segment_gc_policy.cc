@@ -38,6 +38,10 @@ bool is_garbage(const SegmentUsage& segment, const GcThresholds& thresholds) {
   return large && segment.valid_bytes * 100 < segment.bytes * thresholds.valid_percent;
 }
 
+bool is_mostly_garbage(const SegmentUsage& segment) {
+  return segment.valid_bytes < segment.garbage();
+}
+
 class StepSelector {
  public:
   StepSelector(std::span<const SegmentUsage> segments, const GcThresholds& thresholds,
@@ -56,7 +60,7 @@ class StepSelector {
     }
     if (!best_ && exceeds_space_bound(segments_, thresholds_)) {
       for (std::size_t i = 0; i < segments_.size(); ++i) {
-        if (segments_[i].is_mostly_garbage()) offer_one(i);
+        if (is_mostly_garbage(segments_[i])) offer_one(i);
       }
     }
     if (best_) return best_;
@@ -169,6 +173,17 @@ bool nears_space_bound(std::span<const SegmentUsage> segments, const GcThreshold
   return scattered > valid / 2 + thresholds.slack_bytes;
 }
 
+std::uint64_t arrears_bytes(std::span<const SegmentUsage> segments,
+                            const GcThresholds& thresholds) {
+  const bool beyond = exceeds_space_bound(segments, thresholds);
+  std::uint64_t bytes = 0;
+  for (const SegmentUsage& segment : segments) {
+    if (&segment == &segments.front() || !is_mostly_garbage(segment)) continue;
+    if (beyond || is_garbage(segment, thresholds)) bytes += segment.garbage();
+  }
+  return bytes - std::min(bytes, thresholds.slack_bytes);
+}
+
 bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
   return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return is_oversized(segment, thresholds);
@@ -185,7 +200,7 @@ bool waits_for_checkpoint(std::span<const SegmentUsage> segments, const GcThresh
   const bool beyond = exceeds_space_bound(segments, thresholds);
   return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return segment.state == SegmentState::kFull && segment.valid > 0 &&
-           (is_garbage(segment, thresholds) || (beyond && segment.is_mostly_garbage()));
+           (is_garbage(segment, thresholds) || (beyond && is_mostly_garbage(segment)));
   });
 }
 

@@ -24,7 +24,6 @@ struct SegmentUsage {
   std::uint64_t data_bytes = 0;  // size of the data file alone
 
   std::uint64_t garbage() const { return bytes > valid_bytes ? bytes - valid_bytes : 0; }
-  bool is_mostly_garbage() const { return valid_bytes < garbage(); }
 };
 
 /// Estimates how much of the segment's disk space its unsettled messages need.
@@ -36,6 +35,10 @@ bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresho
 /// Returns true if the garbage exceeds half of the valid bytes, plus `slack_bytes`. Ignores the
 /// first segment, which is the only one with garbage if messages are settled in order.
 bool nears_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
+
+/// Returns the garbage that GC has yet to collect, less the slack. Only segments that are mostly
+/// garbage count. The first segment does not, because consumers normally empty it.
+std::uint64_t arrears_bytes(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 /// Returns true if a sealed segment is larger than `segment_bytes` and can be split.
 bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);

@@ -445,6 +445,7 @@ TEST_F(CompactorTest, DropsSettledSegmentsButDoesNotCopyWhilePaused) {
   EXPECT_TRUE(compactor_.stats().paused);
   EXPECT_EQ(compactor_.stats().copies, 0u);
   EXPECT_EQ(compactor_.stats().waiting_queues, 1u);
+  EXPECT_GT(compactor_.stats().debt_bytes, 800'000u);
   EXPECT_EQ(compactor_.command(GcCommand::kRun, std::nullopt).code(), Code::kPreconditionFailed);
   EXPECT_EQ(compactor_.command(GcCommand::kRun, kQueue).code(), Code::kPreconditionFailed);
   harness_.settle(kQueue, 1, 990);

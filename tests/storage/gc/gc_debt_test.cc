@@ -18,10 +18,11 @@ class GcDebtTest : public ::testing::Test {
       segments[i].bytes = kSegment;
       segments[i].valid_bytes = i < valid ? kSegment : kSegment / 10;
     }
-    debt_.update(QueueId(1), segments, {.slack_bytes = 0});
+    debt_.update(QueueId(1), segments, thresholds_);
   }
   double pressure() const { return debt_.pressure(1'000'000'000); }
 
+  GcThresholds thresholds_{.min_bytes = 0, .slack_bytes = 0};
   GcDebt debt_{kSegment};
 };
 
@@ -49,6 +50,19 @@ TEST_F(GcDebtTest, AcknowledgementsAloneDoNotSlowThePublishers) {
   for (std::size_t sparse = 0; sparse < 20; ++sparse) report(21 - sparse, sparse);
   EXPECT_GT(pressure(), 1);
   EXPECT_FALSE(debt_.is_outpaced());
+}
+
+TEST_F(GcDebtTest, GarbageWithinTheSlackIsNotInArrears) {
+  thresholds_.slack_bytes = 20 * kSegment;
+  for (std::size_t sparse = 0; sparse < 20; ++sparse) report(1, sparse);
+  EXPECT_EQ(pressure(), 0);
+  EXPECT_FALSE(debt_.is_outpaced());
+}
+
+TEST_F(GcDebtTest, SegmentsThatTheQueueChoosesToKeepAreNotInArrears) {
+  thresholds_.valid_percent = 5;
+  for (std::size_t sparse = 0; sparse < 20; ++sparse) report(20, sparse);
+  EXPECT_EQ(pressure(), 0);
 }
 
 TEST_F(GcDebtTest, ForgettingAQueueClearsItsShare) {
