@@ -458,6 +458,7 @@ void Router::end_iteration() {
 
 void Router::begin_drain() {
   components_->core.begin_drain();
+  components_->publish.shards().begin_drain();
 }
 
 bool Router::drained() const {

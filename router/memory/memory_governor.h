@@ -21,7 +21,7 @@ namespace segue::router {
 class MemoryGovernor {
  public:
   MemoryGovernor(MemoryShares shares, SessionTable& sessions, const DeliveryPath& deliveries,
-                 const InflightPublishes& publishes, const LoopTime& time, Logger& log)
+                 InflightPublishes& publishes, const LoopTime& time, Logger& log)
       : shares_(shares),
         sessions_(sessions),
         deliveries_(deliveries),
@@ -53,7 +53,7 @@ class MemoryGovernor {
   const MemoryShares shares_;
   SessionTable& sessions_;
   const DeliveryPath& deliveries_;
-  const InflightPublishes& publishes_;
+  InflightPublishes& publishes_;
   const LoopTime& time_;
   Logger& log_;
   BulkWindow bulk_window_;

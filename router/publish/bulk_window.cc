@@ -10,6 +10,10 @@ namespace {
 
 constexpr double kBulkBytesPerSecond = 5 << 20;
 constexpr Duration kLightPublisherTimeout = std::chrono::seconds(1);
+// Publishes that are further apart than this are not worth slowing a bulk publisher for.
+constexpr Duration kMaxLightGap = std::chrono::milliseconds(150);
+constexpr Duration kProbeInterval = std::chrono::seconds(5);
+constexpr Duration kProbeTime = std::chrono::milliseconds(100);
 // A node writes one group commit while it collects the next. With this many commit times in flight,
 // it spends at most a quarter of its time on the fixed cost of commits.
 constexpr int kCommitsInFlight = 8;
@@ -18,24 +22,36 @@ constexpr std::uint64_t kMinWindow = 128 << 10;
 
 }  // namespace
 
-void BulkWindow::update(std::span<const std::uint64_t> published, Duration commit_time,
-                        TimePoint now) {
+void BulkWindow::update(std::span<const std::uint64_t> published,
+                        std::optional<Duration> commit_time, TimePoint now) {
   const std::chrono::duration<double> period = now - std::exchange(updated_at_, now);
   if (period.count() <= 0) return;
   bulk_bytes_ = static_cast<std::uint64_t>(kBulkBytesPerSecond * period.count());
   std::uint64_t total = 0;
   std::uint64_t sessions = 0;
+  bool has_light = false;
   for (const std::uint64_t bytes : published) {
     if (bytes > bulk_bytes_) {
       total += bytes;
       ++sessions;
     } else if (bytes > 0 && published.size() > 1) {
-      light_until_ = now + kLightPublisherTimeout;
+      has_light = true;
     }
   }
-  window_ = kUnlimited;
+  if (has_light && now - std::exchange(light_seen_at_, now) <= kMaxLightGap) {
+    light_until_ = now + kLightPublisherTimeout;
+  }
+  const bool was_limited = std::exchange(window_, kUnlimited) != kUnlimited;
   if (sessions == 0 || now >= light_until_) return;
-  const double needed = static_cast<double>(total) * (kCommitsInFlight * commit_time / period);
+  if (!was_limited || now >= probed_at_ + kProbeInterval) {
+    probed_at_ = now;
+    previous_fastest_ = std::exchange(fastest_, Duration::max());
+  }
+  fastest_ = std::min(fastest_, commit_time.value_or(fastest_));
+  const Duration fastest = std::min(fastest_, previous_fastest_);
+  const bool probes = now < probed_at_ + kProbeTime || fastest == Duration::max();
+  const double needed =
+      probes ? 0 : static_cast<double>(total) * (kCommitsInFlight * fastest / period);
   window_ = std::max(kMinWindow,
                      static_cast<std::uint64_t>(std::max(needed, kMinTotalWindow)) / sessions);
 }

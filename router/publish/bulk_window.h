@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <limits>
+#include <optional>
 #include <span>
 
 #include "common/base/clock.h"
@@ -10,16 +11,19 @@ namespace segue::router {
 
 /// Keeps bulk publishers from delaying the others.
 ///
-/// A publish waits for all unconfirmed bytes that reached its node earlier. So while any session
-/// publishes lightly, the bulk publishers together may have only as much unconfirmed as keeps the
-/// disks busy. That is their rate times a few commit times (Little's law). Not thread-safe.
+/// A publish waits for all unconfirmed bytes that reached its node earlier. So while other
+/// sessions keep publishing lightly, the bulk publishers together may have only as much unconfirmed
+/// as keeps the disks busy. That is their rate times a few commit times (Little's law). Every few
+/// seconds the window shrinks briefly, which shows the commit time without a queue, as ProbeRTT
+/// does in BBR (Cardwell and others, 2016). Not thread-safe.
 class BulkWindow {
  public:
   static constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
   /// Starts a new period. `published` has the bytes that each publisher sent in the previous one.
-  /// `commit_time` is the time from a publish to its confirm on an idle node.
-  void update(std::span<const std::uint64_t> published, Duration commit_time, TimePoint now);
+  /// `commit_time` is the shortest time from a publish to its confirm in that period.
+  void update(std::span<const std::uint64_t> published, std::optional<Duration> commit_time,
+              TimePoint now);
   /// Returns how many unconfirmed bytes a session may have, given that it sent `published` bytes in
   /// the previous period. Returns kUnlimited for a light publisher.
   std::uint64_t of(std::uint64_t published) const {
@@ -28,7 +32,12 @@ class BulkWindow {
 
  private:
   TimePoint updated_at_{};
-  TimePoint light_until_{};       // a light publisher is expected until then
+  TimePoint light_seen_at_{};
+  TimePoint light_until_{};  // light publishes are expected until then
+  TimePoint probed_at_{};
+  // The shortest commit times since the last probe began, and in the interval before.
+  Duration fastest_ = Duration::max();
+  Duration previous_fastest_ = Duration::max();
   std::uint64_t bulk_bytes_ = 0;  // more than this in the previous period counts as bulk
   std::uint64_t window_ = kUnlimited;
 };

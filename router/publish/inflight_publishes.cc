@@ -19,6 +19,8 @@ constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxBackoff = std::chrono::seconds(1);
 // How far publishes may run ahead of a node's rate limit. Covers the time between two ticks.
 constexpr Duration kPacingBurst = std::chrono::milliseconds(60);
+// Bounds the time for which one large message holds up the publishes behind it.
+constexpr Duration kMaxPacingPause = std::chrono::seconds(1);
 // Clients are not told that a shard is blocked while it pauses for less than this, as in a move.
 constexpr Duration kUnreportedPause = std::chrono::seconds(1);
 
@@ -94,7 +96,7 @@ bool InflightPublishes::fails_fast(const Backlog& backlog) const {
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
-  if (peer.paced_until > time_.now + kPacingBurst) return false;
+  if (!draining_ && peer.paced_until > time_.now + kPacingBurst) return false;
   // A batch that alone exceeds the node's limit on unconfirmed bytes may still be sent when nothing
   // else is in flight.
   return peer.in_flight_bytes == 0 || peer.in_flight_bytes + cost <= peer.window_bytes;
@@ -106,10 +108,10 @@ std::size_t InflightPublishes::pending() const {
   return count;
 }
 
-Duration InflightPublishes::idle_commit_time() const {
-  Duration slowest{};
-  for (const auto& [node, peer] : peers_) {
-    slowest = std::max(slowest, peer.fastest_commit.value_or(slowest));
+std::optional<Duration> InflightPublishes::take_commit_time() {
+  std::optional<Duration> slowest;
+  for (auto& [node, peer] : peers_) {
+    slowest = std::max(slowest, std::exchange(peer.fastest_commit, std::nullopt));
   }
   return slowest;
 }
@@ -184,8 +186,8 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   Peer& peer = *backlog.peer;
   peer.in_flight_bytes += window_cost(publish);
   if (const std::uint64_t limit = peer.node->state.publish_limit_bytes_per_second(); limit > 0) {
-    peer.paced_until = std::max(peer.paced_until, time_.now) +
-                       std::chrono::microseconds(window_cost(publish) * 1'000'000 / limit);
+    const Duration pause = std::chrono::microseconds(window_cost(publish) * 1'000'000 / limit);
+    peer.paced_until = std::max(peer.paced_until, time_.now) + std::min(pause, kMaxPacingPause);
   }
   --backlog.unsent;
   auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
@@ -345,7 +347,6 @@ void InflightPublishes::on_node_up(Node& node) {
 
 void InflightPublishes::on_node_down(Node& node) {
   Peer& peer = peer_of(node);
-  peer.fastest_commit.reset();
   for (auto& [shard, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
     recall_in_flight(backlog);
@@ -470,6 +471,11 @@ void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
     listener_.on_refused(*publish->second, refusal(backlog, *publish->second));
     publish = remove_unsent(backlog, publish);
   }
+}
+
+void InflightPublishes::begin_drain() {
+  draining_ = true;
+  for (auto& [node, peer] : peers_) pump(peer);
 }
 
 void InflightPublishes::on_tick() {

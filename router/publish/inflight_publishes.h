@@ -61,13 +61,15 @@ class InflightPublishes {
   void forget(PublishLedger& ledger);
   /// Rejects publishes that have timed out, and retries shards whose backoff has elapsed.
   void on_tick();
+  /// Stops pacing, so that in_flight() stays above 0 until the available shards have every publish.
+  void begin_drain();
 
   /// Returns the number of publishes that were sent and await a node's reply.
   std::size_t in_flight() const { return in_flight_; }
   std::size_t pending() const;
-  /// Returns the time that the slowest node needs for a synced publish when it is idle, or 0 if
-  /// none is known.
-  Duration idle_commit_time() const;
+  /// Returns the shortest time that the slowest node has needed for a synced publish since the last
+  /// call, if there was one.
+  std::optional<Duration> take_commit_time();
   /// Returns the reason why the shard cannot accept publishes, or "" if it is available.
   std::string unavailable_reason(ShardId shard, Node* node) const;
 
@@ -99,7 +101,7 @@ class InflightPublishes {
     Node* node = nullptr;
     std::uint64_t window_bytes = 0;
     std::uint64_t in_flight_bytes = 0;
-    std::optional<Duration> fastest_commit;  // on the current link
+    std::optional<Duration> fastest_commit;  // since take_commit_time()
     // When the bytes sent so far would have been sent at the node's publish limit.
     TimePoint paced_until{};
     std::string blocked_reason;
@@ -142,6 +144,7 @@ class InflightPublishes {
   Logger& log_;
   std::uint64_t next_number_ = 1;
   std::size_t in_flight_ = 0;
+  bool draining_ = false;
   std::map<ShardId, Backlog> backlogs_;
   std::unordered_map<Node*, Peer> peers_;
 };

@@ -30,7 +30,7 @@ TEST_F(BulkWindowTest, BulkPublishersAloneAreNotLimited) {
 }
 
 TEST_F(BulkWindowTest, BulkPublishersShareAWindowWhileALightOneIsActive) {
-  pass({kBulk, kLight, kBulk});
+  for (int i = 0; i < 2; ++i) pass({kBulk, kLight, kBulk});
   EXPECT_EQ(window_.of(kBulk), 256u << 10);
   EXPECT_EQ(window_.of(kLight), BulkWindow::kUnlimited);
   for (int i = 0; i < 9; ++i) pass({kBulk});
@@ -39,9 +39,24 @@ TEST_F(BulkWindowTest, BulkPublishersShareAWindowWhileALightOneIsActive) {
   EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
 }
 
-TEST_F(BulkWindowTest, SlowCommitsWidenTheWindow) {
-  pass({kBulk, kLight}, 25ms);
+TEST_F(BulkWindowTest, OccasionalPublishesLimitNobody) {
+  for (int i = 0; i < 30; ++i) {
+    i % 3 == 0 ? pass({kBulk, kLight}) : pass({kBulk});
+    EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
+  }
+}
+
+TEST_F(BulkWindowTest, TheWindowWidensWhenTheDiskBecomesSlower) {
+  for (int i = 0; i < 10; ++i) pass({kBulk, kLight});
+  for (int i = 0; i < 100; ++i) pass({kBulk, kLight}, 25ms);
   EXPECT_EQ(window_.of(kBulk), 2 * kBulk);
+}
+
+TEST_F(BulkWindowTest, TheWaitBehindTheWindowDoesNotWidenIt) {
+  for (int i = 0; i < 300; ++i) {
+    pass({kBulk, kLight}, window_.of(kBulk) == 512u << 10 ? 5ms : 20ms);
+  }
+  EXPECT_EQ(window_.of(kBulk), kBulk * 2 / 5);
 }
 
 }  // namespace

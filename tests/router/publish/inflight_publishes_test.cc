@@ -90,12 +90,31 @@ TEST_F(InflightPublishesTest, KeepsToTheRateThatANodeAsksFor) {
 
 TEST_F(InflightPublishesTest, StopsPacingAsSoonAsTheNodeLiftsItsLimit) {
   node_state("n1", "", /*publish_limit_bytes_per_second=*/1000);
-  client->publish_to("a", 1, 1, std::string(20'000, 'x'));  // uses up 20 s of the limit
+  client->publish_to("a", 1, 1, std::string(20'000, 'x'));
   client->publish_to("a", 2);
   EXPECT_EQ(first_seqs(n1), Seqs{1});
   node_state("n1", "");
   advance(milliseconds(50));
   EXPECT_EQ(first_seqs(n1), Seqs{2});
+}
+
+TEST_F(InflightPublishesTest, ALargeMessageDelaysOthersByAtMostASecond) {
+  node_state("n1", "", /*publish_limit_bytes_per_second=*/1000);
+  client->publish_to("a", 1, 1, std::string(20'000, 'x'));
+  client->publish_to("a", 2);
+  EXPECT_EQ(first_seqs(n1), Seqs{1});
+  advance(milliseconds(1000));
+  EXPECT_EQ(first_seqs(n1), Seqs{2});
+}
+
+TEST_F(InflightPublishesTest, SendsPacedPublishesBeforeTheRouterStops) {
+  node_state("n1", "", /*publish_limit_bytes_per_second=*/1000);
+  for (std::uint64_t seq = 1; seq <= 3; ++seq)
+    client->publish_to("a", seq, 1, std::string(500, 'x'));
+  EXPECT_EQ(first_seqs(n1), Seqs{1});
+  router->begin_drain();
+  router->end_iteration();
+  EXPECT_EQ(first_seqs(n1), (Seqs{2, 3}));
 }
 
 TEST_F(InflightPublishesTest, SendsAStreamOfSingleMessagesInPairs) {
