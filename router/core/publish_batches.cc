@@ -9,14 +9,21 @@ namespace {
 
 // A larger batch saves no further work, and delays its first message.
 constexpr std::uint64_t kMaxBatchBytes = 256 << 10;
+// A small publish window keeps the link and the disk busy only if it holds several batches.
+constexpr std::uint64_t kBatchesPerWindow = 8;
+constexpr std::uint64_t kSmallBatchBytes = 64 << 10;
 
 }  // namespace
 
 bool PublishBatches::fits(std::uint64_t bytes) const {
   const auto count = static_cast<std::uint32_t>(open_.sizes_size());
+  Session* const session = link_.session();
+  const std::uint64_t window = session == nullptr ? 0 : session->ledger()->options().window_bytes;
+  const std::uint64_t max_bytes =
+      std::clamp(window / kBatchesPerWindow, kSmallBatchBytes, kMaxBatchBytes);
   return count < std::min(limits_.max_batch_messages, limits_.max_unconfirmed) &&
          open_bytes_ + bytes <=
-             std::min({kMaxBatchBytes, limits_.max_frame_bytes, limits_.publish_credit_bytes});
+             std::min({max_bytes, limits_.max_frame_bytes, limits_.publish_credit_bytes});
 }
 
 void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::string_view header,

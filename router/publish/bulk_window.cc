@@ -49,9 +49,11 @@ void BulkWindow::update(std::span<const std::uint64_t> published,
   }
   fastest_ = std::min(fastest_, commit_time.value_or(fastest_));
   const Duration fastest = std::min(fastest_, previous_fastest_);
-  const bool probes = now < probed_at_ + kProbeTime || fastest == Duration::max();
-  const double needed =
-      probes ? 0 : static_cast<double>(total) * (kCommitsInFlight * fastest / period);
+  if (now < probed_at_ + kProbeTime || fastest == Duration::max()) {
+    window_ = kMinWindow;
+    return;
+  }
+  const double needed = static_cast<double>(total) * (kCommitsInFlight * fastest / period);
   window_ = std::max(kMinWindow,
                      static_cast<std::uint64_t>(std::max(needed, kMinTotalWindow)) / sessions);
 }

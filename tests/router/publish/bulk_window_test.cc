@@ -30,7 +30,7 @@ TEST_F(BulkWindowTest, BulkPublishersAloneAreNotLimited) {
 }
 
 TEST_F(BulkWindowTest, BulkPublishersShareAWindowWhileALightOneIsActive) {
-  for (int i = 0; i < 2; ++i) pass({kBulk, kLight, kBulk});
+  for (int i = 0; i < 3; ++i) pass({kBulk, kLight, kBulk});
   EXPECT_EQ(window_.of(kBulk), 256u << 10);
   EXPECT_EQ(window_.of(kLight), BulkWindow::kUnlimited);
   for (int i = 0; i < 9; ++i) pass({kBulk});
@@ -54,7 +54,7 @@ TEST_F(BulkWindowTest, TheWindowWidensWhenTheDiskBecomesSlower) {
 
 TEST_F(BulkWindowTest, TheWaitBehindTheWindowDoesNotWidenIt) {
   for (int i = 0; i < 300; ++i) {
-    pass({kBulk, kLight}, window_.of(kBulk) == 512u << 10 ? 5ms : 20ms);
+    pass({kBulk, kLight}, window_.of(kBulk) == 128u << 10 ? 5ms : 20ms);
   }
   EXPECT_EQ(window_.of(kBulk), kBulk * 2 / 5);
 }
