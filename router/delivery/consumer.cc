@@ -6,20 +6,18 @@
 
 namespace segue::router {
 
-std::uint64_t max_waiting_acks(const v1::PeerSettle& settle) {
+std::uint64_t max_waiting_acks(const Consumer& consumer, const v1::PeerSettle& settle) {
   constexpr std::uint64_t kLimit = 8;
   const auto is_ack = [](const v1::SettledTags& tags) { return tags.outcome() == v1::OUTCOME_ACK; };
-  const bool only_acks = std::all_of(settle.settled().begin(), settle.settled().end(), is_ack);
-  return only_acks && settle.confirm_id() == 0 ? kLimit : 0;
-}
-
-std::uint64_t max_waiting_acks(const Consumer& consumer, const v1::PeerSettle& settle) {
   // Only AMQP consumers have a channel. The ZeroMQ clients batch their own acks.
-  if (consumer.channel == 0 || consumer.subscribe.prefetch_bytes() > 0) return 0;
-  const std::uint64_t limit = max_waiting_acks(settle);
-  if (consumer.subscribe.prefetch_count() == 0) return limit;
+  if (consumer.channel == 0 || settle.confirm_id() != 0 ||
+      consumer.subscribe.prefetch_bytes() > 0 ||
+      !std::all_of(settle.settled().begin(), settle.settled().end(), is_ack)) {
+    return 0;
+  }
+  if (consumer.subscribe.prefetch_count() == 0) return kLimit;
   const std::uint64_t half = consumer.subscribe.prefetch_count() / 2;
-  return std::min(limit, half - std::min(half, consumer.delivered - consumer.settled.count()));
+  return std::min(kLimit, half - std::min(half, consumer.delivered - consumer.settled.count()));
 }
 
 const char* check_settled_tags(const v1::SettledTags& tags) {

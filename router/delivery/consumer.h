@@ -73,11 +73,8 @@ struct TranslatedSettle {
 
 TranslatedSettle translate(const Consumer& consumer, const v1::Settle& settle);
 
-/// Returns how many acks may wait in the router together with `settle`. Returns 0 if `settle` must
-/// be sent at once.
-std::uint64_t max_waiting_acks(const v1::PeerSettle& settle);
-/// Also keeps the consumer from running short of messages. Requires that `consumer.settled`
-/// includes `settle`.
+/// Returns how many acks may wait in the router together with `settle`, without the consumer
+/// running short of messages. Requires that `consumer.settled` includes `settle`.
 std::uint64_t max_waiting_acks(const Consumer& consumer, const v1::PeerSettle& settle);
 
 /// Returns the reason why a Settle range is malformed, or null if it is valid.

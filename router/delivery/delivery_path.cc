@@ -717,9 +717,7 @@ void DeliveryPath::settle_gets(Session& session, const v1::Settle& settle) {
       part.settle.set_confirm_id(
           confirms_.add(join, *part.route, ConsumerId(part.settle.consumer())));
     }
-    // An ack usually precedes the next Get, which then takes it along.
-    const std::uint64_t max_waiting = max_waiting_acks(part.settle);
-    routes_.send(*part.route, std::move(part.settle), max_waiting);
+    routes_.send(*part.route, std::move(part.settle));
   }
   finish_settle(join, !settled.invalid.empty());
 }

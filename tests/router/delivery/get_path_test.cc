@@ -35,23 +35,6 @@ TEST_F(DeliveryPathTest, PollsOneMessageAndSettlesIt) {
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kPreconditionFailed));
 }
 
-TEST_F(DeliveryPathTest, SendsTheAckOfAGetWithTheNextGet) {
-  v1::Request get;
-  get.mutable_get()->set_queue("a");
-  client->request(2, get);
-  const v1::QueueRequest request = n1.requests().at(0);
-  v1::QueueReply reply;
-  reply.set_request_id(request.request_id());
-  *reply.mutable_delivery() =
-      delivery(request.get().consumer(), 1, 1, "").deliveries().deliveries(0);
-  queue_reply("n1", reply);
-  client->next_reply();
-  settle(0, 1, 1, /*confirm_id=*/0);
-  EXPECT_TRUE(n1.settles().empty());
-  client->request(3, get);
-  EXPECT_EQ(n1.settles().size(), 1u);
-}
-
 TEST_F(DeliveryPathTest, JoinsTheConfirmsOfGetsFromSeveralNodes) {
   std::map<std::string, std::uint64_t> subscriptions;
   for (const char* queue : {"a", "c"}) {
