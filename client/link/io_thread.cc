@@ -60,7 +60,8 @@ void IoThread::finish(int fd) {
   const std::future<void> done = ended->get_future();
   post_last_run(fd, ended);
   if (current_thread == nullptr) return done.wait();
-  // The caller is a handler on another I/O thread. This thread may in turn be waiting for that one.
+  // The caller is a handler on another I/O thread. Keep serving that thread's mailbox, or two
+  // threads that destroy each other's connections would deadlock.
   while (done.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) {
     current_thread->mailbox_.poll();
   }
@@ -68,7 +69,8 @@ void IoThread::finish(int fd) {
 
 void IoThread::post_last_run(int fd, std::shared_ptr<std::promise<void>> ended) {
   mailbox_.post([this, fd, ended] {
-    // Try again later if a handler of this very task is polling the mailbox in finish().
+    // The task may be running further up this stack, if one of its handlers has called finish() for
+    // another connection. It cannot end until that handler returns, so try again later.
     const auto found = tasks_.find(fd);
     if (found != tasks_.end() && found->second.running) return post_last_run(fd, ended);
     run_task(fd);

@@ -38,8 +38,9 @@ class Consumers {
   const std::string& reply_address() const { return reply_address_; }
 
   /// Writes a message that was published to reply_address() in `vhost`. Returns false if it must
-  /// pass through the reply queue, as all later ones then must, to stay in order. That is the case
-  /// if it `follows_publishes` that are still on their way.
+  /// pass through the reply queue, as all later ones then must, to stay in order. Set
+  /// `follows_publishes` if the sender's channel has unconfirmed publishes, which the message must
+  /// not overtake.
   bool take_reply(std::string_view vhost, std::string_view serialized_header,
                   const v1::MessageHeader& header, std::string_view body, bool follows_publishes);
 

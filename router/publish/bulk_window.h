@@ -34,10 +34,9 @@ class BulkWindow {
   TimePoint updated_at_{};
   TimePoint light_seen_at_{};
   TimePoint light_until_{};  // light publishes are expected until then
-  TimePoint probed_at_{};
-  // The shortest commit times since the last probe began, and in the interval before.
-  Duration fastest_ = Duration::max();
-  Duration previous_fastest_ = Duration::max();
+  TimePoint probed_at_{};    // when the window was last shrunk to measure the commit time
+  Duration fastest_ = Duration::max();           // the shortest commit time since `probed_at_`
+  Duration previous_fastest_ = Duration::max();  // the same for the previous probe
   std::uint64_t bulk_bytes_ = 0;  // more than this in the previous period counts as bulk
   std::uint64_t window_ = kUnlimited;
 };

@@ -19,7 +19,7 @@ constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxBackoff = std::chrono::seconds(1);
 // How far publishes may run ahead of a node's rate limit. Covers the time between two ticks.
 constexpr Duration kPacingBurst = std::chrono::milliseconds(60);
-// Bounds the time for which one large message holds up the publishes behind it.
+// Under a rate limit, each publish delays the next in proportion to its size, by at most this long.
 constexpr Duration kMaxPacingPause = std::chrono::seconds(1);
 // Clients are not told that a shard is blocked while it pauses for less than this, as in a move.
 constexpr Duration kUnreportedPause = std::chrono::seconds(1);

@@ -61,7 +61,8 @@ class InflightPublishes {
   void forget(PublishLedger& ledger);
   /// Rejects publishes that have timed out, and retries shards whose backoff has elapsed.
   void on_tick();
-  /// Stops pacing, so that in_flight() stays above 0 until the available shards have every publish.
+  /// Ignores the nodes' publish rate limits from now on. Call it at shutdown, which waits only for
+  /// publishes in flight and would drop those that a limit still holds back.
   void begin_drain();
 
   /// Returns the number of publishes that were sent and await a node's reply.

@@ -137,17 +137,18 @@ void Compactor::measure(TimePoint now) {
   const double seconds = std::chrono::duration<double>(now - measured_at_).count();
   stats_.bytes_per_second =
       static_cast<std::uint64_t>(static_cast<double>(slice_bytes_ - measured_bytes_) / seconds);
-  // Queues are not scanned during a pause or a copy, which can take long on a slow disk.
+  // scan_queues() normally updates the debt, but it does not run while GC is paused or copying a
+  // segment. Either state can last long, so update the debt of a few queues here.
   if (copy_ != nullptr) assess(copy_->copier.plan().queue->id);
   if (copy_ != nullptr || stats_.paused) {
     for (int i = 0; i < kMaxScansPerPoll && std::cmp_less(i, queues_.size()); ++i) {
       assess(queues_[next_assessed_++ % queues_.size()]);
     }
   }
-  // If compaction is paused, idle or failing, slowing the publishers would not help it.
-  const bool copies =
+  // Slowing the publishers frees disk time, which helps only if GC is copying segments.
+  const bool is_copying =
       !stats_.paused && !failing_ && (copy_ != nullptr || stats_.bytes_per_second > 0);
-  const bool outpaced = copies && debt_.is_outpaced();
+  const bool outpaced = is_copying && debt_.is_outpaced();
   const auto published = static_cast<double>(std::exchange(published_bytes_, 0));
   publish_limit_.adjust(outpaced, static_cast<std::uint64_t>(published / seconds));
   measured_at_ = now;

@@ -12,7 +12,8 @@ constexpr double kToleratedSlowdown = 1.15;
 constexpr double kShareIncrease = 0.01;  // per interval
 constexpr int kAveragedWrites = 64;
 constexpr int kAveragedSizes = 8;
-/// Two steps fit beside each log write and its sync. Above one half, spills catch up with the log.
+/// The size of a step, as a fraction of the average log write. A busy disk serves about two steps
+/// per log commit, so any value above 0.5 lets segment writes keep up with the log.
 constexpr double kStepPerLogWrite = 0.7;
 /// Deferrable work may make up for the steps that it missed in this long, for example behind a
 /// checkpoint.
@@ -56,6 +57,7 @@ void DiskBudget::begin_step(bool deferrable, TimePoint now) {
   const std::lock_guard lock(mutex_);
   deferring_ = deferrable;
   step_began_ = now;
+  // No client is waiting, so set the average high enough to allow the largest steps.
   if (now >= last_log_write_ + kIdleAfter) log_write_bytes_ = 2 * kMaxStepBytes;
 }
 

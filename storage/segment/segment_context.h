@@ -30,7 +30,8 @@ struct SegmentContext {
   std::function<void(SegmentDamage)> report_damage = [](const SegmentDamage&) {};
   const DiskBudget* budget = nullptr;  // null if background work is not paced
 
-  /// Returns how many bytes to write or copy in one step of the background thread.
+  /// Returns how many bytes of segment data a background job may write or copy before it lets
+  /// other work use the disk.
   std::uint64_t step_bytes() const {
     return budget != nullptr ? budget->step_bytes() : DiskBudget::kMaxStepBytes;
   }
