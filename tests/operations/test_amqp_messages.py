@@ -291,11 +291,16 @@ def test_a_shared_prefetch_neither_hoards_nor_flags_messages(connect, channel, p
             [b"%d" % number for number in range(5)]
 
 
-def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(cluster, connect, channel):
-    caller = connect().channel()
+def send_request(caller, responder):
+    """Sends a request through the queue "q", and returns the reply address that the responder sees."""
     caller.consume(REPLY_TO, no_ack=True)
     caller.publish("q", encoded=properties(reply_to=REPLY_TO))
-    address = eventually(lambda: channel.get("q")).properties.reply_to
+    return eventually(lambda: responder.get("q")).properties.reply_to
+
+
+def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(cluster, connect, channel):
+    caller = connect().channel()
+    address = send_request(caller, channel)
     channel.call(spec.Confirm.Select())
     for node in "n1", "n2":
         cluster.pause(node)
@@ -316,9 +321,7 @@ def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(clus
 
 def test_a_direct_reply_does_not_overtake_earlier_publishes(cluster, connect, channel):
     caller = connect().channel()
-    caller.consume(REPLY_TO, no_ack=True)
-    caller.publish("q", encoded=properties(reply_to=REPLY_TO))
-    address = eventually(lambda: channel.get("q")).properties.reply_to
+    address = send_request(caller, channel)
     channel.call(spec.Confirm.Select())
     for node in "n1", "n2":
         cluster.pause(node)
