@@ -7,7 +7,7 @@ import time
 import pytest
 from pika import spec
 
-from amqp_client import Closed, Connection, Message, properties
+from amqp_client import Closed, Connection, Message, method_frame, properties
 from cluster import eventually
 from monitoring import Scrape, wait_for
 
@@ -332,6 +332,18 @@ def test_a_direct_reply_does_not_overtake_earlier_publishes(cluster, connect, ch
         cluster.resume(node)
     assert caller.receive().body == b"x"
     assert not channel.await_confirms([1, 2, 3])
+
+
+def test_a_direct_reply_is_confirmed_before_a_later_error_closes_the_channel(connect, channel):
+    caller = connect().channel()
+    address = send_request(caller, channel)
+    channel.call(spec.Confirm.Select())
+    # The publishes wait for the declaration, and then run together.
+    channel.connection.write(method_frame(channel.number, spec.Queue.Declare(queue="q", passive=True)) +
+                             channel.publish_frames(address, b"r") + channel.publish_frames("q", exchange="missing"))
+    assert isinstance(channel.receive(), spec.Queue.DeclareOk)
+    assert not channel.await_confirms([1])
+    assert caller.receive().body == b"r"
 
 
 def test_only_messages_that_are_persistent_or_confirmed_wait_for_a_sync(make_cluster):
