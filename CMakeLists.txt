@@ -21,6 +21,9 @@ add_compile_options(-fno-omit-frame-pointer -ffile-prefix-map=${CMAKE_SOURCE_DIR
 # Position-independent code otherwise forbids inlining public functions, and calls libraries through stubs.
 add_compile_options(-fno-semantic-interposition -fno-plt)
 
+# Lets the linker order functions. See segue_program().
+add_compile_options(-ffunction-sections)
+
 find_program(SEGUE_CCACHE ccache)
 if(SEGUE_CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}

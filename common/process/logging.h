@@ -132,7 +132,8 @@ class Logger {
  private:
   class RateLimits;
 
-  void write(LogLevel level, std::string_view event, std::span<const LogField> fields);
+  [[gnu::cold]] void write(LogLevel level, std::string_view event,
+                           std::span<const LogField> fields);
   void write_suppressed(std::int64_t wall_ms, std::string_view event, std::uint64_t count);
 
   const Clock& clock_;

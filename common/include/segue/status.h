@@ -54,8 +54,9 @@ Code code_from_number(std::uint32_t number);
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(Code code, std::string message);
-  Status(Code code, std::string message, std::shared_ptr<const v1::ErrorCause> cause);
+  // The attribute moves the code that builds an error out of the caller's ordinary path.
+  [[gnu::cold]] Status(Code code, std::string message);
+  [[gnu::cold]] Status(Code code, std::string message, std::shared_ptr<const v1::ErrorCause> cause);
 
   static Status ok() { return {}; }
 
