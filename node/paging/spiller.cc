@@ -83,7 +83,7 @@ void Spiller::spill() {
 
 void Spiller::on_tick() {
   auto& list = queues_.in_memory();
-  for (std::size_t i = 0; i < kIdleQueuesPerTick && !list.empty(); ++i) {
+  for (std::size_t left = std::min(list.size(), kIdleQueuesPerTick); left > 0; --left) {
     if (swept_ >= list.size()) swept_ = 0;
     Lane& lane = list[swept_];
     lane.messages.release_if_idle();
@@ -94,7 +94,6 @@ void Spiller::on_tick() {
       // queue next.
       list.remove(lane);
     }
-    if (swept_ == 0 && i > 0) break;
   }
 }
 

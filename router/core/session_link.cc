@@ -126,7 +126,7 @@ void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome o
 }
 
 void SessionLink::flush_settlements(std::function<void()> done) {
-  if (done && settlements_.empty()) return done();
+  if (settlements_.empty()) return done ? done() : void();
   const auto shared = done ? std::make_shared<std::function<void()>>(std::move(done)) : nullptr;
   for (auto& [consumer, settle] : std::exchange(settlements_, {})) {
     if (session() == nullptr) return;

@@ -37,11 +37,10 @@ void BackgroundThread::post_done(std::function<void()> done) {
 }
 
 void BackgroundThread::poll() {
-  std::deque<std::function<void()>> finished;
-  {
-    const std::lock_guard lock(mutex_);
-    finished.swap(done_);
-  }
+  std::unique_lock lock(mutex_);
+  if (done_.empty()) return;  // even an empty deque allocates memory
+  const auto finished = std::exchange(done_, {});
+  lock.unlock();
   for (auto& done : finished) done();
 }
 
