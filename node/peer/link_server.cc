@@ -61,6 +61,7 @@ struct LinkServer::Peer {
   PeerIdentity identity;
   PeerOutbox outbox;
   bool dirty = false;
+  bool is_beside_light_publisher = false;  // to be reported in the next confirm
   bool failed = false;
   bool reconnects = false;  // see PeerFrame.reconnects
   TimePoint state_sent_at{};
@@ -302,6 +303,9 @@ void LinkServer::hold(Peer& peer, WireMessage message) {
 }
 
 void LinkServer::dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies) {
+  if (std::ranges::any_of(frame.publishes().publishes(), &v1::ShardPublish::has_light_publisher)) {
+    for (const auto& [id, other] : peers_) other->is_beside_light_publisher |= id != peer.id;
+  }
   const Status handled = handler_->on_peer_frame(peer.id, frame, std::move(bodies));
   if (!handled.is_ok()) fail(peer, handled, Notify::kPeer);
 }
@@ -481,7 +485,11 @@ PeerOutbox* LinkServer::outbox(PeerId id) {
 }
 
 void LinkServer::confirm(PeerId peer, v1::ShardConfirm confirm) {
-  if (PeerOutbox* to = outbox(peer)) to->add(std::move(confirm));
+  PeerOutbox* const to = outbox(peer);
+  if (to == nullptr) return;
+  confirm.set_beside_light_publisher(
+      std::exchange(peers_.at(peer)->is_beside_light_publisher, false));
+  to->add(std::move(confirm));
 }
 void LinkServer::deliver(PeerId peer, v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) {
   if (PeerOutbox* to = outbox(peer)) to->add(std::move(delivery), std::move(bodies));

@@ -67,7 +67,8 @@ void MemoryGovernor::review() {
   if (held > budget_) shed(held - budget_);
   // Windows close well before sessions are shed, and leave a share for the next publisher.
   const std::uint64_t share = left_after(budget_ - budget_ / 4, held) / (publishers.size() + 1);
-  bulk_window_.update(published, publishes_.take_commit_time(), time_.now);
+  bulk_window_.update(published, publishes_.take_feedback(), time_.now);
+  if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
   for (std::size_t i = 0; i < publishers.size(); ++i) {
     send_window(*publishers[i], share, bulk_window_.of(published[i]));
   }

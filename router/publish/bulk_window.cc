@@ -22,23 +22,25 @@ constexpr std::uint64_t kMinWindow = 128 << 10;
 
 }  // namespace
 
-void BulkWindow::update(std::span<const std::uint64_t> published,
-                        std::optional<Duration> commit_time, TimePoint now) {
+void BulkWindow::update(std::span<const std::uint64_t> published, const Feedback& feedback,
+                        TimePoint now) {
   const std::chrono::duration<double> period = now - std::exchange(updated_at_, now);
   if (period.count() <= 0) return;
   bulk_bytes_ = static_cast<std::uint64_t>(kBulkBytesPerSecond * period.count());
   std::uint64_t total = 0;
   std::uint64_t sessions = 0;
-  bool has_light = false;
+  has_light_ = false;
   for (const std::uint64_t bytes : published) {
     if (bytes > bulk_bytes_) {
       total += bytes;
       ++sessions;
-    } else if (bytes > 0 && published.size() > 1) {
-      has_light = true;
+    } else if (bytes > 0) {
+      has_light_ = true;
     }
   }
-  if (has_light && now - std::exchange(light_seen_at_, now) <= kMaxLightGap) {
+  // A lone session that is light for a moment, for example after a stall, must not limit itself.
+  const bool is_shared = (has_light_ && published.size() > 1) || feedback.beside_light_publisher;
+  if (is_shared && now - std::exchange(light_seen_at_, now) <= kMaxLightGap) {
     light_until_ = now + kLightPublisherTimeout;
   }
   const bool was_limited = std::exchange(window_, kUnlimited) != kUnlimited;
@@ -47,7 +49,7 @@ void BulkWindow::update(std::span<const std::uint64_t> published,
     probed_at_ = now;
     previous_fastest_ = std::exchange(fastest_, Duration::max());
   }
-  fastest_ = std::min(fastest_, commit_time.value_or(fastest_));
+  fastest_ = std::min(fastest_, feedback.commit_time.value_or(fastest_));
   const Duration fastest = std::min(fastest_, previous_fastest_);
   if (now < probed_at_ + kProbeTime || fastest == Duration::max()) {
     window_ = kMinWindow;

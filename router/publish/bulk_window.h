@@ -20,10 +20,17 @@ class BulkWindow {
  public:
   static constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
+  /// What the nodes' confirms have shown in one period.
+  struct Feedback {
+    /// The shortest time that the slowest node has needed for a synced publish, if there was one.
+    std::optional<Duration> commit_time;
+    bool beside_light_publisher = false;  // another router has one
+  };
+
   /// Starts a new period. `published` has the bytes that each publisher sent in the previous one.
-  /// `commit_time` is the shortest time from a publish to its confirm in that period.
-  void update(std::span<const std::uint64_t> published, std::optional<Duration> commit_time,
-              TimePoint now);
+  void update(std::span<const std::uint64_t> published, const Feedback& feedback, TimePoint now);
+  /// Returns true if a session of this router published lightly in the previous period.
+  bool has_light_publisher() const { return has_light_; }
   /// Returns how many unconfirmed bytes a session may have, given that it sent `published` bytes in
   /// the previous period. Returns kUnlimited for a light publisher.
   std::uint64_t of(std::uint64_t published) const {
@@ -39,6 +46,7 @@ class BulkWindow {
   Duration previous_fastest_ = Duration::max();  // the same for the previous probe
   std::uint64_t bulk_bytes_ = 0;  // more than this in the previous period counts as bulk
   std::uint64_t window_ = kUnlimited;
+  bool has_light_ = false;
 };
 
 }  // namespace segue::router

@@ -108,12 +108,17 @@ std::size_t InflightPublishes::pending() const {
   return count;
 }
 
-std::optional<Duration> InflightPublishes::take_commit_time() {
-  std::optional<Duration> slowest;
+BulkWindow::Feedback InflightPublishes::take_feedback() {
+  BulkWindow::Feedback feedback{std::nullopt, std::exchange(beside_light_publisher_, false)};
   for (auto& [node, peer] : peers_) {
-    slowest = std::max(slowest, std::exchange(peer.fastest_commit, std::nullopt));
+    feedback.commit_time =
+        std::max(feedback.commit_time, std::exchange(peer.fastest_commit, std::nullopt));
   }
-  return slowest;
+  return feedback;
+}
+
+void InflightPublishes::announce_light_publisher() {
+  for (auto& [node, peer] : peers_) peer.announces_light_publisher = true;
 }
 
 // ---- sending
@@ -194,6 +199,7 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   while (backlog.unsent > 0 && next != backlog.pending.end() && next->second->sent) ++next;
   backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
   publish.wire.set_resumes(std::exchange(backlog.resumes, false));
+  publish.wire.set_has_light_publisher(std::exchange(peer.announces_light_publisher, false));
   backlog.peer->node->outbox.publish(publish.wire, publish.bodies, publish.required_index,
                                      publish.pairs);
 }
@@ -210,6 +216,7 @@ void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) 
       backlog.peer->node != &node) {
     return;
   }
+  beside_light_publisher_ |= confirm.beside_light_publisher();
   if (confirm.has_error()) {
     on_refusal(backlog, found, confirm);
   } else {

@@ -15,6 +15,7 @@
 #include "common/process/logging.h"
 #include "router/nodes/node_table.h"
 #include "router/nodes/shard_routes.h"
+#include "router/publish/bulk_window.h"
 #include "router/publish/pending_publish.h"
 
 namespace segue::router {
@@ -68,9 +69,10 @@ class InflightPublishes {
   /// Returns the number of publishes that were sent and await a node's reply.
   std::size_t in_flight() const { return in_flight_; }
   std::size_t pending() const;
-  /// Returns the shortest time that the slowest node has needed for a synced publish since the last
-  /// call, if there was one.
-  std::optional<Duration> take_commit_time();
+  /// Returns what the nodes' confirms have shown since the last call.
+  BulkWindow::Feedback take_feedback();
+  /// Makes the next publish to each node report that this router has a light publisher.
+  void announce_light_publisher();
   /// Returns the reason why the shard cannot accept publishes, or "" if it is available.
   std::string unavailable_reason(ShardId shard, Node* node) const;
 
@@ -102,7 +104,8 @@ class InflightPublishes {
     Node* node = nullptr;
     std::uint64_t window_bytes = 0;
     std::uint64_t in_flight_bytes = 0;
-    std::optional<Duration> fastest_commit;  // since take_commit_time()
+    std::optional<Duration> fastest_commit;  // since take_feedback()
+    bool announces_light_publisher = false;
     // When the bytes sent so far would have been sent at the node's publish limit.
     TimePoint paced_until{};
     std::string blocked_reason;
@@ -146,6 +149,7 @@ class InflightPublishes {
   std::uint64_t next_number_ = 1;
   std::size_t in_flight_ = 0;
   bool draining_ = false;
+  bool beside_light_publisher_ = false;  // since take_feedback()
   std::map<ShardId, Backlog> backlogs_;
   std::unordered_map<Node*, Peer> peers_;
 };

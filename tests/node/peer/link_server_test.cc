@@ -155,6 +155,24 @@ TEST_F(LinkServerTest, AcceptsRouterAndCarriesFramesBothWays) {
   EXPECT_EQ(router.frames[0].confirms().confirms(0).batch_id(), 4u);
 }
 
+TEST_F(LinkServerTest, ReportsALightPublisherToTheOtherRoutersOnce) {
+  Router bulk(network_, hello("r1"), 1);
+  bring_up(bulk);
+  const PeerId bulk_id = handler_.last;
+  Router light(network_, hello("r2"), 2);
+  bring_up(light);
+  v1::PeerFrame frame = publishes(1);
+  frame.mutable_publishes()->mutable_publishes(0)->set_has_light_publisher(true);
+  light.link.send(frame, {}, clock_.now());
+  run(light);
+  for (const PeerId peer : {bulk_id, bulk_id, handler_.last}) server_->confirm(peer, {});
+  run(bulk);
+  run(light);
+  EXPECT_TRUE(bulk.frames.back().confirms().confirms(0).beside_light_publisher());
+  EXPECT_FALSE(bulk.frames.back().confirms().confirms(1).beside_light_publisher());
+  EXPECT_FALSE(light.frames.back().confirms().confirms(0).beside_light_publisher());
+}
+
 TEST_F(LinkServerTest, SendsOneFramePerKindPerIteration) {
   Router router(network_, hello(), 1);
   bring_up(router);

@@ -128,6 +128,18 @@ TEST_F(RouterMemoryTest, WindowShrinksAndRecovers) {
   EXPECT_EQ(producer.next().credit().window_bytes(), kLimit / 8);
 }
 
+TEST_F(RouterMemoryTest, ALightPublisherIsAnnouncedToTheNodeOncePerReview) {
+  advance(std::chrono::milliseconds(50));
+  modest->publish_to("a", 1, 1, "x");
+  advance(std::chrono::milliseconds(50));
+  modest->publish_to("a", 2, 1, "x");
+  modest->publish_to("a", 3, 1, "x");
+  advance({});
+  std::vector<bool> flags;
+  for (const auto& sent : n1.publishes()) flags.push_back(sent.publish.has_light_publisher());
+  EXPECT_EQ(flags, (std::vector{false, true, false}));
+}
+
 TEST_F(RouterMemoryTest, StopsCatalogGrowthWhileTheProcessIsFull) {
   for (const std::uint64_t used : {kLimit, kLimit / 2}) {
     router->on_memory_measured(used, used);

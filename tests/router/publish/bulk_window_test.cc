@@ -16,7 +16,7 @@ class BulkWindowTest : public ::testing::Test {
  protected:
   BulkWindowTest() { pass({}); }
   void pass(const std::vector<std::uint64_t>& published, Duration commit_time = 200us) {
-    window_.update(published, commit_time, now_ += 100ms);
+    window_.update(published, {commit_time}, now_ += 100ms);
   }
 
   BulkWindow window_;
@@ -37,6 +37,14 @@ TEST_F(BulkWindowTest, BulkPublishersShareAWindowWhileALightOneIsActive) {
   EXPECT_EQ(window_.of(kBulk), 512u << 10);
   pass({kBulk});
   EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
+}
+
+TEST_F(BulkWindowTest, ALightPublisherOfAnotherRouterCountsButIsNotAnnouncedAgain) {
+  for (int i = 0; i < 3; ++i) window_.update({&kBulk, 1}, {200us, true}, now_ += 100ms);
+  EXPECT_EQ(window_.of(kBulk), 512u << 10);
+  EXPECT_FALSE(window_.has_light_publisher());
+  pass({kLight});
+  EXPECT_TRUE(window_.has_light_publisher());
 }
 
 TEST_F(BulkWindowTest, OccasionalPublishesLimitNobody) {
