@@ -58,9 +58,9 @@ WORKLOADS = {
         "connect": ("a connection per request", "connects", "connections=4"),
         "steady-200": ("200 messages/s", "tasks", "prefetch=200 rate=200"),
         "steady-2000": ("2,000 messages/s", "tasks", "prefetch=200 rate=2000"),
-        "bulk-alone": ("a bulk publisher alone", "workers", "prefetch=1 queues=2 bulk=262144"),
+        "bulk-alone": ("a bulk publisher alone", "workers", "prefetch=1 queues=2 bulk=262144 seconds=8"),
         "beside-backlog": ("2,000 messages/s beside a bulk publisher", "tasks",
-                           "prefetch=200 rate=2000 queues=2 bulk=262144"),
+                           "prefetch=200 rate=2000 queues=2 bulk=262144 seconds=8"),
     }.items()},
 }
 

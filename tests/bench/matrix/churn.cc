@@ -246,12 +246,20 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   SEGUE_RETURN_IF_ERROR(churn(run, *consuming, source, probe, options));
   results.plot = churn_plot(run.samples, options.minutes);
   std::uint64_t peak_excess[2] = {};
+  double late_file_bytes = 0;
+  double late_bound = 0;
   for (std::size_t i = 0; i < run.samples.size(); ++i) {
     std::uint64_t& peak = peak_excess[2 * i / run.samples.size()];
     peak = std::max(peak, run.samples[i].excess());
+    if (2 * i < run.samples.size()) continue;
+    late_file_bytes += static_cast<double>(run.samples[i].file_bytes);
+    late_bound += static_cast<double>(run.samples[i].bound());
   }
   results.record("published/s", static_cast<double>(run.published) / (60 * options.minutes));
   results.record("acknowledged/s", static_cast<double>(run.acked) / (60 * options.minutes));
+  results.record("mean disk use / mean bound, second half of the run", late_file_bytes / late_bound,
+                 at_most(1));
+  results.record("seconds above the bound", std::ranges::count_if(run.samples, &Sample::excess));
   results.record("peak disk use above the GC space guarantee, first half of the run, MiB",
                  peak_excess[0] / kMib);
   results.record("peak disk use above the GC space guarantee, second half of the run, MiB",

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <optional>
+#include <random>
 
 #include "amqp_connection.h"
 #include "support.h"
@@ -111,11 +112,8 @@ void announce(const char* line) {
 }  // namespace
 
 Measurement ApplicationRun::measure(const std::string& pattern) {
-  std::atomic<std::uint64_t> filled = 0;
-  fill(0, workload_.messages, workload_.size, filled);
-  if (workload_.bulk > 0) {
-    start_threads(1, [this] { fill(1, workload_.bulk, kBulkMessageBytes, bulk_confirmed_); });
-  }
+  fill();
+  if (workload_.bulk > 0) start_threads(1, [this] { publish_bulk(); });
   start(pattern);
   std::this_thread::sleep_for(kWarmUp);
   announce("begin");
@@ -255,14 +253,27 @@ void ApplicationRun::reconnect() {
   }
 }
 
-void ApplicationRun::fill(std::size_t queue, std::size_t count, std::size_t size,
-                          std::atomic<std::uint64_t>& confirmed) {
+void ApplicationRun::publish_bulk() {
+  Application publisher(workload_);
+  publisher.select_confirms();
+  // Random bytes, because some disks store repetitive data faster.
+  std::string body(kBulkMessageBytes, 0);
+  std::ranges::generate(body, std::mt19937());
+  while (!stopping_ && bulk_confirmed_ < workload_.bulk) {
+    if (publisher.unconfirmed() < kBulkWindow && publisher.published() < workload_.bulk) {
+      publisher.publish(queue_name(1), body, AMQP_DELIVERY_PERSISTENT);
+    } else {
+      bulk_confirmed_ = publisher.await_confirm(Receiver::kWait);
+    }
+  }
+}
+
+void ApplicationRun::fill() {
   const auto sender = broker_.open_sender();
-  const std::string body(size, 'x');
   std::vector<MessageNumber> numbers;
-  for (MessageNumber next = 0; confirmed < count && !stopping_; numbers.clear()) {
-    while (next < std::min<std::uint64_t>(count, confirmed + kBulkWindow)) {
-      sender->publish(queue, next++, body);
+  for (MessageNumber next = 0, confirmed = 0; confirmed < workload_.messages; numbers.clear()) {
+    while (next < std::min<std::uint64_t>(workload_.messages, confirmed + kBulkWindow)) {
+      sender->publish(0, next++, body_);
     }
     sender->flush();
     sender->poll(Receiver::kWait, numbers);

@@ -39,10 +39,10 @@ class ApplicationRun {
   void work();
   void get();
   void reconnect();
+  void publish_bulk();
 
-  /// Publishes up to `count` messages in batches, and adds the confirmed ones to `confirmed`.
-  void fill(std::size_t queue, std::size_t count, std::size_t size,
-            std::atomic<std::uint64_t>& confirmed);
+  /// Publishes the workload's initial backlog in batches.
+  void fill();
 
   Broker& broker_;
   const Workload& workload_;
