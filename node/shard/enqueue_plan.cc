@@ -118,9 +118,12 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   // earlier messages, which would then be redelivered without the flag. Its deduplication id may
   // cause a later, confirmed message to be dropped as a duplicate.
   const bool marks_earlier = target.mark != Sequence{0} && proposed.mark.next() < target.first;
-  if (!skips_sync_ || marks_earlier || queue.dedupe) {
-    sync_ = sync_ || messages.durability() == QueueDurability::kSync;
-  }
+  const bool may_be_lost = skips_sync_ && !marks_earlier && !queue.dedupe;
+  if (!may_be_lost) sync_ = sync_ || messages.durability() == QueueDurability::kSync;
+  // A message that goes straight to a consumer need not wait for its write either.
+  const bool is_delivered_at_once = target.mark != Sequence{0} && backlog == 0 && count == 1 &&
+                                    queue.readers->ring.front() != nullptr;
+  write_behind_ = write_behind_ && may_be_lost && is_delivered_at_once;
   if (from_client_ && queue.dedupe) {
     target.dedupe = queue.dedupe->limits();
     ids_->each(*batch_, target.positions, [&](const DedupeId& id) { queue.dedupe->propose(id); });
@@ -147,7 +150,7 @@ Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
   if (has_logged()) command.batch = batch_;
   command.targets = std::exchange(logged_, {});
   ShardCommand proposed(std::move(command));
-  Status status = leader.propose(proposed, sync_);
+  Status status = leader.propose(proposed, sync_, skips_sync_ && write_behind_);
   if (!status) {
     logged_ = std::move(std::get<EnqueueCommand>(proposed).targets);
     abandon();

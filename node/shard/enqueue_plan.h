@@ -90,6 +90,7 @@ class EnqueuePlan {
   bool logged_duplicates_ = false;
   bool sync_ = false;
   bool skips_sync_ = false;
+  bool write_behind_ = true;  // every logged target so far allows it
 };
 
 }  // namespace segue::node

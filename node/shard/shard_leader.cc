@@ -24,7 +24,7 @@ std::int64_t ShardLeader::next_time_ms() {
   return time_ms_;
 }
 
-Status ShardLeader::propose(ShardCommand& command, bool sync) {
+Status ShardLeader::propose(ShardCommand& command, bool sync, bool write_behind) {
   SEGUE_CHECK(log_ != nullptr);
   SEGUE_CHECK(state_.serving() || std::holds_alternative<EpochStartCommand>(command));
   auto* enqueue = std::get_if<EnqueueCommand>(&command);
@@ -36,6 +36,7 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
     proposal.bodies.push_back(enqueue->batch->bodies());
   }
   proposal.sync = sync;
+  proposal.write_behind = write_behind && !sync;
   // Consumers must be able to drain a full disk, so all commands except enqueues may use the
   // reserved disk space.
   proposal.uses_reserve = enqueue == nullptr;

@@ -49,8 +49,8 @@ class ShardLeader {
 
   /// Sets the time of `command` and moves it into the log. On failure, nothing is logged or moved.
   /// With `sync`, the command commits after an fsync. Otherwise it commits as soon as it is
-  /// written.
-  Status propose(ShardCommand& command, bool sync);
+  /// written, or with `write_behind` even before that.
+  Status propose(ShardCommand& command, bool sync, bool write_behind = false);
   /// Applies the commands through `index`, which have committed, and sends their replies.
   void on_committed(LogIndex index);
   LogIndex last_index() const {

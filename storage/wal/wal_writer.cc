@@ -27,6 +27,8 @@ constexpr std::uint64_t kMargin = 16 * kWalBlock;
 /// size. A span counts as used until all its records are checkpointed.
 constexpr std::uint64_t kLogSpanBytes = 1 << 20;
 constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
+/// See LogRecord::write_behind. The first flush() after this time writes such a record.
+constexpr Duration kWriteBehindTime = std::chrono::milliseconds(10);
 constexpr int kFatalExitCode = 71;
 
 WalOptions adjusted(WalOptions options) {
@@ -142,8 +144,25 @@ Status WalWriter::check_space(std::uint64_t bytes, bool uses_reserve) const {
 }
 
 void WalWriter::flush() {
-  if (queued_.empty()) return;
+  if (queued_.empty() || commit_unwritten()) return;
+  unwritten_ = 0;
   if (!write_inline()) hand_over();
+}
+
+/// Commits the queued records without writing them, if they all allow it. Returns false if they
+/// must be written now.
+bool WalWriter::commit_unwritten() {
+  const auto added = std::span(queued_).subspan(unwritten_);
+  if (in_flight_ > 0 || flush_wanted_ || queued_bytes_ > options_.inline_bytes ||
+      !std::ranges::all_of(added, &LogRecord::write_behind)) {
+    return false;
+  }
+  const TimePoint now = clock_.now();
+  if (unwritten_ == 0) write_due_ = now + kWriteBehindTime;
+  if (now >= write_due_) return false;
+  for (const LogRecord& record : added) committed_.push_back({record.shard, record.index});
+  unwritten_ = queued_.size();
+  return true;
 }
 
 void WalWriter::probe() {

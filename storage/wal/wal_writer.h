@@ -69,7 +69,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// after a fatal failure.
   Status append(LogRecord record);
   /// Starts writing the queued records as one group commit. If no other write is in progress, a
-  /// small group may be written and synced on the calling thread.
+  /// small group may be written and synced on the calling thread. Call it regularly, because
+  /// records with `write_behind` wait for a later call.
   void flush();
   /// See DiskLog.
   void stop_writing_inline() { writes_inline_ = false; }
@@ -77,7 +78,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   LogTimings timings() const;
   /// Returns the commit index of each shard that has committed records since the last call. The
   /// result is sorted by shard. Also retries a flush() that was postponed because the WAL thread
-  /// was behind.
+  /// was behind. A record with `write_behind` is reported again when it has been written.
   std::vector<Committed> poll();
 
   /// Chooses between keeping full-size files and the reserve ready, and sizing the files by the
@@ -158,6 +159,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   Status start(const RecoveredWal& recovered);
   Status check_space(std::uint64_t bytes, bool uses_reserve) const;
   std::uint64_t room() const;
+  bool commit_unwritten();
   bool write_inline();
   void hand_over(bool switches_file = false, bool probes = false);
   /// Adapts the files to the load, and leaves the current one if it has the wrong size.
@@ -204,6 +206,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   // Accessed only by the reactor thread.
   std::vector<LogRecord> queued_;
   std::uint64_t queued_bytes_ = 0;  // total encoded size of the records in `queued_`
+  std::size_t unwritten_ = 0;       // how many of `queued_` have already committed
+  TimePoint write_due_{};           // when those must be written
   /// True if flush() was postponed because the WAL thread was behind. poll() retries it.
   bool flush_wanted_ = false;
   /// The number of bytes that the reactor is waiting for the WAL thread to write.

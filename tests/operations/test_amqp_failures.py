@@ -74,6 +74,32 @@ def test_a_resend_after_a_crash_stores_no_duplicate(make_cluster):
     assert sum(map(traffic.publisher.ready, QUEUES)) == traffic.sent
 
 
+def test_messages_that_are_delivered_before_their_write_endanger_no_others_in_a_crash(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"storage": {"checkpoint_wal_bytes": "4MiB"}})
+    confirming, plain, consumer = (Connection(cluster.address(listener="amqp")).channel() for _ in range(3))
+    confirming.call(spec.Confirm.Select())
+    confirming.declare("q")
+    consumer.consume("q")
+    for crash in range(1, 6):
+        confirming.publish("q", b"confirmed %d" % crash)
+        assert not confirming.await_confirms([crash])
+        for number in range(101 * crash):
+            body = b"%d/%d" % (crash, number) + bytes(16000)
+            plain.publish("q", body)
+            while (message := consumer.receive()).body != body:
+                pass
+            if number % 2:
+                consumer.ack(message.method.delivery_tag)
+        cluster.kill("n1")
+        cluster.start("n1")
+    consumer.connection.close()
+    missing = {b"confirmed %d" % crash for crash in range(1, 6)}
+    confirming.consume("q")
+    while missing:
+        missing.discard(confirming.receive().body)
+    assert "messages_lost" not in cluster.log("n1")
+
+
 def test_a_waiting_channel_does_not_hold_up_the_others(make_cluster):
     cluster = make_cluster(nodes=1)
     connection = Connection(cluster.address(listener="amqp"))

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/manual_clock.h"
 #include "tests/storage/wal/wal_harness.h"
 
 namespace segue::storage {
@@ -72,6 +73,57 @@ TEST(WalWriter, LeavesAcknowledgementsToItsThread) {
   acknowledged.uses_reserve = true;
   ASSERT_TRUE(wal.write(std::move(acknowledged)));
   EXPECT_TRUE(eventually([&] { return woken == 1; }));
+}
+
+class WalWriteBehindTest : public ::testing::Test {
+ protected:
+  WalWriteBehindTest() {
+    wal_.options.inline_bytes = 8192;
+    wal_.options.clock = &clock_;
+    wal_.options.may_write = [] { return true; };  // no thread, so that nothing races the clock
+    EXPECT_TRUE(wal_.open());
+    commit_behind(1);
+    commit_behind(2);
+  }
+
+  void commit_behind(std::uint64_t index, std::string body = "body") {
+    LogRecord record = WalHarness::record(1, index, std::move(body), /*sync=*/false);
+    record.write_behind = true;
+    EXPECT_TRUE(wal_.write(std::move(record)));
+  }
+  std::size_t survivors_of_a_kill() {
+    wal_.kill();
+    EXPECT_TRUE(wal_.open());
+    return wal_.replayed[kOne].size();
+  }
+
+  ManualClock clock_;
+  WalHarness wal_;
+};
+
+TEST_F(WalWriteBehindTest, RecordsCommitBeforeTheyAreWritten) {
+  EXPECT_EQ(survivors_of_a_kill(), 0u);
+}
+
+TEST_F(WalWriteBehindTest, ALaterFlushWritesThem) {
+  clock_.advance(std::chrono::milliseconds(10));
+  wal_.wal->flush();
+  EXPECT_EQ(survivors_of_a_kill(), 2u);
+}
+
+TEST_F(WalWriteBehindTest, AnyOtherRecordWritesThem) {
+  ASSERT_TRUE(wal_.write(WalHarness::record(2, 1, "body", /*sync=*/false)));
+  EXPECT_EQ(survivors_of_a_kill(), 2u);
+}
+
+TEST_F(WalWriteBehindTest, TheirSizeIsLimited) {
+  commit_behind(3, std::string(8192, 'x'));
+  EXPECT_EQ(survivors_of_a_kill(), 3u);
+}
+
+TEST_F(WalWriteBehindTest, StoppingWritesThem) {
+  ASSERT_TRUE(wal_.wal->stop());
+  EXPECT_EQ(survivors_of_a_kill(), 2u);
 }
 
 TEST(WalWriter, SyncsOnlyOnItsThreadOnceInlineWritesAreStopped) {
