@@ -15,8 +15,6 @@ constexpr std::size_t kMaxMerged = 64;
 constexpr std::size_t kMinSmallMergeCount = 4;
 /// Maximum number of bytes copied per byte reclaimed.
 constexpr std::uint64_t kCopiedPerReclaimed = 2;
-/// The highest share of valid bytes at which a compaction stays within kCopiedPerReclaimed.
-constexpr std::uint32_t kWorthwhilePercent = 100 * kCopiedPerReclaimed / (kCopiedPerReclaimed + 1);
 
 bool is_worthwhile(const GcStep& step) {
   return step.copied_bytes <= kCopiedPerReclaimed * step.reclaimed_bytes;
@@ -42,19 +40,6 @@ bool is_garbage(const SegmentUsage& segment, const GcThresholds& thresholds) {
 
 bool is_mostly_garbage(const SegmentUsage& segment) {
   return segment.valid_bytes < segment.garbage();
-}
-
-bool is_due(const SegmentUsage& segment, const GcThresholds& thresholds, bool beyond_bound) {
-  return is_garbage(segment, thresholds) || (beyond_bound && is_mostly_garbage(segment));
-}
-
-/// Raises `valid_percent` by a third if the queue is near its space bound. Random acknowledgements
-/// thin out all segments at once, so the bound would be reached before most of them qualified.
-GcThresholds anticipating(std::span<const SegmentUsage> segments, GcThresholds thresholds) {
-  if (thresholds.valid_percent < kWorthwhilePercent && nears_space_bound(segments, thresholds)) {
-    thresholds.valid_percent = std::min(thresholds.valid_percent * 4 / 3, kWorthwhilePercent);
-  }
-  return thresholds;
 }
 
 class StepSelector {
@@ -131,7 +116,7 @@ class StepSelector {
   }
 
   const std::span<const SegmentUsage> segments_;
-  const GcThresholds thresholds_;
+  const GcThresholds& thresholds_;
   const std::uint64_t max_bytes_;
   std::optional<GcStep> best_;
   // The compaction that copies the fewest bytes. Used as a fallback if every candidate exceeds
@@ -191,11 +176,10 @@ bool nears_space_bound(std::span<const SegmentUsage> segments, const GcThreshold
 std::uint64_t arrears_bytes(std::span<const SegmentUsage> segments,
                             const GcThresholds& thresholds) {
   const bool beyond = exceeds_space_bound(segments, thresholds);
-  GcThresholds due = anticipating(segments, thresholds);
-  due.valid_percent = std::min(due.valid_percent, kWorthwhilePercent);
   std::uint64_t bytes = 0;
   for (const SegmentUsage& segment : segments) {
-    if (&segment != &segments.front() && is_due(segment, due, beyond)) bytes += segment.garbage();
+    if (&segment == &segments.front() || !is_mostly_garbage(segment)) continue;
+    if (beyond || is_garbage(segment, thresholds)) bytes += segment.garbage();
   }
   return bytes - std::min(bytes, thresholds.slack_bytes);
 }
@@ -209,15 +193,14 @@ bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& t
 std::optional<GcStep> next_gc_step(std::span<const SegmentUsage> segments,
                                    const GcThresholds& thresholds, std::uint64_t credit,
                                    std::uint64_t max_bytes) {
-  return StepSelector(segments, anticipating(segments, thresholds), max_bytes).next(credit);
+  return StepSelector(segments, thresholds, max_bytes).next(credit);
 }
 
 bool waits_for_checkpoint(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
   const bool beyond = exceeds_space_bound(segments, thresholds);
-  const GcThresholds due = anticipating(segments, thresholds);
   return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return segment.state == SegmentState::kFull && segment.valid > 0 &&
-           is_due(segment, due, beyond);
+           (is_garbage(segment, thresholds) || (beyond && is_mostly_garbage(segment)));
   });
 }
 

@@ -36,8 +36,8 @@ bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresho
 /// first segment, which is the only one with garbage if messages are settled in order.
 bool nears_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
-/// Returns the garbage that GC has yet to collect, less the slack. Only segments that are at least
-/// a third garbage count. The first segment does not, because consumers normally empty it.
+/// Returns the garbage that GC has yet to collect, less the slack. Only segments that are mostly
+/// garbage count. The first segment does not, because consumers normally empty it.
 std::uint64_t arrears_bytes(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 /// Returns true if a sealed segment is larger than `segment_bytes` and can be split.

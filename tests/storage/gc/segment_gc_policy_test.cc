@@ -53,17 +53,6 @@ TEST(SegmentGcPolicy, CompactsASegmentThatIsMostlyGarbage) {
   EXPECT_EQ(*step, (GcStep{Kind::kCompact, 1, 1, 10 * kMiB, 54 * kMiB}));
 }
 
-TEST(SegmentGcPolicy, StartsBeforeEvenlyThinnedSegmentsReachTheBound) {
-  Segments segments;
-  for (int i = 0; i < 5; ++i) segments.add(64 * kMiB, (40 - i) * kMiB);
-  ASSERT_FALSE(exceeds_space_bound(segments.list(), segments.thresholds));
-  EXPECT_EQ(segments.next(), (GcStep{Kind::kCompact, 4, 1, 36 * kMiB, 28 * kMiB}));
-  EXPECT_GT(arrears_bytes(segments.list(), segments.thresholds), 0u);
-  segments.thresholds.valid_percent = 30;
-  EXPECT_FALSE(segments.next());
-  EXPECT_EQ(arrears_bytes(segments.list(), segments.thresholds), 0u);
-}
-
 TEST(SegmentGcPolicy, SplitsOversizedSegmentsFirst) {
   Segments segments;
   segments.thresholds.segment_bytes = 8 * kMiB;
