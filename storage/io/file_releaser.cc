@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <csignal>
 #include <utility>
 
@@ -13,11 +14,12 @@ namespace segue::storage {
 namespace {
 
 constexpr std::int64_t kTruncateStepBytes = 2 << 20;
-/// With more files than this queued, the steps follow each other without a pause.
-constexpr std::size_t kMaxThrottledFiles = 8;
+/// The pause halves with every this many queued files, so that the releaser keeps up.
+constexpr std::size_t kFilesPerHalving = 2;
+constexpr Duration kOpenFileRetryDelay = std::chrono::milliseconds(50);
 
 /// Returns true if nobody else has the file open. The file is already unlinked, so nobody can open
-/// it later either, except through /proc/PID/fd.
+/// it later either, except through /proc/PID/fd. Otherwise sets errno, to EAGAIN if it is open.
 ///
 /// The test briefly takes a write lease, which Linux grants only if the file is not open elsewhere.
 /// An open() during the lease sends this process a signal. The default, SIGIO, would kill the
@@ -49,43 +51,40 @@ void FileReleaser::release(FileDescriptor descriptor) {
   work_.notify_one();
 }
 
-void FileReleaser::drain() {
-  std::unique_lock lock(mutex_);
-  ++drains_;
-  work_.notify_one();
-  idle_.wait(lock, [this] { return waiting_.empty() && !closing_; });
-  --drains_;
-}
-
 void FileReleaser::run() {
   std::unique_lock lock(mutex_);
   for (;;) {
     work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
     if (waiting_.empty()) return;
     {
-      const FileDescriptor closing = std::move(waiting_.front());
+      FileDescriptor closing = std::move(waiting_.front());
       waiting_.pop_front();
-      closing_ = true;
       lock.unlock();
-      truncate_gradually(closing.get());
+      if (!truncate_gradually(closing.get())) keep(std::move(closing));
     }
     lock.lock();
-    closing_ = false;
-    if (waiting_.empty()) idle_.notify_all();
   }
 }
 
-void FileReleaser::truncate_gradually(int descriptor) {
+void FileReleaser::keep(FileDescriptor descriptor) {
+  std::unique_lock lock(mutex_);
+  if (stopping_) return;
+  waiting_.push_back(std::move(descriptor));
+  work_.wait_for(lock, kOpenFileRetryDelay / waiting_.size(), [this] { return stopping_; });
+}
+
+bool FileReleaser::truncate_gradually(int descriptor) {
   struct stat info {};
   // Do not truncate a file that still has a hard link, for example from a backup.
-  if (::fstat(descriptor, &info) != 0 || info.st_nlink != 0) return;
-  if (!is_only_descriptor(descriptor)) return;
+  if (::fstat(descriptor, &info) != 0 || info.st_nlink != 0) return true;
+  if (!is_only_descriptor(descriptor)) return errno != EAGAIN;
   for (std::int64_t left = info.st_size; left > kTruncateStepBytes;) {
     left -= kTruncateStepBytes;
     const TimePoint began = clock_.now();
-    if (::ftruncate(descriptor, left) != 0) return;
-    if (!pause(began)) return;
+    // Without the sync, the next sync of the log would pay for all steps since the previous one.
+    if (::ftruncate(descriptor, left) != 0 || ::fdatasync(descriptor) != 0 || !pause(began)) break;
   }
+  return true;
 }
 
 void FileReleaser::set_budget(DiskBudget* budget) {
@@ -98,9 +97,8 @@ bool FileReleaser::pause(TimePoint began) {
   const TimePoint now = clock_.now();
   if (budget_ != nullptr) budget_->add_deferrable_step(began, now);
   const Duration time = budget_ != nullptr ? budget_->allowed_at() - now : Duration::zero();
-  const auto is_awaited = [this] { return stopping_ || drains_ > 0; };
-  work_.wait_for(lock, time, [&] { return is_awaited() || waiting_.size() > kMaxThrottledFiles; });
-  return !is_awaited();
+  const auto halvings = waiting_.size() / kFilesPerHalving;
+  return !work_.wait_for(lock, time / (std::int64_t{1} << halvings), [this] { return stopping_; });
 }
 
 }  // namespace segue::storage

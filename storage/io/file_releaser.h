@@ -27,30 +27,29 @@ class FileReleaser {
   FileReleaser(const FileReleaser&) = delete;
   FileReleaser& operator=(const FileReleaser&) = delete;
 
-  /// Closes a deleted file in the background. If nothing else refers to the file, first frees its
-  /// space by truncating it in small steps. Requires a writable `descriptor`.
+  /// Closes a deleted file in the background. First waits until nobody else has the file open, and
+  /// frees its space by truncating it in small steps. Requires a writable `descriptor`.
   void release(FileDescriptor descriptor);
-  /// Blocks until all queued files are closed. Disables throttling while it waits.
-  void drain();
   /// Counts the steps as deferrable work of `budget`, which must stay valid until the next call.
   /// Without a budget, they do not pause.
   void set_budget(DiskBudget* budget);
 
  private:
   void run();
-  void truncate_gradually(int descriptor);
-  /// Sleeps until the budget allows another step after the one that `began` then. Wakes early if
-  /// too many files are queued. Returns false at once on shutdown and during drain().
+  /// Queues a file again that is open elsewhere, and pauses briefly. Closing it now would leave the
+  /// freeing to the other thread, which may be an event loop.
+  void keep(FileDescriptor descriptor);
+  /// Returns false if somebody else still has the file open.
+  bool truncate_gradually(int descriptor);
+  /// Sleeps until the budget allows another step after the one that `began` then. Sleeps less if
+  /// many files are queued. Returns false at once on shutdown.
   bool pause(TimePoint began);
 
   SystemClock clock_;
   std::mutex mutex_;  // guards the members below
   std::condition_variable work_;
-  std::condition_variable idle_;
   std::deque<FileDescriptor> waiting_;
   DiskBudget* budget_ = nullptr;
-  bool closing_ = false;
-  int drains_ = 0;
   bool stopping_ = false;
   std::thread thread_;
 };

@@ -173,8 +173,6 @@ Status PosixFileSystem::remove(const std::string& path) {
 }
 
 Status PosixFileSystem::remove_directory(const std::string& path) {
-  // Finish closing deleted files first, or rmdir would spin in the kernel until they are closed.
-  releaser_.drain();
   if (::rmdir(path.c_str()) == 0 || errno == ENOENT) return Status::ok();
   return system_error(path, "remove directory", errno);
 }

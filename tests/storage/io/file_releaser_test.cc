@@ -54,17 +54,6 @@ TEST(FileReleaser, DestructorClosesTheRemainingDescriptors) {
   }
 }
 
-TEST(FileReleaser, DrainWaitsForAllDescriptors) {
-  std::array<Pipe, 8> pipes;
-  FileReleaser releaser;
-  releaser.drain();  // returns immediately, since no descriptor is pending
-  for (const Pipe& pipe : pipes) releaser.release(FileDescriptor(pipe.ends[1]));
-  releaser.drain();
-  for (const Pipe& pipe : pipes) {
-    EXPECT_TRUE(pipe.is_at_end());
-  }
-}
-
 class RemovedFile : public ::testing::Test {
  protected:
   static constexpr std::int64_t kBytes = 8 << 20;
@@ -131,18 +120,24 @@ TEST_F(RemovedFile, CanBeOpenedThroughProcWhileBeingTruncated) {
   ::close(file);
 }
 
-TEST_F(RemovedFile, IsNotTruncatedWhileAReaderHasItOpen) {
+TEST_F(RemovedFile, IsTruncatedOnlyAfterItsLastReaderHasClosedIt) {
+  FileDescriptor kept(::open(path_.c_str(), O_WRONLY | O_CLOEXEC));
+  if (::fcntl(kept.get(), F_SETLEASE, F_WRLCK) != 0) {
+    GTEST_SKIP() << "the file system does not support leases";
+  }
+  ASSERT_EQ(::fcntl(kept.get(), F_SETLEASE, F_UNLCK), 0);
   auto reader = files_->open(path_, OpenMode::kRead);
   ASSERT_TRUE(reader);
-  EXPECT_TRUE(files_->remove(path_));
-  // remove_directory() waits until the background thread has finished with the removed file.
-  EXPECT_TRUE(files_->remove_directory(directory_));
+  ASSERT_EQ(::unlink(path_.c_str()), 0);
+  Pipe later;
+  FileReleaser releaser;
+  releaser.release(std::move(kept));
+  // Files are tried in order, so the first has had its turn once the second is closed.
+  releaser.release(FileDescriptor(later.ends[1]));
+  ASSERT_TRUE(eventually([&] { return later.is_at_end(); }));
   EXPECT_EQ(info().st_size, kBytes);
-  std::string bytes(kBytes, '\0');
-  const auto read = (*reader)->read(0, bytes.data(), bytes.size());
-  ASSERT_TRUE(read);
-  EXPECT_EQ(*read, bytes.size());
-  EXPECT_EQ(bytes, std::string(kBytes, 'x'));
+  reader->reset();
+  EXPECT_TRUE(eventually([&] { return info().st_size != kBytes; }));
 }
 
 TEST_F(RemovedFile, IsNotTruncatedWhenItHasAnotherLink) {
