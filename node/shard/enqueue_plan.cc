@@ -120,7 +120,7 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   const bool marks_earlier = target.mark != Sequence{0} && proposed.mark.next() < target.first;
   const bool may_be_lost = skips_sync_ && !marks_earlier && !queue.dedupe;
   if (!may_be_lost) sync_ = sync_ || messages.durability() == QueueDurability::kSync;
-  // A message that goes straight to a consumer need not wait for its write either.
+  // If a consumer is waiting, such a message may be delivered before it is written to the WAL.
   const bool is_delivered_at_once = target.mark != Sequence{0} && backlog == 0 && count == 1 &&
                                     queue.readers->ring.front() != nullptr;
   write_behind_ = write_behind_ && may_be_lost && is_delivered_at_once;

@@ -38,7 +38,8 @@ void BulkWindow::update(std::span<const std::uint64_t> published, const Feedback
       has_light_ = true;
     }
   }
-  // A lone session that is light for a moment, for example after a stall, must not limit itself.
+  // A stalled bulk publisher sends little, and so counts as light. Require a second publisher, or
+  // it would shrink its own window.
   const bool is_shared = (has_light_ && published.size() > 1) || feedback.beside_light_publisher;
   if (is_shared && now - std::exchange(light_seen_at_, now) <= kMaxLightGap) {
     light_until_ = now + kLightPublisherTimeout;

@@ -20,7 +20,7 @@ class BulkWindow {
  public:
   static constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
-  /// What the nodes' confirms have shown in one period.
+  /// Measurements from the confirms that the nodes sent between two calls of update().
   struct Feedback {
     /// The shortest time that the slowest node has needed for a synced publish, if there was one.
     std::optional<Duration> commit_time;

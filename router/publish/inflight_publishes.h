@@ -69,9 +69,10 @@ class InflightPublishes {
   /// Returns the number of publishes that were sent and await a node's reply.
   std::size_t in_flight() const { return in_flight_; }
   std::size_t pending() const;
-  /// Returns what the nodes' confirms have shown since the last call.
+  /// Returns the measurements for BulkWindow from the confirms received since the last call.
   BulkWindow::Feedback take_feedback();
-  /// Makes the next publish to each node report that this router has a light publisher.
+  /// Sets ShardPublish.has_light_publisher in the next publish to each node. The node passes it on
+  /// to the other routers, which then limit their bulk publishers. See BulkWindow.
   void announce_light_publisher();
   /// Returns the reason why the shard cannot accept publishes, or "" if it is available.
   std::string unavailable_reason(ShardId shard, Node* node) const;

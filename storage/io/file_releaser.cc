@@ -14,7 +14,8 @@ namespace segue::storage {
 namespace {
 
 constexpr std::int64_t kTruncateStepBytes = 2 << 20;
-/// The pause halves with every this many queued files, so that the releaser keeps up.
+/// The pause between two truncations shrinks as the queue grows, so that the releaser keeps up.
+/// It halves each time the queue grows by this number of files.
 constexpr std::size_t kFilesPerHalving = 2;
 constexpr Duration kOpenFileRetryDelay = std::chrono::milliseconds(50);
 

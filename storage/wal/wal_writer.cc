@@ -27,7 +27,7 @@ constexpr std::uint64_t kMargin = 16 * kWalBlock;
 /// size. A span counts as used until all its records are checkpointed.
 constexpr std::uint64_t kLogSpanBytes = 1 << 20;
 constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
-/// See LogRecord::write_behind. The first flush() after this time writes such a record.
+/// How long flush() may postpone the write of a record that sets LogRecord::write_behind.
 constexpr Duration kWriteBehindTime = std::chrono::milliseconds(10);
 constexpr int kFatalExitCode = 71;
 

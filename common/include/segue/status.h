@@ -54,7 +54,7 @@ Code code_from_number(std::uint32_t number);
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  // The attribute moves the code that builds an error out of the caller's ordinary path.
+  // Errors are rare. `cold` makes the compiler place error handling apart from frequently run code.
   [[gnu::cold]] Status(Code code, std::string message);
   [[gnu::cold]] Status(Code code, std::string message, std::shared_ptr<const v1::ErrorCause> cause);
 

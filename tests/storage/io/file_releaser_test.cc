@@ -132,7 +132,7 @@ TEST_F(RemovedFile, IsTruncatedOnlyAfterItsLastReaderHasClosedIt) {
   Pipe later;
   FileReleaser releaser;
   releaser.release(std::move(kept));
-  // Files are tried in order, so the first has had its turn once the second is closed.
+  // The releaser works in order. Once it has closed the pipe, it has also examined the open file.
   releaser.release(FileDescriptor(later.ends[1]));
   ASSERT_TRUE(eventually([&] { return later.is_at_end(); }));
   EXPECT_EQ(info().st_size, kBytes);
