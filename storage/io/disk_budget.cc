@@ -81,6 +81,11 @@ void DiskBudget::charge(bool deferrable, TimePoint began, TimePoint ended) {
       std::min(std::max(due_at_, began - kMaxCredit) + period_of(took, floor()), ended + kMaxPause);
 }
 
+bool DiskBudget::clients_are_idle(TimePoint now) const {
+  const std::lock_guard lock(mutex_);
+  return now >= last_log_write_ + kIdleAfter;
+}
+
 TimePoint DiskBudget::allowed_at() const {
   const std::lock_guard lock(mutex_);
   return std::min({allowed_at_, due_at_, last_log_write_ + kIdleAfter});

@@ -40,6 +40,8 @@ class DiskBudget {
   /// Sets how urgent the deferrable work is, from 0 for the lowest floor to 1 for the highest.
   void set_pressure(double pressure) { pressure_.store(pressure, std::memory_order_relaxed); }
 
+  /// Returns true if no client has waited for the log for kIdleAfter.
+  bool clients_are_idle(TimePoint now) const;
   /// Returns when the next deferrable step may begin, if no other work is waiting.
   TimePoint allowed_at() const;
   /// Returns when the floor entitles deferrable work to a step, even ahead of other work.

@@ -17,6 +17,9 @@ constexpr std::int64_t kTruncateStepBytes = 2 << 20;
 /// The pause between two truncations shrinks as the queue grows, so that the releaser keeps up.
 /// It halves each time the queue grows by this number of files.
 constexpr std::size_t kFilesPerHalving = 2;
+/// While clients are idle the budget sets no limit, so the pause is this multiple of a truncation's
+/// time instead. Without a pause, the truncations would slow GC's next copy.
+constexpr int kIdlePauseFactor = 8;
 constexpr Duration kOpenFileRetryDelay = std::chrono::milliseconds(50);
 
 /// Returns true if nobody else has the file open. The file is already unlinked, so nobody can open
@@ -83,7 +86,9 @@ bool FileReleaser::truncate_gradually(int descriptor) {
     left -= kTruncateStepBytes;
     const TimePoint began = clock_.now();
     // Without the sync, the next sync of the log would pay for all steps since the previous one.
-    if (::ftruncate(descriptor, left) != 0 || ::fdatasync(descriptor) != 0 || !pause(began)) break;
+    const bool needs_sync = !clients_are_idle();
+    if (::ftruncate(descriptor, left) != 0 || (needs_sync && ::fdatasync(descriptor) != 0)) break;
+    if (!pause(began)) break;
   }
   return true;
 }
@@ -93,11 +98,20 @@ void FileReleaser::set_budget(DiskBudget* budget) {
   budget_ = budget;
 }
 
+bool FileReleaser::clients_are_idle() {
+  const std::lock_guard lock(mutex_);
+  return budget_ == nullptr || budget_->clients_are_idle(clock_.now());
+}
+
 bool FileReleaser::pause(TimePoint began) {
   std::unique_lock lock(mutex_);
   const TimePoint now = clock_.now();
-  if (budget_ != nullptr) budget_->add_deferrable_step(began, now);
-  const Duration time = budget_ != nullptr ? budget_->allowed_at() - now : Duration::zero();
+  Duration time = Duration::zero();
+  if (budget_ != nullptr) {
+    budget_->add_deferrable_step(began, now);
+    time = budget_->clients_are_idle(now) ? kIdlePauseFactor * (now - began)
+                                          : budget_->allowed_at() - now;
+  }
   const auto halvings = waiting_.size() / kFilesPerHalving;
   return !work_.wait_for(lock, time / (std::int64_t{1} << halvings), [this] { return stopping_; });
 }

@@ -41,6 +41,7 @@ class FileReleaser {
   void keep(FileDescriptor descriptor);
   /// Returns false if somebody else still has the file open.
   bool truncate_gradually(int descriptor);
+  bool clients_are_idle();
   /// Sleeps until the budget allows another step after the one that `began` then. Sleeps less if
   /// many files are queued. Returns false at once on shutdown.
   bool pause(TimePoint began);
