@@ -47,13 +47,13 @@ void MemoryGovernor::review() {
   holders_.clear();
   std::uint64_t held = 0;
   std::vector<Session*> publishers;
-  std::vector<std::uint64_t> published;  // by each of the publishers since the last review
+  std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
   sessions_.for_each([&](Session& session) {
     if (!session.open() || session.ended()) return;
     PublishLedger& ledger = *session.ledger();
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       publishers.push_back(&session);
-      published.push_back(std::exchange(ledger.recent_bytes, 0));
+      published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
     }
     const std::uint64_t bytes =
         ledger.held_bytes() + deliveries_.held_bytes(session) + session.output().unsent_bytes();
@@ -70,7 +70,8 @@ void MemoryGovernor::review() {
   bulk_window_.update(published, publishes_.take_feedback(), time_.now);
   if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
   for (std::size_t i = 0; i < publishers.size(); ++i) {
-    send_window(*publishers[i], share, bulk_window_.of(published[i]));
+    publishers[i]->ledger()->bulk_at = published[i].bulk_at;
+    send_window(*publishers[i], share, bulk_window_.of(published[i].bytes));
   }
 }
 

@@ -9,9 +9,11 @@ namespace segue::router {
 namespace {
 
 constexpr double kBulkBytesPerSecond = 5 << 20;
-constexpr Duration kLightPublisherTimeout = std::chrono::seconds(1);
-// Publishes that are further apart than this are not worth slowing a bulk publisher for.
-constexpr Duration kMaxLightGap = std::chrono::milliseconds(150);
+// The window stays small for twice the gap between light publishes, and at least this long.
+constexpr Duration kMinLightTimeout = std::chrono::seconds(1);
+// Publishes that are further apart than this are not worth slowing a bulk publisher for. It is also
+// how long a bulk publisher must stay slow before it counts as light.
+constexpr Duration kMaxLightGap = std::chrono::seconds(10);
 constexpr Duration kProbeInterval = std::chrono::seconds(5);
 constexpr Duration kProbeTime = std::chrono::milliseconds(100);
 // A node writes one group commit while it collects the next. With this many commit times in flight,
@@ -22,27 +24,29 @@ constexpr std::uint64_t kMinWindow = 128 << 10;
 
 }  // namespace
 
-void BulkWindow::update(std::span<const std::uint64_t> published, const Feedback& feedback,
-                        TimePoint now) {
+void BulkWindow::update(std::span<Publisher> publishers, const Feedback& feedback, TimePoint now) {
   const std::chrono::duration<double> period = now - std::exchange(updated_at_, now);
   if (period.count() <= 0) return;
   bulk_bytes_ = static_cast<std::uint64_t>(kBulkBytesPerSecond * period.count());
   std::uint64_t total = 0;
   std::uint64_t sessions = 0;
   has_light_ = false;
-  for (const std::uint64_t bytes : published) {
-    if (bytes > bulk_bytes_) {
-      total += bytes;
+  for (Publisher& publisher : publishers) {
+    if (publisher.bytes > bulk_bytes_) {
+      total += publisher.bytes;
       ++sessions;
-    } else if (bytes > 0) {
+      publisher.bulk_at = now;
+    } else if (publisher.bytes > 0 && now - publisher.bulk_at > kMaxLightGap) {
       has_light_ = true;
     }
   }
-  // A stalled bulk publisher sends little, and so counts as light. Require a second publisher, or
-  // it would shrink its own window.
-  const bool is_shared = (has_light_ && published.size() > 1) || feedback.beside_light_publisher;
-  if (is_shared && now - std::exchange(light_seen_at_, now) <= kMaxLightGap) {
-    light_until_ = now + kLightPublisherTimeout;
+  // A bulk publisher's first period can look light. Require a second publisher, or one that
+  // reconnects for each burst would shrink its own window.
+  if ((has_light_ && publishers.size() > 1) || feedback.beside_light_publisher) {
+    const Duration gap = now - std::exchange(light_seen_at_, now);
+    if (gap <= kMaxLightGap) {
+      light_until_ = std::max(light_until_, now + std::max(2 * gap, kMinLightTimeout));
+    }
   }
   const bool was_limited = std::exchange(window_, kUnlimited) != kUnlimited;
   if (sessions == 0 || now >= light_until_) return;

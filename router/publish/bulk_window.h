@@ -27,8 +27,13 @@ class BulkWindow {
     bool beside_light_publisher = false;  // another router has one
   };
 
-  /// Starts a new period. `published` has the bytes that each publisher sent in the previous one.
-  void update(std::span<const std::uint64_t> published, const Feedback& feedback, TimePoint now);
+  struct Publisher {
+    std::uint64_t bytes = 0;  // sent in the previous period
+    TimePoint bulk_at{};      // when it last published in bulk
+  };
+
+  /// Starts a new period, and updates each publisher's `bulk_at`, which the caller must keep.
+  void update(std::span<Publisher> publishers, const Feedback& feedback, TimePoint now);
   /// Returns true if a session of this router published lightly in the previous period.
   bool has_light_publisher() const { return has_light_; }
   /// Returns how many unconfirmed bytes a session may have, given that it sent `published` bytes in

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "router/base/ids.h"
@@ -103,6 +104,8 @@ class PublishLedger {
   /// The bytes that the session has published, including kMessageCost per message, since
   /// MemoryGovernor last reset this counter.
   std::uint64_t recent_bytes = 0;
+  /// When the session last published in bulk. See BulkWindow.
+  TimePoint bulk_at{};
   /// The number of this session's batches that are unsent or awaiting a node's reply. A client
   /// batch counts once for each shard that it goes to.
   std::size_t pending = 0;

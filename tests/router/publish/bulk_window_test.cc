@@ -16,10 +16,16 @@ class BulkWindowTest : public ::testing::Test {
  protected:
   BulkWindowTest() { pass({}); }
   void pass(const std::vector<std::uint64_t>& published, Duration commit_time = 200us) {
-    window_.update(published, {commit_time}, now_ += 100ms);
+    pass_with(published, {commit_time});
+  }
+  /// A position in `published` stands for the same session in every call.
+  void pass_with(const std::vector<std::uint64_t>& published, BulkWindow::Feedback feedback) {
+    for (std::size_t i = 0; i < published.size(); ++i) publishers_.at(i).bytes = published[i];
+    window_.update({publishers_.data(), published.size()}, feedback, now_ += 100ms);
   }
 
   BulkWindow window_;
+  std::vector<BulkWindow::Publisher> publishers_{3};
   TimePoint now_ = TimePoint() + 1h;
 };
 
@@ -40,16 +46,32 @@ TEST_F(BulkWindowTest, BulkPublishersShareAWindowWhileALightOneIsActive) {
 }
 
 TEST_F(BulkWindowTest, ALightPublisherOfAnotherRouterCountsButIsNotAnnouncedAgain) {
-  for (int i = 0; i < 3; ++i) window_.update({&kBulk, 1}, {200us, true}, now_ += 100ms);
+  for (int i = 0; i < 3; ++i) pass_with({kBulk}, {200us, true});
   EXPECT_EQ(window_.of(kBulk), 512u << 10);
   EXPECT_FALSE(window_.has_light_publisher());
-  pass({kLight});
+  pass({0, kLight});
   EXPECT_TRUE(window_.has_light_publisher());
 }
 
-TEST_F(BulkWindowTest, OccasionalPublishesLimitNobody) {
-  for (int i = 0; i < 30; ++i) {
-    i % 3 == 0 ? pass({kBulk, kLight}) : pass({kBulk});
+TEST_F(BulkWindowTest, APublisherWithSecondsBetweenItsMessagesIsProtected) {
+  for (int i = 0; i < 300; ++i) {
+    if (i > 50) {
+      EXPECT_LE(window_.of(kBulk), 512u << 10) << i;
+    }
+    i % 50 == 0 ? pass({kBulk, kLight}) : pass({kBulk});
+  }
+}
+
+TEST_F(BulkWindowTest, ABulkPublisherThatStallsIsNotLight) {
+  for (int i = 1; i < 300; ++i) {
+    pass({kBulk, i % 20 == 0 ? kLight : kBulk});
+    EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
+  }
+}
+
+TEST_F(BulkWindowTest, RarePublishesLimitNobody) {
+  for (int i = 0; i < 400; ++i) {
+    i % 110 == 0 ? pass({kBulk, kLight}) : pass({kBulk});
     EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
   }
 }
