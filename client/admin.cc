@@ -340,6 +340,7 @@ Status Admin::set_user(const std::string& name, const UserOptions& options) {
   user->set_name(name);
   user->set_password_hash(options.password.empty() ? options.password_hash
                                                    : hash_password(options.password));
+  user->set_remove_password(options.remove_password);
   if (options.administrator) user->set_administrator(*options.administrator);
   if (options.max_connections) user->set_max_connections(*options.max_connections);
   if (options.max_channels) user->set_max_channels(*options.max_channels);

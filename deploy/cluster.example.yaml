@@ -317,6 +317,9 @@ security:
   # Whether clients must log in even while the catalog has no users.
   # Unit: true or false. Default: false.
   require_login: false
+  # Whether the user 'guest' may log in from other hosts than the router's own.
+  # Unit: true or false. Default: false.
+  allow_remote_guest: false
   # Allows listening beyond loopback without keys or require_login, and sending etcd's password
   # unencrypted. Anyone who can reach an unprotected port can then take over the cluster.
   # Unit: true or false. Default: false.

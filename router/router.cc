@@ -56,7 +56,8 @@ SessionCore::Options core_options(const ClusterConfig& config, const MemoryShare
 Authenticator::Options login_options(const ClusterConfig& config, const MemoryShares& shares) {
   const std::uint64_t hashes =
       std::min<std::uint64_t>(shares.password_hashes(), std::thread::hardware_concurrency());
-  return {config.security.require_login, std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks)};
+  return {config.security.require_login, std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks),
+          config.security.allow_remote_guest};
 }
 
 }  // namespace

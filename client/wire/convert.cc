@@ -261,6 +261,10 @@ UserDescription from_wire(const v1::UserDescription& wire) {
   if (wire.definition().has_max_connections())
     user.max_connections = wire.definition().max_connections();
   if (wire.definition().has_max_channels()) user.max_channels = wire.definition().max_channels();
+  for (const v1::TopicPermission& topic : wire.definition().topic_permissions()) {
+    user.topic_permissions.push_back(
+        {topic.vhost(), topic.exchange(), topic.write(), topic.read()});
+  }
   for (const v1::PermissionDefinition& permission : wire.permissions()) {
     user.permissions[permission.vhost()] = {permission.configure(), permission.write(),
                                             permission.read()};

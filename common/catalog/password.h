@@ -17,6 +17,9 @@ namespace segue {
 // Computing or verifying an Argon2id hash takes 19 MiB and tens of milliseconds, so an event loop
 // must leave it to another thread.
 
+/// The name and the password of RabbitMQ's default user.
+inline constexpr std::string_view kGuestUser = "guest";
+
 inline constexpr std::size_t kMaxPasswordBytes = 1024;
 /// Checks that `password` is 1 to 1,024 bytes of UTF-8. Otherwise returns PRECONDITION_FAILED with
 /// a sentence fragment such as "is empty".

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -12,6 +13,28 @@ namespace segue {
 
 /// The tag by which RabbitMQ and its tools recognize an administrator.
 inline constexpr std::string_view kAdministratorTag = "administrator";
+
+// The other tags that grant a role. See docs/reference/semantics/users-and-permissions.md.
+inline constexpr std::string_view kManagementTag = "management";
+inline constexpr std::string_view kPolicymakerTag = "policymaker";
+inline constexpr std::string_view kMonitoringTag = "monitoring";
+inline constexpr std::string_view kImpersonatorTag = "impersonator";
+
+/// Returns true if the user has the tag `role`, or one that includes it. Administrators have every
+/// role except that of an impersonator. Policymakers and monitoring users are also managers.
+inline bool has_role(const v1::UserDefinition& user, std::string_view role) {
+  if (role == kAdministratorTag) return user.administrator();
+  if (user.administrator() && role != kImpersonatorTag) return true;
+  return std::ranges::any_of(user.tags(), [&](const std::string& tag) {
+    return tag == role ||
+           (role == kManagementTag && (tag == kPolicymakerTag || tag == kMonitoringTag));
+  });
+}
+
+/// Returns true if the user can manage the cluster: an administrator who has a password.
+inline bool can_administer(const v1::UserDefinition& user) {
+  return user.administrator() && !user.password_hash().empty();
+}
 
 /// The maximum number of tags per user, besides kAdministratorTag, and the maximum size of a tag.
 inline constexpr std::size_t kMaxUserTags = 32;

@@ -1,7 +1,10 @@
 #include "common/catalog/users.h"
 
 #include <algorithm>
+#include <cctype>
 #include <utility>
+
+#include "common/catalog/user_tags.h"
 
 namespace segue {
 
@@ -17,10 +20,48 @@ std::optional<Pattern> compiled(const std::string& expression) {
   return *std::move(pattern);
 }
 
+/// Returns a regular expression that matches `text` literally.
+std::string literal_pattern(std::string_view text) {
+  std::string pattern;
+  for (const char letter : text) {
+    if (std::ispunct(static_cast<unsigned char>(letter)) != 0) pattern += '\\';
+    pattern += letter;
+  }
+  return pattern;
+}
+
 }  // namespace
 
+Result<Pattern> Users::compile_topic_pattern(std::string_view expression, std::string_view user,
+                                             std::string_view vhost) {
+  constexpr std::string_view kUser = "{username}";
+  constexpr std::string_view kVhost = "{vhost}";
+  if (expression.empty()) return Pattern::compile("^$");
+  if (expression.size() > Pattern::kMaxBytes) return Pattern::compile(expression);  // fails
+  std::string expanded;
+  while (!expression.empty()) {
+    const bool is_user = expression.starts_with(kUser);
+    if (is_user || expression.starts_with(kVhost)) {
+      expanded += literal_pattern(is_user ? user : vhost);
+      expression.remove_prefix((is_user ? kUser : kVhost).size());
+    } else {
+      expanded += expression.front();
+      expression.remove_prefix(1);
+    }
+  }
+  return Pattern::compile(expanded);
+}
+
 void Users::set(const v1::UserDefinition& user) {
-  users_[user.name()].definition = user;
+  User& stored = users_[user.name()];
+  stored.definition = user;
+  stored.topics.clear();
+  for (const v1::TopicPermission& topic : user.topic_permissions()) {
+    stored.topics.emplace(
+        std::pair(topic.vhost(), topic.exchange()),
+        TopicPatterns{compile_topic_pattern(topic.write(), user.name(), topic.vhost()),
+                      compile_topic_pattern(topic.read(), user.name(), topic.vhost())});
+  }
 }
 
 void Users::erase(std::string_view name) {
@@ -49,7 +90,7 @@ void Users::clear() {
 
 std::size_t Users::administrators() const {
   return static_cast<std::size_t>(std::count_if(users_.begin(), users_.end(), [](const auto& user) {
-    return user.second.definition.administrator();
+    return can_administer(user.second.definition);
   }));
 }
 
@@ -95,6 +136,11 @@ bool Users::is_administrator(std::string_view user) const {
   return found != nullptr && found->administrator();
 }
 
+bool Users::has_role(std::string_view user, std::string_view role) const {
+  const v1::UserDefinition* const found = find(user);
+  return found != nullptr && segue::has_role(*found, role);
+}
+
 bool Users::may_enter(std::string_view user, std::string_view vhost) const {
   return is_administrator(user) || permission(user, vhost) != nullptr;
 }
@@ -112,6 +158,24 @@ Pattern::Match Users::match(std::string_view user, std::string_view vhost, Right
   const Pattern::Match result = pattern->match(name.substr(0, kMatchedNameBytes), work);
   work_ += work.total;
   return result;
+}
+
+bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right right,
+                          std::string_view exchange, std::string_view key) const {
+  const auto found = users_.find(user);
+  if (found == users_.end()) return false;
+  const auto& topics = found->second.topics;
+  if (topics.empty() || found->second.definition.administrator()) return true;
+  const auto topic = topics.find({std::string(vhost), std::string(exchange)});
+  if (topic == topics.end()) return true;
+  const Result<Pattern>& pattern =
+      right == Right::kWrite ? topic->second.write : topic->second.read;
+  // Matching only the start of a longer key could let a forbidden ending pass.
+  if (!pattern || key.size() > kMatchedNameBytes) return false;
+  Pattern::Work work;
+  const Pattern::Match result = pattern->match(key, work);
+  work_ += work.total;
+  return result == Pattern::Match::kYes;
 }
 
 }  // namespace segue

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/text/pattern.h"
@@ -18,7 +19,11 @@ class Users {
  public:
   enum class Right : std::uint8_t { kConfigure, kWrite, kRead };
 
-  /// Adds or replaces a user.
+  /// Compiles a pattern of a topic permission, after replacing {username} and {vhost}.
+  static Result<Pattern> compile_topic_pattern(std::string_view expression, std::string_view user,
+                                               std::string_view vhost);
+
+  /// Adds or replaces a user. A topic pattern that fails to compile matches nothing.
   void set(const v1::UserDefinition& user);
   void erase(std::string_view name);
   /// Adds or replaces a permission. A pattern that is empty or fails to compile matches nothing.
@@ -27,6 +32,7 @@ class Users {
   void clear();
 
   std::size_t count() const { return users_.size(); }
+  /// Returns the number of administrators who have a password.
   std::size_t administrators() const;
   /// Returns the user, or null. The pointer is valid until the users are next modified.
   const v1::UserDefinition* find(std::string_view name) const;
@@ -38,6 +44,8 @@ class Users {
   std::vector<const v1::PermissionDefinition*> permissions_of(std::string_view user) const;
 
   bool is_administrator(std::string_view user) const;
+  /// Returns true if the user exists and has the role that the tag `role` grants.
+  bool has_role(std::string_view user, std::string_view role) const;
   /// Returns true if the user may open a session in the virtual host.
   bool may_enter(std::string_view user, std::string_view vhost) const;
   /// Returns true if the user has `right` on the queue or exchange `name`.
@@ -49,6 +57,10 @@ class Users {
   /// nothing.
   Pattern::Match match(std::string_view user, std::string_view vhost, Right right,
                        std::string_view name) const;
+  /// Returns false if a topic permission for the exchange forbids publishing (kWrite) or binding
+  /// (kRead) with `key`. The caller must check that the exchange is a topic exchange.
+  bool may_use_topic(std::string_view user, std::string_view vhost, Right right,
+                     std::string_view exchange, std::string_view key) const;
   /// Returns the Pattern::Work::total of all permission checks so far. A caller that checks many
   /// names watches its growth, and continues in a later loop iteration if it is large.
   std::int64_t work() const { return work_; }
@@ -60,9 +72,14 @@ class Users {
     std::optional<Pattern> write;
     std::optional<Pattern> read;
   };
+  struct TopicPatterns {
+    Result<Pattern> write;
+    Result<Pattern> read;
+  };
   struct User {
     v1::UserDefinition definition;
-    std::map<std::string, Permission, std::less<>> permissions;  // by virtual host
+    std::map<std::pair<std::string, std::string>, TopicPatterns> topics;  // by vhost and exchange
+    std::map<std::string, Permission, std::less<>> permissions;           // by virtual host
   };
 
   const Permission* permission(std::string_view user, std::string_view vhost) const;

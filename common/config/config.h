@@ -157,6 +157,7 @@ struct SecurityConfig {
   std::string router_key_file;
   std::string client_keys_file;
   bool require_login = false;
+  bool allow_remote_guest = false;
   bool insecure = false;
   std::vector<std::string> trusted_proxies;  // addresses and CIDR ranges
 

@@ -302,6 +302,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"security.require_login", kBoolean, false, "false", kNone, kNone, "",
      "Whether clients must log in even while the catalog has no users.",
      SEGUE_FIELD(security.require_login)},
+    {"security.allow_remote_guest", kBoolean, false, "false", kNone, kNone, "",
+     "Whether the user 'guest' may log in from other hosts than the router's own.",
+     SEGUE_FIELD(security.allow_remote_guest)},
     {"security.insecure", kBoolean, false, "false", kNone, kNone, "",
      "Allows listening beyond loopback without keys or require_login, and sending etcd's password "
      "unencrypted. Anyone who can reach an unprotected port can then take over the cluster.",

@@ -122,6 +122,19 @@ std::string difference(const v1::UserDefinition& wanted, const v1::UserDefinitio
     differences.add("tags", tags_text(wanted), tags_text(current));
   }
   differences.add_limits(kUserLimits, wanted, current);
+  // An import adds and replaces topic permissions, but removes none.
+  const auto patterns = [](const v1::TopicPermission& topic) {
+    return fmt::format("write {} and read {}", full_name(topic.write()), full_name(topic.read()));
+  };
+  for (const v1::TopicPermission& topic : wanted.topic_permissions()) {
+    const auto found = std::ranges::find_if(current.topic_permissions(), [&](const auto& other) {
+      return other.vhost() == topic.vhost() && other.exchange() == topic.exchange();
+    });
+    differences.add(fmt::format("the topic permission for {} in {}", full_name(topic.exchange()),
+                                full_name(topic.vhost())),
+                    patterns(topic),
+                    found == current.topic_permissions().end() ? "not set" : patterns(*found));
+  }
   std::string text = differences.take();
   // Never print password hashes.
   if (wanted.password_hash() == current.password_hash()) return text;
@@ -150,13 +163,15 @@ Compared compared_user(const v1::UserChange& wanted, const std::string& password
   const v1::UserDefinition* const existing = current.users().find(wanted.name());
   if (existing == nullptr) return {};
   const std::string& hash = existing->password_hash();
-  const bool upgraded = is_legacy_hash(wanted.password_hash()) && !is_legacy_hash(hash);
+  const bool upgraded =
+      is_legacy_hash(wanted.password_hash()) && !hash.empty() && !is_legacy_hash(hash);
   // Hashes are salted, so a plain password is verified instead.
   const bool same = upgraded || (!password.empty() && verify_password(password, hash));
   v1::UserDefinition user;
   user.set_password_hash(same ? hash : wanted.password_hash());
   user.set_administrator(wanted.administrator());
   *user.mutable_tags() = wanted.tags().tags();
+  *user.mutable_topic_permissions() = wanted.set_topic_permissions();
   apply_limits(wanted, user);
   Compared result = compared(user, existing);
   result.password_unknown = upgraded;
@@ -232,14 +247,16 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
   // administrator.
   for (const bool administrators : {true, false}) {
     for (const auto& [name, user] : definitions.users) {
-      if (user.administrator() != administrators) continue;
+      if (can_administer(user) != administrators) continue;
       DefinedObject& object = objects.emplace_back();
       object.text = "user " + full_name(name);
       if (definitions.passwords.contains(name)) object.password = definitions.passwords.at(name);
       v1::UserChange& set = *object.operation.mutable_set_user();
       set.set_name(name);
       set.set_password_hash(user.password_hash());
-      set.set_administrator(administrators);
+      set.set_remove_password(user.password_hash().empty());
+      set.set_administrator(user.administrator());
+      *set.mutable_set_topic_permissions() = user.topic_permissions();
       *set.mutable_tags()->mutable_tags() = user.tags();
       for (std::size_t i = 0; i < kUserLimits.size(); ++i) {
         const std::optional<std::uint64_t> limit = kUserLimits[i].of(user);

@@ -9,6 +9,7 @@
 
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
+#include "common/text/json_output.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {
@@ -73,6 +74,9 @@ Result<ReadDefinitions> load_definitions(const std::string& path);
 std::string definitions_json(const Definitions& definitions);
 /// Serializes `definitions` as YAML, with the same content as definitions_json().
 std::string definitions_yaml(const Definitions& definitions);
+
+/// Writes the members of a topic permission, which are the same in every JSON format.
+JsonWriter& write_topic_permission(JsonWriter& json, const v1::TopicPermission& topic);
 
 /// One object of a definitions document.
 struct DefinedObject {

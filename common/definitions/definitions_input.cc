@@ -136,8 +136,8 @@ class NativeReader {
     return {};
   }
   Status user(Members& members, const std::string& path) {
-    members.only(
-        {"name", "password_hash", "administrator", "tags", "max_connections", "max_channels"});
+    members.only({"name", "password_hash", "administrator", "tags", "max_connections",
+                  "max_channels", "topic_permissions"});
     v1::UserDefinition user;
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash"));
@@ -145,6 +145,13 @@ class NativeReader {
     for (const std::string& tag : members.texts("tags")) user.add_tags(tag);
     for (const auto& limit : kUserLimits) limit.set(user, members.limit(limit.name));
     SEGUE_RETURN_IF_ERROR(members.status());
+    const auto add_topic = [&](const JsonValue& item, const std::string& item_path) {
+      Members topic(item, path + "." + item_path);
+      topic.only({"vhost", "exchange", "write", "read"});
+      *user.add_topic_permissions() = topic.topic_permission(vhost_);
+      return topic.status();
+    };
+    SEGUE_RETURN_IF_ERROR(each_item(members.object(), "topic_permissions", add_topic));
     if (!user.administrator() && std::ranges::count(user.tags(), kAdministratorTag) > 0) {
       return invalid_definitions(
           path +

@@ -121,6 +121,15 @@ class Members {
     }
     return std::move(*read);
   }
+  /// Reads the object as a topic permission. `vhost` applies if it names no virtual host.
+  v1::TopicPermission topic_permission(const std::string& vhost) {
+    v1::TopicPermission topic;
+    topic.set_vhost(text("vhost", vhost));
+    topic.set_exchange(text("exchange"));
+    topic.set_write(text("write"));
+    topic.set_read(text("read"));
+    return topic;
+  }
   /// Rejects any member that is not in `known`.
   void only(std::initializer_list<std::string_view> known) {
     if (!object_.is_object()) return;
@@ -133,6 +142,7 @@ class Members {
                        list));
     }
   }
+  const JsonValue& object() const { return object_; }
   const Status& status() const { return status_; }
 
  private:

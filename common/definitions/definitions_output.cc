@@ -124,6 +124,12 @@ void write_users(const Definitions& definitions, Lines& lines) {
       json.array_field("tags", tags);
     }
     lines.limits(kUserLimits, user);
+    if (!user.topic_permissions().empty()) {
+      json.key("topic_permissions").begin_array();
+      for (const auto& topic : user.topic_permissions())
+        write_topic_permission(json.begin_object(), topic).end_object();
+      json.end_array();
+    }
     lines.end();
   }
 }
@@ -139,6 +145,11 @@ void write_permissions(const Definitions& definitions, Lines& lines) {
 }
 
 }  // namespace
+
+JsonWriter& write_topic_permission(JsonWriter& json, const v1::TopicPermission& topic) {
+  json.field("vhost", topic.vhost()).field("exchange", topic.exchange());
+  return json.field("write", topic.write()).field("read", topic.read());
+}
 
 std::string definitions_yaml(const Definitions& definitions) {
   const auto document = parse_json(definitions_json(definitions));

@@ -52,8 +52,6 @@ constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal
 constexpr std::array kNativeMembers = {"administrator", "apply_to",        "max_queues",
                                        "max_sessions",  "max_bytes",       "max_exchanges",
                                        "max_bindings",  "max_connections", "max_channels"};
-/// The name and password of RabbitMQ's default user.
-constexpr std::string_view kGuest = "guest";
 
 template <typename List>
 bool contains(const List& list, std::string_view name) {
@@ -81,6 +79,7 @@ class RabbitReader {
     if (!options_.from_vhost) {
       SEGUE_RETURN_IF_ERROR(each("users", &RabbitReader::user));
       SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
+      SEGUE_RETURN_IF_ERROR(each("topic_permissions", &RabbitReader::topic_permission));
     }
     SEGUE_RETURN_IF_ERROR(each("global_parameters", &RabbitReader::global_parameter));
     other_sections();
@@ -358,7 +357,7 @@ class RabbitReader {
     return top.text("product_name", "") == "Segue" && !top.has("parameters");
   }
 
-  /// Imports a user who has a plain password or a compatible hash.
+  /// Imports a user who has a plain password, a compatible hash or no password.
   Status user(const JsonValue& item, const std::string& path) {
     Members members(item, path);
     v1::UserDefinition user;
@@ -370,21 +369,22 @@ class RabbitReader {
     const std::vector<std::string> tags = members.tags();
     if (!members.status()) return members.status();
     const std::string label = fmt::format("user '{}'", printable(user.name()));
-    std::string why;
     const bool plain = user.password_hash().empty() && check_password(password).is_ok();
     if (plain) user.set_password_hash(hash_password(password));
     const bool compatible = plain || contains(kHashings, hashing);
-    if (!compatible || !check_password_hash(user.password_hash())) {
-      why =
+    if (user.password_hash().empty() && password.empty()) {
+      note(false, label, "has no password, and can log in only with a client certificate");
+    } else if (!compatible || !check_password_hash(user.password_hash())) {
+      note(
+          true, label,
           fmt::format("its password cannot be imported ({}): recreate the user (segue user create)",
-                      compatible ? "no valid password or password_hash" : printable(hashing));
-    } else if (user.name() == kGuest && verify_password(kGuest, user.password_hash())) {
-      why = "has the well-known default password: create your own user (segue user create)";
-    }
-    if (!why.empty()) {
-      note(true, label, std::move(why));
+                      compatible ? "no valid password or password_hash" : printable(hashing)));
       left_out_users_.insert(user.name());
       return {};
+    }
+    if (user.name() == kGuestUser) {
+      note(false, label,
+           "can log in only from a router's own host, unless security.allow_remote_guest is set");
     }
     if (plain) to_.definitions.passwords[user.name()] = password;
     if (!limits.empty()) set_limits(kUserLimits, *find_member(item, "limits"), label, user);
@@ -411,6 +411,20 @@ class RabbitReader {
     return {};
   }
 
+  Status topic_permission(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
+    const std::string name = members.text("user");
+    const v1::TopicPermission topic = members.topic_permission(options_.vhost);
+    if (!members.status() || left_out_users_.contains(name)) return members.status();
+    if (const auto user = to_.definitions.users.find(name); user != to_.definitions.users.end()) {
+      *user->second.add_topic_permissions() = topic;
+    } else {
+      note(true, object("topic permission of user", topic.vhost(), name),
+           "its user is not in the document: use segue permission set --exchange");
+    }
+    return {};
+  }
+
   void other_sections() {
     constexpr std::array kRead = {
         std::string_view("exchanges"), std::string_view("queues"),
@@ -419,7 +433,7 @@ class RabbitReader {
     for (const auto& [name, value] : document_.items()) {
       if (contains(kRead, name) || !(value.is_array() || name == "limits")) continue;
       std::size_t number = value.size();
-      if (name == "users" || name == "permissions") {
+      if (name == "users" || name == "permissions" || name == "topic_permissions") {
         if (options_.from_vhost && number > 0) {
           note(true, name, "are cluster-wide: use --all-vhosts to import them");
         }
@@ -427,11 +441,8 @@ class RabbitReader {
       }
       if (name == "parameters") number = other_parameters_;
       if (number == 0) continue;
-      const std::string how_many = fmt::format(" ({} in the document)", number);
       note(true, printable(name),
-           name == "topic_permissions"
-               ? "not supported: write permission on an exchange allows any routing key" + how_many
-               : "not supported by Segue" + how_many);
+           fmt::format("not supported by Segue ({} in the document)", number));
     }
   }
 

@@ -35,7 +35,8 @@ std::vector<std::span<const DefinedObject>> batches_of(std::span<const DefinedOb
   // Other users wait for the administrators, because a cluster's first user must be one.
   const auto alike = [](const DefinedObject& a, const DefinedObject& b) {
     return a.vhost == b.vhost && a.operation.kind_case() == b.operation.kind_case() &&
-           a.operation.set_user().administrator() == b.operation.set_user().administrator();
+           a.operation.set_user().administrator() == b.operation.set_user().administrator() &&
+           a.operation.set_user().remove_password() == b.operation.set_user().remove_password();
   };
   std::vector<std::span<const DefinedObject>> batches;
   while (!objects.empty()) {

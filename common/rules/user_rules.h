@@ -10,14 +10,17 @@
 namespace segue {
 
 // These functions validate a user or permission operation and store the resulting catalog changes
-// in `decision`. If any users exist, at least one must be an administrator, so that users can
-// always be managed.
+// in `decision`. If any users exist, at least one must be an administrator with a password, so
+// that users can always be managed.
 
 /// Maximum number of users in a cluster.
 inline constexpr std::size_t kMaxUsers = 10'000;
+/// Maximum number of topic permissions per user. Each change of the user compiles all of them.
+inline constexpr std::size_t kMaxTopicPermissions = 256;
 
-/// Creates or updates a user. Fails with PRECONDITION_FAILED if the name or the tags are invalid, a
-/// new user has no password or no administrator would remain, and with RESOURCE_ERROR at kMaxUsers.
+/// Creates or updates a user. Fails with PRECONDITION_FAILED if the name, a tag or a pattern is
+/// invalid, a new user has neither a password nor `remove_password`, or no administrator would
+/// remain. Fails with RESOURCE_ERROR at a limit, and with NOT_FOUND for an unknown virtual host.
 /// The tag "administrator" is added or removed to match the user's `administrator` field.
 Status decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                        CatalogDecision& decision);

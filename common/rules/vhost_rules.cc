@@ -1,6 +1,7 @@
 #include "common/rules/vhost_rules.h"
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -139,7 +140,14 @@ bool deletion_step(const CatalogState& state, const std::string& vhost, std::siz
   }
   for (const v1::UserDefinition* user : state.users().list("", state.users().count())) {
     if (changes.size() >= max) break;
-    if (state.users().find_permission(vhost, user->name()) == nullptr) continue;
+    const auto is_here = [&](const v1::TopicPermission& topic) { return topic.vhost() == vhost; };
+    if (std::ranges::any_of(user->topic_permissions(), is_here)) {
+      auto& topics =
+          *(*changes.emplace_back().mutable_user_set() = *user).mutable_topic_permissions();
+      topics.erase(std::remove_if(topics.begin(), topics.end(), is_here), topics.end());
+    }
+    if (changes.size() >= max || state.users().find_permission(vhost, user->name()) == nullptr)
+      continue;
     v1::PermissionKey& key = *changes.emplace_back().mutable_permission_deleted();
     key.set_vhost(vhost);
     key.set_user(user->name());

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include "common/base/utf8.h"
+#include "common/catalog/user_tags.h"
 #include "common/protocol/redrive.h"
 #include "common/protocol/reply_queue.h"
 #include "common/rules/queue_arguments.h"
@@ -58,7 +59,11 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
   }
   SEGUE_RETURN_IF_ERROR(read_properties(properties, *header_.mutable_properties()));
   const std::string& user = header_.properties().user_id();
-  if (!user.empty() && user != sender.login) {
+  const auto may_impersonate = [&] {
+    const v1::UserDefinition* const account = core_.account_of(sender.session);
+    return account != nullptr && has_role(*account, kImpersonatorTag);
+  };
+  if (!user.empty() && user != sender.login && !may_impersonate()) {
     const Status refusal =
         refused_publish(fmt::format("user_id property set to {} but authenticated user was {}",
                                     in_quotes(user), in_quotes(sender.login)));

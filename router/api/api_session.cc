@@ -42,8 +42,8 @@ class ApiSession::Output final : public SessionOutput {
   }
 
   void on_opened(const Session& session) override {
-    std::exchange(opened_, nullptr)(std::shared_ptr<ApiSession>(
-        new ApiSession(session, core_.is_administrator(session), post_, channel_)));
+    std::exchange(opened_, nullptr)(
+        std::shared_ptr<ApiSession>(new ApiSession(core_, session, post_, channel_)));
   }
   bool send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) override {
     Frame copy{std::move(frame), {}};
@@ -88,13 +88,15 @@ void ApiSession::open(SessionCore& core, PostToRouter post, Credentials credenti
   core.log_in(session, std::move(credentials), {});
 }
 
-ApiSession::ApiSession(const Session& session, bool administrator, PostToRouter post,
+ApiSession::ApiSession(const SessionCore& core, const Session& session, PostToRouter post,
                        std::shared_ptr<Channel> channel)
-    : id_(session.id()),
-      user_(session.user()),
-      is_administrator_(administrator),
-      post_(std::move(post)),
-      channel_(std::move(channel)) {}
+    : id_(session.id()), post_(std::move(post)), channel_(std::move(channel)) {
+  const v1::UserDefinition* const account = core.account_of(session);
+  account_.set_name(session.user());
+  account_.set_administrator(account == nullptr ? session.user().empty()
+                                                : account->administrator());
+  if (account != nullptr) *account_.mutable_tags() = account->tags();
+}
 
 ApiSession::~ApiSession() {
   post([](SessionCore&, Session& session) {

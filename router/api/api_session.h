@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/catalog/user_tags.h"
 #include "common/protocol/listing.h"
 #include "router/base/errors.h"
 #include "router/base/ids.h"
@@ -52,9 +53,10 @@ class ApiSession final : public RequestSender {
   ~ApiSession() override;
 
   /// Returns the user's name, or "" if the cluster has no users.
-  const std::string& user() const { return user_; }
-  /// Returns true if the user was an administrator at the login, or the cluster had no users.
-  bool is_administrator() const { return is_administrator_; }
+  const std::string& user() const { return account_.name(); }
+  /// Returns the user's name and roles at the login. In a cluster without users, everyone is an
+  /// administrator.
+  const v1::UserDefinition& account() const { return account_; }
   const std::string& vhost() const { return vhost_; }
   /// Selects the virtual host of the following operations. "" selects none.
   Status enter(const std::string& vhost);
@@ -83,7 +85,7 @@ class ApiSession final : public RequestSender {
     std::string bodies;
   };
 
-  ApiSession(const Session& session, bool administrator, PostToRouter post,
+  ApiSession(const SessionCore& core, const Session& session, PostToRouter post,
              std::shared_ptr<Channel> channel);
   /// Runs `task` on the event loop, unless the session has ended.
   void post(std::function<void(SessionCore&, Session&)> task);
@@ -91,8 +93,7 @@ class ApiSession final : public RequestSender {
   Result<Frame> next(v1::RouterFrame::BodyCase type);
 
   const SessionId id_;
-  const std::string user_;
-  const bool is_administrator_;
+  v1::UserDefinition account_;
   const PostToRouter post_;
   const std::shared_ptr<Channel> channel_;
   std::string vhost_;

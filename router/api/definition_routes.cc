@@ -33,10 +33,12 @@ Reply export_definitions(Call& call) {
   json.field("rabbitmq_version", kRabbitMqVersion).field("product_name", "Segue");
   json.field("product_version", SEGUE_VERSION);
   if (!call.has("vhost")) {
-    JsonWriter users, vhosts, permissions;
+    JsonWriter users, vhosts, permissions, topics;
     const auto add_user = [&](const v1::UserDescription& user) {
       for (const auto& granted : user.permissions())
         SEGUE_RETURN_IF_ERROR(add(permissions, permission_json(granted)));
+      for (const auto& topic : user.definition().topic_permissions())
+        SEGUE_RETURN_IF_ERROR(add(topics, topic_permission_json(user.definition().name(), topic)));
       return add(users, user_json(user.definition()));
     };
     SEGUE_RETURN_IF_ERROR(each_user(session, {}, add_user));
@@ -45,6 +47,7 @@ Reply export_definitions(Call& call) {
     section("users", users);
     section("vhosts", vhosts);
     section("permissions", permissions);
+    section("topic_permissions", topics);
   }
   JsonWriter parameters, policies, queues, exchanges, bindings;
   const ExportVisitor visitor{

@@ -195,7 +195,7 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
 
 void ManagementServer::receive_body(const std::shared_ptr<Job>& job,
                                     std::shared_ptr<ApiSession> session) {
-  const auto admitted = budget_->admit(session->user(), session->is_administrator());
+  const auto admitted = budget_->admit(session->user(), session->account().administrator());
   if (!admitted) return job->respond(response_of(admitted.status()));
   job->session = std::move(session);
   job->memory = *admitted;

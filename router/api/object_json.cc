@@ -7,6 +7,7 @@
 #include "common/catalog/limits.h"
 #include "common/catalog/password.h"
 #include "common/catalog/user_tags.h"
+#include "common/definitions/definitions.h"
 #include "common/protocol/field_json.h"
 #include "router/api/url.h"
 
@@ -51,7 +52,7 @@ JsonWriter& write_limits(JsonWriter& json, const Limits& limits, const Definitio
 
 const char* hashing_algorithm(const std::string& hash) {
   constexpr std::size_t kSaltedSha512Bytes = 4 + 64;
-  if (!is_legacy_hash(hash)) return "segue_password_hashing_argon2id";
+  if (!hash.empty() && !is_legacy_hash(hash)) return "segue_password_hashing_argon2id";
   return base64_decode(hash).value_or("").size() == kSaltedSha512Bytes
              ? "rabbit_password_hashing_sha512"
              : "rabbit_password_hashing_sha256";
@@ -172,6 +173,11 @@ std::string permission_json(const v1::PermissionDefinition& permission) {
   json.begin_object().field("user", permission.user()).field("vhost", permission.vhost());
   json.field("configure", permission.configure()).field("write", permission.write());
   return json.field("read", permission.read()).end_object().take();
+}
+
+std::string topic_permission_json(const std::string& user, const v1::TopicPermission& topic) {
+  JsonWriter json;
+  return write_topic_permission(json.begin_object().field("user", user), topic).end_object().take();
 }
 
 }  // namespace segue::router::api

@@ -27,6 +27,7 @@ std::string vhost_json(const v1::VhostDescription& vhost);
 std::string user_json(const v1::UserDefinition& user);
 std::string user_limits_json(const v1::UserDefinition& user);
 std::string permission_json(const v1::PermissionDefinition& permission);
+std::string topic_permission_json(const std::string& user, const v1::TopicPermission& topic);
 
 /// Returns the key that identifies a binding among those with the same source and destination. It
 /// depends only on the routing key and the arguments.

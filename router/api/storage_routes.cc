@@ -67,8 +67,8 @@ std::string shard_json(const v1::ShardDescription& shard) {
 template <bool kOnlyMoving>
 Reply list_shards(Call& call) {
   v1::Request request;
-  // Only an administrator gets the nodes' reports.
-  if (call.session.is_administrator()) {
+  // Only administrators and monitoring users get the nodes' reports.
+  if (has_role(call.session.account(), kMonitoringTag)) {
     request.mutable_shard_status();
   } else {
     request.mutable_cluster_status();

@@ -41,18 +41,17 @@ Reply put_user(Call& call) {
     user.set_administrator(std::ranges::count(tags, kAdministratorTag) > 0);
     user.mutable_tags()->mutable_tags()->Assign(tags.begin(), tags.end());
   }
-  if (password.empty() && user.password_hash().empty() &&
-      (members.has("password") || members.has("password_hash"))) {
-    return bad_request(
-        "a user cannot have an empty password; omit the field to keep the current "
-        "password, or delete the user to prevent logins");
-  }
+  user.set_remove_password(password.empty() && user.password_hash().empty() &&
+                           (members.has("password") || members.has("password_hash")));
   if (password.empty()) return change(call, request);
   if (const Status valid = check_password(password); !valid) {
     return bad_request("the password " + valid.message());
   }
-  // Hashing is expensive, so first make sure that the caller may manage users.
-  SEGUE_RETURN_IF_ERROR(each_user(call.session, user.name(), [](const auto&) { return Status(); }));
+  // Hashing is expensive, so first make sure that the caller may change this user.
+  if (user.name() != call.session.user()) {
+    SEGUE_RETURN_IF_ERROR(
+        each_user(call.session, user.name(), [](const auto&) { return Status(); }));
+  }
   SEGUE_RETURN_IF_ERROR(call.memory.add(kPasswordHashingBytes, "send password_hash instead"));
   user.set_password_hash(hash_password(password));
   return change(call, request);
@@ -67,17 +66,8 @@ Reply delete_user(Call& call) {
 
 Reply who_am_i(Call& call) {
   JsonWriter json;
-  const std::string& name = call.session.user();
-  json.begin_object().field("name", name).key("tags").begin_array();
-  if (name.empty()) return ok(json.value(kAdministratorTag).end_array().end_object());
-  // Only an administrator can read a user's record. Any other user may use this API.
-  if (!call.session.is_administrator())
-    return ok(json.value("management").end_array().end_object());
-  SEGUE_RETURN_IF_ERROR(each_user(call.session, name, [&](const v1::UserDescription& user) {
-    for (const std::string& tag : user_tags(user.definition())) json.value(tag);
-    return Status();
-  }));
-  return ok(json.end_array().end_object());
+  json.begin_object().field("name", call.session.user());
+  return ok(json.array_field("tags", user_tags(call.session.account())).end_object());
 }
 
 // ---- user limits
@@ -93,11 +83,16 @@ Reply list_user_limits(Call& call) {
   });
 }
 
+/// Checks that the path's user exists. RabbitMQ reports an unknown one as a bad request when one of
+/// its settings is changed.
+Status require_user_to_change(Call& call) {
+  const Status found = get_user(call).status();
+  return found.code() == Code::kNotFound ? bad_request(found.message()) : found;
+}
+
 /// Sets the path's {limit} of its user. A negative value removes the limit.
 Reply change_user_limit(Call& call, std::int64_t value) {
-  // RabbitMQ reports an unknown user as a bad request here.
-  const Status found = get_user(call).status();
-  if (!found) return found.code() == Code::kNotFound ? bad_request(found.message()) : found;
+  SEGUE_RETURN_IF_ERROR(require_user_to_change(call));
   v1::Request request;
   request.mutable_set_user()->set_name(call["name"]);
   for (const auto& limit : kUserLimitChanges) {
@@ -164,6 +159,61 @@ Reply delete_permission(Call& call) {
   return change(call, request);
 }
 
+// ---- topic permissions
+
+/// Adds the topic permissions that match the path's {name}, {vhost} and {exchange}, if it has them.
+Status add_topic_permissions(Call& call, const AddRow& add) {
+  return each_user(call.session, name_in_path(call), [&](const v1::UserDescription& listed) {
+    const v1::UserDefinition& user = listed.definition();
+    for (const v1::TopicPermission& topic : user.topic_permissions()) {
+      if (call.has("vhost") && topic.vhost() != call["vhost"]) continue;
+      if (call.has("exchange") && topic.exchange() != call["exchange"]) continue;
+      SEGUE_RETURN_IF_ERROR(add(user.name(), topic_permission_json(user.name(), topic)));
+    }
+    return Status();
+  });
+}
+
+/// Returns NOT_FOUND unless a topic permission matches the path.
+Status require_topic_permission(Call& call) {
+  return single(call, no_such_object("topic permission for user", call["name"]),
+                [&](const AddRow& add) { return add_topic_permissions(call, add); })
+      .status();
+}
+
+Reply list_topic_permissions(Call& call) {
+  if (call.has("name")) {
+    SEGUE_RETURN_IF_ERROR(call.has("vhost") ? require_topic_permission(call)
+                                            : get_user(call).status());
+  }
+  return list_of<add_topic_permissions>(call);
+}
+
+Reply put_topic_permission(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  v1::Request request;
+  request.mutable_set_user()->set_name(call["name"]);
+  v1::TopicPermission& topic = *request.mutable_set_user()->add_set_topic_permissions();
+  topic = members.topic_permission(call["vhost"]);
+  topic.set_vhost(call["vhost"]);
+  SEGUE_RETURN_IF_ERROR(members.status());
+  SEGUE_RETURN_IF_ERROR(require_user_to_change(call));
+  const bool is_first = !require_topic_permission(call);
+  SEGUE_RETURN_IF_ERROR(call.session.request(request).status());
+  return is_first ? http::Response{201} : no_content();
+}
+
+Reply delete_topic_permissions(Call& call) {
+  SEGUE_RETURN_IF_ERROR(require_topic_permission(call));
+  v1::Request request;
+  request.mutable_set_user()->set_name(call["name"]);
+  v1::TopicPermission& key = *request.mutable_set_user()->add_delete_topic_permissions();
+  key.set_vhost(call["vhost"]);
+  key.set_exchange(call["exchange"]);
+  return change(call, request);
+}
+
 }  // namespace
 
 Routes user_routes() {
@@ -181,7 +231,14 @@ Routes user_routes() {
           {"GET", "permissions", list_permissions},
           {"GET", "permissions/{vhost}/{name}", get_permission},
           {"PUT", "permissions/{vhost}/{name}", put_permission},
-          {"DELETE", "permissions/{vhost}/{name}", delete_permission}};
+          {"DELETE", "permissions/{vhost}/{name}", delete_permission},
+          {"GET", "topic-permissions", list_topic_permissions},
+          {"GET", "users/{name}/topic-permissions", list_topic_permissions},
+          {"GET", "vhosts/{vhost}/topic-permissions", list_topic_permissions},
+          {"GET", "topic-permissions/{vhost}/{name}", list_topic_permissions},
+          {"PUT", "topic-permissions/{vhost}/{name}", put_topic_permission},
+          {"DELETE", "topic-permissions/{vhost}/{name}", delete_topic_permissions},
+          {"DELETE", "topic-permissions/{vhost}/{name}/{exchange}", delete_topic_permissions}};
 }
 
 }  // namespace segue::router::api

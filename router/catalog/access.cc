@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/catalog/catalog_state.h"
+#include "common/catalog/user_tags.h"
 #include "common/protocol/reply_queue.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
@@ -22,6 +23,13 @@ using Right = Users::Right;
 /// The name that permission patterns are matched against for the default exchange, whose real name
 /// is empty.
 constexpr const char* kDefaultExchange = "amq.default";
+
+/// Patterns are matched against this name for a queue whose name is yet to be generated.
+const std::string& sample_generated_name() {
+  static const std::string name =
+      std::string(kGeneratedNamePrefix) + "0123456789abcdef0123456789abcdef";
+  return name;
+}
 
 // Limits the permission checks for the extra routing keys of one message to about 20 ms.
 constexpr std::int64_t kMaxExtraKeysWork = 2'000'000;
@@ -56,7 +64,7 @@ class PermissionCheck {
       : users_(users), user_(user), vhost_(vhost) {}
 
   PermissionCheck& queue(Right right, const std::string& name) {
-    return check(right, "queue", name.empty() ? std::string(kGeneratedNamePrefix) : name);
+    return check(right, "queue", name.empty() ? sample_generated_name() : name);
   }
   PermissionCheck& exchange(Right right, const std::string& name) {
     return check(right, "exchange", name.empty() ? kDefaultExchange : name);
@@ -72,8 +80,8 @@ class PermissionCheck {
     return to_any ? exchange(Right::kWrite, to)
                   : queue(Right::kWrite, std::string(addressed_queue(key)));
   }
-  /// These check that the user has any right on the object. The result does not reveal whether the
-  /// object exists.
+  /// These check that the user is a manager or has any right on the object. The result does not
+  /// reveal whether the object exists.
   Status inspect_queue(const std::string& name) const {
     return may_write_to_every_queue(users_, user_, vhost_) ? Status() : inspect("queue", name);
   }
@@ -84,6 +92,13 @@ class PermissionCheck {
     if (users_.is_administrator(user_)) return {};
     return refused(fmt::format("{} requires an administrator, and user {} is not one", action,
                                in_quotes(user_)));
+  }
+  Status role(std::string_view tag, const char* action) const {
+    if (users_.has_role(user_, tag)) return {};
+    return refused(
+        fmt::format("{} requires an administrator or the tag '{}', and user {} has neither "
+                    "role",
+                    action, tag, in_quotes(user_)));
   }
   const Status& status() const { return status_; }
 
@@ -105,7 +120,8 @@ class PermissionCheck {
     return *this;
   }
   Status inspect(const char* kind, const std::string& name) const {
-    if (has_right_on(users_, user_, vhost_, name)) return {};
+    if (users_.has_role(user_, kManagementTag) || has_right_on(users_, user_, vhost_, name))
+      return {};
     return missing("configure, write or read", kind, name);
   }
   Status undecided(const char* permission, const char* kind, const std::string& name) const {
@@ -143,30 +159,61 @@ bool has_secret_name(const CatalogState& catalog, const std::string& vhost,
   return queue != nullptr && queue->exclusive();
 }
 
-/// Returns true if the message is addressed to a reply queue. Its secret name shows that the sender
-/// received a request. A queue with bindings is a subscription, which must not accept messages that
-/// bypass its exchanges.
+/// Returns true if a key of the default exchange names a reply queue. Its secret name shows that
+/// the sender received a request. A queue with bindings is a subscription, which must not accept
+/// messages that bypass its exchanges.
 bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
-                         const std::string& exchange, const std::string& key) {
-  if (!exchange.empty()) return false;
+                         const std::string& key) {
   const std::string queue(addressed_queue(key));
   return has_secret_name(catalog, vhost, queue) && catalog.bindings_to(vhost, queue).empty();
 }
 
+/// Checks the routing key of a publish (kWrite) or a binding (kRead) against topic permissions.
+Status check_topic(const CatalogState& catalog, const std::string& user, const std::string& vhost,
+                   Right right, const std::string& exchange, const std::string& key) {
+  if (catalog.users().may_use_topic(user, vhost, right, exchange, key)) return {};
+  const v1::ExchangeDefinition* const found = catalog.find_exchange(vhost, exchange);
+  if (found != nullptr && routing_type(found->type(), found->arguments()) != "topic") return {};
+  const char* const permission = right == Right::kWrite ? "write" : "read";
+  const std::string object =
+      fmt::format("topic {} in exchange {}", in_quotes(key), in_quotes(exchange));
+  const Status error = refused(
+      fmt::format("user {} has no {} permission for {} in virtual host {}; an administrator can "
+                  "grant it (segue permission set --exchange)",
+                  in_quotes(user), permission, object, in_quotes(vhost)));
+  return with_cause(error, Cause::NO_PERMISSION, {object, in_quotes(user), permission});
+}
+
+/// Returns true if the change only replaces the password with which the user can log in.
+bool changes_own_password(const Users& users, const std::string& user, v1::UserChange change) {
+  if (change.name() != user || change.password_hash().empty() ||
+      users.find(user)->password_hash().empty()) {
+    return false;
+  }
+  change.clear_name();
+  change.clear_password_hash();
+  return change.ByteSizeLong() == 0;
+}
+
 template <typename BindingRequest>
-Status check_binding(PermissionCheck rights, const BindingRequest& binding) {
+Status check_binding(const CatalogState& catalog, const std::string& user, const std::string& vhost,
+                     const BindingRequest& binding) {
+  PermissionCheck rights(catalog.users(), user, vhost);
   if (binding.to_exchange().empty()) {
     rights.queue(Right::kWrite, binding.queue());
   } else {
     rights.exchange(Right::kWrite, binding.to_exchange());
   }
-  return rights.exchange(Right::kRead, binding.exchange()).status();
+  SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kRead, binding.exchange()).status());
+  return check_topic(catalog, user, vhost, Right::kRead, binding.exchange(), binding.routing_key());
 }
 
 }  // namespace
 
-Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost) {
+Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost,
+                          bool management) {
   if (user.empty() || users.may_enter(user, vhost)) return {};
+  if (management && users.has_role(user, kMonitoringTag)) return {};
   if (vhost.empty() && users.find(user) != nullptr) return {};
   const Status error = refused(
       fmt::format("user {} has no permissions in virtual host {}; an administrator can grant them "
@@ -175,26 +222,36 @@ Status check_vhost_access(const Users& users, const std::string& user, const std
   return with_cause(error, Cause::NO_VHOST_ACCESS, {in_quotes(user)});
 }
 
+Status check_api_access(const Users& users, const std::string& user) {
+  if (user.empty() || users.has_role(user, kManagementTag)) return {};
+  return refused(fmt::format(
+      "user {} may not use the HTTP API or the console; an administrator can add the tag "
+      "'management' or 'monitoring' (segue user change --tags)",
+      in_quotes(user)));
+}
+
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header) {
   if (user.empty()) return nullptr;
   const Users& users = catalog.users();
   PermissionCheck rights(users, user, vhost);
+  const std::string& exchange = header.exchange();
   const auto check_key = [&](const std::string& key) {
-    if (!targets_reply_queue(catalog, vhost, header.exchange(), key) ||
-        !has_any_pattern(users, user, vhost)) {
-      rights.publish(header.exchange(), key);
-    }
+    if (!exchange.empty()) return check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
+    // Monitoring users can list the secret names, so knowing one proves nothing about them.
+    const bool is_reply = targets_reply_queue(catalog, vhost, key) &&
+                          has_any_pattern(users, user, vhost) &&
+                          !users.has_role(user, kMonitoringTag);
+    return is_reply ? Status() : rights.publish(exchange, key).status();
   };
-  check_key(header.routing_key());
-  // Only in the default exchange does the key decide which permission is needed.
-  const int keys = header.exchange().empty() ? header.extra_routing_keys_size() : 0;
+  Status status = exchange.empty() ? Status() : rights.exchange(Right::kWrite, exchange).status();
+  if (status.is_ok()) status = check_key(header.routing_key());
+  const int keys = header.extra_routing_keys_size();
   const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;
   int checked = 0;
-  while (checked < keys && users.work() <= work_limit)
-    check_key(header.extra_routing_keys(checked++));
-  Status status = rights.status();
+  while (status.is_ok() && checked < keys && users.work() <= work_limit)
+    status = check_key(header.extra_routing_keys(checked++));
   if (status.is_ok() && checked < keys) {
     status =
         refused(fmt::format("the write pattern of user {} is too expensive for {} extra routing "
@@ -203,7 +260,7 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
   }
   const std::string& claimed_user = header.properties().user_id();
   if (status.is_ok() && !claimed_user.empty() && claimed_user != user &&
-      !users.is_administrator(user)) {
+      !users.is_administrator(user) && !users.has_role(user, kImpersonatorTag)) {
     status = Status(Code::kPreconditionFailed,
                     fmt::format("the message's user_id is {}, but the publisher is logged in as "
                                 "{}; correct or omit user_id",
@@ -239,18 +296,22 @@ Status check_read_access(const Users& users, const std::string& user,
 }
 
 bool Visibility::everything() const {
-  return user_.empty() || catalog_.users().is_administrator(user_);
+  return user_.empty() || catalog_.users().has_role(user_, kMonitoringTag);
+}
+
+bool Visibility::is_manager() const {
+  return user_.empty() || catalog_.users().has_role(user_, kManagementTag);
 }
 
 bool Visibility::queue(const std::string& name) const {
   if (everything()) return true;
   return !has_secret_name(catalog_, vhost_, name) &&
-         (has_right_on(catalog_.users(), user_, vhost_, name) ||
+         (is_manager() || has_right_on(catalog_.users(), user_, vhost_, name) ||
           may_write_to_every_queue(catalog_.users(), user_, vhost_));
 }
 
 bool Visibility::exchange(const std::string& name) const {
-  return everything() || has_right_on(catalog_.users(), user_, vhost_, name);
+  return is_manager() || has_right_on(catalog_.users(), user_, vhost_, name);
 }
 
 bool Visibility::vhost(const std::string& name) const {
@@ -258,14 +319,15 @@ bool Visibility::vhost(const std::string& name) const {
 }
 
 bool Visibility::policies() const {
-  return everything() || has_any_pattern(catalog_.users(), user_, vhost_);
+  return is_manager() || has_any_pattern(catalog_.users(), user_, vhost_);
 }
 
-Status check_request(const Users& users, const std::string& user, const std::string& vhost,
+Status check_request(const CatalogState& catalog, const std::string& user, const std::string& vhost,
                      const v1::Request& request) {
   if (user.empty()) return {};
   // Check this for each request, because a session stays open briefly after its user loses access.
-  SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost));
+  const Users& users = catalog.users();
+  SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost, /*management=*/true));
   PermissionCheck rights(users, user, vhost);
   switch (request.operation_case()) {
     case v1::Request::kExchangeDeclare: {
@@ -295,9 +357,9 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kQueueDelete:
       return rights.queue(Right::kConfigure, request.queue_delete().name()).status();
     case v1::Request::kBind:
-      return check_binding(rights, request.bind());
+      return check_binding(catalog, user, vhost, request.bind());
     case v1::Request::kUnbind:
-      return check_binding(rights, request.unbind());
+      return check_binding(catalog, user, vhost, request.unbind());
     case v1::Request::kQueuePurge:
       return rights.queue(Right::kRead, request.queue_purge().name()).status();
     case v1::Request::kConsume:
@@ -312,18 +374,25 @@ Status check_request(const Users& users, const std::string& user, const std::str
       return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();
     case v1::Request::kSetPolicy:
     case v1::Request::kDeletePolicy:
-      return rights.administrator("changing policies");
+      if (request.set_policy().is_operator() || request.delete_policy().is_operator()) {
+        return rights.administrator("changing operator policies");
+      }
+      SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost));
+      return rights.role(kPolicymakerTag, "changing policies");
     case v1::Request::kVhostDeclare:
     case v1::Request::kVhostDelete:
       return rights.administrator("changing virtual hosts");
     case v1::Request::kSetUser:
+      if (changes_own_password(users, user, request.set_user())) return {};
+      [[fallthrough]];
     case v1::Request::kDeleteUser:
     case v1::Request::kListUsers:
     case v1::Request::kSetPermission:
     case v1::Request::kDeletePermission:
       return rights.administrator("managing users and permissions");
-    case v1::Request::kChangeCluster:
     case v1::Request::kShardStatus:
+      return rights.role(kMonitoringTag, "reading the status of shards");
+    case v1::Request::kChangeCluster:
     case v1::Request::kOverridePlacement:
       return rights.administrator("managing nodes and shards");
     case v1::Request::kNodeBackup:
@@ -348,7 +417,7 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kListBindings:
     case v1::Request::kListPolicies:
     case v1::Request::kListVhosts:
-    // These cover only the user's own sessions, unless the user is an administrator.
+    // These cover only the user's own sessions, unless the user has a role. See SessionRequests.
     case v1::Request::kListSessions:
     case v1::Request::kCloseSession:
     case v1::Request::kListConsumers:

@@ -15,16 +15,21 @@ namespace segue::router {
 // ACCESS_REFUSED.
 
 /// Checks that the user may open a session in the virtual host. Any existing user may have a
-/// management session without one, for which `vhost` is empty.
-Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost);
+/// management session without one, for which `vhost` is empty. A monitoring user's `management`
+/// session may enter every virtual host, which grants no right on its objects.
+Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost,
+                          bool management = false);
+/// Checks that the user has a tag that allows the HTTP API.
+Status check_api_access(const Users& users, const std::string& user);
 /// Checks that the user has the permissions that `request` needs.
-Status check_request(const Users& users, const std::string& user, const std::string& vhost,
+Status check_request(const CatalogState& catalog, const std::string& user, const std::string& vhost,
                      const v1::Request& request);
 /// Checks that the user may publish a message with this header. Returns null if so. Otherwise
 /// returns the error in Route::status.
 ///
 /// Publishing to a reply queue needs no permission on that queue. A user_id that names another user
-/// fails with PRECONDITION_FAILED, except for administrators, who move and import such messages.
+/// fails with PRECONDITION_FAILED, except for impersonators, and for administrators, who move and
+/// import such messages.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);
@@ -42,11 +47,11 @@ class Visibility {
   Visibility(const CatalogState& catalog, const std::string& user, const std::string& vhost)
       : catalog_(catalog), user_(user), vhost_(vhost) {}
 
-  /// Returns true for administrators and anonymous sessions.
+  /// Returns true for administrators, monitoring users and anonymous sessions.
   bool everything() const;
-  /// Returns true if the user has any right on the queue. Exclusive queues with generated names are
-  /// hidden regardless of permissions, because anyone who knows such a name may publish to that
-  /// queue.
+  /// Returns true if the user is a manager or has any right on the queue. Exclusive queues with
+  /// generated names are hidden regardless of permissions, because anyone who knows such a name may
+  /// publish to that queue.
   bool queue(const std::string& name) const;
   bool exchange(const std::string& name) const;
   bool vhost(const std::string& name) const;
@@ -54,6 +59,8 @@ class Visibility {
   bool policies() const;
 
  private:
+  bool is_manager() const;
+
   const CatalogState& catalog_;
   const std::string& user_;
   const std::string& vhost_;

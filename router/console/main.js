@@ -15,7 +15,7 @@ import {queuesPage} from './queues.js';
 import {Scope, unreachable} from './scope.js';
 import {session, startSession} from './session.js';
 import {otherTheme, toggleTheme} from './theme.js';
-import {usersPage} from './users.js';
+import {changePassword, usersPage} from './users.js';
 import {vhostsPage} from './vhosts.js';
 import {banner, button, empty, failure, loaded} from './widgets.js';
 
@@ -134,6 +134,7 @@ function sidebar(current) {
     ])),
     h('footer',
       button([icon(otherTheme()), `Use ${otherTheme()} theme`], toggleTheme),
+      name && button([icon('lock'), 'Change password'], changePassword),
       name && button([icon('leave'), 'Sign out'], () => askForLogin()),
       h('small.muted.name', name ? `Signed in as ${name}` : 'No login required')));
 }

@@ -26,6 +26,9 @@ const OPERATOR = {
   keys: ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'delivery-limit'],
 };
 
+const mayChange = (kind) =>
+  session.admin || (kind === ORDINARY && session.user.tags.includes('policymaker'));
+
 const address = (kind, vhost, name) => kind.url + path`/${vhost}/${name}`;
 
 /** Adds a policy of this kind, or edits `policy`. */
@@ -68,7 +71,7 @@ const policyList = (scope, kind) => list(scope, {
     text('Definition', ({definition}) => chips(definition)),
     text('Inherits', ({inherit}) => inherit ? 'yes' : 'no'),
     number('Priority', ({priority}) => priority, 'priority'),
-    session.admin && buttons((policy) => [
+    mayChange(kind) && buttons((policy) => [
       rowButton('Edit', policy.name, () => editPolicy(kind, policy)),
       rowButton('Delete', policy.name, () => deletePolicy(kind, policy)),
     ]),
@@ -84,7 +87,7 @@ export function policiesPage(scope) {
   const operatorPolicies = policyList(scope, OPERATOR);
   return () => [
     header('Policies', 'Settings for all queues or exchanges whose names match a pattern.',
-      session.admin && button('Add policy', () => editPolicy(ORDINARY), 'primary'),
+      mayChange(ORDINARY) && button('Add policy', () => editPolicy(ORDINARY), 'primary'),
       session.admin && button('Add operator policy', () => editPolicy(OPERATOR))),
     h('section.card', policies()),
     card('Operator policies', null, operatorPolicies()),

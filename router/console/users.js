@@ -8,6 +8,31 @@ import {buttons, list, text} from './table.js';
 import {badge, button, card, chips, header, muted, rowButton} from './widgets.js';
 
 const ADMINISTRATOR = 'administrator';
+const ROLES = {
+  management: 'Management: may use this console and the HTTP API',
+  policymaker: 'Policymaker: may also change policies',
+  monitoring: 'Monitoring: sees the counts of all virtual hosts',
+  impersonator: 'Impersonator: may publish with any user-id',
+};
+
+/** Changes the password of the user who is signed in. */
+export function changePassword() {
+  const password = {type: 'password', autocomplete: 'new-password', required: true};
+  const {name} = session.user;
+  openForm({
+    title: 'Change your password',
+    text: h('p.subject', name),
+    fields: [input('password', 'New password', password),
+      input('repeated', 'Repeat the password', password)],
+    action: 'Save',
+    submit: async (values) => {
+      if (values.password !== values.repeated) throw new Error('The passwords differ.');
+      const change = put(path`users/${name}`, {password: values.password});
+      await changeLogin(name, values.password, change);
+      return 'Changed your password.';
+    },
+  });
+}
 
 /** Adds a user, or edits `user`. */
 function editUser(user) {
@@ -22,11 +47,14 @@ function editUser(user) {
       input('password', 'Password', {...password, placeholder: user && 'Unchanged'}),
       input('repeated', 'Repeat the password', password),
       checkbox('admin', 'Administrator', first || user?.tags.includes(ADMINISTRATOR)),
+      ...Object.entries(ROLES).map(([tag, label]) =>
+        !first && checkbox(tag, label, user?.tags.includes(tag))),
     ].filter(Boolean),
     action: user ? 'Save' : 'Add user',
-    submit: async ({name = user.name, password, repeated, admin}) => {
+    submit: async ({name = user.name, password, repeated, admin, ...roles}) => {
       if (password !== repeated) throw new Error('The passwords differ.');
-      const tags = (user?.tags ?? []).filter((tag) => tag !== ADMINISTRATOR);
+      const tags = (user?.tags ?? []).filter((tag) => tag !== ADMINISTRATOR && !(tag in roles));
+      tags.push(...Object.keys(roles).filter((tag) => roles[tag]));
       if (admin) tags.push(ADMINISTRATOR);
       const settings = password ? {password, tags} : {tags};
       const change = (user ? put : create)(path`users/${name}`, settings);

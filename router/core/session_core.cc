@@ -157,7 +157,10 @@ void SessionCore::open(Session& session, const std::string& user) {
 
 Status SessionCore::check_admission(const Session& session) const {
   // Operators need the management API most when the router has reached its limits.
-  if (session.identity().management) return {};
+  if (session.identity().management) {
+    const bool is_api = session.identity().protocol == "http";
+    return is_api ? check_api_access(catalog_.state().users(), session.user()) : Status();
+  }
   const std::string& name = session.identity().vhost;
   SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.user(), name));
   SEGUE_RETURN_IF_ERROR(check_session_limits(session.user()));
@@ -187,7 +190,8 @@ Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& ses
 
 Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
   SEGUE_CHECK(session.identity().management);
-  const Status allowed = check_vhost_access(catalog_.state().users(), session.user(), vhost);
+  const Status allowed =
+      check_vhost_access(catalog_.state().users(), session.user(), vhost, /*management=*/true);
   if (!allowed) {
     paths_.audit.on_refused(session, "open_vhost", vhost, allowed);
     return allowed;
@@ -358,7 +362,8 @@ void SessionCore::recheck_access() {
           Code::kConnectionForced,
           fmt::format("user {} was replaced; log in again", in_quotes(session.user())));
     }
-    const Status status = check_vhost_access(users, session.user(), session.identity().vhost);
+    const Status status = check_vhost_access(users, session.user(), session.identity().vhost,
+                                             session.identity().management);
     if (status) return session.revocation().reset();
     if (session.revocation()) return;
     // Let pending requests finish, so that users who delete themselves still get the reply.

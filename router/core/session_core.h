@@ -64,9 +64,10 @@ class SessionCore {
   // ---- open sessions; each function may move from its message
 
   Session* find(SessionId id) { return sessions_.find(id); }
-  /// Returns true if the session may do everything.
-  bool is_administrator(const Session& session) const {
-    return session.user().empty() || catalog_.state().users().is_administrator(session.user());
+  /// Returns the session's user, or null if it is anonymous or the user was deleted. The pointer is
+  /// valid until the catalog changes.
+  const v1::UserDefinition* account_of(const Session& session) const {
+    return catalog_.state().users().find(session.user());
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/catalog/password.h"
+#include "common/text/ip_address.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -23,6 +24,12 @@ Status wrong_password(const Credentials& credentials) {
       Code::kAccessRefused,
       fmt::format("login failed for user {}: there is no such user, or the password is wrong",
                   in_quotes(credentials.user)));
+}
+
+bool is_loopback_client(const std::string& address) {
+  const std::optional<IpAddress> ip = IpAddress::parse(address);
+  if (!ip) return address == "local";
+  return IpNetwork::parse("127.0.0.0/8")->contains(*ip) || IpNetwork::parse("::1")->contains(*ip);
 }
 
 }  // namespace
@@ -56,6 +63,13 @@ Authenticator::Authenticator(Options options, const CatalogView& catalog, Catalo
 void Authenticator::log_in(SessionId id, Credentials credentials, Callback callback) {
   if (!options_.require_login && catalog_.state().users().count() == 0)
     return callback(std::string());
+  if (credentials.user == kGuestUser && !options_.allow_remote_guest &&
+      !is_loopback_client(credentials.address)) {
+    record_other_failure(credentials);
+    return callback(Status(Code::kAccessRefused,
+                           "user 'guest' can log in only from the router's own host; create "
+                           "another user, or set security.allow_remote_guest"));
+  }
   if (credentials.has_certificate || credentials.verified)
     return callback(check_known_user(id, credentials));
   if (const Status possible = check_possible(credentials); !possible) {

@@ -32,6 +32,7 @@ class Authenticator {
     bool require_login = false;
     /// The most hashes that are computed at once. After a failure, only one is.
     std::size_t max_hashes = 1;
+    bool allow_remote_guest = false;
   };
 
   Authenticator(Options options, const CatalogView& catalog, CatalogRequests& leader,
@@ -71,7 +72,7 @@ class Authenticator {
   Result<std::string> check_known_user(SessionId id, const Credentials& credentials);
   /// Refuses attempts that cannot succeed, whichever user they name.
   Status check_possible(const Credentials& credentials) const;
-  /// Returns the user's password hash, or "" for an unknown user.
+  /// Returns the user's password hash, or "" if the user is unknown or has no password.
   std::string hash_of(const std::string& user) const;
   void serve_waiting();
   void verify(LoginQueue::Turn turn, const Credentials& credentials);

@@ -18,6 +18,14 @@ std::string audited_policy(const Policy& policy) {
 std::string audited_user(const v1::UserChange& user) {
   std::string text = user.name();
   if (!user.password_hash().empty()) text += ", new password";
+  if (user.remove_password()) text += ", no password";
+  for (const v1::TopicPermission& topic : user.set_topic_permissions()) {
+    text += fmt::format(", topics of '{}' in '{}', write: '{}', read: '{}'", topic.exchange(),
+                        topic.vhost(), topic.write(), topic.read());
+  }
+  for (const v1::TopicPermission& topic : user.delete_topic_permissions()) {
+    text += fmt::format(", all topics of '{}' in '{}'", topic.exchange(), topic.vhost());
+  }
   if (user.has_administrator()) text += fmt::format(", administrator: {}", user.administrator());
   if (user.has_tags()) text += fmt::format(", tags: {}", fmt::join(user.tags().tags(), " "));
   if (user.has_max_connections())

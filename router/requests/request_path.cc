@@ -13,7 +13,7 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
   const RequestPool::Reservation memory = pool_.reserve(session.id(), request);
   const Status allowed =
-      check_request(catalog_.state().users(), session.user(), session.identity().vhost, request);
+      check_request(catalog_.state(), session.user(), session.identity().vhost, request);
   const RequestContext context = begin(session, memory, request, allowed.is_ok());
   if (too_many) {
     return context.fail(
@@ -27,6 +27,13 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
                         "wait for replies or send smaller requests");
   }
   if (!allowed) return context.fail(allowed, "");
+  const v1::UserDefinition* const account =
+      request.has_set_user() ? catalog_.state().users().find(session.user()) : nullptr;
+  if (account != nullptr && !account->administrator()) {
+    // Users who change their own password must not undo their deletion or an administrator's change
+    // that this router has not seen yet.
+    request.mutable_set_user()->set_expected_password_hash(account->password_hash());
+  }
   audit_read(audit_, session, request);
   dispatch(context, session, request);
 }

@@ -83,6 +83,12 @@ void SessionRequests::close(const RequestContext& context, const v1::CloseSessio
         fmt::format("this router has no connection {}; it has closed, or uses another router",
                     request.session()));
   }
+  const std::string& user = sessions_.find(context.session())->user();
+  if (!user.empty() && user != session->user() &&
+      !catalog_.state().users().is_administrator(user)) {
+    return context.fail(Code::kAccessRefused, "",
+                        "closing another user's connection requires an administrator");
+  }
   if (request.reason().size() > kMaxCloseReasonBytes) {
     return context.fail(Code::kPreconditionFailed, "",
                         fmt::format("the reason is longer than {} bytes", kMaxCloseReasonBytes));

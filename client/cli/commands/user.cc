@@ -1,7 +1,8 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,8 +12,10 @@
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/outcome.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
 #include "common/catalog/limits.h"
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
@@ -48,6 +51,36 @@ void declare_limit(OptionTable& options, std::optional<std::int64_t>& limit,
   });
 }
 
+/// Stores a comma-separated list of tags in `user`.
+Status read_tags(std::string_view text, client::UserOptions& user) {
+  user.tags.emplace();
+  std::istringstream words{std::string(text)};
+  for (std::string tag; std::getline(words, tag, ',');) {
+    if (tag == kAdministratorTag) return usage_error("use --administrator instead of this tag");
+    user.tags->push_back(tag);
+  }
+  return {};
+}
+
+/// Sets or deletes the topic permission of `user` for the exchange of `topic`.
+client::Status change_topic_permission(client::Connection& connection, const std::string& user,
+                                       const v1::TopicPermission& topic, bool remove) {
+  v1::Request request;
+  v1::UserChange& change = *request.mutable_set_user();
+  change.set_name(user);
+  *(remove ? change.add_delete_topic_permissions() : change.add_set_topic_permissions()) = topic;
+  const auto reply = client::call(connection.admin(), std::move(request));
+  return reply ? client::Status() : reply.error();
+}
+
+/// Adds the option --exchange, which selects a topic permission.
+void declare_topic(OptionTable& options, v1::TopicPermission& topic, std::string help) {
+  options.custom({"exchange", 'e', "NAME", std::move(help)}, [&topic](std::string_view name) {
+    topic.set_exchange(std::string(name));
+    return name.empty() ? usage_error("the default exchange has no topic permissions") : Status();
+  });
+}
+
 /// Base class of `user create` and `user change`.
 class UserCommand : public SessionCommand {
  protected:
@@ -57,6 +90,12 @@ class UserCommand : public SessionCommand {
         password_from_,
         {"set-password", 0, "FILE",
          "read the new password from the first line of FILE; - prompts or reads standard input"});
+    options.flag(settings_.remove_password,
+                 {"no-password", 0, "", "allow logins only with a client certificate"});
+    options.exclusive("no-password", "set-password");
+    options.custom({"tags", 0, "TAG,...",
+                    "set the roles: management, policymaker, monitoring or impersonator"},
+                   [this](std::string_view text) { return read_tags(text, settings_); });
     declare_limit(options, settings_.max_connections,
                   {"max-connections", 0, "N|none", "maximum number of connections per router"});
     declare_limit(options, settings_.max_channels,
@@ -104,7 +143,9 @@ class UserCommand : public SessionCommand {
     client::UserOptions previous;
     if (before) {
       previous.password_hash = before->password_hash;
+      previous.remove_password = before->password_hash.empty();
       previous.administrator = before->administrator;
+      previous.tags = before->tags;
       previous.max_connections = before->max_connections;
       previous.max_channels = before->max_channels;
       if (!before->max_connections) previous.max_connections = kRemoveLimit;
@@ -119,7 +160,7 @@ class UserCommand : public SessionCommand {
 
   std::string name_;
   std::string password_from_;
-  client::UserOptions settings_;  // only the limits
+  client::UserOptions settings_;  // all but the password and the administrator flag
 };
 
 class UserCreate final : public UserCommand {
@@ -134,7 +175,7 @@ class UserCreate final : public UserCommand {
     client::UserOptions user = settings_;
     user.administrator = administrator_;
     if (password_from_.empty()) {
-      generated = user.password = new_password();
+      if (!user.remove_password) generated = user.password = new_password();
     } else if (auto password = read_new_password(console)) {
       user.password = *std::move(password);
     } else {
@@ -170,22 +211,30 @@ class UserChange final : public UserCommand {
     if (new_password_ && !password_from_.empty()) {
       return usage_error("--new-password and --set-password are mutually exclusive");
     }
+    if (settings_.remove_password || settings_.tags) return {};
     if (new_password_ || !password_from_.empty() || options.given("administrator")) return {};
     if (settings_.max_connections || settings_.max_channels) return {};
-    return usage_error("specify --new-password, --set-password, --administrator or a limit");
+    return usage_error(
+        "specify --new-password, --set-password, --no-password, --administrator, --tags or a "
+        "limit");
   }
 
  protected:
   void declare_options(OptionTable& options) override {
     declare_user(options);
     options.flag(new_password_, {"new-password", 0, "", "generate and print a new password"});
+    options.exclusive("new-password", "no-password");
     options.choice(administrator_,
                    {"administrator", 0, "yes|no", "grant or revoke full access to the cluster"},
                    {"yes", "no"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto users = connection.admin().list_all_users();
+    auto users = connection.admin().list_all_users();
+    // Users who may not list the others can still change their own password.
+    if (!users && users.error().code == client::ErrorCode::kAccessRefused) {
+      users = std::vector<client::UserDescription>{{name_, ""}};
+    }
     if (!users) return report(console, fmt::format("look up user '{}'", name_), users.error());
     const auto before = std::find_if(users->begin(), users->end(),
                                      [&](const auto& user) { return user.name == name_; });
@@ -260,6 +309,17 @@ class UserList final : public SessionCommand {
       }
     }
     console.write(table.text());
+    Table tags({{"USER"}, {"TAGS"}});
+    Table topics({{"USER"}, {"VHOST"}, {"TOPIC EXCHANGE"}, {"WRITE"}, {"READ"}});
+    for (const client::UserDescription& user : *users) {
+      if (user.tags.size() > (user.administrator ? 1U : 0U))
+        tags.add({user.name, fmt::format("{}", fmt::join(user.tags, ", "))});
+      for (const client::TopicPermission& topic : user.topic_permissions)
+        topics.add({user.name, topic.vhost, topic.exchange, topic.write, topic.read});
+    }
+    for (const Table* more : {&tags, &topics}) {
+      if (!more->empty()) console.write("\n" + more->text());
+    }
     if (users->empty()) {
       console.note("segue: there are no users, so any client has full access without logging in");
     }
@@ -278,6 +338,11 @@ class UserList final : public SessionCommand {
       for (const auto& [vhost, permission] : user.permissions) {
         json.begin_object().field("vhost", vhost).field("configure", permission.configure);
         json.field("write", permission.write).field("read", permission.read).end_object();
+      }
+      json.end_array().key("topic_permissions").begin_array();
+      for (const client::TopicPermission& topic : user.topic_permissions) {
+        json.begin_object().field("vhost", topic.vhost).field("exchange", topic.exchange);
+        json.field("write", topic.write).field("read", topic.read).end_object();
       }
       json.end_array().end_object();
     }
@@ -322,11 +387,20 @@ class PermissionSet final : public SessionCommand {
     options.text(permission_.read,
                  {"read", 0, "RE",
                   "allow consuming from matching queues and binding to matching exchanges"});
+    declare_topic(options, topic_,
+                  "set a topic permission: --write and --read then match the routing keys of "
+                  "publishes and bindings for this topic exchange");
+    options.exclusive("exchange", "configure");
     declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto status = connection.admin().set_permission(user_, permission_);
+    topic_.set_vhost(session_options_.home());
+    topic_.set_write(permission_.write);
+    topic_.set_read(permission_.read);
+    const auto status = topic_.exchange().empty()
+                            ? connection.admin().set_permission(user_, permission_)
+                            : change_topic_permission(connection, user_, topic_, /*remove=*/false);
     if (!status)
       return report(console, fmt::format("set permissions of '{}'", user_), status.error());
     print_permission(console, json_, user_, session_options_.home(), "set");
@@ -336,12 +410,14 @@ class PermissionSet final : public SessionCommand {
  private:
   std::string user_;
   client::Permission permission_;
+  v1::TopicPermission topic_;
 };
 
 class PermissionDelete final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(user_, {"USER", "the user's name"});
+    declare_topic(options, topic_, "delete only the topic permission for this exchange");
     declare_json(options, "print the outcome as JSON");
   }
 
@@ -349,10 +425,19 @@ class PermissionDelete final : public SessionCommand {
     const auto users = connection.admin().list_all_users();
     if (!users) return report(console, fmt::format("look up user '{}'", user_), users.error());
     const std::string vhost = session_options_.home();
+    topic_.set_vhost(vhost);
+    const bool is_topic = !topic_.exchange().empty();
+    const auto is_selected = [&](const client::TopicPermission& topic) {
+      return topic.vhost == vhost && topic.exchange == topic_.exchange();
+    };
     const bool existed = std::any_of(users->begin(), users->end(), [&](const auto& user) {
-      return user.name == user_ && user.permissions.contains(vhost);
+      return user.name == user_ &&
+             (is_topic ? std::ranges::any_of(user.topic_permissions, is_selected)
+                       : user.permissions.contains(vhost));
     });
-    const auto status = connection.admin().delete_permission(user_);
+    const auto status = is_topic
+                            ? change_topic_permission(connection, user_, topic_, /*remove=*/true)
+                            : connection.admin().delete_permission(user_);
     if (!status)
       return report(console, fmt::format("revoke permissions of '{}'", user_), status.error());
     print_permission(console, json_, user_, vhost, existed ? "deleted" : "absent");
@@ -361,6 +446,7 @@ class PermissionDelete final : public SessionCommand {
 
  private:
   std::string user_;
+  v1::TopicPermission topic_;
 };
 
 constexpr const char* kAboutUsers =
@@ -391,10 +477,11 @@ std::vector<CommandEntry> user_commands() {
            "  segue user create shop --set-password shop.txt\n",
        make_command<UserCreate>},
       user_list_command("user list"),
-      {"user change", "change a user's password, administrator status or limits",
-       "The user's existing connections stay open.\n\n"
+      {"user change", "change a user's password, roles or limits",
+       "The user's existing connections stay open. Every user may change their own password.\n\n"
        "Examples:\n"
        "  segue user change shop --new-password\n"
+       "  segue user change keda --tags monitoring\n"
        "  segue user change ann --administrator yes\n"
        "  segue user change shop --max-connections 100 --max-channels none\n",
        make_command<UserChange>},
@@ -417,7 +504,8 @@ std::vector<CommandEntry> user_commands() {
        "docs/how-to/manage-users.md.\n\n"
        "Examples:\n"
        "  segue permission set shop --configure '' --write '^orders$' --read '^receipts$'\n"
-       "  segue permission set ann --vhost test --configure . --write . --read .\n",
+       "  segue permission set ann --vhost test --configure . --write . --read .\n"
+       "  segue permission set shop --exchange amq.topic --write '^shop\\.' --read .\n",
        make_command<PermissionSet>},
       user_list_command("permission list"),
       {"permission delete", "revoke a user's access to a virtual host",

@@ -160,7 +160,8 @@ class Admin {
   Result<std::vector<VhostDescription>> list_all_vhosts();
 
   /// Creates or updates a user. Only a hash of the password is sent. Once a user exists, new
-  /// connections must log in; existing sessions stay open. Only administrators may manage users.
+  /// connections must log in; existing sessions stay open. Only administrators may manage users,
+  /// but every user may change their own password.
   Status set_user(const std::string& name, const UserOptions& options);
   /// Deletes a user and closes that user's sessions. Deleting the last user disables
   /// authentication.

@@ -153,11 +153,13 @@ struct UserOptions {
   std::string password_hash{};
   /// Grants full access to every virtual host. The first user must be an administrator.
   std::optional<bool> administrator{};
-  /// Replaces the user's tags, which are labels for management tools and grant no rights.
+  /// Replaces the user's tags, such as "management", "policymaker", "monitoring" or "impersonator".
   std::optional<std::vector<std::string>> tags{};
   /// Limit the user's connections and AMQP channels at each router. -1 removes a limit.
   std::optional<std::int64_t> max_connections{};
   std::optional<std::int64_t> max_channels{};
+  /// Leaves the user without a password, and so able to log in only with a client certificate.
+  bool remove_password = false;
 };
 
 /// A user's permissions in one virtual host. Each is a regular expression that may match any
@@ -169,6 +171,14 @@ struct Permission {
   std::string read{};
 };
 
+/// The routing keys that a user may use with one topic exchange, as regular expressions.
+struct TopicPermission {
+  std::string vhost;
+  std::string exchange;
+  std::string write;  // for publishing
+  std::string read;   // for binding
+};
+
 struct UserDescription {
   std::string name;
   std::string password_hash;
@@ -178,6 +188,7 @@ struct UserDescription {
   std::vector<std::string> tags{};
   std::optional<std::uint64_t> max_connections{};
   std::optional<std::uint64_t> max_channels{};
+  std::vector<TopicPermission> topic_permissions{};
 };
 
 struct ExchangeDescription {
