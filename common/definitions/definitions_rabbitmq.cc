@@ -36,11 +36,6 @@ constexpr std::array kIgnoredArguments = {
     std::string_view("x-ha-policy"),
 };
 
-/// Exchange types that Segue supports.
-constexpr std::array kKnownTypes = {std::string_view("direct"), std::string_view("fanout"),
-                                    std::string_view("topic"), std::string_view("headers"),
-                                    std::string_view("x-consistent-hash")};
-
 /// The password hashing algorithms that Segue can verify. The first is RabbitMQ's default.
 constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
                                   "rabbit_password_hashing_sha512",
@@ -224,7 +219,8 @@ class RabbitReader {
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost || is_builtin(name)) return members.status();
     const std::string label = object("exchange", *vhost, name);
-    if (const auto routing = routing_type(type, arguments); !contains(kKnownTypes, routing)) {
+    if (const auto routing = routing_type(type, arguments);
+        !make_exchange_router(type, arguments)) {
       note(true, label, fmt::format("exchange type '{}' is not supported", printable(routing)));
       left_out_exchanges_.emplace(*vhost, name);
       return {};

@@ -32,11 +32,12 @@ std::unique_ptr<ExchangeRouter> make_hash_router(const FieldValues& arguments) {
 
 constexpr std::string_view kHeaders = "headers";
 constexpr std::string_view kHash = "x-consistent-hash";
-constexpr std::array<ExchangeType, 5> kTypes = {{{"direct", make_router<DirectExchange>},
+constexpr std::array<ExchangeType, 6> kTypes = {{{"direct", make_router<DirectExchange>},
                                                  {"fanout", make_router<FanoutExchange>},
                                                  {"topic", make_router<TopicExchange>},
                                                  {kHeaders, make_router<HeadersExchange>},
-                                                 {kHash, make_hash_router}}};
+                                                 {kHash, make_hash_router},
+                                                 {"x-modulus-hash", make_router<HashExchange>}}};
 constexpr std::array<std::string_view, 2> kHashArguments = {"hash-header", "hash-property"};
 
 const ExchangeType* find_type(std::string_view name) {

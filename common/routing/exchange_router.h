@@ -98,8 +98,9 @@ class ExchangeRouter {
 /// exchange, and is then valid as long as `arguments`.
 std::string_view routing_type(std::string_view type, const FieldValues& arguments);
 
-/// Creates the routing table for a "direct", "fanout", "topic", "headers" or "x-consistent-hash"
-/// exchange. Returns PRECONDITION_FAILED for any other type. Ignores invalid arguments.
+/// Creates the routing table for a "direct", "fanout", "topic", "headers", "x-consistent-hash" or
+/// "x-modulus-hash" exchange. Returns PRECONDITION_FAILED for any other type. Ignores invalid
+/// arguments.
 Result<std::unique_ptr<ExchangeRouter>> make_exchange_router(std::string_view type,
                                                              const FieldValues& arguments);
 

@@ -98,7 +98,7 @@ HashExchange::HashExchange(const FieldValues& arguments) {
 }
 
 Status HashExchange::bind(const ExchangeBinding& binding) {
-  const auto weight = weight_of(binding.routing_key);
+  const auto weight = weighted_ ? weight_of(binding.routing_key) : 1;
   if (!weight) return check_binding(binding.routing_key);
   if (!bindings_.try_emplace(binding.number, Binding{binding.target, *weight}).second) return {};
   Member& member = members_[binding.target];

@@ -25,10 +25,14 @@ namespace segue {
 /// If the weights add up to more than kMaxExactWeight, the points per unit are halved until the
 /// ring is small enough. Adding or removing a target moves only that target's keys, unless it
 /// changes the number of halvings.
+///
+/// Also serves as the "x-modulus-hash" exchange, whose bindings all have the weight 1.
 class HashExchange final : public ExchangeRouter {
  public:
   static constexpr std::uint64_t kMaxExactWeight = 50'000;
 
+  /// Creates an "x-modulus-hash" exchange.
+  HashExchange() : weighted_(false) {}
   explicit HashExchange(const FieldValues& arguments);
 
   Status bind(const ExchangeBinding& binding) override;
@@ -69,6 +73,7 @@ class HashExchange final : public ExchangeRouter {
   void add_points(RouteTarget target, const Member& member);
   RouteTarget target_of(std::string_view text) const;
 
+  bool weighted_ = true;
   Source source_ = Source::kRoutingKey;
   std::string header_;
   std::unordered_map<BindingNumber, Binding> bindings_;

@@ -14,7 +14,8 @@ constexpr const QueueArgument* kArguments[] = {
     &kMaxLength,           &kMaxLengthBytes,       &kMaxPriority,
     &kMessageGroups,       &kMessageTtl,           &kOverflow,
     &kQueueType,           &kRetryDelay,           &kRetryDelayMax,
-    &kRetryFactor,         &kSingleActiveConsumer,
+    &kRetryFactor,         &kSingleActiveConsumer, &kDelayedRetryType,
+    &kDelayedRetryMin,     &kDelayedRetryMax,
 };
 
 constexpr const QueueArgument* kStandardArguments[] = {

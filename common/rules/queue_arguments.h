@@ -89,6 +89,14 @@ inline constexpr QueueArgument kExpires = changeable_time("x-expires", 1);
 inline constexpr QueueArgument kRetryDelay = changeable_time("x-retry-delay", 1);
 inline constexpr QueueArgument kRetryDelayMax = changeable_time("x-retry-delay-max", 1);
 inline constexpr QueueArgument kRetryFactor = changeable_number("x-retry-factor", 1, 100);
+// RabbitMQ 4.3's spelling of a retry backoff, which grows linearly. kRetryDelay takes precedence.
+inline constexpr std::string_view kRetryDisabled = "disabled";
+inline constexpr std::string_view kDelayedRetryTypes[] = {kRetryDisabled, "all", "failed",
+                                                          "returned"};
+inline constexpr QueueArgument kDelayedRetryType{
+    "x-delayed-retry-type", QueueArgument::Kind::kWord, 0, 0, kDelayedRetryTypes, true};
+inline constexpr QueueArgument kDelayedRetryMin = changeable_time("x-delayed-retry-min", 0);
+inline constexpr QueueArgument kDelayedRetryMax = changeable_time("x-delayed-retry-max", 0);
 inline constexpr QueueArgument kConsumerTimeout = changeable_time("x-consumer-timeout", 1);
 
 /// Returns the argument called `name`, or null if it is not supported.

@@ -30,6 +30,10 @@ std::unique_ptr<const DeadLettering> dead_lettering_of(const v1::QueueDefinition
 
 std::int64_t RetryBackoff::backoff_ms(std::uint32_t earlier) const {
   std::int64_t backoff = std::min(min_ms, max_ms);
+  if (linear && backoff > 0) {
+    const std::int64_t count = std::int64_t{earlier} + 1;
+    return count > max_ms / backoff ? max_ms : count * backoff;
+  }
   if (factor == 1) return backoff;
   for (; earlier > 0 && backoff > 0 && backoff < max_ms; --earlier) {
     backoff = std::min(backoff * factor, max_ms);
@@ -73,6 +77,12 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.retry.min_ms = number_of(definition, kRetryDelay).value_or(0);
   settings.retry.max_ms = number_of(definition, kRetryDelayMax).value_or(kMaxExpirationMs);
   settings.retry.factor = number_of(definition, kRetryFactor).value_or(1);
+  const std::string retry_type = text_of(definition, kDelayedRetryType);
+  if (!settings.retry.any() && !retry_type.empty() && retry_type != kRetryDisabled) {
+    settings.retry.linear = true;
+    settings.retry.min_ms = number_of(definition, kDelayedRetryMin).value_or(0);
+    settings.retry.max_ms = number_of(definition, kDelayedRetryMax).value_or(settings.retry.min_ms);
+  }
   settings.expires = std::chrono::milliseconds(number_of(definition, kExpires).value_or(0));
   settings.consumer_timeout =
       std::chrono::milliseconds(number_of(definition, kConsumerTimeout).value_or(0));

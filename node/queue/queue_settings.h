@@ -40,6 +40,7 @@ struct RetryBackoff {
   std::int64_t min_ms = 0;  // 0 disables the backoff
   std::int64_t max_ms = kMaxExpirationMs;
   std::int64_t factor = 1;
+  bool linear = false;  // each retry adds `min_ms`, and `factor` is unused
 
   bool any() const { return min_ms > 0; }
   /// Returns the backoff for a message. `earlier` is the number of times it was already requeued.

@@ -14,6 +14,7 @@ const TYPES = {
   topic: 'Routes by pattern: * matches one word of the routing key, and # any number of words.',
   headers: 'Routes a message when its headers match the arguments of the binding.',
   'x-consistent-hash': 'Routes each message to one queue. The binding key is the queue’s weight.',
+  'x-modulus-hash': 'Routes each message to one queue, which its routing key selects.',
 };
 
 const builtIn = ({name}) => !name || name.startsWith('amq.');
