@@ -115,6 +115,8 @@ void Reactor::report_state() {
   state.set_reaches_catalog_leader(reported_reaching_leader_);
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
   parts_.replicator.describe(state);
+  client_publishes_.add(Flow::kPublished, parts_.links.take_client_publishes(), now_);
+  client_publishes_.describe(now_, *state.mutable_client_publishes());
   state.set_wall_ms(parts_.clock.wall_ms());
   message_bytes_ = state.memory_bytes();
   state.set_memory_bytes(std::max(message_bytes_, resident_bytes_));

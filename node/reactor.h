@@ -9,6 +9,7 @@
 #include "node/host/memory_data_center.h"
 #include "node/peer/link_server.h"
 #include "node/placement/placement_controller.h"
+#include "node/queue/traffic_meter.h"
 #include "node/replication/replicator.h"
 #include "storage/api/disk_log.h"
 
@@ -68,6 +69,7 @@ class Reactor {
   Duration shutdown_timeout_;
   std::uint64_t resident_bytes_ = 0;
   std::uint64_t message_bytes_ = 0;
+  TrafficMeter client_publishes_;
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};

@@ -422,6 +422,10 @@ void Router::on_tick() {
   for (WireProtocol* protocol : components_->protocols) protocol->on_tick();
 }
 
+void Router::set_listeners(std::vector<v1::Listener> listeners) {
+  components_->report.set_listeners(std::move(listeners));
+}
+
 void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident_bytes) {
   components_->memory.on_measured(live_bytes);
   components_->report.set_resident_bytes(resident_bytes);

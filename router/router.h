@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
@@ -17,6 +18,7 @@
 #include "router/core/wire_protocol.h"
 #include "router/nodes/node_channel.h"
 #include "router/zmq/client_output.h"
+#include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
@@ -77,6 +79,8 @@ class Router {
   void on_tick();
   /// Reports the memory of the whole process, without and with freed memory that is still resident.
   void on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident_bytes);
+  /// Sets the AMQP and HTTP listeners that the cluster's status reports.
+  void set_listeners(std::vector<v1::Listener> listeners);
   /// Flushes all pending output and removes closed sessions. Call it at the end of every loop
   /// iteration.
   void end_iteration();

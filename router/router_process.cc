@@ -99,7 +99,9 @@ Status RouterProcess::start() {
       listen_for_amqp("amqp", self_.amqp_listen, http::Server::Transport::kPlain));
   SEGUE_RETURN_IF_ERROR(
       listen_for_amqp("amqps", self_.amqps_listen, http::Server::Transport::kTls));
-  SEGUE_RETURN_IF_ERROR(management_.start(config_, http_));
+  SEGUE_RETURN_IF_ERROR(
+      management_.start(config_, http_, std::bind_front(&RouterProcess::add_listener, this)));
+  report_listeners();
   SEGUE_RETURN_IF_ERROR(exporter_.listen(http_, self_.metrics_listen, log_));
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
@@ -112,8 +114,28 @@ Status RouterProcess::load_certificate(const ClusterConfig& config) {
   if (!self_.uses_tls()) return {};
   SEGUE_ASSIGN_OR_RETURN(certificate, http::load_certificate(config));
   http_.set_certificate(certificate, MemoryShares{self_.memory_limit}.handshake_bytes());
+  certificate_expires_ms_ = http::expiry_ms(certificate);
+  report_listeners();
   log_.info("certificate_loaded", {{"file", config.http.certificate_file}});
   return {};
+}
+
+void RouterProcess::add_listener(const char* protocol, const std::string& bound) {
+  const std::size_t colon = bound.rfind(':');
+  std::string host = bound.substr(0, colon);
+  std::erase_if(host, [](char letter) { return letter == '[' || letter == ']'; });
+  v1::Listener& listener = listeners_.emplace_back();
+  listener.set_protocol(protocol);
+  listener.set_ip_address(host);
+  listener.set_port(static_cast<std::uint32_t>(std::stoul(bound.substr(colon + 1))));
+}
+
+void RouterProcess::report_listeners() {
+  for (v1::Listener& listener : listeners_) {
+    const bool uses_tls = listener.protocol() != "amqp" && listener.protocol() != "http";
+    if (uses_tls) listener.set_certificate_expires_ms(certificate_expires_ms_);
+  }
+  router_.set_listeners(listeners_);
 }
 
 Status RouterProcess::listen_for_amqp(const char* listener, const std::string& address,
@@ -123,6 +145,7 @@ Status RouterProcess::listen_for_amqp(const char* listener, const std::string& a
                                                               : http::ClientCertificate::kOptional;
   SEGUE_ASSIGN_OR_RETURN(bound, http_.listen_for_streams(address, streams_, transport, wanted));
   log_.info("amqp_listening", {{"listener", listener}, {"address", bound}});
+  add_listener(transport == http::Server::Transport::kTls ? "amqp/ssl" : "amqp", bound);
   if (transport == http::Server::Transport::kPlain && !is_local_endpoint("tcp://" + address)) {
     log_.warn("amqp_not_encrypted",
               {{"address", address},

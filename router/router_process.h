@@ -59,6 +59,8 @@ class RouterProcess final : private ClientOutput {
   void renew_login(std::string_view peer) override { clients_.renew_login(peer); }
   /// Waits until there is work or a timer is due, and then runs one loop iteration.
   void run_iteration();
+  void add_listener(const char* protocol, const std::string& bound);
+  void report_listeners();
   Status load_certificate(const ClusterConfig& config);
   Status listen_for_amqp(const char* listener, const std::string& address,
                          http::Server::Transport transport);
@@ -78,6 +80,8 @@ class RouterProcess final : private ClientOutput {
   NodeLinks nodes_;
   TimePoint next_tick_{};
   TimePoint wake_at_{};
+  std::vector<v1::Listener> listeners_;
+  std::int64_t certificate_expires_ms_ = 0;
   bool has_seen_users_ = false;
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};

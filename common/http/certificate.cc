@@ -87,6 +87,12 @@ Result<Certificate> load_certificate(const ClusterConfig& config) {
   return certificate;
 }
 
+std::int64_t expiry_ms(const Certificate& certificate) {
+  std::tm time{};
+  ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(certificate.context.get())), &time);
+  return std::int64_t{::timegm(&time)} * 1000;
+}
+
 std::string client_name_of(const SSL& connection) {
   X509* const certificate = SSL_get0_peer_certificate(&connection);
   if (certificate == nullptr) return {};

@@ -24,6 +24,9 @@ struct Certificate {
 /// malformed, if the key does not belong to the certificate, or if a cipher is unknown.
 Result<Certificate> load_certificate(const ClusterConfig& config);
 
+/// Returns when the first certificate of the chain expires, in Unix milliseconds.
+std::int64_t expiry_ms(const Certificate& certificate);
+
 /// Holds the certificate that was loaded last. Thread-safe.
 class CurrentCertificate {
  public:

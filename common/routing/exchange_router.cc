@@ -1,6 +1,6 @@
 #include "common/routing/exchange_router.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <array>
 #include <string>
@@ -48,15 +48,9 @@ const ExchangeType* find_type(std::string_view name) {
 
 Status no_such_type(std::string_view name) {
   constexpr std::size_t kMaxShown = 64;
-  std::vector<std::string_view> names;
-  std::string known;
-  for (const ExchangeType& type : kTypes) {
-    names.push_back(type.name);
-    known += (known.empty() ? "" : ", ") + std::string(type.name);
-  }
-  known += ", " + std::string(kDelayedExchangeType);
+  const std::vector<std::string_view> names = exchange_types();
   std::string message = fmt::format("there is no exchange type '{}'; the types are {}",
-                                    name.substr(0, kMaxShown), known);
+                                    name.substr(0, kMaxShown), fmt::join(names, ", "));
   if (const auto near = closest_match(name, names)) {
     message += fmt::format("; did you mean '{}'?", *near);
   }
@@ -64,6 +58,13 @@ Status no_such_type(std::string_view name) {
 }
 
 }  // namespace
+
+std::vector<std::string_view> exchange_types() {
+  std::vector<std::string_view> names;
+  for (const ExchangeType& type : kTypes) names.push_back(type.name);
+  names.push_back(kDelayedExchangeType);
+  return names;
+}
 
 std::int64_t exchange_delay_ms(const v1::Properties& properties) {
   const FieldValues& fields = properties.headers();

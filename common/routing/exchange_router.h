@@ -98,6 +98,9 @@ class ExchangeRouter {
 /// exchange, and is then valid as long as `arguments`.
 std::string_view routing_type(std::string_view type, const FieldValues& arguments);
 
+/// Returns the names of all exchange types.
+std::vector<std::string_view> exchange_types();
+
 /// Creates the routing table for a "direct", "fanout", "topic", "headers", "x-consistent-hash" or
 /// "x-modulus-hash" exchange. Returns PRECONDITION_FAILED for any other type. Ignores invalid
 /// arguments.

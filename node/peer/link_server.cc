@@ -306,6 +306,8 @@ void LinkServer::dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies) 
   if (std::ranges::any_of(frame.publishes().publishes(), &v1::ShardPublish::has_light_publisher)) {
     for (const auto& [id, other] : peers_) other->is_beside_light_publisher |= id != peer.id;
   }
+  for (const v1::ShardPublish& publish : frame.publishes().publishes())
+    client_publishes_ += publish.client_publishes();
   const Status handled = handler_->on_peer_frame(peer.id, frame, std::move(bodies));
   if (!handled.is_ok()) fail(peer, handled, Notify::kPeer);
 }

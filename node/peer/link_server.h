@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -83,6 +84,8 @@ class LinkServer final : public PeerOutput {
   std::size_t count_links(v1::PeerKind kind) const;
   /// Returns the number of links accepted since the node started.
   std::uint64_t accepted_links() const { return last_peer_; }
+  /// Returns the sum of ShardPublish.client_publishes since the previous call.
+  std::uint64_t take_client_publishes() { return std::exchange(client_publishes_, 0); }
   /// Returns true if output is waiting for flush().
   bool has_output() const { return !dirty_.empty(); }
   /// Sends the buffered output, then removes failed links.
@@ -137,6 +140,7 @@ class LinkServer final : public PeerOutput {
   Logger& log_;
   TimePoint now_{};
   CatalogPosition applied_;
+  std::uint64_t client_publishes_ = 0;
   bool awaits_handler_ = false;  // a held frame waits for PeerHandler::prepare()
   v1::NodeState state_;
   LostRouters lost_routers_;

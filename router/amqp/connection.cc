@@ -343,6 +343,8 @@ void Connection::log_in() {
   // A header that fills a frame can grow several times in the conversion.
   identity.max_header_bytes = std::min(8 * Tuning().frame_max, frame_bytes / 2);
   if (!only_authenticate) {
+    identity.client_properties = std::move(client.properties);
+    identity.mechanism = client.mechanism;
     identity.producer_id = fmt::format("{}-{:x}", services_.options.producer_prefix, id_);
   }
   const std::chrono::seconds heartbeat(tuning_.heartbeat_seconds);

@@ -45,6 +45,7 @@ struct Client {
   Credentials credentials;
   std::string mechanism;
   std::string name;
+  std::string properties;  // a serialized FieldTable, or empty if they are too large to keep
   std::string vhost;
   bool accepts_cancel = false;
   bool accepts_blocked = false;

@@ -13,6 +13,7 @@ namespace segue::router::amqp {
 namespace {
 
 constexpr std::uint64_t kMinFrameMax = 4096;
+constexpr std::size_t kMaxClientPropertyBytes = 2048;
 
 const v1::FieldValue& field_of(const Fields& fields, const std::string& name) {
   const auto found = fields.find(name);
@@ -38,6 +39,10 @@ void read_client_properties(const Fields& properties, Client& client) {
   client.times_each_step = product == "RabbitMQ";
   const std::string name = string_of(properties, "connection_name");
   client.name = printable((name.empty() ? product : name).substr(0, kMaxShortString));
+  v1::FieldTable table;
+  *table.mutable_fields() = properties;
+  if (table.ByteSizeLong() <= kMaxClientPropertyBytes)
+    client.properties = table.SerializeAsString();
 }
 
 }  // namespace

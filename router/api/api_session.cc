@@ -90,7 +90,10 @@ void ApiSession::open(SessionCore& core, PostToRouter post, Credentials credenti
 
 ApiSession::ApiSession(const SessionCore& core, const Session& session, PostToRouter post,
                        std::shared_ptr<Channel> channel)
-    : id_(session.id()), post_(std::move(post)), channel_(std::move(channel)) {
+    : id_(session.id()),
+      router_has_room_(core.has_room()),
+      post_(std::move(post)),
+      channel_(std::move(channel)) {
   const v1::UserDefinition* const account = core.account_of(session);
   account_.set_name(session.user());
   account_.set_administrator(account == nullptr ? session.user().empty()

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "common/catalog/cluster_health.h"
+#include "common/routing/exchange_router.h"
 #include "common/text/enum_text.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
@@ -10,16 +11,6 @@ namespace segue::router::api {
 
 namespace {
 
-void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms) {
-  json.key("alarms").begin_array();
-  for (const Alarm& alarm : alarms) {
-    json.begin_object().field("node", alarm.member);
-    json.field("resource", enum_text(v1::AlarmKind_Name(alarm.kind)));
-    json.field("reason", alarm.reason).end_object();
-  }
-  json.end_array();
-}
-
 /// Adds up the message counts and traffic of the nodes that are reachable.
 v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
   v1::NodeDescription sum;
@@ -28,10 +19,10 @@ v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
     sum.set_ready(sum.ready() + node.ready());
     sum.set_unacked(sum.unacked() + node.unacked());
     sum.set_consumers(sum.consumers() + node.consumers());
-    traffic.set_published(traffic.published() + node.traffic().published());
+    traffic.set_published(traffic.published() + node.client_publishes().published());
     traffic.set_delivered(traffic.delivered() + node.traffic().delivered());
     traffic.set_acked(traffic.acked() + node.traffic().acked());
-    traffic.set_publish_rate(traffic.publish_rate() + node.traffic().publish_rate());
+    traffic.set_publish_rate(traffic.publish_rate() + node.client_publishes().publish_rate());
     traffic.set_deliver_rate(traffic.deliver_rate() + node.traffic().deliver_rate());
     traffic.set_ack_rate(traffic.ack_rate() + node.traffic().ack_rate());
   }
@@ -41,16 +32,29 @@ v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
 Reply get_overview(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   const v1::NodeDescription totals = cluster_totals(status);
-  std::uint32_t connections = 0;
-  for (const v1::RouterDescription& router : status.routers()) connections += router.sessions();
+  const v1::RouterDescription& router = answering_router(status);
   JsonWriter json;
-  json.begin_object().field("cluster_name", status.cluster()).field("node", router_name(status));
+  json.begin_object().field("cluster_name", status.cluster()).field("node", router.id());
   json.field("product_name", "Segue").field("product_version", status.version());
   json.field("rabbitmq_version", kRabbitMqVersion).field("management_version", kRabbitMqVersion);
   write_message_counts(json.key("queue_totals").begin_object(), totals.ready(), totals.unacked());
   json.end_object().key("object_totals").begin_object().field("queues", status.queues());
   json.field("exchanges", status.exchanges()).field("consumers", totals.consumers());
-  json.field("connections", connections).field("channels", connections).end_object();
+  json.field("connections", router.sessions()).field("channels", router.channels()).end_object();
+  json.field("disable_stats", false)
+      .field("enable_queue_totals", false)
+      .field("rates_mode", "basic");
+  json.key("listeners").begin_array();
+  for (const v1::Listener& listener : router.listeners()) {
+    json.begin_object().field("node", router.id()).field("protocol", listener.protocol());
+    json.field("ip_address", listener.ip_address()).field("port", listener.port());
+    json.field("tls", listener.certificate_expires_ms() != 0).end_object();
+  }
+  json.end_array().key("exchange_types").begin_array();
+  for (const std::string_view type : exchange_types()) {
+    json.begin_object().field("name", type).field("enabled", true).end_object();
+  }
+  json.end_array();
   write_message_stats(json, totals.traffic());
   json.field("under_replicated_shards", under_replicated_shards(status).size());
   write_alarms(json, alarms_of(status));
@@ -60,19 +64,6 @@ Reply get_overview(Call& call) {
 Reply get_cluster_name(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   return ok(JsonWriter().begin_object().field("name", status.cluster()).end_object());
-}
-
-Reply check_alarms(Call& call) {
-  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
-  std::vector<Alarm> alarms = alarms_of(status);
-  std::erase_if(alarms, [](const Alarm& alarm) { return !alarm.affects_service; });
-  if (alarms.empty()) return http::Response{200, R"({"status":"ok"})"};
-  JsonWriter json;
-  json.begin_object().field("status", "failed").field("error", "service_unavailable");
-  const Alarm& first = alarms[0];
-  json.field("reason", first.member.empty() ? first.reason : first.member + ": " + first.reason);
-  write_alarms(json, alarms);
-  return http::Response{503, json.end_object().take()};
 }
 
 std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk& status) {
@@ -100,15 +91,41 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
 Status add_nodes(Call& call, const AddRow& add) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   for (const v1::NodeDescription& node : status.nodes()) {
-    if (call.has("name") && node.id() != call["name"]) continue;
     SEGUE_RETURN_IF_ERROR(add(node.id(), node_json(node, status)));
   }
   return {};
 }
 
+/// Returns the node that the path's {name} selects. Some tools build that name as rabbit@HOST,
+/// where HOST may then be the node's id. If there is only one node, any HOST selects it.
+Result<v1::NodeDescription> node_in_path(const Call& call, const v1::ClusterStatusOk& status) {
+  constexpr std::string_view kPrefix = "rabbit@";
+  const std::string name = call["name"];
+  const bool has_prefix = name.starts_with(kPrefix);
+  for (const v1::NodeDescription& node : status.nodes()) {
+    if (node.id() == name.substr(has_prefix ? kPrefix.size() : 0)) return node;
+    if (has_prefix && status.nodes_size() == 1) return node;
+  }
+  return no_such_object("node", name);
+}
+
 Reply get_node(Call& call) {
-  return single(call, no_such_object("node", call["name"]),
-                [&](const AddRow& add) { return add_nodes(call, add); });
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  SEGUE_ASSIGN_OR_RETURN(node, node_in_path(call, status));
+  return single(call, {},
+                [&](const AddRow& add) { return add(node.id(), node_json(node, status)); });
+}
+
+/// Reports only the total, because RabbitMQ's other categories describe the Erlang runtime.
+Reply get_node_memory(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  SEGUE_ASSIGN_OR_RETURN(node, node_in_path(call, status));
+  JsonWriter json;
+  if (!node.connected())
+    return ok(json.begin_object().field("memory", "not_available").end_object());
+  json.begin_object().key("memory").begin_object().field("strategy", "rss");
+  json.key("total").begin_object().field("rss", node.memory_bytes());
+  return ok(json.end_object().end_object().end_object());
 }
 
 std::string router_json(const v1::RouterDescription& router) {
@@ -129,9 +146,22 @@ Status add_routers(Call& call, const AddRow& add) {
   return {};
 }
 
-/// Segue has no feature flags, but tools ask for them.
-Reply list_feature_flags(Call& call) {
-  return list(call, [](const AddRow&) { return Status(); });
+/// Lists objects that Segue does not have, but that tools ask for.
+Status add_nothing(Call&, const AddRow&) {
+  return {};
+}
+
+Status add_global_parameters(Call& call, const AddRow& add) {
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  if (call.has("name") && call["name"] != "cluster_name") return {};
+  JsonWriter json;
+  json.begin_object().field("name", "cluster_name").field("value", status.cluster());
+  return add("cluster_name", json.end_object().take());
+}
+
+Reply get_global_parameter(Call& call) {
+  return single(call, no_such_object("global parameter", call["name"]),
+                [&](const AddRow& add) { return add_global_parameters(call, add); });
 }
 
 }  // namespace
@@ -143,19 +173,36 @@ Result<v1::ClusterStatusOk> cluster_status(Call& call) {
   return std::move(*reply.mutable_cluster_status_ok());
 }
 
-std::string router_name(const v1::ClusterStatusOk& status) {
+const v1::RouterDescription& answering_router(const v1::ClusterStatusOk& status) {
   const auto self = std::ranges::find_if(status.routers(), &v1::RouterDescription::self);
-  return self == status.routers().end() ? "" : self->id();
+  return self == status.routers().end() ? v1::RouterDescription::default_instance() : *self;
+}
+
+void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms) {
+  json.key("alarms").begin_array();
+  for (const Alarm& alarm : alarms) {
+    json.begin_object().field("node", alarm.member);
+    json.field("resource", enum_text(v1::AlarmKind_Name(alarm.kind)));
+    json.field("reason", alarm.reason).end_object();
+  }
+  json.end_array();
 }
 
 Routes cluster_routes() {
   return {{"GET", "overview", get_overview},
-          {"GET", "health/checks/alarms", check_alarms},
-          {"GET", "health/checks/local-alarms", check_alarms},
           {"GET", "cluster-name", get_cluster_name},
-          {"GET", "feature-flags", list_feature_flags},
+          {"GET", "feature-flags", list_of<add_nothing>},
+          {"GET", "deprecated-features", list_of<add_nothing>},
+          {"GET", "deprecated-features/used", list_of<add_nothing>},
+          {"GET", "extensions", list_of<add_nothing>},
+          {"GET", "parameters", list_of<add_nothing>},
+          {"GET", "parameters/{component}", list_of<add_nothing>},
+          {"GET", "parameters/{component}/{vhost}", list_of<add_nothing>},
+          {"GET", "global-parameters", list_of<add_global_parameters>},
+          {"GET", "global-parameters/{name}", get_global_parameter},
           {"GET", "nodes", list_of<add_nodes>},
           {"GET", "nodes/{name}", get_node},
+          {"GET", "nodes/{name}/memory", get_node_memory},
           {"GET", "routers", list_of<add_routers>}};
 }
 

@@ -39,12 +39,19 @@ JsonWriter begin_connection(const std::string& name, const Connection& connectio
 
 std::string connection_json(const Connection& connection, const std::string& router) {
   JsonWriter json = begin_connection(std::to_string(connection.id()), connection, router);
-  json.field("state", "running").field("protocol", connection.protocol());
+  json.field("state", "running").field("type", "network");
+  json.field("protocol", connection.protocol() == "amqp" ? "AMQP 0-9-1" : connection.protocol());
+  if (!connection.mechanism().empty()) json.field("auth_mechanism", connection.mechanism());
   json.field("channels", connection.channels());
   json.field("connected_at", connection.opened_ms()).field("consumers", connection.consumers());
   json.field("unconfirmed", connection.unconfirmed()).field("published", connection.published());
-  json.field("delivered", connection.delivered()).key("client_properties").begin_object();
-  return json.field("connection_name", connection.client_name()).end_object().end_object().take();
+  json.field("delivered", connection.delivered());
+  FieldMap properties = connection.client_properties().fields();
+  if (properties.contains("connection_name"))
+    json.field("user_provided_name", connection.client_name());
+  properties["connection_name"].set_string_value(connection.client_name());
+  write_fields(json.key("client_properties"), properties);
+  return json.end_object().take();
 }
 
 std::string channel_json(const Connection& connection, const v1::ChannelDescription& channel,
@@ -87,14 +94,15 @@ std::string session_in_path(const Call& call) {
   return name.substr(name.rfind('/') + 1);
 }
 
-/// Visits the connections that match the path's {vhost} and {name}.
+/// Visits the connections that match the path's {vhost}, {user} and {name}.
 Status each_connection(Call& call, bool with_channels, const VisitConnection& visit) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
-  const std::string router = router_name(status);
+  const std::string router = answering_router(status).id();
   v1::ListSessions filter;
   filter.set_with_channels(with_channels);
   return each_session(call.session, filter, [&](const Connection& connection) {
     if (call.has("vhost") && connection.vhost() != call["vhost"]) return Status();
+    if (call.has("user") && connection.user() != call["user"]) return Status();
     if (call.has("name") && std::to_string(connection.id()) != session_in_path(call))
       return Status();
     return visit(connection, router);
@@ -118,6 +126,8 @@ Status add_channels(Call& call, const AddRow& add) {
   return each_connection(
       call, /*with_channels=*/true, [&](const Connection& connection, const std::string& router) {
         const auto add_channel = [&](const v1::ChannelDescription& channel) {
+          if (call.has("channel") && channel_name(connection, channel.number()) != call["channel"])
+            return Status();
           return add(search_text(connection), channel_json(connection, channel, router));
         };
         if (connection.protocol() != "amqp") return add_channel(native_channel(connection));
@@ -132,13 +142,31 @@ Reply get_connection(Call& call) {
                 std::bind_front(add_connections, std::ref(call)));
 }
 
+Reply get_channel(Call& call) {
+  return single(call, no_such_object("channel", call["channel"]),
+                std::bind_front(add_channels, std::ref(call)));
+}
+
+Reply close_session(Call& call, std::uint64_t id) {
+  v1::Request request;
+  request.mutable_close_session()->set_session(id);
+  request.mutable_close_session()->set_reason(printable(call.request.header("x-reason")));
+  return change(call, request);
+}
+
 Reply close_connection(Call& call) {
   const Result<std::uint64_t> id = parse_number("name", session_in_path(call));
   if (!id) return no_such_object("connection", call["name"]);
-  v1::Request request;
-  request.mutable_close_session()->set_session(*id);
-  request.mutable_close_session()->set_reason(printable(call.request.header("x-reason")));
-  return change(call, request);
+  return close_session(call, *id);
+}
+
+Reply close_connections_of_user(Call& call) {
+  const auto close = [&](const Connection& connection, const std::string&) {
+    const Status closed = close_session(call, connection.id()).status();
+    return closed.code() == Code::kNotFound ? Status() : closed;
+  };
+  SEGUE_RETURN_IF_ERROR(each_connection(call, /*with_channels=*/false, close));
+  return no_content();
 }
 
 Reply list_consumers(Call& call) {
@@ -146,23 +174,32 @@ Reply list_consumers(Call& call) {
   if (!queue.empty() && !call.has("vhost")) {
     return bad_request("the queue parameter needs a virtual host in the path");
   }
-  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
-  const std::string router = router_name(status);
-  return list(call, [&](const AddRow& add) {
-    return each_consumer(call.session, queue, [&](const v1::ConsumerDescription& consumer) {
-      if (call.has("vhost") && consumer.session().vhost() != call["vhost"]) return Status();
-      return add(consumer.queue(), consumer_json(consumer, router));
-    });
-  });
+  return list(call, [&](const AddRow& add) { return add_consumers(call, queue, add); });
 }
 
 }  // namespace
+
+Status add_consumers(Call& call, const std::string& queue, const AddRow& add) {
+  std::string
+      router;  // looked up only if needed, because every read of a queue lists its consumers
+  return each_consumer(call.session, queue, [&](const v1::ConsumerDescription& consumer) -> Status {
+    if (call.has("vhost") && consumer.session().vhost() != call["vhost"]) return {};
+    if (router.empty()) {
+      SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+      router = answering_router(status).id();
+    }
+    return add(consumer.queue(), consumer_json(consumer, router));
+  });
+}
 
 Routes connection_routes() {
   return {{"GET", "connections", list_of<add_connections>},
           {"GET", "vhosts/{vhost}/connections", list_of<add_connections>},
           {"GET", "connections/{name}", get_connection},
           {"DELETE", "connections/{name}", close_connection},
+          {"GET", "connections/username/{user}", list_of<add_connections>},
+          {"DELETE", "connections/username/{user}", close_connections_of_user},
+          {"GET", "channels/{channel}", get_channel},
           {"GET", "connections/{name}/channels", list_of<add_channels>},
           {"GET", "channels", list_of<add_channels>},
           {"GET", "vhosts/{vhost}/channels", list_of<add_channels>},

@@ -54,7 +54,9 @@ http::Response refuse_login(const http::Request& request, std::string_view reaso
   http::Response response = http::error_response(401, reason);
   // The console has its own login form, so the browser must not show one.
   if (request.header("x-requested-with").empty()) {
-    response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="Segue", charset="UTF-8")");
+    // Some tools, such as the Nagios plugins, send their password only for this realm.
+    response.headers.emplace_back("WWW-Authenticate",
+                                  R"(Basic realm="RabbitMQ Management", charset="UTF-8")");
   }
   return response;
 }
@@ -101,7 +103,8 @@ ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, 
       budget_(std::make_shared<RequestBudget>(kMaxApiRequests,
                                               MemoryShares{self.memory_limit}.api_bytes())) {}
 
-Status ManagementServer::start(const ClusterConfig& config, http::Server& server) {
+Status ManagementServer::start(const ClusterConfig& config, http::Server& server,
+                               const OnListening& on_listening) {
   server_ = &server;
   reload(config);
   if (!self_.http_listen.empty() && !is_local_endpoint("tcp://" + self_.http_listen)) {
@@ -110,8 +113,9 @@ Status ManagementServer::start(const ClusterConfig& config, http::Server& server
         {{"address", self_.http_listen},
          {"advice", "passwords cross the network in clear; use https_listen or a TLS proxy"}});
   }
-  SEGUE_RETURN_IF_ERROR(listen("http", self_.http_listen, http::Server::Transport::kPlain));
-  return listen("https", self_.https_listen, http::Server::Transport::kTls);
+  SEGUE_RETURN_IF_ERROR(
+      listen("http", self_.http_listen, http::Server::Transport::kPlain, on_listening));
+  return listen("https", self_.https_listen, http::Server::Transport::kTls, on_listening);
 }
 
 void ManagementServer::reload(const ClusterConfig& config) {
@@ -124,7 +128,8 @@ void ManagementServer::reload(const ClusterConfig& config) {
 }
 
 Status ManagementServer::listen(const char* listener, const std::string& address,
-                                http::Server::Transport transport) {
+                                http::Server::Transport transport,
+                                const OnListening& on_listening) {
   if (address.empty()) return {};
   http::Limits limits;
   limits.max_connections = max_connections(self_);
@@ -140,6 +145,7 @@ Status ManagementServer::listen(const char* listener, const std::string& address
   };
   SEGUE_ASSIGN_OR_RETURN(bound, server_->listen(address, limits, handler, transport));
   log_.info("http_listening", {{"listener", listener}, {"address", bound}});
+  on_listening(listener, bound);
   return {};
 }
 

@@ -153,6 +153,12 @@ std::string vhost_json(const v1::VhostDescription& vhost) {
   return write_limits(json, kVhostLimits, definition).end_object().take();
 }
 
+std::string vhost_limits_json(const v1::VhostDefinition& vhost) {
+  JsonWriter json;
+  json.begin_object().field("vhost", vhost.name()).key("value");
+  return write_limits(json, kVhostLimits, vhost).end_object().take();
+}
+
 std::string user_json(const v1::UserDefinition& user) {
   JsonWriter json;
   json.begin_object().field("name", user.name()).field("password_hash", user.password_hash());

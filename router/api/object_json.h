@@ -24,6 +24,7 @@ std::string policy_json(const v1::PolicyDefinition& policy);
 /// Returns an operator policy as an entry of `parameters` in a definitions document.
 std::string operator_policy_parameter_json(const v1::PolicyDefinition& policy);
 std::string vhost_json(const v1::VhostDescription& vhost);
+std::string vhost_limits_json(const v1::VhostDefinition& vhost);
 std::string user_json(const v1::UserDefinition& user);
 std::string user_limits_json(const v1::UserDefinition& user);
 std::string permission_json(const v1::PermissionDefinition& permission);

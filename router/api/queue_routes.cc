@@ -145,7 +145,16 @@ Reply get_queue(Call& call) {
   const QueueEntry entry{0, "", call["vhost"], call["queue"]};
   SEGUE_ASSIGN_OR_RETURN(rows, render_queues(call, options, {&entry, 1}));
   if (rows.empty()) return no_such_object("queue", entry.name);
-  return http::Response{200, std::move(rows.front())};
+  std::string& row = rows.front();
+  if (!options.columns().empty()) return http::Response{200, std::move(row)};
+  row.pop_back();  // reopens the object
+  JsonWriter consumers;
+  SEGUE_RETURN_IF_ERROR(
+      add_consumers(call, entry.name, [&](std::string_view, std::string consumer) {
+        consumers.raw(consumer);
+        return call.memory.add(3 * consumer.size());
+      }));
+  return http::Response{200, fmt::format(R"({},"consumer_details":[{}]}})", row, consumers.take())};
 }
 
 Reply put_queue(Call& call) {
@@ -182,6 +191,7 @@ Reply purge_queue(Call& call) {
 
 Routes queue_routes() {
   return {{"GET", "queues", list_queues},
+          {"GET", "queues/detailed", list_queues},
           {"GET", "queues/{vhost}", list_queues},
           {"GET", "queues/{vhost}/{queue}", get_queue},
           {"PUT", "queues/{vhost}/{queue}", put_queue},

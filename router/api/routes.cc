@@ -1,5 +1,6 @@
 #include "router/api/routes.h"
 
+#include <nlohmann/json.hpp>
 #include <optional>
 
 namespace segue::router::api {
@@ -23,9 +24,9 @@ std::optional<Call::Parameters> match_path(std::string_view path, const Url& url
 Routes all_routes() {
   Routes routes = message_routes();
   for (Route& route : routes) route.has_messages = true;
-  for (const Routes& group :
-       {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(), user_routes(),
-        definition_routes(), connection_routes(), cluster_routes(), storage_routes()}) {
+  for (const Routes& group : {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(),
+                              user_routes(), definition_routes(), connection_routes(),
+                              cluster_routes(), health_routes(), storage_routes()}) {
     routes.insert(routes.end(), group.begin(), group.end());
   }
   return routes;
@@ -43,6 +44,15 @@ RouteMatch find_route(std::string_view method, const Url& url) {
     match.allowed_methods.append(match.allowed_methods.empty() ? "" : ", ").append(route.method);
   }
   return match;
+}
+
+Result<std::int64_t> limit_in_body(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  const JsonValue* const value = find_member(body, "value");
+  if (value == nullptr || as_integer(*value) == nullptr) {
+    return bad_request("body.value must be an integer");
+  }
+  return *as_integer(*value);
 }
 
 Status in_each_vhost(Call& call, const std::function<Status()>& visit) {

@@ -4,8 +4,10 @@
 #include <string>
 #include <string_view>
 
+#include "common/catalog/cluster_health.h"
 #include "common/protocol/listing.h"
 #include "router/api/call.h"
+#include "router/api/listing.h"
 
 namespace segue::router::api {
 
@@ -29,6 +31,7 @@ Routes user_routes();
 Routes definition_routes();
 Routes connection_routes();
 Routes cluster_routes();
+Routes health_routes();
 Routes storage_routes();
 
 // ---- helpers for their handlers
@@ -43,6 +46,9 @@ inline OnlyName name_in_path(const Call& call) {
   return call.has("name") ? OnlyName(call["name"]) : std::nullopt;
 }
 
+/// Returns the member `value` of the body of a request that sets a limit.
+Result<std::int64_t> limit_in_body(Call& call);
+
 /// Calls `visit` in the path's virtual host, or else in each one that the user may enter.
 Status in_each_vhost(Call& call, const std::function<Status()>& visit);
 
@@ -52,7 +58,12 @@ Status require_exchange(ApiSession& session, const std::string& name);
 
 /// Returns the router's view of the cluster.
 Result<v1::ClusterStatusOk> cluster_status(Call& call);
-/// Returns the id of the router that reported `status`.
-std::string router_name(const v1::ClusterStatusOk& status);
+/// Returns the router that reported `status`.
+const v1::RouterDescription& answering_router(const v1::ClusterStatusOk& status);
+/// Writes the member `alarms`.
+void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms);
+/// Adds the router's consumers of `queue`, or of all queues if it is empty. A path's {vhost}
+/// restricts them further.
+Status add_consumers(Call& call, const std::string& queue, const AddRow& add);
 
 }  // namespace segue::router::api

@@ -22,6 +22,13 @@ Status add_users(Call& call, const AddRow& add) {
   });
 }
 
+Status add_users_without_permissions(Call& call, const AddRow& add) {
+  return each_user(call.session, {}, [&](const v1::UserDescription& user) {
+    if (!user.permissions().empty()) return Status();
+    return add(user.definition().name(), user_json(user.definition()));
+  });
+}
+
 Reply get_user(Call& call) {
   return single(call, no_such_object("user", call["name"]),
                 [&](const AddRow& add) { return add_users(call, add); });
@@ -64,6 +71,20 @@ Reply delete_user(Call& call) {
   return change(call, request);
 }
 
+Reply delete_users(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  const std::vector<std::string> names = members.texts("users");
+  SEGUE_RETURN_IF_ERROR(members.status());
+  if (!members.has("users")) return bad_request("body.users must list the users to delete");
+  for (const std::string& name : names) {
+    v1::Request request;
+    request.mutable_delete_user()->set_name(name);
+    SEGUE_RETURN_IF_ERROR(change(call, request).status());
+  }
+  return no_content();
+}
+
 Reply who_am_i(Call& call) {
   JsonWriter json;
   json.begin_object().field("name", call.session.user());
@@ -104,12 +125,8 @@ Reply change_user_limit(Call& call, std::int64_t value) {
 }
 
 Reply put_user_limit(Call& call) {
-  SEGUE_ASSIGN_OR_RETURN(body, call.body());
-  const JsonValue* const value = find_member(body, "value");
-  if (value == nullptr || as_integer(*value) == nullptr) {
-    return bad_request("body.value must be an integer");
-  }
-  return change_user_limit(call, *as_integer(*value));
+  SEGUE_ASSIGN_OR_RETURN(value, limit_in_body(call));
+  return change_user_limit(call, value);
 }
 
 Reply delete_user_limit(Call& call) {
@@ -219,6 +236,8 @@ Reply delete_topic_permissions(Call& call) {
 Routes user_routes() {
   return {{"GET", "whoami", who_am_i},
           {"GET", "users", list_of<add_users>},
+          {"GET", "users/without-permissions", list_of<add_users_without_permissions>},
+          {"POST", "users/bulk-delete", delete_users},
           {"GET", "users/{name}", get_user},
           {"PUT", "users/{name}", put_user},
           {"DELETE", "users/{name}", delete_user},

@@ -66,13 +66,59 @@ Reply delete_vhost(Call& call) {
   return change(call, request);
 }
 
+Reply list_vhost_limits(Call& call) {
+  if (call.has("name")) SEGUE_RETURN_IF_ERROR(get_vhost(call).status());
+  return list(call, [&](const AddRow& add) {
+    return each_vhost(call.session, name_in_path(call), [&](const v1::VhostDescription& listed) {
+      const v1::VhostDefinition& vhost = listed.definition();
+      const auto is_set = [&](const auto& limit) { return limit.of(vhost).has_value(); };
+      return std::ranges::any_of(kVhostLimits, is_set) ? add(vhost.name(), vhost_limits_json(vhost))
+                                                       : Status();
+    });
+  });
+}
+
+/// Sets the path's {limit} of its virtual host. A negative value removes the limit.
+Reply change_vhost_limit(Call& call, std::int64_t value) {
+  const auto limit = std::ranges::find_if(
+      kVhostLimits, [&](const auto& known) { return call["limit"] == known.api_name; });
+  if (limit == kVhostLimits.end()) {
+    return bad_request(
+        "the limits of a virtual host are max-queues, max-connections, max-bytes, "
+        "max-exchanges and max-bindings");
+  }
+  v1::Request request;
+  request.mutable_vhost_declare()->set_update(true);
+  v1::VhostDefinition& vhost = *request.mutable_vhost_declare()->mutable_vhost();
+  SEGUE_RETURN_IF_ERROR(each_vhost(call.session, call["name"], [&](const auto& current) {
+    vhost = current.definition();
+    return Status();
+  }));
+  if (vhost.name().empty()) return no_such_object("virtual host", call["name"]);
+  limit->set(vhost, value < 0 ? std::nullopt : std::optional<std::uint64_t>(value));
+  return change(call, request);
+}
+
+Reply put_vhost_limit(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(value, limit_in_body(call));
+  return change_vhost_limit(call, value);
+}
+
+Reply delete_vhost_limit(Call& call) {
+  return change_vhost_limit(call, kRemoveLimit);
+}
+
 }  // namespace
 
 Routes vhost_routes() {
   return {{"GET", "vhosts", list_of<add_vhosts>},
           {"GET", "vhosts/{name}", get_vhost},
           {"PUT", "vhosts/{name}", put_vhost},
-          {"DELETE", "vhosts/{name}", delete_vhost}};
+          {"DELETE", "vhosts/{name}", delete_vhost},
+          {"GET", "vhost-limits", list_vhost_limits},
+          {"GET", "vhost-limits/{name}", list_vhost_limits},
+          {"PUT", "vhost-limits/{name}/{limit}", put_vhost_limit},
+          {"DELETE", "vhost-limits/{name}/{limit}", delete_vhost_limit}};
 }
 
 }  // namespace segue::router::api

@@ -49,6 +49,8 @@ class SessionCore {
 
   /// Returns CONNECTION_FORCED if the router accepts no more sessions because it is stopping.
   Status check_accepting() const;
+  /// Returns false if the router has reached its limit on sessions.
+  bool has_room() const { return check_session_limits("").is_ok(); }
   /// Creates a session that is not open yet, and assigns `identity.id`. `observes_window` is true
   /// if the client follows Credit.window_bytes. The reference is valid until the output's
   /// on_closed().

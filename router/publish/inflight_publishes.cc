@@ -200,6 +200,7 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
   publish.wire.set_resumes(std::exchange(backlog.resumes, false));
   publish.wire.set_has_light_publisher(std::exchange(peer.announces_light_publisher, false));
+  publish.wire.set_client_publishes(std::exchange(client_publishes_, 0));
   backlog.peer->node->outbox.publish(publish.wire, publish.bodies, publish.required_index,
                                      publish.pairs);
 }

@@ -74,6 +74,8 @@ class InflightPublishes {
   /// Sets ShardPublish.has_light_publisher in the next publish to each node. The node passes it on
   /// to the other routers, which then limit their bulk publishers. See BulkWindow.
   void announce_light_publisher();
+  /// Adds to ShardPublish.client_publishes of the next publish to any node.
+  void count_client_publishes(std::uint32_t count) { client_publishes_ += count; }
   /// Returns the reason why the shard cannot accept publishes, or "" if it is available.
   std::string unavailable_reason(ShardId shard, Node* node) const;
 
@@ -150,6 +152,7 @@ class InflightPublishes {
   std::uint64_t next_number_ = 1;
   std::size_t in_flight_ = 0;
   bool draining_ = false;
+  std::uint64_t client_publishes_ = 0;   // not yet reported to a node
   bool beside_light_publisher_ = false;  // since take_feedback()
   std::map<ShardId, Backlog> backlogs_;
   std::unordered_map<Node*, Peer> peers_;

@@ -177,6 +177,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
       session.ledger()->admit(publish.first_seq(), count, cost, batch.value()->serialized().size());
   if (!admitted) return session.close(admitted);
   counts_.received += count;
+  shards_.count_client_publishes(count);
 
   route_batch(
       session,

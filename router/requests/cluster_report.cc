@@ -122,6 +122,11 @@ void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
     description.set_memory_limit(router.memory_limit);
     description.set_self(true);
     description.set_sessions(static_cast<std::uint32_t>(sessions_.open_count()));
+    description.mutable_listeners()->Assign(listeners_.begin(), listeners_.end());
+    sessions_.for_each([&](const Session& session) {
+      if (!session.open() || session.identity().management) return;
+      description.set_channels(description.channels() + session.output().channel_count());
+    });
     description.set_unconfirmed(publish_.unconfirmed());
     description.set_uptime_ms(milliseconds_since(started_));
     description.set_pid(static_cast<std::uint32_t>(::getpid()));
@@ -167,6 +172,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_unacked(state.unacked());
     description.set_quarantined(state.quarantined());
     *description.mutable_traffic() = state.traffic();
+    *description.mutable_client_publishes() = state.client_publishes();
     description.set_consumers(state.consumers());
   }
 }

@@ -39,6 +39,7 @@ class ClusterReport {
 
   v1::ClusterStatusOk report() const;
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
+  void set_listeners(std::vector<v1::Listener> listeners) { listeners_ = std::move(listeners); }
 
  private:
   bool is_down(const std::string& router) const;
@@ -59,6 +60,7 @@ class ClusterReport {
   const std::chrono::milliseconds link_heartbeat_;
   const std::string machine_ = machine_name();
   std::uint64_t resident_bytes_ = 0;
+  std::vector<v1::Listener> listeners_;
   const CatalogView& catalog_;
   const ShardLeaders& leaders_;
   const CatalogLeaderTracker& catalog_leader_;

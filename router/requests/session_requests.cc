@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/utf8.h"
+#include "common/catalog/catalog_memory.h"
 #include "router/catalog/access.h"
 
 namespace segue::router {
@@ -13,7 +14,7 @@ namespace segue::router {
 namespace {
 
 constexpr std::size_t kMaxSessionPage = 1000;
-constexpr int kMaxChannelPage = 4000;
+constexpr int kMaxDetailsPerPage = 4000;
 constexpr std::size_t kMaxCloseReasonBytes = 200;
 
 /// Reduces `found` to the first page in id order. Returns true if it removed any.
@@ -62,15 +63,23 @@ void SessionRequests::list(const RequestContext& context, const v1::ListSessions
   v1::Reply reply;
   v1::ListSessionsOk& page = *reply.mutable_list_sessions_ok();
   page.set_more(keep_first_page(found, request.limit(), &Session::id));
-  int channels = 0;
+  int details = 0;
   for (const Session* session : found) {
-    if (channels >= kMaxChannelPage) {
+    if (details >= kMaxDetailsPerPage) {
       page.set_more(true);
       break;
     }
     v1::SessionDescription& description = *page.add_sessions() = describe(*session);
-    if (request.with_channels()) session->output().describe_channels(description);
-    channels += description.channel_details_size();
+    description.set_mechanism(session->identity().mechanism);
+    if (request.with_channels()) {
+      session->output().describe_channels(description);
+    } else {
+      description.mutable_client_properties()->ParseFromString(
+          session->identity().client_properties);
+    }
+    // A property costs about as much time and memory as a channel.
+    details += description.channel_details_size() +
+               static_cast<int>(count_values(description.client_properties().fields()));
   }
   context.reply(std::move(reply));
 }

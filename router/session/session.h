@@ -54,6 +54,9 @@ class Session {
     Dialect dialect = {};
     /// Limits the serialized header of a published message.
     std::uint64_t max_header_bytes = 64 << 10;
+    /// See SessionDescription. The properties are a serialized FieldTable.
+    std::string client_properties = {};
+    std::string mechanism = {};
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;
