@@ -11,6 +11,7 @@
 #include "common/catalog/policies.h"
 #include "common/catalog/user_tags.h"
 #include "common/definitions/definitions_members.h"
+#include "common/definitions/import_notes.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
@@ -160,6 +161,15 @@ class RabbitReader {
     const std::string component = value == nullptr ? "" : members.text("component", "");
     if (component == "operator_policy") {
       return take_policy(members, Members(*value, path + ".value"), true);
+    }
+    if (component == "shovel" || component.starts_with("federation")) {
+      const std::optional<std::string> vhost = destination(members);
+      if (!vhost) return members.status();
+      note(true, object(printable(component).c_str(), *vhost, members.text("name", "")),
+           component == "shovel"
+               ? shovel_advice(*value, *vhost)
+               : "federation is not supported; link the sites with `segue shovel`");
+      return members.status();
     }
     if (component != "vhost-limits" || options_.from_vhost) {
       ++other_parameters_;

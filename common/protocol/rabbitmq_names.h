@@ -5,6 +5,12 @@
 
 namespace segue {
 
+/// An AMQP publish to this exchange sets MessageHeader.direct_queue to its routing key. The header
+/// kOriginalRouteHeader is an array of the exchange and the routing key that consumers will see,
+/// and of a boolean that is true if the message has a table of headers even without that header.
+inline constexpr std::string_view kEnqueueExchange = "amq.segue.enqueue";
+inline constexpr std::string_view kOriginalRouteHeader = "x-segue-route";
+
 // Texts that explain unsupported RabbitMQ features. They appear in the warnings of a definitions
 // import and in the errors of a declare.
 

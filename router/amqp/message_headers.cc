@@ -4,6 +4,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/user_tags.h"
+#include "common/protocol/rabbitmq_names.h"
 #include "common/protocol/redrive.h"
 #include "common/protocol/reply_queue.h"
 #include "common/rules/queue_arguments.h"
@@ -19,6 +20,33 @@ namespace {
 
 Status refused_publish(std::string text) {
   return Status(Code::kPreconditionFailed, std::move(text));
+}
+
+/// Converts a publish to kEnqueueExchange.
+Status read_original_route(v1::MessageHeader& header) {
+  const std::string name(kOriginalRouteHeader);
+  v1::Properties& properties = *header.mutable_properties();
+  const auto found = properties.headers().find(name);
+  const v1::FieldArray route =
+      found == properties.headers().end() ? v1::FieldArray() : found->second.array_value();
+  const auto is_name = [](const v1::FieldValue& value) {
+    return value.has_string_value() && value.string_value().size() <= kMaxShortString;
+  };
+  if (header.routing_key().empty() || route.values_size() != 3 || !is_name(route.values(0)) ||
+      !is_name(route.values(1))) {
+    return refused_publish(
+        fmt::format("a publish to {} needs a queue's name as its routing key, and an exchange and "
+                    "a routing key "
+                    "in UTF-8 in the header {}",
+                    kEnqueueExchange, name));
+  }
+  header.set_direct_queue(header.routing_key());
+  header.set_exchange(route.values(0).string_value());
+  header.set_routing_key(route.values(1).string_value());
+  remove_header(properties, name);
+  if (properties.headers().empty())
+    set_empty_header_table(properties, route.values(2).bool_value());
+  return {};
 }
 
 }  // namespace
@@ -42,7 +70,7 @@ Result<std::string_view> PublishConverter::convert(const Sender& sender, const M
   }
   header_.SerializeToString(&serialized_);
   properties_ = properties;
-  reusable_ = !wants_reply;
+  reusable_ = !wants_reply && header_.direct_queue().empty();
   return std::string_view(serialized_);
 }
 
@@ -51,6 +79,7 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
   // Clear() on the header would free its properties.
   header_.mutable_properties()->Clear();
   header_.clear_extra_routing_keys();
+  header_.clear_direct_queue();
   header_.mutable_exchange()->assign(publish.bytes("exchange"));
   header_.mutable_routing_key()->assign(publish.bytes("routing-key"));
   header_.set_mandatory(publish.flag("mandatory"));
@@ -58,8 +87,10 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
     return refused_publish("the exchange name and the routing key must be UTF-8");
   }
   SEGUE_RETURN_IF_ERROR(read_properties(properties, *header_.mutable_properties()));
+  if (header_.exchange() == kEnqueueExchange) SEGUE_RETURN_IF_ERROR(read_original_route(header_));
   const std::string& user = header_.properties().user_id();
   const auto may_impersonate = [&] {
+    if (!header_.direct_queue().empty()) return true;  // which requires an administrator
     const v1::UserDefinition* const account = core_.account_of(sender.session);
     return account != nullptr && has_role(*account, kImpersonatorTag);
   };

@@ -282,4 +282,18 @@ void remove_header(Properties& properties, const std::string& name) {
   SEGUE_CHECK(read_properties(list, properties).is_ok());
 }
 
+void set_empty_header_table(Properties& properties, bool present) {
+  EncodedValues values;
+  if (!split_list(properties.amqp_encoding(), values)) values = {};
+  values[kHeaders] = present ? std::string_view("\0\0\0\0", 4) : std::string_view();
+  std::string list(2, '\0');
+  std::uint64_t flags = 0;
+  for (std::size_t position = 0; position < kPropertyCount; ++position) {
+    list += values[position];
+    if (!values[position].empty()) flags |= flag_of(position);
+  }
+  store_number(list.data(), flags, 2);
+  properties.set_amqp_encoding(flags == 0 ? "" : std::move(list));
+}
+
 }  // namespace segue::router::amqp

@@ -32,4 +32,8 @@ std::size_t omit_largest_headers(std::string& list, std::size_t max_bytes);
 /// Removes a header together with its original bytes. Requires a result of read_properties().
 void remove_header(v1::Properties& properties, const std::string& name);
 
+/// Selects whether a message without headers has an empty table of headers, or none. Requires a
+/// result of read_properties() that has no headers.
+void set_empty_header_table(v1::Properties& properties, bool present);
+
 }  // namespace segue::router::amqp

@@ -51,7 +51,8 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
 bool Publisher::reply_locally(std::string_view serialized_header, std::string_view body) {
   const Services& services = context_.services;
   const v1::MessageHeader& header = services.publishes.header();
-  if (!header.exchange().empty() || !header.routing_key().starts_with(kReplyAddressPrefix))
+  if (!header.exchange().empty() || !header.routing_key().starts_with(kReplyAddressPrefix) ||
+      !header.direct_queue().empty())
     return false;
   const auto found = services.requesters.find(header.routing_key());
   if (found == services.requesters.end() ||

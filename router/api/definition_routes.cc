@@ -6,6 +6,7 @@
 
 #include "common/catalog/limits.h"
 #include "common/definitions/definitions_export.h"
+#include "common/definitions/import_notes.h"
 #include "common/definitions/import_plan.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
@@ -113,7 +114,7 @@ Status check_complete(const std::vector<DefinitionNote>& notes) {
   if (note == notes.end()) return {};
   return bad_request(fmt::format(
       "{}: {}; nothing was imported. Add skip_unsupported=true to import the rest, or list all "
-      "differences with `segue definitions import --dry-run`",
+      "differences with dry_run=true",
       note->object, note->text));
 }
 
@@ -125,6 +126,11 @@ Reply import_definitions(Call& call) {
   // Reading can hash passwords, so first make sure that the caller is an administrator.
   SEGUE_RETURN_IF_ERROR(each_user(call.session, "", [](const auto&) { return Status(); }));
   SEGUE_ASSIGN_OR_RETURN(read, read_definitions(call.raw_body, options));
+  SEGUE_ASSIGN_OR_RETURN(cluster, cluster_status(call));
+  add_behavior_notes(read, cluster, options.vhost);
+  JsonWriter report;
+  write_notes(report.begin_object(), read);
+  if (call.flag("dry_run")) return ok(report.end_object());
   if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
   std::vector<DefinedObject> objects = objects_of(read.definitions, options.vhost);
   if (call.has("vhost")) {
@@ -138,7 +144,8 @@ Reply import_definitions(Call& call) {
   for (const auto batch : batches_of(objects, kImportWindow)) {
     SEGUE_RETURN_IF_ERROR(create_objects(call.session, batch));
   }
-  return no_content();
+  // Tools for RabbitMQ expect status 204.
+  return call.flag("report") ? ok(report.end_object()) : no_content();
 }
 
 }  // namespace

@@ -246,6 +246,8 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
     return is_reply ? Status() : rights.publish(exchange, key).status();
   };
   Status status = exchange.empty() ? Status() : rights.exchange(Right::kWrite, exchange).status();
+  if (!header.direct_queue().empty())
+    status = rights.administrator("enqueuing with a preserved route");
   if (status.is_ok()) status = check_key(header.routing_key());
   const int keys = header.extra_routing_keys_size();
   const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;

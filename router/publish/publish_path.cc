@@ -100,11 +100,12 @@ bool add_queue_name(std::vector<std::string>& queues, const std::string& name) {
   return true;
 }
 
-/// Starts a new dead-letter history, whatever the publisher claims. Returns true if that changed
-/// the header.
+/// Starts a new dead-letter history, unless an administrator enqueues a moved message. Returns true
+/// if that changed the header.
 bool start_history(v1::MessageHeader& header) {
   const auto& fields = header.properties().headers();
-  const bool republished = !fields.empty() && fields.contains("x-death");
+  const bool republished =
+      !fields.empty() && fields.contains("x-death") && header.direct_queue().empty();
   if (!republished && !header.republished() && header.died_in().empty()) return false;
   header.set_republished(republished);
   header.clear_died_in();
@@ -153,6 +154,7 @@ std::optional<v1::Error> PublishPath::check_header(const Session& session,
   if (const auto refusal = publish_refusal(catalog_.state(), session.user(), vhost, header)) {
     return make_error(refusal->status, header.exchange());
   }
+  if (!header.direct_queue().empty()) return bad_property(header.properties());
   const auto exchange = catalog_.entry_exchange(vhost, header.exchange());
   if (!exchange && catalog_.complete() && catalog_.was_current_at(time_.wall_ms)) {
     return make_error(exchange.status(), header.exchange());
@@ -350,12 +352,18 @@ bool PublishPath::route_header(Incoming& incoming, Header& header) {
     return true;
   }
   bool changed = rewrite_header(incoming.session, header);
-  if (header.route == nullptr) {
+  if (const std::string& queue = parsed_header_.direct_queue(); !queue.empty()) {
+    header.exchange.clear();
+    header.route = catalog_.route(vhost, "", {queue, parsed_header_.properties()}, incoming.walk,
+                                  scheduler_.budget());
+    parsed_header_.clear_direct_queue();
+    changed = true;
+  } else if (header.route == nullptr) {
     header.route =
         catalog_.route(vhost, parsed_header_.exchange(), RoutedMessage::of(parsed_header_),
                        incoming.walk, scheduler_.budget());
-    if (header.route == nullptr) return false;
   }
+  if (header.route == nullptr) return false;
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
   changed |= apply_delay(incoming, header);
   if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();

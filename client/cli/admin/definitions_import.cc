@@ -130,6 +130,13 @@ class Importer {
 
 }  // namespace
 
+void print_notes(Console& console, const std::vector<DefinitionNote>& notes) {
+  for (const DefinitionNote& note : notes) {
+    console.write(fmt::format("{}{}: {}\n", note.left_out ? "left out  " : "adapted   ",
+                              note.object, note.text));
+  }
+}
+
 ImportOutcome import_definitions(Console& console, VhostSessions& sessions,
                                  const Definitions& wanted, const Definitions& current,
                                  const ImportOptions& options) {

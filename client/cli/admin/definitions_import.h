@@ -32,6 +32,9 @@ struct ImportOutcome {
   std::optional<int> exit_code;
 };
 
+/// Prints one line for each object that is adapted or left out.
+void print_notes(Console& console, const std::vector<DefinitionNote>& notes);
+
 /// Creates or updates the objects of `wanted` that are missing from `current` or differ from it.
 /// Continues after a refusal, but stops at a fatal error or an interrupt.
 ImportOutcome import_definitions(Console& console, VhostSessions& sessions,

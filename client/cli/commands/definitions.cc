@@ -18,6 +18,7 @@
 #include "client/cli/terminal/table_output.h"
 #include "client/operator_calls.h"
 #include "common/definitions/definitions.h"
+#include "common/definitions/import_notes.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
@@ -116,26 +117,6 @@ class DefinitionsFileCommand : public SessionCommand {
     }
     return std::move(*read);
   }
-  /// Prints the objects of a RabbitMQ export that were adapted or skipped. Returns the number
-  /// skipped.
-  std::size_t print_notes(Console& console, const ReadDefinitions& read) const {
-    std::size_t left_out = 0;
-    for (const DefinitionNote& note : read.notes) {
-      left_out += note.left_out ? 1 : 0;
-      if (json_) continue;
-      console.write(fmt::format("{}{}: {}\n", note.left_out ? "left out  " : "adapted   ",
-                                note.object, note.text));
-    }
-    return left_out;
-  }
-  static void write_notes(JsonWriter& json, const ReadDefinitions& read) {
-    json.key("notes").begin_array();
-    for (const DefinitionNote& note : read.notes) {
-      json.begin_object().field("object", note.object).field("text", note.text);
-      json.field("left_out", note.left_out).end_object();
-    }
-    json.end_array();
-  }
   static void print_lines(Console& console, char mark, const std::vector<std::string>& lines) {
     for (const std::string& line : lines) console.write(fmt::format("{} {}\n", mark, line));
   }
@@ -167,10 +148,15 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
   int run_with(Console& console, client::Connection& connection) override {
     int exit_code = kExitOk;
     VhostSessions sessions(console, session_options_, connection, stalls_);
-    const auto document = read(console, sessions.home(), exit_code);
+    auto document = read(console, sessions.home(), exit_code);
     if (!document) return exit_code;
     if (!wait_until_up(console, connection)) return kExitInterrupted;
-    const std::size_t left_out = print_notes(console, *document);
+    const auto cluster = cluster_status(connection.admin());
+    if (!cluster) return report(console, "read the cluster's status", cluster.error());
+    add_behavior_notes(*document, *cluster, sessions.home());
+    if (!json_) print_notes(console, document->notes);
+    const auto left_out = static_cast<std::size_t>(
+        std::ranges::count(document->notes, true, &DefinitionNote::left_out));
     const Definitions& wanted = document->definitions;
     const auto before = current_definitions(console, sessions, wanted, exit_code);
     if (!before) return exit_code;
@@ -281,7 +267,7 @@ class DefinitionsDiff final : public DefinitionsFileCommand {
     VhostSessions sessions(console, session_options_, connection, stalls_);
     const auto document = read(console, sessions.home(), exit_code);
     if (!document) return exit_code;
-    print_notes(console, *document);
+    if (!json_) print_notes(console, document->notes);
     const Definitions& wanted = document->definitions;
     const auto current = current_definitions(console, sessions, wanted, exit_code);
     if (!current) return exit_code;

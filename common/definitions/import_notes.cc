@@ -1,0 +1,144 @@
+#include "common/definitions/import_notes.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cctype>
+#include <nlohmann/json.hpp>
+
+#include "common/catalog/cluster_health.h"
+#include "common/definitions/definitions_members.h"
+#include "common/routing/exchange_router.h"
+#include "common/rules/queue_arguments.h"
+
+namespace segue {
+
+namespace {
+
+constexpr const char* kSingleCopy =
+    "will have a single copy, because this cluster has no replication; set replication.factor to "
+    "survive the loss of a node";
+
+/// Quotes `word` for a POSIX shell.
+std::string shell_word(const std::string& word) {
+  std::string quoted = "'";
+  for (const char letter : printable(word))
+    quoted += letter == '\'' ? "'\\''" : std::string(1, letter);
+  return quoted + "'";
+}
+
+/// Returns a shovel's first URL without its password and its parameters. A URL without a host means
+/// the broker itself, and becomes a placeholder.
+std::string shovel_url(const JsonValue& shovel, const char* member, const std::string& vhost) {
+  const JsonValue* value = find_member(shovel, member);
+  if (value != nullptr && value->is_array() && !value->empty()) value = &value->front();
+  const std::string url = value != nullptr && value->is_string() ? *as_string(*value) : "";
+  const std::size_t scheme_end = url.find("://");
+  std::string rest = scheme_end == std::string::npos ? "" : url.substr(scheme_end + 3);
+  rest = rest.substr(0, rest.find('?'));
+  std::string user;
+  if (const std::size_t at = rest.rfind('@'); at != std::string::npos) {
+    user = rest.substr(0, std::min(at, rest.find(':'))) + "@";
+    rest.erase(0, at + 1);
+  }
+  if (!rest.empty() && rest[0] != '/') return url.substr(0, scheme_end + 3) + user + rest;
+  if (rest.empty()) {
+    rest = "/";
+    for (const unsigned char letter : vhost) {
+      rest += std::isalnum(letter) != 0 ? std::string(1, static_cast<char>(letter))
+                                        : fmt::format("%{:02X}", letter);
+    }
+  }
+  return "amqp://USER@SEGUE_HOST" + rest;
+}
+
+bool allows_everything(const v1::PermissionDefinition& permission) {
+  const auto matches_all = [](const std::string& pattern) {
+    return pattern == ".*" || pattern == "^.*$" || pattern == "^.*";
+  };
+  return matches_all(permission.configure()) && matches_all(permission.write()) &&
+         matches_all(permission.read());
+}
+
+/// Returns how the object that `operation` creates behaves differently, or "" if it does not.
+std::string behavior_of(const v1::CatalogOperation& operation, const Definitions& definitions,
+                        bool replicated) {
+  if (operation.has_declare_queue()) {
+    const v1::QueueDefinition& queue = operation.declare_queue().queue();
+    const auto vhost = definitions.vhosts.find(queue.vhost());
+    const bool quorum = is_quorum(queue) || (vhost != definitions.vhosts.end() &&
+                                             defaults_to_quorum(queue, vhost->second));
+    return quorum && !replicated ? std::string("is a quorum queue, and ") + kSingleCopy : "";
+  }
+  if (operation.set_policy().definition().contains("ha-mode") && !replicated) {
+    return std::string("mirrors its queues, but each ") + kSingleCopy;
+  }
+  const v1::ExchangeDefinition& exchange = operation.declare_exchange().exchange();
+  if (routing_type(exchange.type(), exchange.arguments()).ends_with("-hash")) {
+    return "will choose other queues for its keys; drain them before you switch if the order per "
+           "key matters";
+  }
+  if (exchange.type() == kDelayedExchangeType) {
+    return "keeps its delayed messages in RabbitMQ until they are due; keep `segue migrate "
+           "--follow` running until then";
+  }
+  const auto user = definitions.users.find(operation.set_permission().user());
+  const bool is_restricted_administrator =
+      (operation.set_user().administrator() &&
+       !operation.set_user().set_topic_permissions().empty()) ||
+      (user != definitions.users.end() && user->second.administrator() &&
+       !allows_everything(operation.set_permission()));
+  return is_restricted_administrator ? "will not be restricted, because administrators have every "
+                                       "right; use the tag 'policymaker' or 'monitoring' instead"
+                                     : "";
+}
+
+}  // namespace
+
+void add_behavior_notes(ReadDefinitions& document, const v1::ClusterStatusOk& cluster,
+                        const std::string& home) {
+  if (!document.from_rabbitmq) return;
+  const bool replicated = std::ranges::any_of(cluster.shards(), [](const auto& shard) {
+    return has_replicas(shard) && newest_replica_set(shard).factor() != 1;
+  });
+  for (const DefinedObject& object : objects_of(document.definitions, home)) {
+    std::string text = behavior_of(object.operation, document.definitions, replicated);
+    if (!text.empty()) document.notes.push_back({false, object.text, std::move(text)});
+  }
+}
+
+std::string shovel_advice(const JsonValue& value, const std::string& vhost) {
+  Members shovel(value, "");
+  if (shovel.text("src-protocol", "") == "amqp10" || shovel.text("dest-protocol", "") == "amqp10") {
+    return "uses AMQP 1.0, which Segue does not support; keep it on RabbitMQ";
+  }
+  const std::string queue = shovel.text("src-queue", "");
+  std::string command = fmt::format("segue shovel --from {} --queue {} --to {}",
+                                    shell_word(shovel_url(value, "src-uri", vhost)),
+                                    queue.empty() ? "QUEUE" : shell_word(queue),
+                                    shell_word(shovel_url(value, "dest-uri", vhost)));
+  for (const auto& [member, option] :
+       {std::pair("dest-queue", "to-queue"), std::pair("dest-exchange", "to-exchange"),
+        std::pair("dest-exchange-key", "routing-key")}) {
+    if (shovel.has(member))
+      command += fmt::format(" --{} {}", option, shell_word(shovel.text(member, "")));
+  }
+  if (!shovel.has("dest-queue") && !shovel.has("dest-exchange")) command += " --original-exchange";
+  if (!queue.empty()) return "runs outside the broker in Segue: " + command;
+  return fmt::format(
+      "runs outside the broker in Segue: bind a QUEUE to the exchange {} with the key {}, and run: "
+      "{}",
+      shell_word(shovel.text("src-exchange", "")), shell_word(shovel.text("src-exchange-key", "")),
+      command);
+}
+
+void write_notes(JsonWriter& json, const ReadDefinitions& document) {
+  json.key("notes").begin_array();
+  for (const DefinitionNote& note : document.notes) {
+    json.begin_object().field("object", note.object).field("text", note.text);
+    json.field("left_out", note.left_out).end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace segue

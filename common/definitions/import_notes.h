@@ -1,0 +1,24 @@
+#pragma once
+
+#include <string>
+
+#include "common/definitions/definitions.h"
+#include "common/text/json_input.h"
+#include "common/text/json_output.h"
+#include "segue/v1/client.pb.h"
+
+namespace segue {
+
+/// Adds a note for each object of a RabbitMQ document that can be imported, but will behave
+/// differently in `cluster`. `home` is the virtual host that the objects' labels omit.
+void add_behavior_notes(ReadDefinitions& document, const v1::ClusterStatusOk& cluster,
+                        const std::string& home);
+
+/// Returns the `segue shovel` command that replaces a RabbitMQ shovel in `vhost`, without
+/// passwords, or explains why there is none. `value` is the value of the shovel's parameter.
+std::string shovel_advice(const JsonValue& value, const std::string& vhost);
+
+/// Writes the member `notes` of an import's report.
+void write_notes(JsonWriter& json, const ReadDefinitions& document);
+
+}  // namespace segue
