@@ -16,7 +16,7 @@ RUN cmake -S . -B build/release -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DSEG
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends \
       libprotobuf32 libzmq5 libsqlite3-0 libyaml-cpp0.7 libfmt9 libxxhash0 libre2-9 libsodium23 \
-      libpcre2-8-0 \
+      libpcre2-8-0 librabbitmq4 ca-certificates \
       libssl3 libcurl4 libprometheus-cpp-core1.0 curl \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue

@@ -27,6 +27,12 @@ if [ "${1:-}" = replication ]; then
   printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
   exec /usr/bin/python3 -B tests/bench/replication.py "${@:2}"
 fi
+if [ "${1:-}" = migration ]; then
+  scripts/deps.sh --quiet peers
+  build release segue segue-router segue-node
+  printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
+  exec /usr/bin/python3 -B tests/bench/migration.py "${@:2}"
+fi
 if [ "${1:-}" = --peers ]; then
   build_with_peer_load segue-router segue-node
   exec /usr/bin/python3 -B tests/bench/peers.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"

@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libfmt-dev libcli11-dev
   nlohmann-json3-dev libxxhash-dev libpcre2-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev
-  prometheus-cpp-dev libcurl4-openssl-dev libjs-chart.js libgtest-dev libgmock-dev librapidcheck-dev)
+  prometheus-cpp-dev libcurl4-openssl-dev librabbitmq-dev libjs-chart.js libgtest-dev libgmock-dev librapidcheck-dev)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest)
 # For the HTTP API, the metrics and the console.
 group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
@@ -19,11 +19,11 @@ group_test+=(python3-pika python3-celery amqp-tools amqp-specs)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 # For `./dev bench --peers` and `./dev bench replication`.
-group_peers=(librabbitmq-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 linux-perf)
+group_peers=(libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 linux-perf)
 # For `./dev compat`.
 group_compat=(python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php8.2-dev dpkg-dev golang-go
   golang-github-rabbitmq-amqp091-go-dev golang-uber-goleak-dev python3-oslo.messaging python3-oslotest
-  python3-testscenarios)
+  python3-testscenarios nagios-plugins-rabbitmq)
 
 quiet=false
 packages=()

@@ -44,6 +44,7 @@ Reply get_overview(Call& call) {
   json.field("disable_stats", false)
       .field("enable_queue_totals", false)
       .field("rates_mode", "basic");
+  json.field("default_queue_type", "classic").field("is_op_policy_updating_enabled", true);
   json.key("listeners").begin_array();
   for (const v1::Listener& listener : router.listeners()) {
     json.begin_object().field("node", router.id()).field("protocol", listener.protocol());
@@ -72,7 +73,9 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("running", node.connected()).field("endpoint", node.endpoint());
   json.field("shards", node.shards()).field("draining", node.draining());
   json.field("catalog_leader", node.id() == status.catalog_leader()).field("zone", node.zone());
+  json.field("being_drained", node.draining());
   if (!node.connected()) return json.end_object().take();
+  json.field("os_pid", std::to_string(node.pid()));
   json.field("uptime", node.uptime_ms()).field("queues", node.queues());
   json.field("mem_used", node.memory_bytes()).field("mem_limit", node.memory_limit());
   json.field("mem_alarm", node.blocked_by() == v1::ALARM_MEMORY);

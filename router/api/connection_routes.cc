@@ -83,6 +83,7 @@ std::string consumer_json(const v1::ConsumerDescription& consumer, const std::st
   json.field("client_name", connection.client_name()).field("priority", consumer.priority());
   json.field("prefetch_count", consumer.prefetch_count()).field("ack_required", !consumer.no_ack());
   json.field("exclusive", consumer.exclusive()).field("active", consumer.active());
+  json.field("activity_status", consumer.active() ? "up" : "suspected_down");
   json.field("delivered", consumer.delivered()).field("unacked", consumer.unacked());
   write_fields(json.key("arguments"), consumer.arguments().fields());
   return json.end_object().take();

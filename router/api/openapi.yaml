@@ -15,7 +15,9 @@ paths:
   /overview:
     get:
       summary: Get the cluster's totals, rates and alarms
-      description: The totals omit nodes that are down. Connections are those of the answering router.
+      description: >-
+        The totals omit nodes that are down. A publish counts once, however many queues it reaches.
+        Connections and listeners are those of the answering router.
       responses:
         "200": {$ref: "#/components/responses/Overview"}
         default: {$ref: "#/components/responses/Error"}
@@ -35,6 +37,61 @@ paths:
   /health/checks/local-alarms:
     get:
       summary: The same as /health/checks/alarms
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/virtual-hosts:
+    get:
+      summary: Check that every shard is available
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/node-is-quorum-critical:
+    get:
+      summary: Check that no shard lacks a replica
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/is-in-service:
+    get:
+      summary: Check that the router has the catalog and is not stopping
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/below-node-connection-limit:
+    get:
+      summary: Check that the router can accept another client
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/ready-to-serve-clients:
+    get:
+      summary: The same as /health/checks/below-node-connection-limit
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/port-listener/{port}:
+    parameters:
+      - {name: port, in: path, required: true, schema: {type: string}}
+    get:
+      summary: Check that the router serves AMQP or HTTP on a port
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/protocol-listener/{protocols}:
+    parameters:
+      - {name: protocols, in: path, required: true, schema: {type: string}}
+    get:
+      summary: Check that the router serves each of the comma-separated protocols
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/certificate-expiration/{within}/{unit}:
+    parameters:
+      - {name: within, in: path, required: true, schema: {type: string}}
+      - {name: unit, in: path, required: true, schema: {type: string}}
+    get:
+      summary: Check that the certificate stays valid for some days, weeks, months or years
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Error"}
@@ -66,6 +123,68 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/TableList"}
         default: {$ref: "#/components/responses/Error"}
+  /deprecated-features:
+    get:
+      summary: List deprecated features, of which Segue has none
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /deprecated-features/used:
+    get:
+      summary: The same as /deprecated-features
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /extensions:
+    get:
+      summary: List extensions of the console, of which Segue has none
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /parameters:
+    get:
+      summary: List runtime parameters such as shovels, of which Segue has none
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /parameters/{component}:
+    parameters:
+      - {name: component, in: path, required: true, schema: {type: string}}
+    get:
+      summary: The same as /parameters
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /parameters/{component}/{vhost}:
+    parameters:
+      - {name: component, in: path, required: true, schema: {type: string}}
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: The same as /parameters
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /global-parameters:
+    get:
+      summary: List the global parameters, of which cluster_name is the only one
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /global-parameters/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a global parameter
+      responses:
+        "200": {$ref: "#/components/responses/Table"}
+        default: {$ref: "#/components/responses/Error"}
   /nodes:
     get:
       summary: List nodes
@@ -80,6 +199,14 @@ paths:
       summary: Get a node
       responses:
         "200": {$ref: "#/components/responses/Node"}
+        default: {$ref: "#/components/responses/Error"}
+  /nodes/{name}/memory:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a node's resident memory, as memory.total.rss
+      responses:
+        "200": {$ref: "#/components/responses/Table"}
         default: {$ref: "#/components/responses/Error"}
   /routers:
     get:
@@ -104,6 +231,13 @@ paths:
         - {$ref: "#/components/parameters/page_size"}
         - {$ref: "#/components/parameters/allow_down"}
         - {$ref: "#/components/parameters/disable_stats"}
+      responses:
+        "200": {$ref: "#/components/responses/QueueList"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/detailed:
+    get:
+      summary: The same as /queues
+      parameters: *list
       responses:
         "200": {$ref: "#/components/responses/QueueList"}
         default: {$ref: "#/components/responses/Error"}
@@ -411,6 +545,28 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/ChannelList"}
         default: {$ref: "#/components/responses/Error"}
+  /connections/username/{user}:
+    parameters:
+      - {name: user, in: path, required: true, schema: {type: string}}
+    get:
+      summary: List a user's connections
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ConnectionList"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Close a user's connections
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /channels/{channel}:
+    parameters:
+      - {name: channel, in: path, required: true, schema: {type: string}}
+    get:
+      summary: Get a channel
+      responses:
+        "200": {$ref: "#/components/responses/Channel"}
+        default: {$ref: "#/components/responses/Error"}
   /channels:
     get:
       summary: List the AMQP channels, and one channel for each native connection
@@ -496,12 +652,57 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/ChannelList"}
         default: {$ref: "#/components/responses/Error"}
+  /vhost-limits:
+    get:
+      summary: List the limits of all virtual hosts that have any
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/LimitsOfVhostList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhost-limits/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List the limits of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/LimitsOfVhostList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhost-limits/{name}/{limit}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+      - {name: limit, in: path, required: true, schema: {type: string}}
+    put:
+      summary: Set a limit of a virtual host
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/LimitValue"}}}}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Remove a limit of a virtual host
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
   /users:
     get:
       summary: List users
       parameters: *list
       responses:
         "200": {$ref: "#/components/responses/UserList"}
+        default: {$ref: "#/components/responses/Error"}
+  /users/without-permissions:
+    get:
+      summary: List the users who have no permission in any virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/UserList"}
+        default: {$ref: "#/components/responses/Error"}
+  /users/bulk-delete:
+    post:
+      summary: Delete several users
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/UserNames"}}}}
+      responses:
+        "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
   /users/{name}:
     parameters:
@@ -554,14 +755,7 @@ paths:
       - {name: limit, in: path, required: true, schema: {type: string, enum: [max-connections, max-channels]}}
     put:
       summary: Set a limit of a user, which applies to each router
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [value]
-              properties:
-                value: {type: integer, description: "A negative value removes the limit."}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/LimitValue"}}}}
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
@@ -595,6 +789,63 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     delete:
       summary: Delete a user's permission
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /topic-permissions:
+    get:
+      summary: List all topic permissions
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TopicPermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /users/{name}/topic-permissions:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List a user's topic permissions
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TopicPermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhosts/{vhost}/topic-permissions:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the topic permissions of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TopicPermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /topic-permissions/{vhost}/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List a user's topic permissions in a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/TopicPermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Set a user's topic permission for one exchange
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TopicPermission"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete all of a user's topic permissions in a virtual host
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /topic-permissions/{vhost}/{name}/{exchange}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/path_name"}
+      - {$ref: "#/components/parameters/exchange"}
+    delete:
+      summary: Delete a user's topic permission for one exchange
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
@@ -683,8 +934,11 @@ paths:
       description: Stops at the first object that is refused. Repeating an import is safe.
       parameters: &with_skip_unsupported
         - {$ref: "#/components/parameters/skip_unsupported"}
+        - {name: dry_run, in: query, schema: {type: boolean}, description: "Only lists what is adapted or left out."}
+        - {name: report, in: query, schema: {type: boolean}, description: "Imports, and returns that list."}
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}}
       responses:
+        "200": {$ref: "#/components/responses/ImportReport"}
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
   /definitions/{vhost}:
@@ -700,6 +954,7 @@ paths:
       parameters: *with_skip_unsupported
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}}
       responses:
+        "200": {$ref: "#/components/responses/ImportReport"}
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
   /shards:
@@ -913,6 +1168,27 @@ components:
       description: OK
       content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}
     Planned: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Planned"}}}}
+    Table: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Table"}}}}
+    Channel: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Channel"}}}}
+    ImportReport:
+      description: The answer to dry_run=true or report=true.
+      content: {application/json: {schema: {$ref: "#/components/schemas/ImportReport"}}}
+    TopicPermissionList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/TopicPermission"}}
+              - {$ref: "#/components/schemas/Page"}
+    LimitsOfVhostList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/LimitsOfVhost"}}
+              - {$ref: "#/components/schemas/Page"}
     TableList:
       description: OK
       content:
@@ -1110,6 +1386,13 @@ components:
         queue_totals: {$ref: "#/components/schemas/QueueTotals"}
         object_totals: {$ref: "#/components/schemas/ObjectTotals"}
         message_stats: {$ref: "#/components/schemas/MessageStats"}
+        disable_stats: {type: boolean}
+        enable_queue_totals: {type: boolean}
+        rates_mode: {type: string}
+        default_queue_type: {type: string}
+        is_op_policy_updating_enabled: {type: boolean}
+        listeners: {type: array, items: {type: object, description: "Has node, protocol, ip_address, port and tls."}}
+        exchange_types: {type: array, items: {type: object, description: "Has name and enabled."}}
         under_replicated_shards: {type: integer}
         alarms: {type: array, items: {$ref: "#/components/schemas/Alarm"}}
     WhoAmI:
@@ -1121,6 +1404,7 @@ components:
       type: object
       properties:
         status: {type: string}
+        port: {type: integer}
     Node:
       description: A node that is down has no statistics. Sizes are in bytes.
       type: object
@@ -1130,6 +1414,8 @@ components:
         endpoint: {type: string}
         running: {type: boolean}
         draining: {type: boolean}
+        being_drained: {type: boolean, description: "The same as draining."}
+        os_pid: {type: string}
         catalog_leader: {type: boolean}
         zone: {type: string}
         etcd_problem: {type: string, description: "Why the node cannot use etcd, or why replication has not started."}
@@ -1194,6 +1480,10 @@ components:
         disk_bytes: {type: integer}
         memory: {type: integer}
         head_age_ms: {type: integer, description: "How long the next ready message has waited."}
+        consumer_details:
+          description: The answering router's consumers. Only for a single queue, and not with `columns`.
+          type: array
+          items: {$ref: "#/components/schemas/Consumer"}
         message_stats: {$ref: "#/components/schemas/MessageStats"}
     Properties:
       type: object
@@ -1358,6 +1648,9 @@ components:
         published: {type: integer}
         delivered: {type: integer}
         connected_at: {type: integer, description: "In Unix milliseconds."}
+        type: {type: string}
+        auth_mechanism: {type: string}
+        user_provided_name: {type: string}
         client_properties: {$ref: "#/components/schemas/Table"}
     Channel:
       type: object
@@ -1390,6 +1683,7 @@ components:
         ack_required: {type: boolean}
         exclusive: {type: boolean}
         active: {type: boolean}
+        activity_status: {enum: [up, suspected_down]}
         arguments: {$ref: "#/components/schemas/Table"}
     VhostLimits:
       type: object
@@ -1421,9 +1715,9 @@ components:
     UserSettings:
       type: object
       properties:
-        password: {type: string}
+        password: {type: string, description: "An empty password or hash removes the password."}
         password_hash: {type: string}
-        tags: {type: [array, string], items: {type: string}, description: "Only administrator grants rights."}
+        tags: {type: [array, string], items: {type: string}, description: "The user's roles, and any labels."}
     User:
       type: object
       properties:
@@ -1446,6 +1740,34 @@ components:
         configure: {type: string, description: "A regular expression."}
         write: {type: string, description: "A regular expression."}
         read: {type: string, description: "A regular expression."}
+    TopicPermission:
+      type: object
+      required: [exchange, write, read]
+      properties:
+        user: {type: string}
+        vhost: {type: string}
+        exchange: {type: string}
+        write: {type: string, description: "A regular expression for the routing keys of publishes."}
+        read: {type: string, description: "A regular expression for the routing keys of bindings."}
+    LimitsOfVhost:
+      type: object
+      properties:
+        vhost: {type: string}
+        value: {$ref: "#/components/schemas/VhostLimits"}
+    LimitValue:
+      type: object
+      required: [value]
+      properties:
+        value: {type: integer, description: "A negative value removes the limit."}
+    UserNames:
+      type: object
+      required: [users]
+      properties:
+        users: {type: array, items: {type: string}}
+    ImportReport:
+      type: object
+      properties:
+        notes: {type: array, items: {type: object, description: "Has object, text and left_out."}}
     Policy:
       type: object
       required: [pattern, definition]
@@ -1467,6 +1789,7 @@ components:
         users: {type: array, items: {$ref: "#/components/schemas/User"}}
         vhosts: {type: array, items: {$ref: "#/components/schemas/Vhost"}}
         permissions: {type: array, items: {$ref: "#/components/schemas/Permission"}}
+        topic_permissions: {type: array, items: {$ref: "#/components/schemas/TopicPermission"}}
         parameters:
           type: array
           items:

@@ -26,7 +26,7 @@ def make_certificate(directory):
 
 
 @contextlib.contextmanager
-def server(command, port, directory, environment=None):
+def server(command, port, directory, environment=None, stop_signal=signal.SIGTERM):
     """Runs a command, from the time at which it listens on `port` until the end of the block."""
     log = directory / f"{Path(command[0]).name}-{port}.log"
     with open(log, "w") as output:
@@ -44,12 +44,12 @@ def server(command, port, directory, environment=None):
         yield
     finally:
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGTERM)
+            os.killpg(process.pid, stop_signal)
         process.wait()
 
 
 @contextlib.contextmanager
-def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=None):
+def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=None, stop_signal=signal.SIGTERM):
     """Runs a RabbitMQ cluster with its default settings. Yields the port of its first node.
 
     `tls` is the port, the certificate file and the key file of a TLS listener. `management_port` enables the
@@ -88,7 +88,7 @@ def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=N
             config.write_text("\n".join(settings) + "\n")
             own = {"RABBITMQ_NODENAME": name, "RABBITMQ_DIST_PORT": str(ports[nodes + number]),
                    "RABBITMQ_CONFIG_FILE": str(config)}
-            stack.enter_context(server([program], ports[number], directory, shared | own))
+            stack.enter_context(server([program], ports[number], directory, shared | own, stop_signal))
         yield ports[0]
 
 

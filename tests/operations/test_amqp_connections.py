@@ -43,7 +43,7 @@ def test_announces_its_limits_and_capabilities(cluster, connect):
     channel.declare("q")
     connection.channel()
     (listed,) = cluster.get("connections")
-    assert (listed["protocol"], listed["channels"]) == ("amqp", 2)
+    assert (listed["protocol"], listed["channels"]) == ("AMQP 0-9-1", 2)
     assert listed["client_properties"]["connection_name"] == "billing"
     cluster.api("DELETE", f"connections/{listed['name']}")
     assert closure(channel.receive) == (0, 320)

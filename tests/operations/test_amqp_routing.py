@@ -112,3 +112,16 @@ def test_expensive_dead_letters_arrive_in_order(channel):
     channel.connection.write(b"".join(channel.publish_frames(key, exchange="amq.fanout") for key in keys))
     eventually(lambda: channel.ready("q") == len(keys))
     assert [channel.get("q").method.routing_key for _ in keys] == keys
+
+
+def test_a_modulus_hash_exchange_sends_each_key_to_one_queue(channel):
+    channel.call(spec.Exchange.Declare(exchange="x", type="x-modulus-hash"))
+    channel.declare("other")
+    for queue in "q", "other":
+        channel.call(spec.Queue.Bind(queue=queue, exchange="x", routing_key="not a weight"))
+    channel.call(spec.Confirm.Select())
+    for number in range(200):
+        channel.publish(f"key{number % 100}", exchange="x")
+    assert not channel.await_confirms(range(1, 201))
+    keys = [[message.method.routing_key for message in iter(lambda: channel.get(queue), None)] for queue in ("q", "other")]
+    assert len(keys[0]) + len(keys[1]) == 200 and all(keys) and set(keys[0]).isdisjoint(keys[1])

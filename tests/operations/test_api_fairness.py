@@ -21,7 +21,7 @@ def cluster(make_cluster):
     made.api("PUT", "users/root", {"password": "secret", "tags": "administrator"})
     made.login = ("root", "secret")
     for name, password in EVE, BOB:
-        made.api("PUT", f"users/{name}", {"password": password})
+        made.api("PUT", f"users/{name}", {"password": password, "tags": "management"})
         made.api("PUT", f"permissions/%2F/{name}", dict.fromkeys(("configure", "write", "read"), ".*"))
     return made
 

@@ -18,7 +18,7 @@ def cluster(make_cluster):
     made.api("PUT", "users/admin", {"password": "admin", "tags": "administrator"})
     made.login = ADMIN
     for user, password in (EVE, BOB):
-        made.api("PUT", f"users/{user}", {"password": password, "tags": ""})
+        made.api("PUT", f"users/{user}", {"password": password, "tags": "management"})
         made.api("PUT", f"permissions/%2F/{user}", dict.fromkeys(("configure", "write", "read"), f"^{user}"))
     made.api("PUT", "queues/%2F/payroll", {"durable": True})
     return made

@@ -37,9 +37,10 @@ def test_responses_match_their_schemas(make_cluster, replicas):
     cluster = make_cluster(replicas=replicas)
     assert yaml.safe_load(cluster.api("GET", "openapi.yaml").body) == DESCRIPTION
     cluster.api("POST", "definitions", {
-        "vhosts": [{"name": "x"}],
+        "vhosts": [{"name": "x", "limits": {"max-queues": 9}}],
         "users": [{"name": "x", "password": "x", "tags": "administrator"}],
         "permissions": [{"user": "x", "vhost": "x", "configure": "", "write": "", "read": ""}],
+        "topic_permissions": [{"user": "x", "vhost": "x", "exchange": "x", "write": "", "read": ""}],
         "policies": [{"name": "x", "vhost": "x", "pattern": "", "definition": {"max-length": 9}}],
         "parameters": [{"component": "operator_policy", "name": "x", "vhost": "x",
                         "value": {"pattern": "", "definition": {"max-length": 9}}}],
@@ -51,10 +52,14 @@ def test_responses_match_their_schemas(make_cluster, replicas):
     cluster.api("POST", "exchanges/x/x/publish", {"routing_key": "x", "payload": "x"})
     cluster.spawn("consume", "consumed", "--vhost", "x")
     connection = eventually(lambda: cluster.get("consumers"))[0]["channel_details"]["connection_name"]
-    special = {"/nodes/{name}": "/nodes/n1", "/connections/{name}": "/connections/" + connection}
+    special = {"/nodes/{name}": "n1", "/nodes/{name}/memory": "n1", "/connections/{name}": connection,
+               "/channels/{channel}": connection + "%20(1)", "/global-parameters/{name}": "cluster_name",
+               "/health/checks/port-listener/{port}": cluster.address().split(":")[1],
+               "/health/checks/protocol-listener/{protocols}": "amqp"}
     components = closed(DESCRIPTION["components"])
     for path, item in DESCRIPTION["paths"].items():
         if "get" in item:
             response = components["responses"][item["get"]["responses"]["200"]["$ref"].split("/")[-1]]
             schema = response["content"]["application/json"]["schema"] | {"components": components}
-            jsonschema.validate(cluster.get(re.sub(r"{\w+}", "x", special.get(path, path))[1:]), schema)
+            url = re.sub(r"{\w+}", special.get(path, "x"), path.replace("{within}/{unit}", "1/days"))
+            jsonschema.validate(cluster.get(url[1:]), schema)

@@ -253,3 +253,14 @@ def test_an_imported_application_need_not_name_the_type(cluster):
     assert "0 created, 0 changed, 3 equal" in cluster.segue("definitions", "import", stdin=document)
     assert types(cluster, "shop") == {"jobs": "quorum", "mail": "quorum"}
     Connection(cluster.address(listener="amqp"), vhost="shop").channel().declare("jobs")
+
+
+@pytest.mark.parametrize("kind, delayed", [("failed", 1), ("disabled", 0)])
+def test_delayed_retry_arguments_delay_a_requeued_message(cluster, channel, kind, delayed):
+    channel.declare("jobs", arguments={"x-queue-type": "quorum", "x-delayed-retry-type": kind,
+                                       "x-delayed-retry-min": 3_600_000})
+    channel.publish("jobs")
+    message = eventually(lambda: channel.get("jobs", no_ack=False))
+    channel.send(spec.Basic.Reject(message.method.delivery_tag, requeue=True))
+    eventually(lambda: cluster.get("queues/%2F/jobs")["messages_unacknowledged"] == 0)
+    assert cluster.get("queues/%2F/jobs")["messages_delayed"] == delayed

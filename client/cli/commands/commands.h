@@ -35,6 +35,8 @@ CommandEntry move_command();
 /// Returns the entry for "purge" or its alias "queue purge".
 CommandEntry purge_command(std::string path);
 std::vector<CommandEntry> definitions_commands();
+CommandEntry migrate_command();
+CommandEntry shovel_command();
 CommandEntry segments_command();
 std::vector<CommandEntry> gc_commands();
 CommandEntry bench_command();

@@ -19,6 +19,7 @@ std::vector<CommandEntry> all_commands() {
       {browse_command(), move_command(), purge_command("purge"), export_command(),
        import_command()},
       definitions_commands(),
+      {migrate_command(), shovel_command()},
       node_commands(),
       {router_remove_command()},
       shard_commands(),

@@ -24,8 +24,9 @@ namespace {
 //   D  write right on the default exchange
 //   O  full rights on other objects
 //   N  no rights here, but full rights in another virtual host
+//   G, M, P, I  no rights, but the tag management, monitoring, policymaker or impersonator
 //   X  administrator who was deleted after logging in
-constexpr std::string_view kMatrixRoles = "AFCWRDONX";
+constexpr std::string_view kMatrixRoles = "AFCWRDONGMPIX";
 
 struct AccessRow {
   /// The roles that may send the request, in the order of kMatrixRoles.
@@ -34,57 +35,62 @@ struct AccessRow {
 };
 
 constexpr AccessRow kAccessRows[] = {
-    {"AFC......", "exchange_declare {name: 'x'}"},
-    {"AFCWR....", "exchange_declare {name: 'x' passive: true}"},
-    {"AFC......", "exchange_delete {name: 'x'}"},
-    {"AFC......", "queue_declare {name: 'q'}"},
-    {"AFC......", "queue_declare {name: 'q' update: true}"},
-    {"AFCWRD...", "queue_declare {name: 'q' passive: true}"},
-    {"A........", "queue_declare {}"},
-    {"AFC......", "queue_delete {name: 'q'}"},
-    {"AF..R....", "queue_purge {name: 'q'}"},
-    {"AFCWRD...", "queue_status {name: 'q'}"},
-    {"A....D...", "queue_status {name: 'missing'}"},
-    {"AF.......", "bind {exchange: 'x' queue: 'q'}"},
-    {"A........", "bind {exchange: 'x' queue: 'other'}"},
-    {"A........", "bind {exchange: 'x' to_exchange: 'other'}"},
-    {"AF.......", "unbind {exchange: 'x' queue: 'q'}"},
-    {"A........", "unbind {exchange: 'x' queue: 'other'}"},
-    {"AF..R....", "consume {queue: 'q' consumer: 1}"},
-    {"AFCWRDON.", "consume {queue: 'amq.reply-to' consumer: 2 no_ack: true}"},
-    {"AFCWRDON.", "qos {consumer: 1}"},
-    {"AFCWRDON.", "cancel {consumer: 1}"},
-    {"AF..R....", "get {queue: 'q'}"},
-    {"AF..R....", "browse {queue: 'q'}"},
-    {"AF..R....", "cancel_delayed {queue: 'q'}"},
-    {"AFCWRDON.", "list_queues {}"},
-    {"AFCWRDON.", "list_exchanges {}"},
-    {"AFCWRDON.", "list_bindings {}"},
-    {"AFCWRDON.", "list_policies {}"},
-    {"AFCWRDON.", "list_vhosts {}"},
-    {"AFCWRDON.", "cluster_status {}"},
-    {"AFCWRDON.", "list_sessions {}"},
-    {"AFCWRDON.", "list_consumers {}"},
-    {"AFCWRDON.", "close_session {session: 2}"},
-    {"AFCWRD...", "list_segments {queue: 'q'}"},
-    {"AFCWRDON.", "collect_garbage {}"},
-    {"AFCWRD...", "collect_garbage {queue: 'q'}"},
-    {"A........", "collect_garbage {queue: 'q' action: ACTION_RUN}"},
-    {"A........", "collect_garbage {action: ACTION_PAUSE}"},
-    {"A........", "collect_garbage {action: ACTION_RESUME}"},
-    {"A........", "node_backup {node: 'n1'}"},
-    {"A........", "change_cluster {rebalance: true}"},
-    {"A........", "shard_status {}"},
-    {"A........", "override_placement {node: 'n1' force_leader: 0}"},
-    {"A........", "set_policy {name: 'q'}"},
-    {"A........", "delete_policy {name: 'q'}"},
-    {"A........", "vhost_declare {vhost {name: 'v'}}"},
-    {"A........", "vhost_delete {name: 'v'}"},
-    {"A........", "set_user {name: 'F'}"},
-    {"A........", "delete_user {name: 'F'}"},
-    {"A........", "list_users {}"},
-    {"A........", "set_permission {user: 'F'}"},
-    {"A........", "delete_permission {user: 'F'}"},
+    {"AFC..........", "exchange_declare {name: 'x'}"},
+    {"AFCWR...GMP..", "exchange_declare {name: 'x' passive: true}"},
+    {"AFC..........", "exchange_delete {name: 'x'}"},
+    {"AFC..........", "queue_declare {name: 'q'}"},
+    {"AFC..........", "queue_declare {name: 'q' update: true}"},
+    {"AFCWRD..GMP..", "queue_declare {name: 'q' passive: true}"},
+    {"A............", "queue_declare {}"},
+    {"AFC..........", "queue_delete {name: 'q'}"},
+    {"AF..R........", "queue_purge {name: 'q'}"},
+    {"AFCWRD..GMP..", "queue_status {name: 'q'}"},
+    {"A....D..GMP..", "queue_status {name: 'missing'}"},
+    {"AF...........", "bind {exchange: 'x' queue: 'q'}"},
+    {"A............", "bind {exchange: 'x' queue: 'other'}"},
+    {"A............", "bind {exchange: 'x' to_exchange: 'other'}"},
+    {"AF...........", "unbind {exchange: 'x' queue: 'q'}"},
+    {"A............", "unbind {exchange: 'x' queue: 'other'}"},
+    {"AF..R........", "consume {queue: 'q' consumer: 1}"},
+    {"AFCWRDONGMPI.", "consume {queue: 'amq.reply-to' consumer: 2 no_ack: true}"},
+    {"AFCWRDONGMPI.", "qos {consumer: 1}"},
+    {"AFCWRDONGMPI.", "cancel {consumer: 1}"},
+    {"AF..R........", "get {queue: 'q'}"},
+    {"AF..R........", "browse {queue: 'q'}"},
+    {"AF..R........", "cancel_delayed {queue: 'q'}"},
+    {"AFCWRDONGMPI.", "list_queues {}"},
+    {"AFCWRDONGMPI.", "list_exchanges {}"},
+    {"AFCWRDONGMPI.", "list_bindings {}"},
+    {"AFCWRDONGMPI.", "list_policies {}"},
+    {"AFCWRDONGMPI.", "list_vhosts {}"},
+    {"AFCWRDONGMPI.", "cluster_status {}"},
+    {"AFCWRDONGMPI.", "list_sessions {}"},
+    {"AFCWRDONGMPI.", "list_consumers {}"},
+    {"AFCWRDONGMPI.", "close_session {session: 2}"},
+    {"AFCWRD..GMP..", "list_segments {queue: 'q'}"},
+    {"AFCWRDONGMPI.", "collect_garbage {}"},
+    {"AFCWRD..GMP..", "collect_garbage {queue: 'q'}"},
+    {"A............", "collect_garbage {queue: 'q' action: ACTION_RUN}"},
+    {"A............", "collect_garbage {action: ACTION_PAUSE}"},
+    {"A............", "collect_garbage {action: ACTION_RESUME}"},
+    {"A............", "node_backup {node: 'n1'}"},
+    {"A............", "change_cluster {rebalance: true}"},
+    {"A........M...", "shard_status {}"},
+    {"A............", "override_placement {node: 'n1' force_leader: 0}"},
+    {"A.........P..", "set_policy {name: 'q'}"},
+    {"A.........P..", "delete_policy {name: 'q'}"},
+    {"A............", "set_policy {name: 'q' is_operator: true}"},
+    {"A............", "delete_policy {name: 'q' is_operator: true}"},
+    {"AF...........", "set_user {name: 'F' password_hash: 'x'}"},
+    {"A............", "set_user {name: 'F' password_hash: 'x' tags {}}"},
+    {"A............", "set_user {name: 'F' password_hash: 'x' delete_topic_permissions {}}"},
+    {"A............", "vhost_declare {vhost {name: 'v'}}"},
+    {"A............", "vhost_delete {name: 'v'}"},
+    {"A............", "set_user {name: 'F'}"},
+    {"A............", "delete_user {name: 'F'}"},
+    {"A............", "list_users {}"},
+    {"A............", "set_permission {user: 'F'}"},
+    {"A............", "delete_permission {user: 'F'}"},
 };
 
 class AccessMatrix : public RouterFixture {
@@ -108,6 +114,13 @@ class AccessMatrix : public RouterFixture {
     grant('D', "write: '^amq.default$'");
     grant('O', "configure: '^other' write: '^other' read: '^other'");
     grant('N', "");
+    for (const auto& [role, tag] :
+         {std::pair('G', "management"), std::pair('M', "monitoring"), std::pair('P', "policymaker"),
+          std::pair('I', "impersonator")}) {
+      change(
+          fmt::format("user_set {{name: '{}' password_hash: '{}' tags: '{}'}}", role, hash, tag));
+      grant(role, "");
+    }
     change("permission_set {vhost: 'v' user: 'N' configure: '.' write: '.' read: '.'}");
   }
 
@@ -180,7 +193,7 @@ TEST_F(AccessMatrix, ListsShowAnObjectToExactlyItsRoles) {
   down("n1");  // so that no list waits for statistics
   down("n2");
   std::vector<TestClient> sessions;
-  for (const char role : kMatrixRoles.substr(0, 8)) sessions.push_back(session_of(role));
+  for (const char role : kMatrixRoles.substr(0, 12)) sessions.push_back(session_of(role));
   const auto roles_seeing = [&](const std::string& name, const char* request) {
     std::string roles;
     for (TestClient& client : sessions) {
@@ -189,18 +202,18 @@ TEST_F(AccessMatrix, ListsShowAnObjectToExactlyItsRoles) {
     }
     return roles;
   };
-  EXPECT_EQ(roles_seeing("q", "list_queues {}"), "AFCWRD..");
-  EXPECT_EQ(roles_seeing("amq.gen-1", "list_queues {}"), "A.......");
-  EXPECT_EQ(roles_seeing("x", "list_exchanges {}"), "AFCWR...");
-  EXPECT_EQ(roles_seeing("q", "list_bindings {}"), "AFCWR...");
-  EXPECT_EQ(roles_seeing("amq.gen-1", "list_bindings {exchange: 'x'}"), "A.......");
-  EXPECT_EQ(roles_seeing("q", "list_queues {names: 'q'}"), "AFCWRD..");
-  EXPECT_EQ(roles_seeing("amq.gen-1", "list_queues {names: 'amq.gen-1'}"), "A.......");
-  EXPECT_EQ(roles_seeing("x", "list_exchanges {name: 'x'}"), "AFCWR...");
-  EXPECT_EQ(roles_seeing("v", "list_vhosts {name: 'v'}"), "A......N");
-  EXPECT_EQ(roles_seeing("W", "list_sessions {}"), "A..W....");
-  EXPECT_EQ(roles_seeing("p", "list_policies {}"), "AFCWRDO.");
-  EXPECT_EQ(roles_seeing("v", "list_vhosts {}"), "A......N");
+  EXPECT_EQ(roles_seeing("q", "list_queues {}"), "AFCWRD..GMP.");
+  EXPECT_EQ(roles_seeing("amq.gen-1", "list_queues {}"), "A........M..");
+  EXPECT_EQ(roles_seeing("x", "list_exchanges {}"), "AFCWR...GMP.");
+  EXPECT_EQ(roles_seeing("q", "list_bindings {}"), "AFCWR...GMP.");
+  EXPECT_EQ(roles_seeing("amq.gen-1", "list_bindings {exchange: 'x'}"), "A........M..");
+  EXPECT_EQ(roles_seeing("q", "list_queues {names: 'q'}"), "AFCWRD..GMP.");
+  EXPECT_EQ(roles_seeing("amq.gen-1", "list_queues {names: 'amq.gen-1'}"), "A........M..");
+  EXPECT_EQ(roles_seeing("x", "list_exchanges {name: 'x'}"), "AFCWR...GMP.");
+  EXPECT_EQ(roles_seeing("v", "list_vhosts {name: 'v'}"), "A......N.M..");
+  EXPECT_EQ(roles_seeing("W", "list_sessions {}"), "A..W.....M..");
+  EXPECT_EQ(roles_seeing("p", "list_policies {}"), "AFCWRDO.GMP.");
+  EXPECT_EQ(roles_seeing("v", "list_vhosts {}"), "A......N.M..");
 }
 
 TEST_F(AccessMatrix, ListsSkipManyHiddenObjectsInSteps) {

@@ -37,7 +37,7 @@ class AccessTest : public testing::Test {
     apply(change);
   }
   bool allowed(const v1::Request& request, const std::string& user = "bob") const {
-    const Status status = check_request(users_, user, "/", request);
+    const Status status = check_request(state_, user, "/", request);
     EXPECT_TRUE(status.is_ok() || status.code() == Code::kAccessRefused) << status.to_string();
     return status.is_ok();
   }

@@ -1,0 +1,114 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "client/cli/shovel/broker_url.h"
+#include "common/base/status.h"
+
+struct amqp_connection_state_t_;
+
+namespace segue::cli {
+
+/// A message as an AMQP broker has delivered or returned it.
+struct AmqpMessage {
+  std::string exchange;
+  std::string routing_key;
+  bool redelivered = false;
+  std::string properties;  // in their wire encoding
+  std::string body;
+
+  std::size_t bytes() const { return properties.size() + body.size(); }
+};
+
+/// Where AmqpLink::publish() sends a message.
+struct AmqpTarget {
+  /// Unset values are taken from the message.
+  std::optional<std::string> exchange;
+  std::optional<std::string> routing_key;
+  /// If true, `routing_key` names a queue in Segue, whose consumers see the message's original
+  /// exchange and routing key. `exchange` is ignored.
+  bool keeps_route = false;
+};
+
+/// One AMQP 0-9-1 connection, through rabbitmq-c. Methods are sent without waiting for their
+/// replies, which next_event() returns. Sending blocks while the broker does not read. After the
+/// first error, every call does nothing, and status() returns that error. Not thread-safe.
+class AmqpLink {
+ public:
+  using Channel = std::uint16_t;
+
+  struct Event {
+    enum class Type {
+      kOpened,
+      kConfirming,  // the reply to select_confirms()
+      kCounted,     // `number` is the number of ready messages
+      kDelivered,   // `number` is the delivery tag; also the reply to get()
+      kEmpty,       // the other reply to get()
+      kCancelled,   // by cancel() or by the broker
+      kConfirmed,   // `number` is the publish's number, counting from 1
+      kRejected,
+      kReturned,
+      kClosed,  // the broker has closed the channel for the `reason`
+    };
+    Type type;
+    Channel channel = 0;
+    std::uint64_t number = 0;
+    bool multiple = false;  // a confirm or rejection also covers all lower numbers
+    AmqpMessage message = {};
+    std::string reason = {};
+  };
+
+  /// Connects and logs in, which can block for about 30 seconds. Operators see the connection under
+  /// `name`. Returns ACCESS_REFUSED if the broker refuses the login, and otherwise IO_ERROR.
+  ///
+  /// With `heartbeats`, next_event() must be called every few seconds. Without them, TCP detects a
+  /// dead peer, and the caller may block on another link for any time.
+  static Result<std::unique_ptr<AmqpLink>> open(const BrokerUrl& url, const std::string& name,
+                                                bool heartbeats);
+  ~AmqpLink();
+  AmqpLink(const AmqpLink&) = delete;
+  AmqpLink& operator=(const AmqpLink&) = delete;
+
+  const Status& status() const { return status_; }
+  /// Returns the socket. Wait for it only after next_event() has returned nullopt.
+  int descriptor() const;
+  /// Returns the next event that has arrived completely. Does not block.
+  std::optional<Event> next_event();
+
+  void open_channel(Channel channel);
+  void select_confirms(Channel channel);
+  void count(Channel channel, const std::string& queue);
+  /// Starts the channel's only consumer.
+  void consume(Channel channel, const std::string& queue, std::uint16_t prefetch);
+  void cancel(Channel channel);
+  void get(Channel channel, const std::string& queue);
+  void ack(Channel channel, std::uint64_t tag, bool multiple);
+  /// Publishes with the mandatory flag. Keeps the properties, except for the x-delivery-count of a
+  /// redelivery, and a CC header that the default exchange would route by.
+  void publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target);
+  /// Closes the connection in order, which waits for the broker for a few seconds.
+  void close();
+
+ private:
+  struct Partial {
+    Event event;
+    std::uint64_t body_size = 0;
+  };
+
+  AmqpLink();
+  Status connect(const BrokerUrl& url);
+  Status log_in(const BrokerUrl& url, const std::string& name, bool heartbeats);
+  void check(int result);
+  void send(Channel channel, std::uint32_t method, void* fields);
+  std::optional<Event> on_method(Channel channel, std::uint32_t method, const void* fields);
+
+  amqp_connection_state_t_* const connection_;
+  Status status_;
+  std::map<Channel, Partial> partial_;  // the messages whose content is incomplete
+};
+
+}  // namespace segue::cli

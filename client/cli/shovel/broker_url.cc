@@ -1,0 +1,139 @@
+#include "client/cli/shovel/broker_url.h"
+
+#include <curl/curl.h>
+#include <fmt/core.h>
+
+#include <array>
+#include <memory>
+#include <sstream>
+
+#include "client/cli/args/options.h"
+#include "client/cli/terminal/console.h"
+#include "common/base/check.h"
+#include "common/catalog/password.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr std::size_t kMaxApiResponseBytes = std::size_t{256} << 20;
+
+/// Returns a part of the URL in decoded form, or "" if it is absent.
+std::string url_part(CURLU* url, CURLUPart part) {
+  char* text = nullptr;
+  const bool is_name = part == CURLUPART_SCHEME || part == CURLUPART_HOST || part == CURLUPART_PORT;
+  if (curl_url_get(url, part, &text, is_name ? 0 : CURLU_URLDECODE) != CURLUE_OK) return "";
+  const std::unique_ptr<char, void (*)(void*)> owner(text, curl_free);
+  return text;
+}
+
+Status read_tls_parameters(const std::string& query, BrokerUrl& url) {
+  std::istringstream parameters(query);
+  for (std::string parameter; std::getline(parameters, parameter, '&');) {
+    const std::string name = parameter.substr(0, parameter.find('='));
+    std::string* const file = name == "cacertfile" ? &url.ca_file
+                              : name == "certfile" ? &url.certificate_file
+                              : name == "keyfile"  ? &url.key_file
+                                                   : nullptr;
+    if (file == nullptr || !url.tls || name == parameter) {
+      return usage_error(
+          "only amqps:// and https:// URLs have parameters: cacertfile=FILE, certfile=FILE and "
+          "keyfile=FILE");
+    }
+    *file = parameter.substr(name.size() + 1);
+  }
+  if (url.key_file.empty()) url.key_file = url.certificate_file;
+  return {};
+}
+
+std::size_t append_api_response(char* data, std::size_t, std::size_t size, void* context) {
+  auto& body = *static_cast<std::string*>(context);
+  if (body.size() + size > kMaxApiResponseBytes) return 0;
+  body.append(data, size);
+  return size;
+}
+
+}  // namespace
+
+Result<BrokerUrl> BrokerUrl::parse(const std::string& text, Protocol protocol,
+                                   const char* password_variable) {
+  const bool is_amqp = protocol == Protocol::kAmqp;
+  const std::unique_ptr<CURLU, void (*)(CURLU*)> parts(curl_url(), curl_url_cleanup);
+  const bool parsed = curl_url_set(parts.get(), CURLUPART_URL, text.c_str(),
+                                   CURLU_NON_SUPPORT_SCHEME | CURLU_PATH_AS_IS) == CURLUE_OK;
+  const std::string scheme = url_part(parts.get(), CURLUPART_SCHEME);
+  BrokerUrl url;
+  url.tls = scheme == (is_amqp ? "amqps" : "https");
+  if (!parsed || (!url.tls && scheme != (is_amqp ? "amqp" : "http"))) {
+    return usage_error(fmt::format(
+        "expected {}, with special characters percent-encoded",
+        is_amqp ? "a URL such as amqp://USER:PASSWORD@HOST/VHOST"
+                : "the URL of the management API, such as http://USER:PASSWORD@HOST:15672"));
+  }
+  url.user = url_part(parts.get(), CURLUPART_USER);
+  url.password = url_part(parts.get(), CURLUPART_PASSWORD);
+  if (url.user.empty()) url.user = kGuestUser;
+  if (url.password.empty())
+    url.password = environment(password_variable).value_or(url.user == kGuestUser ? url.user : "");
+  url.host = url_part(parts.get(), CURLUPART_HOST);
+  std::erase_if(url.host, [](char letter) { return letter == '[' || letter == ']'; });
+  const int default_port = is_amqp ? (url.tls ? 5671 : 5672) : (url.tls ? 443 : 80);
+  const std::string port = url_part(parts.get(), CURLUPART_PORT);
+  url.port = static_cast<std::uint16_t>(port.empty() ? default_port : std::stoi(port));
+  url.path = url_part(parts.get(), CURLUPART_PATH);
+  if (is_amqp && url.path.size() > 1) url.path.erase(0, 1);
+  for (const std::string_view ending : {"/", "/api"}) {
+    if (!is_amqp && url.path.ends_with(ending)) url.path.resize(url.path.size() - ending.size());
+  }
+  SEGUE_RETURN_IF_ERROR(read_tls_parameters(url_part(parts.get(), CURLUPART_QUERY), url));
+  return url;
+}
+
+std::string BrokerUrl::authority() const {
+  return host.find(':') == std::string::npos ? fmt::format("{}:{}", host, port)
+                                             : fmt::format("[{}]:{}", host, port);
+}
+
+Result<std::string> read_management_api(const BrokerUrl& api, const std::string& path) {
+  const std::unique_ptr<CURL, void (*)(CURL*)> curl(curl_easy_init(), curl_easy_cleanup);
+  SEGUE_CHECK(curl != nullptr);
+  const auto set = [&](CURLoption option, auto value) {
+    SEGUE_CHECK(curl_easy_setopt(curl.get(), option, value) == CURLE_OK);
+  };
+  const std::string url =
+      fmt::format("{}://{}{}/api/{}", api.tls ? "https" : "http", api.authority(), api.path, path);
+  std::array<char, CURL_ERROR_SIZE> error{};
+  std::string body;
+  set(CURLOPT_URL, url.c_str());
+  set(CURLOPT_USERNAME, api.user.c_str());
+  set(CURLOPT_PASSWORD, api.password.c_str());
+  set(CURLOPT_NOSIGNAL, 1L);
+  set(CURLOPT_PROXY, "");  // the AMQP connections cannot use a proxy either
+  set(CURLOPT_CONNECTTIMEOUT, 10L);
+  set(CURLOPT_TIMEOUT, 120L);
+  set(CURLOPT_ERRORBUFFER, error.data());
+  set(CURLOPT_WRITEFUNCTION, &append_api_response);
+  set(CURLOPT_WRITEDATA, &body);
+  if (!api.ca_file.empty()) set(CURLOPT_CAINFO, api.ca_file.c_str());
+  if (!api.certificate_file.empty()) {
+    set(CURLOPT_SSLCERT, api.certificate_file.c_str());
+    set(CURLOPT_SSLKEY, api.key_file.c_str());
+  }
+  const auto failure = [&](Code code, std::string_view reason) {
+    return Status(code, fmt::format("cannot read {}: {}", url.substr(0, url.find('?')), reason));
+  };
+  if (const CURLcode code = curl_easy_perform(curl.get()); code != CURLE_OK) {
+    return failure(Code::kIoError,
+                   fmt::format("{}; check that this is the management API, usually on port 15672",
+                               error[0] == '\0' ? curl_easy_strerror(code) : error.data()));
+  }
+  long status = 0;
+  curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &status);
+  if (status == 200) return body;
+  if (status != 401) return failure(Code::kIoError, fmt::format("HTTP status {}", status));
+  return failure(Code::kAccessRefused, fmt::format("user '{}' was refused; check the password, and "
+                                                   "that the user has the tag 'administrator'",
+                                                   api.user));
+}
+
+}  // namespace segue::cli

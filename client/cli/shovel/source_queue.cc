@@ -1,0 +1,162 @@
+#include "client/cli/shovel/source_queue.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace segue::cli {
+
+namespace {
+
+// A queue that has ready messages but delivers none for this long is serving other consumers.
+constexpr Duration kStarvedAfter = std::chrono::seconds(10);
+// Thousands of empty queues would otherwise keep the source busy.
+constexpr Duration kIdleCountInterval = std::chrono::seconds(10);
+
+}  // namespace
+
+void SourceQueue::set_link(AmqpLink* link) {
+  forget_deliveries();
+  link_ = link;
+  if (link_ == nullptr || abandoned_) return;
+  progress_.refused = 0;
+  failed_ = false;
+  state_ = State::kOpening;
+  link_->open_channel(channel_);
+}
+
+void SourceQueue::forget_deliveries() {
+  if (!unacked_.empty()) output_.forget(channel_);
+  unacked_.clear();
+  refused_.clear();
+  refused_bytes_ = ack_through_ = 0;
+  awaited_counts_ = 0;
+  awaits_get_ = found_empty_ = blocked_ = false;
+  backlog_.reset();
+  state_ = State::kClosed;
+}
+
+void SourceQueue::on_event(AmqpLink::Event& event, TimePoint now) {
+  using enum AmqpLink::Event::Type;
+  if (event.type == kOpened) {
+    count();
+  } else if (event.type == kCounted) {
+    on_counted(event.number, now);
+  } else if (event.type == kDelivered) {
+    take(event, now);
+  } else if (event.type == kEmpty) {
+    awaits_get_ = false;
+    found_empty_ = true;
+  } else if (event.type == kCancelled && state_ == State::kCancelling) {
+    state_ = State::kSettling;
+  } else if (event.type == kCancelled && state_ == State::kMoving) {
+    // The queue has a new leader. If it was deleted instead, this closes the channel.
+    link_->consume(channel_, route_.queue, window_);
+  } else if (event.type == kClosed) {
+    progress_.problem = std::move(event.reason);
+    failed_ = true;
+    abandoned_ = progress_.refused > 0;
+    forget_deliveries();
+  }
+}
+
+void SourceQueue::count() {
+  ++awaited_counts_;
+  link_->count(channel_, route_.queue);
+}
+
+void SourceQueue::on_counted(std::uint64_t ready, TimePoint now) {
+  --awaited_counts_;
+  progress_.ready = ready;
+  counted_at_ = now;
+  backlog_ = std::min(backlog_.value_or(ready), ready);
+  if (ready == 0 && progress_.refused == 0) progress_.problem.clear();
+  if (state_ == State::kCounting && awaited_counts_ == 0) state_ = State::kStopped;
+  if (state_ != State::kOpening) return;
+  state_ = State::kMoving;
+  active_at_ = now;
+  if (!route_.pulls) link_->consume(channel_, route_.queue, window_);
+}
+
+void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
+  awaits_get_ = false;
+  active_at_ = now;
+  if (backlog_ > 0u) --*backlog_;
+  unacked_.insert(unacked_.end(), delivery.number);
+  ShovelOutput::Message message{channel_, delivery.number, &route_.target,
+                                std::move(delivery.message)};
+  blocked_ ? hold(std::move(message)) : output_.add(std::move(message));
+}
+
+void SourceQueue::hold(ShovelOutput::Message message) {
+  refused_bytes_ += message.content.bytes();
+  if (!std::exchange(message.retried, true)) ++progress_.refused;
+  refused_.push_back(std::move(message));
+}
+
+void SourceQueue::on_outcome(ShovelOutput::Message message, ShovelOutput::Outcome outcome,
+                             const std::string& reason) {
+  if (outcome != ShovelOutput::Outcome::kConfirmed) {
+    progress_.problem = reason;
+    blocked_ |= outcome == ShovelOutput::Outcome::kRejected;
+    return hold(std::move(message));
+  }
+  if (message.tag == *unacked_.begin()) {
+    ack_through_ = message.tag;
+  } else {
+    link_->ack(channel_, message.tag, /*multiple=*/false);
+  }
+  unacked_.erase(message.tag);
+  ++progress_.moved;
+  if (message.retried) --progress_.refused;
+  if (progress_.refused == 0) progress_.problem.clear();
+}
+
+void SourceQueue::flush() {
+  if (ack_through_ != 0) link_->ack(channel_, std::exchange(ack_through_, 0), /*multiple=*/true);
+  if (state_ == State::kMoving && route_.pulls) pull();
+  if (state_ == State::kSettling && !awaits_get_ && unacked_.size() == refused_.size()) {
+    state_ = State::kCounting;
+    count();
+  }
+}
+
+void SourceQueue::pull() {
+  if (awaits_get_ || found_empty_ || unacked_.size() >= window_) return;
+  awaits_get_ = true;
+  link_->get(channel_, route_.queue);
+}
+
+void SourceQueue::on_tick(TimePoint now, bool retries) {
+  if (failed_ && retries) return set_link(link_);
+  if (state_ != State::kMoving) return;
+  if (awaited_counts_ == 0 && (progress_.ready > 0u || now - counted_at_ >= kIdleCountInterval))
+    count();
+  found_empty_ = false;
+  if (!unacked_.empty() || progress_.ready == 0u) active_at_ = now;
+  if (now - active_at_ >= kStarvedAfter) {
+    progress_.problem =
+        "the source delivers only to other consumers, such as a single active consumer";
+    backlog_ = 0;
+  }
+  // Rejected messages wait for the outcomes of all others, which keeps them in order.
+  if (!retries || (blocked_ && unacked_.size() != refused_.size())) return;
+  std::ranges::sort(refused_, {}, &ShovelOutput::Message::tag);
+  for (ShovelOutput::Message& message : std::exchange(refused_, {}))
+    output_.add(std::move(message));
+  refused_bytes_ = 0;
+  blocked_ = false;
+}
+
+void SourceQueue::stop() {
+  if (state_ == State::kOpening) state_ = State::kStopped;
+  if (state_ != State::kMoving) return;
+  state_ = route_.pulls ? State::kSettling : State::kCancelling;
+  if (!route_.pulls) link_->cancel(channel_);
+}
+
+bool SourceQueue::is_drained() const {
+  const bool is_stuck = blocked_ || refused_.size() >= window_;
+  return failed_ || backlog_ == 0u || is_stuck;
+}
+
+}  // namespace segue::cli

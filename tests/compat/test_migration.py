@@ -1,0 +1,105 @@
+"""Migrates from a real RabbitMQ under live traffic, while each of the three parties is killed."""
+
+import contextlib
+import signal
+import threading
+import time
+
+import pytest
+from pika import spec
+
+import servers
+from amqp_client import Closed, Connection, properties
+from cluster import SOURCE, TIMEOUT, eventually, fetch, free_ports, running_cluster
+
+GUEST = ("guest", "guest")
+QUEUES = {"classic": {}, "quorum": {"x-queue-type": "quorum"}}
+BACKLOG = 100_000
+WINDOW = 1000
+
+
+class Publisher(threading.Thread):
+    """Publishes numbered messages to both queues, and records which were confirmed. Never sends one twice."""
+
+    def __init__(self, address):
+        super().__init__(daemon=True)
+        self.address, self.confirmed, self.stopping = address, [], threading.Event()
+
+    def run(self):
+        sent = 0
+        while not self.stopping.wait(0.1):
+            with contextlib.suppress(OSError, EOFError, Closed):
+                channel = Connection(self.address).channel()
+                channel.call(spec.Confirm.Select())
+                first = sent
+                while not self.stopping.wait(0 if sent < BACKLOG else 0.05):
+                    batch = range(sent, sent := sent + 100)
+                    for number in batch:
+                        channel.publish(f"key.{number}", b"%d" % number, "amq.topic",
+                                        properties(delivery_mode=2, user_id="guest"))
+                    if not channel.await_confirms(number - first + 1 for number in batch):
+                        self.confirmed += batch
+
+
+@pytest.mark.parametrize("victim", ["rabbitmq", "migrate", "segue"])
+def test_a_kill_loses_nothing_and_duplicates_at_most_one_window(tmp_path, victim):
+    port, management_port, segue_port = free_ports(3)
+    address, api = f"127.0.0.1:{port}", f"127.0.0.1:{management_port}"
+
+    def rabbitmq():
+        return servers.rabbitmq(SOURCE / "build/rabbitmq/bin/rabbitmq-server", tmp_path, port=port,
+                                management_port=management_port, stop_signal=signal.SIGKILL)
+
+    with contextlib.ExitStack() as source, running_cluster(
+            tmp_path, nodes=1, router={"amqp_listen": f"127.0.0.1:{segue_port}"}, production_defaults=True) as cluster:
+        source.enter_context(rabbitmq())
+        channel = Connection(address).channel()
+        for queue, arguments in QUEUES.items():
+            channel.declare(queue, arguments=arguments)
+            channel.call(spec.Queue.Bind(queue=queue, exchange="amq.topic", routing_key="#"))
+        assert fetch(api, "PUT", "/api/users/app", {"password": "app", "tags": "monitoring"}, login=GUEST).status == 201
+        publisher = Publisher(address)
+        publisher.start()
+        while len(publisher.confirmed) < BACKLOG:
+            time.sleep(0.1)
+        report = cluster.segue("migrate", "--from", f"http://{api}", "--check")
+        assert "queue 'quorum': is a quorum queue, and will have a single copy" in report
+
+        command = "migrate", "--from", f"http://{api}", "--follow"
+        migration = cluster.spawn(*command)
+        cluster.login = GUEST
+        moved = eventually(lambda: sum(queue["messages"] for queue in cluster.get("queues")))
+        assert moved < BACKLOG, "the kill must interrupt the backlog"
+        if victim == "rabbitmq":
+            source.close()
+            source.enter_context(rabbitmq())
+        elif victim == "migrate":
+            migration.kill()
+            migration = cluster.spawn(*command)
+        else:
+            for name in "r1", "n1":
+                cluster.kill(name)
+            cluster.start_all()
+        before = len(publisher.confirmed)
+        eventually(lambda: len(publisher.confirmed) > before + 1000)
+        publisher.stopping.set()
+        publisher.join()
+        channel = Connection(address).channel()
+        eventually(lambda: not any(map(channel.ready, QUEUES)))
+        migration.send_signal(signal.SIGINT)
+        assert migration.wait(TIMEOUT) == 0
+        assert not any(map(channel.ready, QUEUES))
+
+        assert cluster.get("whoami", login=("app", "app"))["tags"] == ["monitoring"]
+        for queue in QUEUES:
+            target = Connection(cluster.address(listener="amqp")).channel()
+            count = target.ready(queue)
+            target.consume(queue, no_ack=True)
+            messages = [target.receive() for _ in range(count)]
+            assert all((one.method.exchange, one.method.routing_key, one.properties.user_id)
+                       == ("amq.topic", f"key.{int(one.body)}", "guest") for one in messages)
+            first_copies = list(dict.fromkeys(int(one.body) for one in messages))
+            print(f"{queue}: {len(first_copies)} messages, {count - len(first_copies)} duplicates")
+            assert set(first_copies) >= set(publisher.confirmed)
+            assert first_copies == sorted(first_copies)
+            assert count - len(first_copies) <= WINDOW
