@@ -28,7 +28,7 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   hello->set_accepts_login_heartbeats(true);
   hello->set_accepts_no_catalog(options_.accepts_no_catalog);
   hello->set_user(options_.user);
-  hello->set_password(options_.password);
+  hello->set_password(options_.token ? options_.token() : options_.password);
   hello->set_catalog_index(parts_.requests.catalog_index());
   hello->set_heartbeat_ms(static_cast<std::uint32_t>(options_.heartbeat.count()));
   writer_->send(frame);

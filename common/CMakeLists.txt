@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers base text process protocol config net catalog routing rules definitions http metrics)
+set(layers base text process protocol config net catalog routing rules definitions fetch http metrics)
 
 # Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/proto/segue/v1/*.proto)
@@ -41,6 +41,7 @@ target_include_directories(segue_common PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 segue_install_common()
 
-# These are separate libraries, so that clients link neither OpenSSL nor Prometheus.
+# These are separate libraries, so that clients link neither libcurl, OpenSSL nor Prometheus.
+add_subdirectory(fetch)
 add_subdirectory(http)
 add_subdirectory(metrics)

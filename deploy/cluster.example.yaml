@@ -364,6 +364,52 @@ amqp:
   # Unit: true or false. Default: false.
   require_client_certificate: false
 
+oauth:
+  # Turns on logins with OAuth 2 tokens that have this audience. Clients must then always log in. By
+  # default tokens are not accepted.
+  # Unit: text. Default: see above.
+  # resource_server_id: segue
+  # URL of the identity provider, exactly as in its tokens' claim iss. Required for token logins.
+  # Unit: text. Default: see above.
+  # issuer: https://login.example.com/realms/main
+  # URL of the provider's public keys. By default the issuer's discovery document names it.
+  # Unit: text. Default: see above.
+  # jwks_uri: https://login.example.com/keys
+  # A PEM public key or a JSON Web Key Set, relative to this file. By default the keys come from the
+  # provider.
+  # Unit: path. Default: see above.
+  # keys_file: provider.pem
+  # PEM certificates of the authorities that sign the provider's certificate, relative to this file.
+  # Defaults to the system's authorities.
+  # Unit: path. Default: see above.
+  # ca_file: provider-ca.crt
+  # The accepted signature algorithms, out of RS256, RS384, RS512, ES256, ES384 and ES512. Defaults
+  # to RS256 and ES256.
+  # Unit: text. Default: see above.
+  # algorithms: RS256
+  # Only scopes with this prefix count, or all if it is 'none'. Defaults to resource_server_id
+  # followed by a dot.
+  # Unit: text. Default: see above.
+  # scope_prefix: api://segue/
+  # Further claims that hold scopes. A dot selects a nested claim. By default only the claim scope
+  # counts.
+  # Unit: text. Default: see above.
+  # additional_scopes_keys: realm_access.roles
+  # Scopes that stand for others, each as ALIAS=SCOPE with further scopes after spaces. By default
+  # there are none.
+  # Unit: text. Default: see above.
+  # scope_aliases: operators=segue.tag:monitoring
+  # Claims that name the user, before sub and client_id. By default there are none.
+  # Unit: text. Default: see above.
+  # preferred_username_claims: email
+  # The web console's public client at the provider. Turns on single sign-on, which is off by
+  # default.
+  # Unit: text. Default: see above.
+  # client_id: segue-console
+  # The scopes that the web console asks for, separated by spaces.
+  # Unit: text. Default: openid profile.
+  client_scopes: openid profile
+
 metrics:
   # Maximum number of queues per node that get their own time series. The longest queues are chosen.
   # The node's totals always cover all queues.

@@ -21,6 +21,7 @@
 #include "router/core/session_core.h"
 #include "router/delivery/delivery_path.h"
 #include "router/login/authenticator.h"
+#include "router/login/token_verifier.h"
 #include "router/memory/memory_governor.h"
 #include "router/memory/request_pool.h"
 #include "router/nodes/catalog_leader_tracker.h"
@@ -56,7 +57,8 @@ SessionCore::Options core_options(const ClusterConfig& config, const MemoryShare
 Authenticator::Options login_options(const ClusterConfig& config, const MemoryShares& shares) {
   const std::uint64_t hashes =
       std::min<std::uint64_t>(shares.password_hashes(), std::thread::hardware_concurrency());
-  return {config.security.require_login, std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks),
+  return {config.security.require_login || config.oauth.enabled(),
+          std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks - TokenVerifier::kBackgroundTasks),
           config.security.allow_remote_guest};
 }
 
@@ -105,9 +107,10 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
                       audit),
+        tokens(config.oauth, background, time, log),
         core(core_options(config, shares),
-             {publish, delivery, requests, exclusive, authenticator, audit}, catalog, leaders,
-             sessions, time, log),
+             {publish, delivery, requests, exclusive, authenticator, tokens, audit}, catalog,
+             leaders, sessions, time, log),
         server({config.limits, shares.frame_fields(), config.timeouts.heartbeat, config.cluster,
                 router_id},
                core, clients, time, log),
@@ -115,6 +118,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
               fmt::format("amqp-{:x}", incarnation), config.replication.factor > 1, shares},
              core, catalog, time, log) {
     catalog.set_observer(this);
+    if (tokens.enabled()) audit.enable();
   }
 
   void on_queue_created(const v1::QueueDefinition& queue) override {
@@ -209,6 +213,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   ExclusiveQueues exclusive;
   DepartedRouters departed;
   Authenticator authenticator;
+  TokenVerifier tokens;
   SessionCore core;
   ClientServer server;
   amqp::AmqpServer amqp;
@@ -417,6 +422,7 @@ void Router::on_tick() {
   components_->lists.on_tick();
   components_->audit.on_tick();
   components_->authenticator.on_tick();
+  components_->tokens.on_tick();
   components_->core.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
   for (WireProtocol* protocol : components_->protocols) protocol->on_tick();

@@ -10,6 +10,7 @@ usage() {
 Usage: ./dev compat [PYTEST_OPTION...]
 
 Runs the test suites of AMQP clients, random method sequences and random topologies against Segue and RabbitMQ 4.
+Also compares the management APIs, migrates from RabbitMQ, and logs in with a real OpenID provider.
 Use `-k NAME` to select tests. Requires root, npm, and RabbitMQ in build/rabbitmq:
 
   micromamba create --yes --prefix "$PWD/build/rabbitmq" --channel conda-forge rabbitmq-server
@@ -48,6 +49,8 @@ build release segue segue-router segue-node
 suites=$PWD/build/compat
 mkdir -p "$suites"
 [ -d "$suites/amqplib" ] || install_amqplib
+[ -d "$suites/oidc/node_modules/oidc-provider" ] ||
+  npm install --silent --ignore-scripts --prefix "$suites/oidc" oidc-provider@8.8.1
 [ -d "$suites/php-amqp" ] || install_php_amqp || say 'the source of php-amqp is unavailable, so its suite is skipped'
 # Some suites insist on port 5672, so the brokers get their own network.
 exec unshare --net sh -c 'ip link set lo up && exec "$@"' - \

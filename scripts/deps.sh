@@ -8,10 +8,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libfmt-dev libcli11-dev
   nlohmann-json3-dev libxxhash-dev libpcre2-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev
-  prometheus-cpp-dev libcurl4-openssl-dev librabbitmq-dev libjs-chart.js libgtest-dev libgmock-dev librapidcheck-dev)
+  prometheus-cpp-dev libcurl4-openssl-dev librabbitmq-dev libcpp-jwt-dev libjs-chart.js
+  libgtest-dev libgmock-dev librapidcheck-dev)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest)
 # For the HTTP API, the metrics and the console.
 group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
+# For token logins.
+group_test+=(python3-jwt python3-cryptography)
 # For replication.
 group_test+=(etcd-server etcd-client iproute2 nftables spin)
 # For AMQP.

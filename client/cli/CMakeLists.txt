@@ -1,7 +1,7 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers terminal args connection messages admin local_cluster load shovel commands)
 
-segue_library(segue_cli_core LIBRARIES segue_client CURL::libcurl OpenSSL::SSL PkgConfig::RABBITMQ
+segue_library(segue_cli_core LIBRARIES segue_client segue_fetch OpenSSL::SSL PkgConfig::RABBITMQ
   COLD args connection admin local_cluster commands)
 # This code mostly waits for the router, and -Og compiles faster than -O1.
 target_compile_options(segue_cli_core_cold PRIVATE $<$<CONFIG:RelWithDebInfo>:-Og>)

@@ -14,18 +14,29 @@ std::string base64_encode(std::string_view bytes) {
   return text;
 }
 
-std::optional<std::string> base64_decode(std::string_view text) {
+namespace {
+
+std::optional<std::string> decode_base64_variant(std::string_view text, int variant) {
   // Reject non-ASCII bytes here. libsodium 1.0.18 accepts them as base64 where char is signed.
   if (std::ranges::any_of(text, [](unsigned char c) { return c >= 0x80; })) return std::nullopt;
-  std::string bytes(text.size() / 4 * 3, '\0');
+  std::string bytes(text.size() * 3 / 4, '\0');
   std::size_t size = 0;
   if (sodium_base642bin(reinterpret_cast<unsigned char*>(bytes.data()), bytes.size(), text.data(),
-                        text.size(), nullptr, &size, nullptr,
-                        sodium_base64_VARIANT_ORIGINAL) != 0) {
+                        text.size(), nullptr, &size, nullptr, variant) != 0) {
     return std::nullopt;
   }
   bytes.resize(size);
   return bytes;
+}
+
+}  // namespace
+
+std::optional<std::string> base64_decode(std::string_view text) {
+  return decode_base64_variant(text, sodium_base64_VARIANT_ORIGINAL);
+}
+
+std::optional<std::string> base64url_decode(std::string_view text) {
+  return decode_base64_variant(text, sodium_base64_VARIANT_URLSAFE_NO_PADDING);
 }
 
 }  // namespace segue

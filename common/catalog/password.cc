@@ -2,6 +2,7 @@
 
 #include <sodium.h>
 
+#include <algorithm>
 #include <array>
 #include <optional>
 
@@ -59,6 +60,12 @@ Status check_password(std::string_view password) {
                             : !is_utf8(password)                  ? "is not UTF-8"
                                                                   : nullptr;
   return wrong == nullptr ? Status() : Status(Code::kPreconditionFailed, wrong);
+}
+
+bool is_token(std::string_view secret) {
+  // The header is a JSON object, and "eyJ" is the base64 of its first characters.
+  return secret.size() <= kMaxTokenBytes && secret.starts_with("eyJ") &&
+         std::ranges::count(secret, '.') == 2;
 }
 
 std::string hash_password(std::string_view password) {

@@ -21,9 +21,16 @@ namespace segue {
 inline constexpr std::string_view kGuestUser = "guest";
 
 inline constexpr std::size_t kMaxPasswordBytes = 1024;
+inline constexpr std::size_t kMaxTokenBytes = 12 << 10;
 /// Checks that `password` is 1 to 1,024 bytes of UTF-8. Otherwise returns PRECONDITION_FAILED with
 /// a sentence fragment such as "is empty".
 Status check_password(std::string_view password);
+/// Returns true if `secret` has the form of a signed JSON Web Token of at most 12 KiB.
+bool is_token(std::string_view secret);
+/// Returns true if `secret` is too long to be a password, and is not a token.
+inline bool is_oversized_secret(std::string_view secret) {
+  return secret.size() > kMaxPasswordBytes && !is_token(secret);
+}
 /// Hashes `password` with a new random salt.
 std::string hash_password(std::string_view password);
 /// Compares `password` with `hash` in constant time. Returns false if the hash is malformed.

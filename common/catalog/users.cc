@@ -10,9 +10,6 @@ namespace segue {
 
 namespace {
 
-// A client can send longer names, but no queue or exchange has this many bytes.
-constexpr std::size_t kMatchedNameBytes = 256;
-
 std::optional<Pattern> compiled(const std::string& expression) {
   if (expression.empty()) return std::nullopt;
   auto pattern = Pattern::compile(expression);
@@ -134,11 +131,6 @@ std::vector<const v1::PermissionDefinition*> Users::permissions_of(std::string_v
 bool Users::is_administrator(std::string_view user) const {
   const v1::UserDefinition* const found = find(user);
   return found != nullptr && found->administrator();
-}
-
-bool Users::has_role(std::string_view user, std::string_view role) const {
-  const v1::UserDefinition* const found = find(user);
-  return found != nullptr && segue::has_role(*found, role);
 }
 
 bool Users::may_enter(std::string_view user, std::string_view vhost) const {

@@ -18,6 +18,8 @@ namespace segue {
 class Users {
  public:
   enum class Right : std::uint8_t { kConfigure, kWrite, kRead };
+  /// A client can send longer names, but no queue or exchange has this many bytes.
+  static constexpr std::size_t kMatchedNameBytes = 256;
 
   /// Compiles a pattern of a topic permission, after replacing {username} and {vhost}.
   static Result<Pattern> compile_topic_pattern(std::string_view expression, std::string_view user,
@@ -44,8 +46,6 @@ class Users {
   std::vector<const v1::PermissionDefinition*> permissions_of(std::string_view user) const;
 
   bool is_administrator(std::string_view user) const;
-  /// Returns true if the user exists and has the role that the tag `role` grants.
-  bool has_role(std::string_view user, std::string_view role) const;
   /// Returns true if the user may open a session in the virtual host.
   bool may_enter(std::string_view user, std::string_view vhost) const;
   /// Returns true if the user has `right` on the queue or exchange `name`.
@@ -64,6 +64,8 @@ class Users {
   /// Returns the Pattern::Work::total of all permission checks so far. A caller that checks many
   /// names watches its growth, and continues in a later loop iteration if it is large.
   std::int64_t work() const { return work_; }
+  /// Adds the work of a permission check that was made elsewhere.
+  void add_work(std::int64_t work) const { work_ += work; }
 
  private:
   struct Permission {

@@ -43,6 +43,8 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
   resolve(config.http.certificate_file);
   resolve(config.http.key_file);
   resolve(config.amqp.client_ca_file);
+  resolve(config.oauth.keys_file);
+  resolve(config.oauth.ca_file);
   resolve(config.security.client_keys_file);
   ReplicationConfig& replication = config.replication;
   resolve(replication.etcd.ca_file);

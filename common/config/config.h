@@ -183,6 +183,24 @@ struct AmqpConfig {
   bool require_client_certificate = false;
 };
 
+/// Settings of logins with OAuth 2 tokens. See docs/how-to/log-in-with-tokens.md.
+struct OauthConfig {
+  std::string resource_server_id;
+  std::string issuer;
+  std::string jwks_uri;
+  std::string keys_file;
+  std::string ca_file;
+  std::vector<std::string> algorithms;
+  std::string scope_prefix;
+  std::vector<std::string> additional_scopes_keys;
+  std::vector<std::string> scope_aliases;  // each is "ALIAS=SCOPE SCOPE ..."
+  std::vector<std::string> preferred_username_claims;
+  std::string client_id;
+  std::string client_scopes = "openid profile";
+
+  bool enabled() const { return !resource_server_id.empty(); }
+};
+
 struct MetricsConfig {
   std::uint32_t max_queues = 1000;  // per node
 };
@@ -211,6 +229,7 @@ struct ClusterConfig {
   SecurityConfig security;
   HttpConfig http;
   AmqpConfig amqp;
+  OauthConfig oauth;
   MetricsConfig metrics;
   LoggingConfig logging;
   std::vector<std::string> definitions;  // paths of definitions files to load at startup

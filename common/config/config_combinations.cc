@@ -164,6 +164,38 @@ void check_certificate(const ConfigReader& reader, const ClusterConfig& config,
   }
 }
 
+void check_oauth(const ConfigReader& reader, const OauthConfig& oauth, ConfigProblems& problems) {
+  const auto report = [&](std::string_view key, const std::string& text) {
+    problems.add(reader.position(key), key, text);
+  };
+  if (oauth.enabled() && oauth.issuer.empty())
+    report("oauth.resource_server_id", "requires oauth.issuer");
+  for (const char* key : {"oauth.issuer", "oauth.client_id"}) {
+    if (reader.has(key) && !oauth.enabled()) report(key, "requires oauth.resource_server_id");
+  }
+  if (!oauth.jwks_uri.empty() && !oauth.keys_file.empty())
+    report("oauth.keys_file", "excludes oauth.jwks_uri");
+  // An issuer that is only compared with a claim need not be a URL.
+  const bool visits_issuer =
+      (oauth.jwks_uri.empty() && oauth.keys_file.empty()) || !oauth.client_id.empty();
+  for (const auto& [key, url] : {std::pair("oauth.issuer", visits_issuer ? oauth.issuer : ""),
+                                 std::pair("oauth.jwks_uri", oauth.jwks_uri)}) {
+    if (!url.empty() && !is_secure_url(url))
+      report(key, "expected an https:// URL, found " + in_quotes(url));
+  }
+  for (const std::string& name : oauth.algorithms) {
+    const bool known = (name.starts_with("RS") || name.starts_with("ES")) && name.size() == 5 &&
+                       (name.ends_with("256") || name.ends_with("384") || name.ends_with("512"));
+    if (!known)
+      report("oauth.algorithms",
+             "expected RS256, RS384, RS512, ES256, ES384 or ES512, found " + in_quotes(name));
+  }
+  for (const std::string& alias : oauth.scope_aliases) {
+    if (alias.find('=') == std::string::npos)
+      report("oauth.scope_aliases", "expected ALIAS=SCOPE, found " + in_quotes(alias));
+  }
+}
+
 void check_replication(const ConfigReader& reader, const ClusterConfig& config,
                        ConfigProblems& problems) {
   const ReplicationConfig& replication = config.replication;
@@ -215,6 +247,7 @@ void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
   check_nodes(reader, config, problems);
   check_client_keys(reader, problems);
   check_certificate(reader, config, problems);
+  check_oauth(reader, config.oauth, problems);
 }
 
 }  // namespace segue

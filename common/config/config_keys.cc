@@ -347,6 +347,52 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Whether amqps_listen refuses clients without a certificate. Requires client_ca_file.",
      SEGUE_FIELD(amqp.require_client_certificate)},
 
+    {"oauth.resource_server_id", kText, false, "", kNone, kNone, "",
+     "Turns on logins with OAuth 2 tokens that have this audience. Clients must then always log "
+     "in. By default tokens are not accepted.",
+     SEGUE_FIELD(oauth.resource_server_id)},
+    {"oauth.issuer", kText, false, "", kNone, kNone, "",
+     "URL of the identity provider, exactly as in its tokens' claim iss. Required for token "
+     "logins.",
+     SEGUE_FIELD(oauth.issuer)},
+    {"oauth.jwks_uri", kText, false, "", kNone, kNone, "",
+     "URL of the provider's public keys. By default the issuer's discovery document names it.",
+     SEGUE_FIELD(oauth.jwks_uri)},
+    {"oauth.keys_file", kPath, false, "", kNone, kNone, "",
+     "A PEM public key or a JSON Web Key Set, relative to this file. By default the keys come from "
+     "the provider.",
+     SEGUE_FIELD(oauth.keys_file)},
+    {"oauth.ca_file", kPath, false, "", kNone, kNone, "",
+     "PEM certificates of the authorities that sign the provider's certificate, relative to this "
+     "file. Defaults to the system's authorities.",
+     SEGUE_FIELD(oauth.ca_file)},
+    {"oauth.algorithms", kTexts, false, "", kNone, kNone, "",
+     "The accepted signature algorithms, out of RS256, RS384, RS512, ES256, ES384 and ES512. "
+     "Defaults to RS256 and ES256.",
+     SEGUE_FIELD(oauth.algorithms)},
+    {"oauth.scope_prefix", kText, false, "", kNone, kNone, "",
+     "Only scopes with this prefix count, or all if it is 'none'. Defaults to resource_server_id "
+     "followed by a dot.",
+     SEGUE_FIELD(oauth.scope_prefix)},
+    {"oauth.additional_scopes_keys", kTexts, false, "", kNone, kNone, "",
+     "Further claims that hold scopes. A dot selects a nested claim. By default only the claim "
+     "scope counts.",
+     SEGUE_FIELD(oauth.additional_scopes_keys)},
+    {"oauth.scope_aliases", kTexts, false, "", kNone, kNone, "",
+     "Scopes that stand for others, each as ALIAS=SCOPE with further scopes after spaces. By "
+     "default there are none.",
+     SEGUE_FIELD(oauth.scope_aliases)},
+    {"oauth.preferred_username_claims", kTexts, false, "", kNone, kNone, "",
+     "Claims that name the user, before sub and client_id. By default there are none.",
+     SEGUE_FIELD(oauth.preferred_username_claims)},
+    {"oauth.client_id", kText, false, "", kNone, kNone, "",
+     "The web console's public client at the provider. Turns on single sign-on, which is off by "
+     "default.",
+     SEGUE_FIELD(oauth.client_id)},
+    {"oauth.client_scopes", kText, false, "openid profile", kNone, kNone, "",
+     "The scopes that the web console asks for, separated by spaces.",
+     SEGUE_FIELD(oauth.client_scopes)},
+
     {"metrics.max_queues", kCount, false, "1000", 0, 1'000'000, "",
      "Maximum number of queues per node that get their own time series. The longest queues are "
      "chosen. The node's totals always cover all queues.",

@@ -117,4 +117,19 @@ Status check_id(std::string_view text) {
   return unexpected_value("1 to 64 of the characters a-z A-Z 0-9 _ -", text);
 }
 
+std::string_view url_origin(std::string_view url) {
+  const std::size_t scheme = url.find("://");
+  return scheme == std::string_view::npos ? ""
+                                          : url.substr(0, url.find_first_of("/?#", scheme + 3));
+}
+
+bool is_secure_url(std::string_view url) {
+  const std::string_view origin = url_origin(url);
+  if (origin.find_first_of("@\\ ;'") != std::string_view::npos) return false;
+  for (const std::string local : {"http://localhost", "http://127.0.0.1", "http://[::1]"}) {
+    if (origin == local || origin.starts_with(local + ":")) return true;
+  }
+  return origin.starts_with("https://");
+}
+
 }  // namespace segue

@@ -55,6 +55,11 @@ bool is_local_endpoint(std::string_view endpoint);
 /// Checks that a router, node or cluster id has 1 to 64 characters from a-z A-Z 0-9 _ -.
 Status check_id(std::string_view text);
 
+/// Returns true for an https:// URL, and for an http:// URL of the local host.
+bool is_secure_url(std::string_view url);
+/// Returns the scheme, host and port of a URL.
+std::string_view url_origin(std::string_view url);
+
 /// Expands environment variables written as `${NAME}` or `${NAME:-default}`. The default applies if
 /// the variable is unset or empty. `$$` gives a literal `$`.
 Result<std::string> expand_environment(std::string_view text, const EnvironmentLookup& environment);

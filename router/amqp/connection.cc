@@ -169,10 +169,13 @@ void Connection::on_session_opened() {
     // The certificate may have expired or lost its authority since the TLS handshake.
     const Status valid = verify_certificate_ ? std::exchange(verify_certificate_, {})() : Status();
     if (!valid) return context_.fail(valid, MethodId::kConnectionOpen);
-    context_.client.credentials.password.clear();
+    context_.client.credentials.password = std::string();
+    const Session* const session = context_.link.session();
+    const bool has_token = session != nullptr && session->principal().token != nullptr;
+    if (has_token) context_.client.credentials.user = session->user();
     context_.output.method(0, MethodId::kConnectionOpenOk, {""});
     has_opened_ = true;
-    has_account_ = account_exists();
+    has_account_ = !has_token && account_exists();
     enter(State::kOpen);
   }
 }
@@ -219,8 +222,8 @@ void Connection::on_blocked(const v1::RouterFrame& frame) {
 
 bool Connection::wants_input() const {
   if (state_ == State::kClosing) return awaits_close_ok_;
-  if (context_.failure || state_ == State::kAuthenticating || state_ == State::kOpening ||
-      state_ > State::kOpen) {
+  if (context_.failure || updating_secret_ || state_ == State::kAuthenticating ||
+      state_ == State::kOpening || state_ > State::kOpen) {
     return false;
   }
   return !context_.batches.stalled() && context_.queued_bytes < kMaxQueuedBytes &&
@@ -313,11 +316,23 @@ Status Connection::on_method(const Method& method) {
     enter(State::kOpening);
     if (authenticated_) log_in();
   } else if (is(kConnectionUpdateSecret, State::kOpen)) {
-    context_.output.method(0, kConnectionUpdateSecretOk);
+    update_secret(std::string(method.bytes("new-secret")));
   } else {
     return Status(Code::kChannelError, fmt::format("unexpected {} on channel 0", method.name()));
   }
   return {};
+}
+
+void Connection::update_secret(std::string token) {
+  if (context_.link.session() == nullptr) return;  // the connection is about to close
+  // Later methods wait, so that they have the new token's rights.
+  updating_secret_ = true;
+  context_.link.replace_token(std::move(token), [this](const v1::Reply& reply, const SharedBytes&) {
+    updating_secret_ = false;
+    if (!reply.has_error()) return context_.output.method(0, MethodId::kConnectionUpdateSecretOk);
+    context_.fail(Status(Code::kNotAllowed, "New secret was refused: " + reply.error().text()),
+                  MethodId::kConnectionUpdateSecret);
+  });
 }
 
 // AMQP reports a wrong password before the client names its virtual host. So a first session only
@@ -339,7 +354,8 @@ void Connection::log_in() {
                       .repeats_headers = true,
                       .reports_timeouts = true,
                       .timeout_only_on_queues = true,
-                      .confirms_before_return = true};
+                      .confirms_before_return = true,
+                      .replaces_tokens = true};
   // A header that fills a frame can grow several times in the conversion.
   identity.max_header_bytes = std::min(8 * Tuning().frame_max, frame_bytes / 2);
   if (!only_authenticate) {

@@ -86,6 +86,7 @@ class Connection final : private SessionLink::Owner {
   Status on_method(const Method& method);
   void send_tune();
   void log_in();
+  void update_secret(std::string token);
   void send_output();
   void on_written(std::size_t bytes);
   void allow_input();
@@ -114,6 +115,7 @@ class Connection final : private SessionLink::Owner {
   bool authenticated_ = false;
   bool has_opened_ = false;
   bool has_account_ = false;  // false if the cluster had no users at the login
+  bool updating_secret_ = false;
   bool disconnected_ = false;
   bool closed_by_client_ = false;
   bool awaits_close_ok_ = false;

@@ -90,8 +90,8 @@ Status read_start_ok(const Method& method, const std::string& certificate_name, 
     return Status(kCommandInvalid,
                   "unknown authentication mechanism " + in_quotes(client.mechanism));
   }
-  if (is_utf8(login.user) &&
-      std::max(login.user.size(), login.password.size()) <= kMaxPasswordBytes)
+  if (is_utf8(login.user) && login.user.size() <= kMaxPasswordBytes &&
+      !is_oversized_secret(login.password))
     return {};
   return Status(Code::kAccessRefused, "the user name or the password is too long or not UTF-8");
 }

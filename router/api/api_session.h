@@ -57,6 +57,7 @@ class ApiSession final : public RequestSender {
   /// Returns the user's name and roles at the login. In a cluster without users, everyone is an
   /// administrator.
   const v1::UserDefinition& account() const { return account_; }
+  bool has_token() const { return has_token_; }
   /// Returns true if the router could have accepted another client at the login.
   bool router_has_room() const { return router_has_room_; }
   const std::string& vhost() const { return vhost_; }
@@ -96,6 +97,7 @@ class ApiSession final : public RequestSender {
 
   const SessionId id_;
   v1::UserDefinition account_;
+  const bool has_token_;
   const bool router_has_room_;
   const PostToRouter post_;
   const std::shared_ptr<Channel> channel_;

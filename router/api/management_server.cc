@@ -106,6 +106,18 @@ ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, 
 Status ManagementServer::start(const ClusterConfig& config, http::Server& server,
                                const OnListening& on_listening) {
   server_ = &server;
+  const OauthConfig& oauth = config.oauth;
+  security_policy_ = kContentSecurityPolicy;
+  JsonWriter settings;
+  settings.begin_object().field("oauth_enabled", !oauth.client_id.empty());
+  if (!oauth.client_id.empty()) {
+    // The console asks the provider for its endpoints and for tokens.
+    security_policy_ += fmt::format("; connect-src 'self' {}", url_origin(oauth.issuer));
+    settings.field("oauth_client_id", oauth.client_id).field("oauth_provider_url", oauth.issuer);
+    settings.field("oauth_scopes", oauth.client_scopes)
+        .field("oauth_resource_id", oauth.resource_server_id);
+  }
+  login_settings_ = settings.end_object().take();
   reload(config);
   if (!self_.http_listen.empty() && !is_local_endpoint("tcp://" + self_.http_listen)) {
     log_.warn(
@@ -135,11 +147,11 @@ Status ManagementServer::listen(const char* listener, const std::string& address
   limits.max_connections = max_connections(self_);
   limits.max_body_bytes = MemoryShares{self_.memory_limit}.upload_bytes();
   const auto handler = [this](http::Request request, http::Respond respond) {
-    handle(std::move(request), [send = std::move(respond)](http::Response response) {
-      response.headers.insert(response.headers.begin(),
-                              {{"Cache-Control", "no-store"},
-                               {"Content-Security-Policy", kContentSecurityPolicy},
-                               {"Referrer-Policy", "same-origin"}});
+    handle(std::move(request), [send = std::move(respond),
+                                policy = security_policy_](http::Response response) {
+      response.headers.insert(response.headers.begin(), {{"Cache-Control", "no-store"},
+                                                         {"Content-Security-Policy", policy},
+                                                         {"Referrer-Policy", "same-origin"}});
       send(std::move(response));
     });
   };
@@ -167,21 +179,27 @@ void ManagementServer::handle(http::Request request, const http::Respond& respon
   if (path.empty()) return respond(serve_file(request, "index.html"));
   if (path[0] != "api") return respond(serve_file(request, path.size() == 1 ? path[0] : ""));
   if (path.size() == 2 && path[1] == "openapi.yaml") return respond(serve_file(request, path[1]));
+  // The console needs these settings before the login.
+  if (path.size() == 2 && path[1] == "auth" && request.method == "GET")
+    return respond({200, login_settings_});
   // GET is refused too, because it can be expensive, and the aliveness test declares a queue.
   if (is_cross_origin(request)) {
     return respond(http::error_response(403, "pages of other origins may not use this API"));
   }
   RouteMatch match = find_route(request.method, *url);
   if (match.route == nullptr) return respond(refuse_route(match));
-  std::optional<Credentials> credentials = basic_credentials(request);
-  if (!credentials) return respond(refuse_login(request, "only Basic authentication is supported"));
+  std::optional<Credentials> credentials = credentials_of(request);
+  if (!credentials)
+    return respond(
+        refuse_login(request, "use Basic authentication, or a JSON Web Token with Bearer"));
   log_in(std::make_shared<Job>(Job{std::move(request), *std::move(url), std::move(match), respond}),
          *std::move(credentials));
 }
 
 // A request gets a worker only after its login, so that unauthenticated peers cannot occupy one.
 void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials credentials) {
-  const auto opened = [this, job, anonymous = credentials.user.empty()](
+  const auto opened = [this, job,
+                       anonymous = credentials.user.empty() && credentials.password.empty()](
                           const Result<std::shared_ptr<ApiSession>>& session) {
     const Status& failure = session.status();
     if (session) {

@@ -58,6 +58,9 @@ class ManagementServer {
   const PostToRouter post_;
   Logger& log_;
   http::Server* server_ = nullptr;
+  // start() sets these before the first request.
+  std::string security_policy_;
+  std::string login_settings_;  // the body of /api/auth
   const std::shared_ptr<RequestBudget> budget_;
   // Each request holds one reference from its dispatch until its response has been sent.
   const std::shared_ptr<bool> in_progress_ = std::make_shared<bool>();

@@ -11,6 +11,7 @@ servers:
   - url: /api
 security:
   - basic: []
+  - bearer: []
 paths:
   /overview:
     get:
@@ -21,6 +22,12 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Overview"}
         default: {$ref: "#/components/responses/Error"}
+  /auth:
+    get:
+      summary: Get the console's settings for single sign-on
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Table"}
   /whoami:
     get:
       summary: Get the logged-in user
@@ -1000,6 +1007,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
+    bearer: {type: http, scheme: bearer, bearerFormat: JWT}
     basic: {type: http, scheme: basic, description: Not needed while the cluster has no users.}
   parameters:
     vhost:
@@ -1399,6 +1407,7 @@ components:
       type: object
       properties:
         name: {type: string, description: "Empty while the cluster has no users."}
+        is_internal_user: {type: boolean, description: "False for a token."}
         tags: {type: array, items: {type: string}}
     Health:
       type: object

@@ -32,14 +32,19 @@ bool is_cross_origin(const http::Request& request) {
   return !origin.empty() && origin != "http://" + host && origin != "https://" + host;
 }
 
-std::optional<Credentials> basic_credentials(const http::Request& request) {
+std::optional<Credentials> credentials_of(const http::Request& request) {
   constexpr std::string_view kScheme = "basic ";
   const std::string_view header = request.header("authorization");
   if (header.empty()) return Credentials{"", "", request.address};
+  if (constexpr std::string_view kBearer = "bearer ";
+      lower_case(header.substr(0, kBearer.size())) == kBearer) {
+    if (!is_token(header.substr(kBearer.size()))) return std::nullopt;
+    return Credentials{"", std::string(header.substr(kBearer.size())), request.address};
+  }
   if (lower_case(header.substr(0, kScheme.size())) != kScheme) return std::nullopt;
   const std::optional<std::string> pair = base64_decode(header.substr(kScheme.size()));
   const std::size_t colon = pair ? pair->find(':') : std::string::npos;
-  if (colon > kMaxPasswordBytes || pair->size() - colon - 1 > kMaxPasswordBytes ||
+  if (colon > kMaxPasswordBytes || is_oversized_secret(pair->substr(colon + 1)) ||
       !is_utf8(*pair)) {
     return std::nullopt;
   }

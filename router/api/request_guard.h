@@ -18,8 +18,8 @@ bool is_allowed_host(const http::Request& request, const std::vector<std::string
 /// of another origin, according to its Sec-Fetch-Site or Origin header. Other clients send neither.
 bool is_cross_origin(const http::Request& request);
 
-/// Returns the Basic credentials (RFC 7617), which are empty if the request has none. Returns
-/// nullopt if the Authorization header is malformed.
-std::optional<Credentials> basic_credentials(const http::Request& request);
+/// Returns the Basic (RFC 7617) or Bearer (RFC 6750) credentials, or empty ones if there are none.
+/// Returns nullopt if the Authorization header is malformed.
+std::optional<Credentials> credentials_of(const http::Request& request);
 
 }  // namespace segue::router::api

@@ -87,7 +87,9 @@ Reply delete_users(Call& call) {
 
 Reply who_am_i(Call& call) {
   JsonWriter json;
-  json.begin_object().field("name", call.session.user());
+  json.begin_object()
+      .field("name", call.session.user())
+      .field("is_internal_user", !call.session.has_token());
   return ok(json.array_field("tags", user_tags(call.session.account())).end_object());
 }
 

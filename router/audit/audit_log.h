@@ -29,8 +29,10 @@ class AuditLog {
       : catalog_(catalog), time_(time), log_(log) {}
   ~AuditLog() { end_period(); }
 
-  /// Returns true once the cluster has users.
-  bool enabled() const { return catalog_.state().users().count() > 0; }
+  /// Returns true once the cluster has users, and after enable().
+  bool enabled() const { return always_enabled_ || catalog_.state().users().count() > 0; }
+
+  void enable() { always_enabled_ = true; }
 
   /// Writes an entry and returns true, unless `user` has used up the budget. The empty user stands
   /// for all unauthenticated peers. `event` must be a constant.
@@ -58,6 +60,7 @@ class AuditLog {
   /// Reports the dropped entries, and renews all budgets.
   void end_period();
 
+  bool always_enabled_ = false;
   const CatalogView& catalog_;
   const LoopTime& time_;
   Logger& log_;

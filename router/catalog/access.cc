@@ -38,30 +38,27 @@ Status refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
 }
 
-bool has_right_on(const Users& users, const std::string& user, const std::string& vhost,
-                  std::string_view name) {
-  return users.may(user, vhost, Right::kRead, name) ||
-         users.may(user, vhost, Right::kWrite, name) ||
-         users.may(user, vhost, Right::kConfigure, name);
+bool has_right_on(const Rights& user, const std::string& vhost, std::string_view name) {
+  return user.may(vhost, Right::kRead, name) || user.may(vhost, Right::kWrite, name) ||
+         user.may(vhost, Right::kConfigure, name);
 }
 
-bool may_write_to_every_queue(const Users& users, const std::string& user,
-                              const std::string& vhost) {
-  return users.may(user, vhost, Right::kWrite, kDefaultExchange);
+bool may_write_to_every_queue(const Rights& user, const std::string& vhost) {
+  return user.may(vhost, Right::kWrite, kDefaultExchange);
 }
 
-/// Returns true if the user's permission in the virtual host has a nonempty pattern.
-bool has_any_pattern(const Users& users, const std::string& user, const std::string& vhost) {
-  const v1::PermissionDefinition* const permission = users.find_permission(vhost, user);
-  return permission != nullptr && !(permission->configure().empty() &&
-                                    permission->write().empty() && permission->read().empty());
+/// Refuses every operation of a principal whose token has expired.
+Status check_unexpired(const Principal& principal) {
+  if (!principal.expired) return {};
+  return refused(
+      fmt::format("the token of user {} has expired; replace it, or reconnect with a new one",
+                  in_quotes(principal.name)));
 }
 
 /// Runs a chain of permission checks for one user and virtual host, and keeps the first failure.
 class PermissionCheck {
  public:
-  PermissionCheck(const Users& users, const std::string& user, const std::string& vhost)
-      : users_(users), user_(user), vhost_(vhost) {}
+  PermissionCheck(const Rights& user, const std::string& vhost) : user_(user), vhost_(vhost) {}
 
   PermissionCheck& queue(Right right, const std::string& name) {
     return check(right, "queue", name.empty() ? sample_generated_name() : name);
@@ -75,37 +72,36 @@ class PermissionCheck {
   /// For the default exchange, write permission on the destination queue is also accepted. That is
   /// safe, because it already lets the user bind the queue to another exchange.
   PermissionCheck& publish(const std::string& to, const std::string& key) {
-    const bool to_any =
-        !to.empty() || key.empty() || may_write_to_every_queue(users_, user_, vhost_);
+    const bool to_any = !to.empty() || key.empty() || may_write_to_every_queue(user_, vhost_);
     return to_any ? exchange(Right::kWrite, to)
                   : queue(Right::kWrite, std::string(addressed_queue(key)));
   }
   /// These check that the user is a manager or has any right on the object. The result does not
   /// reveal whether the object exists.
   Status inspect_queue(const std::string& name) const {
-    return may_write_to_every_queue(users_, user_, vhost_) ? Status() : inspect("queue", name);
+    return may_write_to_every_queue(user_, vhost_) ? Status() : inspect("queue", name);
   }
   Status inspect_exchange(const std::string& name) const {
     return name.empty() ? Status() : inspect("exchange", name);
   }
   Status administrator(const char* action) const {
-    if (users_.is_administrator(user_)) return {};
+    if (user_.has_role(kAdministratorTag)) return {};
     return refused(fmt::format("{} requires an administrator, and user {} is not one", action,
-                               in_quotes(user_)));
+                               in_quotes(user_.name())));
   }
   Status role(std::string_view tag, const char* action) const {
-    if (users_.has_role(user_, tag)) return {};
+    if (user_.has_role(tag)) return {};
     return refused(
         fmt::format("{} requires an administrator or the tag '{}', and user {} has neither "
                     "role",
-                    action, tag, in_quotes(user_)));
+                    action, tag, in_quotes(user_.name())));
   }
   const Status& status() const { return status_; }
 
  private:
   PermissionCheck& check(Right right, const char* kind, const std::string& name) {
     if (!status_.is_ok()) return *this;
-    const Pattern::Match match = users_.match(user_, vhost_, right, name);
+    const Pattern::Match match = user_.match(vhost_, right, name);
     if (match == Pattern::Match::kYes) return *this;
     const char* const permission = right == Right::kConfigure ? "configure"
                                    : right == Right::kWrite   ? "write"
@@ -113,32 +109,30 @@ class PermissionCheck {
     if (match == Pattern::Match::kNo) {
       const std::string object = fmt::format("{} {}", kind, in_quotes(name));
       status_ = with_cause(missing(permission, kind, name), Cause::NO_PERMISSION,
-                           {object, in_quotes(user_), permission});
+                           {object, in_quotes(user_.name()), permission});
     } else {
       status_ = undecided(permission, kind, name);
     }
     return *this;
   }
   Status inspect(const char* kind, const std::string& name) const {
-    if (users_.has_role(user_, kManagementTag) || has_right_on(users_, user_, vhost_, name))
-      return {};
+    if (user_.has_role(kManagementTag) || has_right_on(user_, vhost_, name)) return {};
     return missing("configure, write or read", kind, name);
   }
   Status undecided(const char* permission, const char* kind, const std::string& name) const {
     return refused(fmt::format(
         "the {} pattern of user {} in virtual host {} reached the backtracking limit on "
         "{} {}; an administrator can simplify it (segue permission set)",
-        permission, in_quotes(user_), in_quotes(vhost_), kind, in_quotes(name)));
+        permission, in_quotes(user_.name()), in_quotes(vhost_), kind, in_quotes(name)));
   }
   Status missing(const char* permission, const char* kind, const std::string& name) const {
     return refused(
         fmt::format("user {} has no {} permission for {} {} in virtual host {}; an administrator "
                     "can grant it (segue permission set)",
-                    in_quotes(user_), permission, kind, in_quotes(name), in_quotes(vhost_)));
+                    in_quotes(user_.name()), permission, kind, in_quotes(name), in_quotes(vhost_)));
   }
 
-  const Users& users_;
-  const std::string& user_;
+  const Rights& user_;
   const std::string& vhost_;
   Status status_;
 };
@@ -169,9 +163,9 @@ bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
 }
 
 /// Checks the routing key of a publish (kWrite) or a binding (kRead) against topic permissions.
-Status check_topic(const CatalogState& catalog, const std::string& user, const std::string& vhost,
+Status check_topic(const CatalogState& catalog, const Rights& user, const std::string& vhost,
                    Right right, const std::string& exchange, const std::string& key) {
-  if (catalog.users().may_use_topic(user, vhost, right, exchange, key)) return {};
+  if (user.may_use_topic(vhost, right, exchange, key)) return {};
   const v1::ExchangeDefinition* const found = catalog.find_exchange(vhost, exchange);
   if (found != nullptr && routing_type(found->type(), found->arguments()) != "topic") return {};
   const char* const permission = right == Right::kWrite ? "write" : "read";
@@ -180,25 +174,25 @@ Status check_topic(const CatalogState& catalog, const std::string& user, const s
   const Status error = refused(
       fmt::format("user {} has no {} permission for {} in virtual host {}; an administrator can "
                   "grant it (segue permission set --exchange)",
-                  in_quotes(user), permission, object, in_quotes(vhost)));
-  return with_cause(error, Cause::NO_PERMISSION, {object, in_quotes(user), permission});
+                  in_quotes(user.name()), permission, object, in_quotes(vhost)));
+  return with_cause(error, Cause::NO_PERMISSION, {object, in_quotes(user.name()), permission});
 }
 
 /// Returns true if the change only replaces the password with which the user can log in.
-bool changes_own_password(const Users& users, const std::string& user, v1::UserChange change) {
-  if (change.name() != user || change.password_hash().empty() ||
-      users.find(user)->password_hash().empty()) {
+bool changes_own_password(const Rights& user, v1::UserChange change) {
+  // The account of a token has no password either.
+  if (change.name() != user.name() || change.password_hash().empty() ||
+      user.account()->password_hash().empty())
     return false;
-  }
   change.clear_name();
   change.clear_password_hash();
   return change.ByteSizeLong() == 0;
 }
 
 template <typename BindingRequest>
-Status check_binding(const CatalogState& catalog, const std::string& user, const std::string& vhost,
+Status check_binding(const CatalogState& catalog, const Rights& user, const std::string& vhost,
                      const BindingRequest& binding) {
-  PermissionCheck rights(catalog.users(), user, vhost);
+  PermissionCheck rights(user, vhost);
   if (binding.to_exchange().empty()) {
     rights.queue(Right::kWrite, binding.queue());
   } else {
@@ -210,46 +204,51 @@ Status check_binding(const CatalogState& catalog, const std::string& user, const
 
 }  // namespace
 
-Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost,
+Status check_vhost_access(const Users& users, const Principal& principal, const std::string& vhost,
                           bool management) {
-  if (user.empty() || users.may_enter(user, vhost)) return {};
-  if (management && users.has_role(user, kMonitoringTag)) return {};
-  if (vhost.empty() && users.find(user) != nullptr) return {};
+  const Rights user(users, principal);
+  if (user.may_enter(vhost)) return {};
+  if (management && user.has_role(kMonitoringTag)) return {};
+  if (vhost.empty() && user.account() != nullptr) return {};
   const Status error = refused(
       fmt::format("user {} has no permissions in virtual host {}; an administrator can grant them "
                   "(segue permission set)",
-                  in_quotes(user), in_quotes(vhost)));
-  return with_cause(error, Cause::NO_VHOST_ACCESS, {in_quotes(user)});
+                  in_quotes(user.name()), in_quotes(vhost)));
+  return with_cause(error, Cause::NO_VHOST_ACCESS, {in_quotes(user.name())});
 }
 
-Status check_api_access(const Users& users, const std::string& user) {
-  if (user.empty() || users.has_role(user, kManagementTag)) return {};
+Status check_api_access(const Users& users, const Principal& principal) {
+  const Rights user(users, principal);
+  if (user.has_role(kManagementTag)) return {};
   return refused(fmt::format(
       "user {} may not use the HTTP API or the console; an administrator can add the tag "
       "'management' or 'monitoring' (segue user change --tags)",
-      in_quotes(user)));
+      in_quotes(user.name())));
 }
 
-std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
-                                             const std::string& vhost,
+std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
+                                             const Principal& principal, const std::string& vhost,
                                              const v1::MessageHeader& header) {
-  if (user.empty()) return nullptr;
+  const Rights user(catalog.users(), principal);
+  if (user.is_anonymous()) return nullptr;
   const Users& users = catalog.users();
-  PermissionCheck rights(users, user, vhost);
+  PermissionCheck rights(user, vhost);
   const std::string& exchange = header.exchange();
   const auto check_key = [&](const std::string& key) {
     if (!exchange.empty()) return check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
     // Monitoring users can list the secret names, so knowing one proves nothing about them.
-    const bool is_reply = targets_reply_queue(catalog, vhost, key) &&
-                          has_any_pattern(users, user, vhost) &&
-                          !users.has_role(user, kMonitoringTag);
+    const bool is_reply = targets_reply_queue(catalog, vhost, key) && user.has_any_pattern(vhost) &&
+                          !user.has_role(kMonitoringTag);
     return is_reply ? Status() : rights.publish(exchange, key).status();
   };
-  Status status = exchange.empty() ? Status() : rights.exchange(Right::kWrite, exchange).status();
-  if (!header.direct_queue().empty())
+  const bool is_routed = header.direct_queue().empty();
+  Status status = check_unexpired(principal);
+  if (status.is_ok() && !is_routed)
     status = rights.administrator("enqueuing with a preserved route");
-  if (status.is_ok()) status = check_key(header.routing_key());
-  const int keys = header.extra_routing_keys_size();
+  if (status.is_ok() && is_routed && !exchange.empty())
+    status = rights.exchange(Right::kWrite, exchange).status();
+  if (status.is_ok() && is_routed) status = check_key(header.routing_key());
+  const int keys = is_routed ? header.extra_routing_keys_size() : 0;
   const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;
   int checked = 0;
   while (status.is_ok() && checked < keys && users.work() <= work_limit)
@@ -258,15 +257,15 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
     status =
         refused(fmt::format("the write pattern of user {} is too expensive for {} extra routing "
                             "keys; send fewer, or simplify it",
-                            in_quotes(user), keys));
+                            in_quotes(user.name()), keys));
   }
   const std::string& claimed_user = header.properties().user_id();
-  if (status.is_ok() && !claimed_user.empty() && claimed_user != user &&
-      !users.is_administrator(user) && !users.has_role(user, kImpersonatorTag)) {
+  if (status.is_ok() && !claimed_user.empty() && claimed_user != user.name() &&
+      !user.has_role(kAdministratorTag) && !user.has_role(kImpersonatorTag)) {
     status = Status(Code::kPreconditionFailed,
                     fmt::format("the message's user_id is {}, but the publisher is logged in as "
                                 "{}; correct or omit user_id",
-                                in_quotes(claimed_user), in_quotes(user)));
+                                in_quotes(claimed_user), in_quotes(user.name())));
   }
   if (status.is_ok()) return nullptr;
   auto refusal = std::make_shared<Route>();
@@ -274,9 +273,10 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
   return refusal;
 }
 
-bool remove_untrusted_deaths(const Users& users, const std::string& user, const std::string& vhost,
-                             v1::MessageHeader& header) {
-  if (user.empty() || header.properties().headers().empty()) return false;
+bool remove_untrusted_deaths(const Users& users, const Principal& principal,
+                             const std::string& vhost, v1::MessageHeader& header) {
+  const Rights user(users, principal);
+  if (user.is_anonymous() || header.properties().headers().empty()) return false;
   auto& fields = *header.mutable_properties()->mutable_headers();
   const std::size_t before = fields.size();
   for (auto field = fields.begin(); field != fields.end();) {
@@ -284,53 +284,53 @@ bool remove_untrusted_deaths(const Users& users, const std::string& user, const 
     // x-death also holds routing keys, which can lead to any queue.
     const bool untrusted =
         name == "x-death" || ((name == "x-first-death-queue" || name == "x-last-death-queue") &&
-                              !users.may(user, vhost, Right::kWrite, field->second.string_value()));
-    if (untrusted && may_write_to_every_queue(users, user, vhost)) return false;
+                              !user.may(vhost, Right::kWrite, field->second.string_value()));
+    if (untrusted && may_write_to_every_queue(user, vhost)) return false;
     field = untrusted ? fields.erase(field) : std::next(field);
   }
   return fields.size() < before;
 }
 
-Status check_read_access(const Users& users, const std::string& user,
+Status check_read_access(const Users& users, const Principal& principal,
                          const v1::QueueDefinition& queue) {
-  if (user.empty()) return {};
-  return PermissionCheck(users, user, queue.vhost()).queue(Right::kRead, queue.name()).status();
+  const Rights user(users, principal);
+  SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
+  return PermissionCheck(user, queue.vhost()).queue(Right::kRead, queue.name()).status();
 }
 
 bool Visibility::everything() const {
-  return user_.empty() || catalog_.users().has_role(user_, kMonitoringTag);
-}
-
-bool Visibility::is_manager() const {
-  return user_.empty() || catalog_.users().has_role(user_, kManagementTag);
+  return user_.has_role(kMonitoringTag);
 }
 
 bool Visibility::queue(const std::string& name) const {
   if (everything()) return true;
   return !has_secret_name(catalog_, vhost_, name) &&
-         (is_manager() || has_right_on(catalog_.users(), user_, vhost_, name) ||
-          may_write_to_every_queue(catalog_.users(), user_, vhost_));
+         (user_.has_role(kManagementTag) || has_right_on(user_, vhost_, name) ||
+          may_write_to_every_queue(user_, vhost_));
 }
 
 bool Visibility::exchange(const std::string& name) const {
-  return is_manager() || has_right_on(catalog_.users(), user_, vhost_, name);
+  return user_.has_role(kManagementTag) || has_right_on(user_, vhost_, name);
 }
 
 bool Visibility::vhost(const std::string& name) const {
-  return everything() || catalog_.users().may_enter(user_, name);
+  return everything() || user_.may_enter(name);
 }
 
 bool Visibility::policies() const {
-  return is_manager() || has_any_pattern(catalog_.users(), user_, vhost_);
+  return user_.has_role(kManagementTag) || user_.has_any_pattern(vhost_);
 }
 
-Status check_request(const CatalogState& catalog, const std::string& user, const std::string& vhost,
-                     const v1::Request& request) {
-  if (user.empty()) return {};
+Status check_request(const CatalogState& catalog, const Principal& principal,
+                     const std::string& vhost, const v1::Request& request) {
+  const Rights user(catalog.users(), principal);
+  if (user.is_anonymous()) return {};
   // Check this for each request, because a session stays open briefly after its user loses access.
   const Users& users = catalog.users();
-  SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost, /*management=*/true));
-  PermissionCheck rights(users, user, vhost);
+  SEGUE_RETURN_IF_ERROR(check_vhost_access(users, principal, vhost, /*management=*/true));
+  if (!request.has_cancel() && !request.has_qos())
+    SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
+  PermissionCheck rights(user, vhost);
   switch (request.operation_case()) {
     case v1::Request::kExchangeDeclare: {
       const v1::ExchangeDeclare& declare = request.exchange_declare();
@@ -379,13 +379,14 @@ Status check_request(const CatalogState& catalog, const std::string& user, const
       if (request.set_policy().is_operator() || request.delete_policy().is_operator()) {
         return rights.administrator("changing operator policies");
       }
-      SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost));
+      if (user.has_role(kAdministratorTag)) return {};
+      SEGUE_RETURN_IF_ERROR(check_vhost_access(users, principal, vhost));
       return rights.role(kPolicymakerTag, "changing policies");
     case v1::Request::kVhostDeclare:
     case v1::Request::kVhostDelete:
       return rights.administrator("changing virtual hosts");
     case v1::Request::kSetUser:
-      if (changes_own_password(users, user, request.set_user())) return {};
+      if (changes_own_password(user, request.set_user())) return {};
       [[fallthrough]];
     case v1::Request::kDeleteUser:
     case v1::Request::kListUsers:

@@ -6,23 +6,24 @@
 #include "common/base/status.h"
 #include "common/catalog/users.h"
 #include "router/catalog/catalog_view.h"
+#include "router/session/principal.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
 
-// Permission checks against the current catalog. An anonymous session (empty
+// Permission checks against the current catalog or a token. An anonymous session (empty
 // user name, opened while the cluster had no users) may do everything. A failed check returns
 // ACCESS_REFUSED.
 
 /// Checks that the user may open a session in the virtual host. Any existing user may have a
 /// management session without one, for which `vhost` is empty. A monitoring user's `management`
 /// session may enter every virtual host, which grants no right on its objects.
-Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost,
+Status check_vhost_access(const Users& users, const Principal& user, const std::string& vhost,
                           bool management = false);
 /// Checks that the user has a tag that allows the HTTP API.
-Status check_api_access(const Users& users, const std::string& user);
+Status check_api_access(const Users& users, const Principal& user);
 /// Checks that the user has the permissions that `request` needs.
-Status check_request(const CatalogState& catalog, const std::string& user, const std::string& vhost,
+Status check_request(const CatalogState& catalog, const Principal& user, const std::string& vhost,
                      const v1::Request& request);
 /// Checks that the user may publish a message with this header. Returns null if so. Otherwise
 /// returns the error in Route::status.
@@ -30,22 +31,22 @@ Status check_request(const CatalogState& catalog, const std::string& user, const
 /// Publishing to a reply queue needs no permission on that queue. A user_id that names another user
 /// fails with PRECONDITION_FAILED, except for impersonators, and for administrators, who move and
 /// import such messages.
-std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
+std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const Principal& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);
 /// Removes the dead-letter headers that could make `segue move` send the message to a queue to
 /// which its publisher may not write. Returns true if it removed any.
-bool remove_untrusted_deaths(const Users& users, const std::string& user, const std::string& vhost,
+bool remove_untrusted_deaths(const Users& users, const Principal& user, const std::string& vhost,
                              v1::MessageHeader& header);
 /// Checks that the user may receive and settle the queue's messages.
-Status check_read_access(const Users& users, const std::string& user,
+Status check_read_access(const Users& users, const Principal& user,
                          const v1::QueueDefinition& queue);
 
 /// Decides which names may be revealed to a user. The arguments must outlive this object.
 class Visibility {
  public:
-  Visibility(const CatalogState& catalog, const std::string& user, const std::string& vhost)
-      : catalog_(catalog), user_(user), vhost_(vhost) {}
+  Visibility(const CatalogState& catalog, const Principal& user, const std::string& vhost)
+      : catalog_(catalog), user_(catalog.users(), user), vhost_(vhost) {}
 
   /// Returns true for administrators, monitoring users and anonymous sessions.
   bool everything() const;
@@ -59,10 +60,8 @@ class Visibility {
   bool policies() const;
 
  private:
-  bool is_manager() const;
-
   const CatalogState& catalog_;
-  const std::string& user_;
+  const Rights user_;
   const std::string& vhost_;
 };
 

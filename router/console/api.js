@@ -1,6 +1,7 @@
 // The client of the management API, and the login that it sends.
 
 import {sentence} from './format.js';
+import {accessToken, forgetTokens} from './sso.js';
 
 const READ_TIMEOUT_MS = 20000;
 const WRITE_TIMEOUT_MS = 120000;
@@ -51,6 +52,7 @@ export async function changeLogin(user, password, change) {
 
 export function forgetLogin() {
   sessionStorage.removeItem(LOGIN_KEY);
+  forgetTokens();
 }
 
 async function request(method, url, body, headers = {}) {
@@ -59,6 +61,7 @@ async function request(method, url, body, headers = {}) {
   if (/\/\.\.?(\/|$)/.test(url.split('?')[0])) {
     throw new ApiError(400, '', 'A browser cannot address the names "." and "..". Use the CLI.');
   }
+  const token = await accessToken();
   const login = sessionStorage.getItem(LOGIN_KEY);
   let response, text;
   try {
@@ -71,6 +74,7 @@ async function request(method, url, body, headers = {}) {
         'X-Requested-With': 'segue-console',
         ...(body && {'Content-Type': 'application/json'}),
         ...(login && {Authorization: `Basic ${login}`}),
+        ...(token && {Authorization: `Bearer ${token}`}),
         ...headers,
       },
     });

@@ -3,6 +3,7 @@
 import {forgetLogin, get, setLogin} from './api.js';
 import {input, readFields} from './dialog.js';
 import {h} from './dom.js';
+import {beginSignOn} from './sso.js';
 import {banner} from './widgets.js';
 
 const FIELDS = [
@@ -14,6 +15,12 @@ const FIELDS = [
 /** Calls `enter` with the answer of /api/whoami once a login is accepted. */
 export function loginPage(scope, notice, enter) {
   let busy = false;
+  const settings = scope.poll('auth', 3600);
+
+  const signOn = () => beginSignOn(settings.data).catch((error) => {
+    notice = error.message;
+    scope.redraw();
+  });
 
   async function onsubmit(event) {
     event.preventDefault();
@@ -36,5 +43,7 @@ export function loginPage(scope, notice, enter) {
     h('h1', 'Sign in to Segue'),
     FIELDS.map((field) => field.view),
     notice && banner('bad', '', notice),
-    h('button.primary', {'aria-disabled': busy}, 'Sign in')));
+    h('button.primary', {'aria-disabled': busy}, 'Sign in'),
+    settings.data?.oauth_enabled &&
+      h('button', {type: 'button', onclick: signOn}, 'Use single sign-on')));
 }

@@ -14,6 +14,7 @@ import {queuePage} from './queue.js';
 import {queuesPage} from './queues.js';
 import {Scope, unreachable} from './scope.js';
 import {session, startSession} from './session.js';
+import {accessToken, finishSignOn} from './sso.js';
 import {otherTheme, toggleTheme} from './theme.js';
 import {changePassword, usersPage} from './users.js';
 import {vhostsPage} from './vhosts.js';
@@ -62,9 +63,15 @@ async function start() {
   endSession();
   show('Loading', () => h('main.centered', loaded({})));
   try {
+    await finishSignOn();
+  } catch (error) {
+    return askForLogin(error.message);
+  }
+  const hasToken = await accessToken();
+  try {
     enter(await get('whoami'));
   } catch (error) {
-    if (error.loginRefused) return;
+    if (error.loginRefused) return hasToken && askForLogin(error.message);
     show('Error', () => h('main.centered', failure(error), button('Try again', start)));
   }
 }
@@ -134,7 +141,8 @@ function sidebar(current) {
     ])),
     h('footer',
       button([icon(otherTheme()), `Use ${otherTheme()} theme`], toggleTheme),
-      name && button([icon('lock'), 'Change password'], changePassword),
+      name && session.user.is_internal_user &&
+        button([icon('lock'), 'Change password'], changePassword),
       name && button([icon('leave'), 'Sign out'], () => askForLogin()),
       h('small.muted.name', name ? `Signed in as ${name}` : 'No login required')));
 }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/catalog/cluster_health.h"
+#include "common/catalog/password.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -105,20 +106,38 @@ void SessionCore::close_without_catalog(Session& session) {
 
 void SessionCore::authenticate(SessionId id, const Credentials& credentials, CatalogIndex index) {
   // The session exists during the callback, because destroy_session() cancels the attempt.
-  paths_.authenticator.log_in(
-      id, credentials, [this, id, credentials, index](const Result<std::string>& user) {
-        Session& session = *sessions_.find(id);
-        if (!user) return session.close(user.status());
-        if (session.ended()) return;
-        if (catalog_.index() >= index) return open(session, *user);
-        // Log in again after the wait, because the users may have changed.
-        await_catalog(session, index, [this, credentials, index](Session& ready) {
-          authenticate(ready.id(), credentials, index);
-        });
-      });
+  verify(id, credentials, [this, id, credentials, index](const Result<Principal>& user) {
+    Session& session = *sessions_.find(id);
+    if (!user) return session.close(user.status());
+    if (session.ended()) return;
+    if (catalog_.index() >= index) return open(session, *user);
+    // Log in again after the wait, because the users may have changed.
+    await_catalog(session, index, [this, credentials, index](Session& ready) {
+      authenticate(ready.id(), credentials, index);
+    });
+  });
 }
 
-Status SessionCore::check_session_limits(const std::string& user) const {
+void SessionCore::verify(SessionId id, const Credentials& credentials,
+                         const TokenVerifier::Callback& done) {
+  if (!paths_.tokens.enabled() || !is_token(credentials.password)) {
+    return paths_.authenticator.log_in(id, credentials, [done](const Result<std::string>& user) {
+      user ? done(Principal(*user)) : done(user.status());
+    });
+  }
+  // Only the token names the user, so the login name is ignored.
+  const auto verified = [this, id, done, address = credentials.address,
+                         repeated = credentials.verified](const Result<Principal>& holder) {
+    if (!holder) paths_.authenticator.record_refused_token(address, holder.status());
+    if (holder && !repeated) paths_.authenticator.record_login(id, {holder->name, "", address});
+    done(holder);
+  };
+  paths_.tokens.verify(id, credentials.password, verified);
+}
+
+Status SessionCore::check_session_limits(const Principal& principal) const {
+  const std::string& user = principal.name;
+  const std::size_t sessions = sessions_.open_count_of(principal.key());
   const LimitsConfig& limits = options_.limits;
   if (sessions_.open_count() >= limits.max_sessions) {
     return Status(Code::kResourceError,
@@ -126,9 +145,9 @@ Status SessionCore::check_session_limits(const std::string& user) const {
                               "raise limits.max_sessions and the router's memory_limit",
                               counted(limits.max_sessions, "session")));
   }
-  const v1::UserDefinition* const account = catalog_.state().users().find(user);
+  const v1::UserDefinition* const account = Rights(catalog_.state().users(), principal).account();
   if (account != nullptr && account->has_max_connections() &&
-      sessions_.open_count_of(user) >= account->max_connections()) {
+      sessions >= account->max_connections()) {
     return Status(
         Code::kNotAllowed,
         fmt::format("connection refused for user {}: user connection limit ({}) is reached",
@@ -137,14 +156,14 @@ Status SessionCore::check_session_limits(const std::string& user) const {
   const std::uint32_t per_user = limits.max_sessions_per_user != 0
                                      ? limits.max_sessions_per_user
                                      : limits.max_sessions - limits.max_sessions / 10;
-  if (user.empty() || sessions_.open_count_of(user) < per_user) return {};
+  if (user.empty() || sessions < per_user) return {};
   return Status(Code::kResourceError, fmt::format("user {} already has {} at this router; close "
                                                   "some, or raise limits.max_sessions_per_user",
                                                   in_quotes(user), counted(per_user, "session")));
 }
 
-void SessionCore::open(Session& session, const std::string& user) {
-  session.set_user(user, user.empty() && !catalog_.complete());
+void SessionCore::open(Session& session, const Principal& user) {
+  set_principal(session, user);
   if (const Status status = check_admission(session); !status) {
     paths_.audit.on_refused(session, "open_vhost", session.identity().vhost, status);
     return session.close(status);
@@ -155,15 +174,24 @@ void SessionCore::open(Session& session, const std::string& user) {
   session.output().on_opened(session);
 }
 
+void SessionCore::set_principal(Session& session, const Principal& user) {
+  if (const auto& token = session.principal().token)
+    expiries_.erase({token->expires_ms, session.id()});
+  session.set_user(user, user.name.empty() && !catalog_.complete());
+  // A request of the HTTP API may finish with the token that it began with.
+  if (user.token != nullptr && !user.expired && !session.identity().management)
+    expiries_.emplace(user.token->expires_ms, session.id());
+}
+
 Status SessionCore::check_admission(const Session& session) const {
   // Operators need the management API most when the router has reached its limits.
   if (session.identity().management) {
     const bool is_api = session.identity().protocol == "http";
-    return is_api ? check_api_access(catalog_.state().users(), session.user()) : Status();
+    return is_api ? check_api_access(catalog_.state().users(), session.principal()) : Status();
   }
   const std::string& name = session.identity().vhost;
-  SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.user(), name));
-  SEGUE_RETURN_IF_ERROR(check_session_limits(session.user()));
+  SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.principal(), name));
+  SEGUE_RETURN_IF_ERROR(check_session_limits(session.principal()));
   SEGUE_RETURN_IF_ERROR(check_vhost(name));
   const v1::VhostDefinition& vhost = *catalog_.state().find_vhost(name);
   if (!vhost.has_max_sessions() || sessions_.size(name) < vhost.max_sessions()) return {};
@@ -174,9 +202,9 @@ Status SessionCore::check_admission(const Session& session) const {
 }
 
 Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& session) {
-  const v1::UserDefinition* const account = catalog_.state().users().find(session.user());
+  const v1::UserDefinition* const account = account_of(session);
   if (account != nullptr && account->has_max_channels() &&
-      sessions_.channel_count_of(session.user()) >= account->max_channels()) {
+      sessions_.channel_count_of(session.principal().key()) >= account->max_channels()) {
     const Status refusal(
         Code::kNotAllowed,
         fmt::format("number of channels opened for user {} has reached the maximum "
@@ -185,13 +213,13 @@ Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& ses
     paths_.audit.on_refused(session, "open_channel", "", refusal);
     return refusal;
   }
-  return sessions_.add_channel(session.user());
+  return sessions_.add_channel(session.principal().key());
 }
 
 Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
   SEGUE_CHECK(session.identity().management);
   const Status allowed =
-      check_vhost_access(catalog_.state().users(), session.user(), vhost, /*management=*/true);
+      check_vhost_access(catalog_.state().users(), session.principal(), vhost, /*management=*/true);
   if (!allowed) {
     paths_.audit.on_refused(session, "open_vhost", vhost, allowed);
     return allowed;
@@ -205,7 +233,7 @@ Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
 /// treated as duplicates of another's.
 void SessionCore::register_producer(Session& session) {
   std::string id = session.identity().producer_id;
-  if (!id.empty() && !session.user().empty()) id = session.user() + '\0' + id;
+  if (!id.empty() && !session.user().empty()) id = session.principal().key() + '\0' + id;
   if (Session* const other = sessions_.find_producer(id)) {
     other->close(Code::kNotAllowed, "another session was opened with the same producer id");
     end_iteration();
@@ -268,6 +296,55 @@ void SessionCore::settle(Session& session, const v1::Settle& settle) {
   });
 }
 
+// ---- tokens
+
+void SessionCore::replace_token(Session& session, std::string token, std::uint64_t request_id) {
+  const auto reply = [&session, request_id](const Status& status) {
+    v1::RouterFrame frame;
+    frame.mutable_reply()->set_request_id(request_id);
+    if (!status) *frame.mutable_reply()->mutable_error() = make_error(status, "");
+    session.send(frame);
+  };
+  if (session.principal().token == nullptr) return reply({});
+  if (!is_token(token)) return reply(Status(Code::kAccessRefused, "the new secret is not a token"));
+  // The session exists during the callback, because destroy_session() cancels the attempt.
+  paths_.tokens.verify(
+      session.id(), std::move(token), [this, &session, reply](const Result<Principal>& holder) {
+        const Status status = holder ? check_replacement(session, *holder) : holder.status();
+        if (status) {
+          set_principal(session, *holder);
+          paths_.delivery.on_rights_changed(session);
+        } else {
+          paths_.audit.on_refused(session, "update_secret", "", status);
+        }
+        reply(status);
+      });
+}
+
+Status SessionCore::check_replacement(const Session& session, const Principal& holder) const {
+  if (holder.key() != session.principal().key()) {
+    return Status(Code::kAccessRefused,
+                  fmt::format("the new token is for user {} instead of {}", in_quotes(holder.name),
+                              in_quotes(session.user())));
+  }
+  return check_vhost_access(catalog_.state().users(), holder, session.identity().vhost);
+}
+
+void SessionCore::expire_tokens() {
+  while (!expiries_.empty() && expiries_.begin()->first <= time_.wall_ms) {
+    Session& session = *sessions_.find(expiries_.begin()->second);
+    Principal expired = session.principal();
+    expired.expired = true;
+    set_principal(session, expired);
+    if (session.dialect().replaces_tokens) {
+      paths_.delivery.on_rights_changed(session);
+    } else {
+      session.set_interrupted();
+      session.close(Code::kConnectionForced, "the token has expired; reconnect with a new one");
+    }
+  }
+}
+
 // ---- closing sessions
 
 void SessionCore::end_iteration() {
@@ -285,6 +362,8 @@ void SessionCore::destroy_session(SessionId id) {
   Session* session = sessions_.find(id);
   if (session == nullptr) return;
   paths_.authenticator.cancel(id);
+  paths_.tokens.cancel(id);
+  if (const auto& token = session->principal().token) expiries_.erase({token->expires_ms, id});
   if (!session->open()) catalog_.cancel_waits(id);
   paths_.publish.flush(*session);
   session->send_close();
@@ -321,6 +400,7 @@ void SessionCore::log_opened(Session& session) {
 }
 
 void SessionCore::on_tick() {
+  expire_tokens();
   std::erase_if(sessions_to_check_, [&](SessionId id) {
     Session& session = *sessions_.find(id);
     close_if_revoked(session);
@@ -343,14 +423,14 @@ void SessionCore::on_vhost_closed() {
 void SessionCore::on_user_deleted(const std::string& name) {
   if (sessions_.open_count_of(name) == 0) return;
   sessions_.for_each([&](Session& session) {
-    if (session.user() == name) session.set_user_deleted();
+    if (session.principal().key() == name) session.set_user_deleted();
   });
 }
 
 void SessionCore::recheck_access() {
   const Users& users = catalog_.state().users();
   sessions_.for_each([&](Session& session) {
-    if (!session.open()) return;
+    if (!session.open() || session.principal().token != nullptr) return;
     if (session.provisional_login() && users.count() > 0) {
       return session.close(Code::kAccessRefused,
                            "authentication required: this router has now learned that the cluster "
@@ -362,7 +442,7 @@ void SessionCore::recheck_access() {
           Code::kConnectionForced,
           fmt::format("user {} was replaced; log in again", in_quotes(session.user())));
     }
-    const Status status = check_vhost_access(users, session.user(), session.identity().vhost,
+    const Status status = check_vhost_access(users, session.principal(), session.identity().vhost,
                                              session.identity().management);
     if (status) return session.revocation().reset();
     if (session.revocation()) return;

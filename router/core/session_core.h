@@ -12,6 +12,7 @@
 #include "router/catalog/exclusive_queues.h"
 #include "router/delivery/delivery_path.h"
 #include "router/login/authenticator.h"
+#include "router/login/token_verifier.h"
 #include "router/nodes/shard_leaders.h"
 #include "router/publish/publish_path.h"
 #include "router/requests/request_path.h"
@@ -36,6 +37,7 @@ class SessionCore {
     RequestPath& request;
     ExclusiveQueues& exclusive;
     Authenticator& authenticator;
+    TokenVerifier& tokens;
     AuditLog& audit;
   };
 
@@ -61,7 +63,10 @@ class SessionCore {
   void log_in(Session& session, Credentials credentials, CatalogIndex index);
   /// Returns true while the session's login waits for its password check. The protocol must not
   /// time out meanwhile, because this wait has its own limit.
-  bool awaits_verification(SessionId id) const { return paths_.authenticator.is_waiting(id); }
+  bool awaits_verification(SessionId id) const {
+    return paths_.authenticator.is_waiting(id) ||
+           (paths_.tokens.is_waiting(id) && !sessions_.find(id)->open());
+  }
 
   // ---- open sessions; each function may move from its message
 
@@ -69,7 +74,7 @@ class SessionCore {
   /// Returns the session's user, or null if it is anonymous or the user was deleted. The pointer is
   /// valid until the catalog changes.
   const v1::UserDefinition* account_of(const Session& session) const {
-    return catalog_.state().users().find(session.user());
+    return Rights(catalog_.state().users(), session.principal()).account();
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }
@@ -100,6 +105,9 @@ class SessionCore {
   /// Returns a token that counts towards the max_channels of the session's user for as long as it
   /// exists, or NOT_ALLOWED if the user has reached that limit.
   Result<std::shared_ptr<const void>> open_channel(const Session& session);
+  /// Replaces the session's token and its rights, and sends a Reply with `request_id`. Does nothing
+  /// else if the session has no token. Requires that the previous replacement has been answered.
+  void replace_token(Session& session, std::string token, std::uint64_t request_id);
   /// Moves a management session to another virtual host, or to none if `vhost` is empty. Fails as
   /// a login to that virtual host would. Requires that the session has nothing in flight.
   Status switch_vhost(Session& session, const std::string& vhost);
@@ -131,9 +139,13 @@ class SessionCore {
   void open_for_status(Session& session);
   void close_without_catalog(Session& session);
   void authenticate(SessionId id, const Credentials& credentials, CatalogIndex index);
-  void open(Session& session, const std::string& user);
+  void verify(SessionId id, const Credentials& credentials, const TokenVerifier::Callback& done);
+  void open(Session& session, const Principal& user);
+  void set_principal(Session& session, const Principal& user);
+  Status check_replacement(const Session& session, const Principal& holder) const;
+  void expire_tokens();
   Status check_admission(const Session& session) const;
-  Status check_session_limits(const std::string& user) const;
+  Status check_session_limits(const Principal& user) const;
   Status check_vhost(const std::string& name) const;
   void register_producer(Session& session);
   void recheck_access();
@@ -154,6 +166,8 @@ class SessionCore {
   Session::EndedList ended_;
   /// The sessions that on_tick() visits: those that are not logged yet, or have lost their access.
   std::set<SessionId> sessions_to_check_;
+  /// The sessions whose tokens are valid, by the time of expiry in Unix milliseconds.
+  std::set<std::pair<std::int64_t, SessionId>> expiries_;
 };
 
 }  // namespace segue::router

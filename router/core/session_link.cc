@@ -101,6 +101,11 @@ void SessionLink::request(v1::Request& request, OnReply on_reply) {
   core_.request(*session_, request);
 }
 
+void SessionLink::replace_token(std::string token, OnReply on_reply) {
+  requests_.emplace(++last_request_, std::move(on_reply));
+  core_.replace_token(*session_, std::move(token), last_request_);
+}
+
 void SessionLink::on_reply(v1::Reply& reply, const SharedBytes& body) {
   if (const auto request = requests_.extract(reply.request_id())) request.mapped()(reply, body);
 }

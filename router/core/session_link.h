@@ -67,6 +67,8 @@ class SessionLink {
   bool can_request() const;
   /// Requires can_request().
   void request(v1::Request& request, OnReply on_reply);
+  /// See SessionCore::replace_token(). Requires an open session.
+  void replace_token(std::string token, OnReply on_reply);
   void on_reply(v1::Reply& reply, const SharedBytes& body);
   std::uint64_t new_consumer_number() { return ++last_consumer_; }
 

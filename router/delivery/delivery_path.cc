@@ -394,18 +394,30 @@ void DeliveryPath::end_session(Session& session) {
   sessions_consumers_.erase(session.id());
 }
 
+void DeliveryPath::on_rights_changed(const Session& session) {
+  const SessionConsumers* const state = consumers_of(session);
+  if (state == nullptr) return;
+  // A client that replaces its token faster than this list is checked must not make it grow.
+  if (unchecked_.size() > consumers_.size() + sessions_consumers_.size()) return on_users_changed();
+  list_readers(session.id(), *state);
+}
+
+void DeliveryPath::list_readers(SessionId session, const SessionConsumers& state) {
+  for (const auto& [number, id] : state.by_number) {
+    const Consumer* const consumer = find(id);
+    if (consumer != nullptr && !consumer->direct_reply)
+      unchecked_.push_back({session, consumer->queue, id});
+  }
+  if (state.gets.unsettled() == 0 && state.gets.pending_requests.empty()) return;
+  for (const auto& [queue, subscription] : state.gets.subscriptions()) {
+    unchecked_.push_back({session, queue, std::nullopt});
+  }
+}
+
 void DeliveryPath::recheck_access() {
   // Finish one pass before the next, so that frequent changes cannot starve any reader.
   if (unchecked_.empty() && std::exchange(users_changed_, false)) {
-    for (const auto& [id, consumer] : consumers_) {
-      if (!consumer->direct_reply) unchecked_.push_back({consumer->session, consumer->queue, id});
-    }
-    for (const auto& [session, state] : sessions_consumers_) {
-      if (state.gets.unsettled() == 0 && state.gets.pending_requests.empty()) continue;
-      for (const auto& [queue, subscription] : state.gets.subscriptions()) {
-        unchecked_.push_back({session, queue, std::nullopt});
-      }
-    }
+    for (const auto& [session, state] : sessions_consumers_) list_readers(session, state);
   }
   const Users& users = catalog_.state().users();
   for (RoutingBudget budget; !unchecked_.empty() && !budget.exhausted(); unchecked_.pop_front()) {
@@ -419,7 +431,7 @@ void DeliveryPath::recheck_access(const Reader& reader) {
   Session* const session = sessions_.find(reader.session);
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(reader.queue);
   if (session == nullptr || queue == nullptr) return;
-  const Status allowed = check_read_access(catalog_.state().users(), session->user(), *queue);
+  const Status allowed = check_read_access(catalog_.state().users(), session->principal(), *queue);
   if (allowed) return;
   // The protocol has no frame that withdraws a message fetched with Get.
   if (!reader.consumer) return session->close(allowed);

@@ -57,6 +57,8 @@ class DeliveryPath {
   // ---- permission changes
 
   void on_users_changed() { users_changed_ = true; }
+  /// Makes recheck_access() check one session, whose token has expired or was replaced.
+  void on_rights_changed(const Session& session);
   /// Takes back the messages of queues that a session's user may no longer read. Cancels consumers
   /// of those queues, and closes a session that may hold such messages from Get requests. Call once
   /// per loop iteration: each call does a limited amount of work.
@@ -122,6 +124,7 @@ class DeliveryPath {
     std::uint64_t bytes = 0;
   };
 
+  void list_readers(SessionId session, const SessionConsumers& state);
   void recheck_access(const Reader& reader);
   void send_receipt(ConsumerId id, std::uint64_t tag);
   Consumer* find(ConsumerId id);

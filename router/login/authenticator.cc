@@ -239,6 +239,11 @@ void Authenticator::record_other_failure(const Credentials& credentials) {
                {{"user", audited_text(credentials.user)}, {"address", credentials.address}});
 }
 
+void Authenticator::record_refused_token(const std::string& address, const Status& reason) {
+  ++failures_;
+  audit_.write("audit_login_failed", "", {{"address", address}, {"reason", reason.message()}});
+}
+
 void Authenticator::record_login(SessionId id, const Credentials& credentials) {
   audit_.write("audit_login", credentials.user,
                {{"user", credentials.user}, {"address", credentials.address}, {"session", id}});

@@ -47,6 +47,11 @@ class Authenticator {
   void cancel(SessionId id);
   void on_tick();
 
+  /// Records a failure that tested no new password. Nothing throttles these.
+  void record_other_failure(const Credentials& credentials);
+  void record_refused_token(const std::string& address, const Status& reason);
+  void record_login(SessionId id, const Credentials& credentials);
+
   bool is_waiting(SessionId id) const { return waiting_.contains(id); }
   std::size_t waiting_count() const { return waiting_.size(); }
   /// Returns the number of logins that were refused for their credentials.
@@ -79,9 +84,6 @@ class Authenticator {
   void on_verified(const Verification& verification);
   void upgrade_hash(const Verification& verification);
   void on_wrong_guess(LoginQueue::Turn turn, const Credentials& credentials, Duration cost);
-  /// Records a failure that tested no new password. Nothing throttles these.
-  void record_other_failure(const Credentials& credentials);
-  void record_login(SessionId id, const Credentials& credentials);
   void accept(SessionId id);
   void refuse(SessionId id, const Status& reason);
 

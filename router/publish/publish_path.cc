@@ -151,7 +151,7 @@ PublishLedger::Options PublishPath::ledger_options(const Session::Identity& iden
 std::optional<v1::Error> PublishPath::check_header(const Session& session,
                                                    const v1::MessageHeader& header) const {
   const std::string& vhost = session.identity().vhost;
-  if (const auto refusal = publish_refusal(catalog_.state(), session.user(), vhost, header)) {
+  if (const auto refusal = publish_refusal(catalog_.state(), session.principal(), vhost, header)) {
     return make_error(refusal->status, header.exchange());
   }
   if (!header.direct_queue().empty()) return bad_property(header.properties());
@@ -347,7 +347,7 @@ bool PublishPath::route_header(Incoming& incoming, Header& header) {
   }
   header.bad_property = bad_property(parsed_header_.properties()).has_value();
   if (auto refusal =
-          publish_refusal(catalog_.state(), incoming.session.user(), vhost, parsed_header_)) {
+          publish_refusal(catalog_.state(), incoming.session.principal(), vhost, parsed_header_)) {
     header.route = std::move(refusal);
     return true;
   }
@@ -422,7 +422,7 @@ bool PublishPath::rewrite_header(Session& session, Header& header) {
   const std::string& vhost = session.identity().vhost;
   bool changed = start_history(parsed_header_);
   changed |=
-      remove_untrusted_deaths(catalog_.state().users(), session.user(), vhost, parsed_header_);
+      remove_untrusted_deaths(catalog_.state().users(), session.principal(), vhost, parsed_header_);
   if (!is_reply_queue(parsed_header_.properties().reply_to())) return changed;
   header.no_reply_queue = session.reply_queue().name.empty();
   parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);
@@ -817,7 +817,7 @@ void PublishPath::flush(Session& session) {
   for (v1::Rejected& rejected : *frame.mutable_confirm()->mutable_rejected()) {
     counts_.rejected += count_of(rejected.seqs());
     audit_rejection(session, rejected.error());
-    hide_queue_names({catalog_.state(), session.user(), session.identity().vhost}, rejected);
+    hide_queue_names({catalog_.state(), session.principal(), session.identity().vhost}, rejected);
   }
   if (session.ended()) {
     session.send_before_close(frame);

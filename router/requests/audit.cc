@@ -4,6 +4,7 @@
 
 #include <optional>
 
+#include "common/catalog/user_tags.h"
 #include "common/protocol/reply_queue.h"
 
 namespace segue::router {
@@ -123,7 +124,7 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
       AuditRecord{session.user(), session.identity().address,
                   named.empty() ? session.identity().vhost : std::string(audited_text(named)),
                   operation->name(), std::string(audited_text(target)), changed.has_value(),
-                  session.user().empty() || users.is_administrator(session.user())});
+                  Rights(users, session.principal()).has_role(kAdministratorTag)});
 }
 
 void AuditRecord::write(AuditLog& log, const Session* session, const v1::Error& error) const {

@@ -95,7 +95,8 @@ std::vector<const v1::BindingDefinition*> candidate_bindings(const CatalogState&
 }  // namespace
 
 Visibility ListRequests::visibility(const RequestContext& context) const {
-  return {lookup_.catalog().state(), sessions_.find(context.session())->user(), context.vhost()};
+  return {lookup_.catalog().state(), sessions_.find(context.session())->principal(),
+          context.vhost()};
 }
 
 bool ListRequests::shows_queue(const RequestContext& context, const std::string& name) const {

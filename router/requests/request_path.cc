@@ -13,7 +13,7 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
   const RequestPool::Reservation memory = pool_.reserve(session.id(), request);
   const Status allowed =
-      check_request(catalog_.state(), session.user(), session.identity().vhost, request);
+      check_request(catalog_.state(), session.principal(), session.identity().vhost, request);
   const RequestContext context = begin(session, memory, request, allowed.is_ok());
   if (too_many) {
     return context.fail(
@@ -28,7 +28,8 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   }
   if (!allowed) return context.fail(allowed, "");
   const v1::UserDefinition* const account =
-      request.has_set_user() ? catalog_.state().users().find(session.user()) : nullptr;
+      request.has_set_user() ? Rights(catalog_.state().users(), session.principal()).account()
+                             : nullptr;
   if (account != nullptr && !account->administrator()) {
     // Users who change their own password must not undo their deletion or an administrator's change
     // that this router has not seen yet.

@@ -7,6 +7,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/catalog_memory.h"
+#include "common/catalog/user_tags.h"
 #include "router/catalog/access.h"
 
 namespace segue::router {
@@ -32,9 +33,9 @@ bool keep_first_page(std::vector<const Object*>& found, std::uint32_t limit, Id 
 
 bool SessionRequests::shows(const RequestContext& context, const Session* session) const {
   if (session == nullptr || !session->open() || session->ended()) return false;
-  const std::string& user = sessions_.find(context.session())->user();
+  const Principal& user = sessions_.find(context.session())->principal();
   return !session->identity().management &&
-         (session->user() == user ||
+         (session->principal().key() == user.key() ||
           Visibility(catalog_.state(), user, context.vhost()).everything());
 }
 
@@ -92,9 +93,9 @@ void SessionRequests::close(const RequestContext& context, const v1::CloseSessio
         fmt::format("this router has no connection {}; it has closed, or uses another router",
                     request.session()));
   }
-  const std::string& user = sessions_.find(context.session())->user();
-  if (!user.empty() && user != session->user() &&
-      !catalog_.state().users().is_administrator(user)) {
+  const Principal& user = sessions_.find(context.session())->principal();
+  if (user.key() != session->principal().key() &&
+      !Rights(catalog_.state().users(), user).has_role(kAdministratorTag)) {
     return context.fail(Code::kAccessRefused, "",
                         "closing another user's connection requires an administrator");
   }

@@ -13,6 +13,7 @@
 #include "common/base/loop_time.h"
 #include "common/base/status.h"
 #include "router/base/ids.h"
+#include "router/session/principal.h"
 #include "router/session/publish_ledger.h"
 #include "router/session/session_output.h"
 
@@ -36,6 +37,8 @@ class Session {
     bool timeout_only_on_queues = false;
     /// Earlier unroutable messages are confirmed before a mandatory one is returned.
     bool confirms_before_return = false;
+    /// The client can replace its token, so the session stays open when that expires.
+    bool replaces_tokens = false;
   };
   struct Identity {
     SessionId id;
@@ -79,11 +82,13 @@ class Session {
   }
 
   /// Returns the logged-in user, or "" if the cluster had no users when the session opened.
-  const std::string& user() const { return user_; }
+  const std::string& user() const { return principal_.name; }
+  /// Returns whose rights the session has. Use this instead of user() for every decision.
+  const Principal& principal() const { return principal_; }
   /// Sets the user. `provisional` means that the router skipped authentication because its catalog
   /// listed no users. That catalog may have been outdated (see CatalogView::complete()).
-  void set_user(std::string user, bool provisional) {
-    user_ = std::move(user);
+  void set_user(Principal user, bool provisional) {
+    principal_ = std::move(user);
     provisional_login_ = provisional;
   }
   bool provisional_login() const { return provisional_login_; }
@@ -155,7 +160,7 @@ class Session {
   void check_sent(bool sent);
 
   Identity identity_;
-  std::string user_;
+  Principal principal_;
   bool provisional_login_ = false;
   bool status_only_ = false;
   bool user_deleted_ = false;

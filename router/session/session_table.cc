@@ -29,7 +29,7 @@ void SessionTable::open(Session& session) {
   if (session.identity().management) return;
   ++open_count_;
   ++count_of_vhost_[session.identity().vhost];
-  ++count_of_user_[session.user()];
+  ++count_of_user_[session.principal().key()];
 }
 
 void SessionTable::register_producer(Session& session, const std::string& producer_id,
@@ -51,9 +51,9 @@ void SessionTable::remove(SessionId id) {
   if (const Session& session = *found->second; session.open() && !identity.management) {
     --open_count_;
     if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
-    if (--count_of_user_[session.user()] == 0) {
-      count_of_user_.erase(session.user());
-      channel_tokens_.erase(session.user());
+    if (--count_of_user_[session.principal().key()] == 0) {
+      count_of_user_.erase(session.principal().key());
+      channel_tokens_.erase(session.principal().key());
     }
   }
   by_id_.erase(found);

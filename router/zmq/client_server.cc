@@ -158,7 +158,7 @@ Status ClientServer::check_hello(const v1::LinkHeader& link, const v1::Hello& he
   if (hello.vhost().size() > kMaxVhostName) {
     return field_too_long("virtual host name", hello.vhost().size(), kMaxVhostName);
   }
-  if (std::max(hello.user().size(), hello.password().size()) > kMaxPasswordBytes) {
+  if (hello.user().size() > kMaxPasswordBytes || is_oversized_secret(hello.password())) {
     return Status(
         Code::kFrameError,
         fmt::format("the user name or password is longer than {} bytes", kMaxPasswordBytes));

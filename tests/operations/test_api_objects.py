@@ -103,7 +103,7 @@ def test_vhosts_users_and_permissions_survive_a_restart(cluster):
     assert cluster.get("vhosts/%2F")["description"] == "Default"
     assert cluster.get("users/root")["tags"] == ["monitoring", "administrator"]
     assert cluster.get("users/app")["tags"] == ["management"]
-    assert cluster.get("whoami", login=("app", "q")) == {"name": "app", "tags": ["management"]}
+    assert cluster.get("whoami", login=("app", "q")) == {"name": "app", "is_internal_user": True, "tags": ["management"]}
     for path in ("permissions", "vhosts/a/permissions", "users/app/permissions"):
         assert cluster.get(path) == [permission | {"user": "app", "vhost": "a"}]
     for path in ("permissions/a/app", "users/app", "vhosts/a"):

@@ -43,7 +43,7 @@ def test_login(secured):
         secured.api("GET", "overview", status=401, login=None, headers={"Authorization": value})
     scripted = secured.api("GET", "whoami", status=401, login=None, headers={"X-Requested-With": "x"})
     assert "WWW-Authenticate" not in scripted.headers
-    assert secured.get("whoami") == {"name": "root", "tags": ["administrator"]}
+    assert secured.get("whoami") == {"name": "root", "is_internal_user": True, "tags": ["administrator"]}
     secured.api("PUT", "users/app", {"password": "new"})
     secured.api("GET", "whoami", status=401, login=APP)
 

@@ -291,6 +291,7 @@ def test_users_and_login(cluster, console):
     console.find("aside", "Signed in as root")
     console.click("Add user")
     console.submit(name="app", password="password-2", repeated="other", error="differ")
+    console.find("form [name=management]").click()
     console.submit(repeated="password-2")
     console.click("Edit", console.find("tr", "app"))
     console.submit()  # keeps the password
@@ -305,7 +306,7 @@ def test_users_and_login(cluster, console):
     console.sign_in("app", "password-2")
     console.find(".notice", "You do not have permission")
     console.click("Queues")
-    eventually(lambda: console.texts("tbody a") == ["mine"])
+    eventually(lambda: console.texts("tbody a") == ["mine", "theirs"])
     console.click("mine")
     console.click("Publish")
     console.submit(payload="x", error="Not permitted")

@@ -244,7 +244,8 @@ def test_a_list_is_complete_although_permission_checks_are_expensive(cluster):
         "queues": [{"name": name} for name in hidden + ["a", "a" * 70]]})
     cluster.login = ("admin", "admin")
     cluster.api("PUT", "permissions/%2F/app", {"configure": "", "write": "", "read": EXPONENTIAL})
-    assert [queue["name"] for queue in cluster.get("queues", login=("app", "app"))] == ["a", "a" * 70]
+    cluster.login = ("app", "app")
+    assert [queue["name"] for queue in json.loads(cluster.segue("queue", "list", "--json"))] == ["a", "a" * 70]
 
 
 @pytest.mark.parametrize("pattern, reason", [("^none", "has 1000 policies"), ("(.?){250}x", "limit is 40000")])

@@ -42,7 +42,7 @@ def test_a_user_without_a_tag_cannot_use_the_api(cluster):
     assert "'management'" in cluster.api("GET", "whoami", status=401, login=login).json["reason"]
     open_channel(cluster, login).declare("q")
     cluster.segue("user", "change", "app", "--tags", "management")
-    assert cluster.get("whoami", login=login) == {"name": "app", "tags": ["management"]}
+    assert cluster.get("whoami", login=login) == {"name": "app", "is_internal_user": True, "tags": ["management"]}
 
 
 def test_a_monitoring_user_sees_all_counts_and_no_bodies(cluster):

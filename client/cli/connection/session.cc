@@ -26,7 +26,7 @@ constexpr std::chrono::milliseconds kStallPollInterval{100};
 
 Result<std::string> checked_password(const std::string& source, std::string line) {
   const Status valid = check_password(line);
-  if (valid) return line;
+  if (valid || is_token(line)) return line;
   return Status(Code::kInvalidConfig,
                 fmt::format("{}: invalid password: the first line {}", source, valid.message()));
 }
@@ -160,8 +160,7 @@ Result<std::string> read_password(Console& console, const std::string& path) {
   }
   SEGUE_ASSIGN_OR_RETURN(input, InputFile::open(console, path, "the password"));
   std::string text;
-  for (std::string block;
-       text.find('\n') == std::string::npos && text.size() <= kMaxPasswordBytes;) {
+  for (std::string block; text.find('\n') == std::string::npos && text.size() <= kMaxTokenBytes;) {
     SEGUE_RETURN_IF_ERROR(input.read(block));
     if (block.empty()) break;
     text += block;

@@ -3,14 +3,13 @@
 #include <curl/curl.h>
 #include <fmt/core.h>
 
-#include <array>
 #include <memory>
 #include <sstream>
 
 #include "client/cli/args/options.h"
 #include "client/cli/terminal/console.h"
-#include "common/base/check.h"
 #include "common/catalog/password.h"
+#include "common/fetch/fetch.h"
 
 namespace segue::cli {
 
@@ -44,13 +43,6 @@ Status read_tls_parameters(const std::string& query, BrokerUrl& url) {
   }
   if (url.key_file.empty()) url.key_file = url.certificate_file;
   return {};
-}
-
-std::size_t append_api_response(char* data, std::size_t, std::size_t size, void* context) {
-  auto& body = *static_cast<std::string*>(context);
-  if (body.size() + size > kMaxApiResponseBytes) return 0;
-  body.append(data, size);
-  return size;
 }
 
 }  // namespace
@@ -95,45 +87,20 @@ std::string BrokerUrl::authority() const {
 }
 
 Result<std::string> read_management_api(const BrokerUrl& api, const std::string& path) {
-  const std::unique_ptr<CURL, void (*)(CURL*)> curl(curl_easy_init(), curl_easy_cleanup);
-  SEGUE_CHECK(curl != nullptr);
-  const auto set = [&](CURLoption option, auto value) {
-    SEGUE_CHECK(curl_easy_setopt(curl.get(), option, value) == CURLE_OK);
-  };
   const std::string url =
       fmt::format("{}://{}{}/api/{}", api.tls ? "https" : "http", api.authority(), api.path, path);
-  std::array<char, CURL_ERROR_SIZE> error{};
-  std::string body;
-  set(CURLOPT_URL, url.c_str());
-  set(CURLOPT_USERNAME, api.user.c_str());
-  set(CURLOPT_PASSWORD, api.password.c_str());
-  set(CURLOPT_NOSIGNAL, 1L);
-  set(CURLOPT_PROXY, "");  // the AMQP connections cannot use a proxy either
-  set(CURLOPT_CONNECTTIMEOUT, 10L);
-  set(CURLOPT_TIMEOUT, 120L);
-  set(CURLOPT_ERRORBUFFER, error.data());
-  set(CURLOPT_WRITEFUNCTION, &append_api_response);
-  set(CURLOPT_WRITEDATA, &body);
-  if (!api.ca_file.empty()) set(CURLOPT_CAINFO, api.ca_file.c_str());
-  if (!api.certificate_file.empty()) {
-    set(CURLOPT_SSLCERT, api.certificate_file.c_str());
-    set(CURLOPT_SSLKEY, api.key_file.c_str());
-  }
-  const auto failure = [&](Code code, std::string_view reason) {
-    return Status(code, fmt::format("cannot read {}: {}", url.substr(0, url.find('?')), reason));
-  };
-  if (const CURLcode code = curl_easy_perform(curl.get()); code != CURLE_OK) {
-    return failure(Code::kIoError,
-                   fmt::format("{}; check that this is the management API, usually on port 15672",
-                               error[0] == '\0' ? curl_easy_strerror(code) : error.data()));
-  }
-  long status = 0;
-  curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &status);
-  if (status == 200) return body;
-  if (status != 401) return failure(Code::kIoError, fmt::format("HTTP status {}", status));
-  return failure(Code::kAccessRefused, fmt::format("user '{}' was refused; check the password, and "
-                                                   "that the user has the tag 'administrator'",
-                                                   api.user));
+  Result<std::string> body =
+      fetch_url(url, {std::chrono::minutes(2), kMaxApiResponseBytes, api.user, api.password,
+                      api.ca_file, api.certificate_file, api.key_file});
+  if (body) return body;
+  const Status& error = body.status();
+  return Status(
+      error.code(),
+      error.message() +
+          (error.code() == Code::kAccessRefused
+               ? fmt::format("; check that user '{}' has this password and the tag 'administrator'",
+                             api.user)
+               : "; check that this is the management API, usually on port 15672"));
 }
 
 }  // namespace segue::cli

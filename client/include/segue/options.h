@@ -52,6 +52,10 @@ struct ConnectionOptions {
   /// The credentials, required if the cluster has users.
   std::string user;
   std::string password;
+  /// If set, returns the OAuth 2 token that replaces `user` and `password`. The router ends the
+  /// session when the token expires, and the client reconnects with the next one. Runs on the I/O
+  /// thread for each connection attempt, so it must return quickly and must not throw.
+  std::function<std::string()> token{};
   /// A file of one or more router public keys. If set, the client encrypts the connection and
   /// accepts only routers that have one of these keys. Otherwise nothing is encrypted, not even the
   /// password. Key files are read again for each reconnect, so a rotation needs no restart.

@@ -3,6 +3,7 @@ import subprocess
 import pytest
 import segue
 from cluster import BIN, eventually
+from identity_provider import Provider
 from python_checks import drain, fails_with, fill
 from python_cluster import tcp_cluster
 
@@ -26,6 +27,16 @@ def test_login(monkeypatch):
         with fails_with("NOT_FOUND"):
             segue.connect(cluster.endpoint(), user="admin", password="right password", vhost="missing")
     assert "secret" not in repr(segue.Options(password="secret"))
+
+
+def test_a_connection_outlasts_its_token():
+    with Provider() as provider, tcp_cluster(oauth={"resource_server_id": "segue", "issuer": provider.issuer}) as cluster:
+        first = [provider.token(seconds=4)]
+        with segue.connect(cluster.endpoint(), token=lambda: first.pop() if first else provider.token()) as connection:
+            connection.declare_queue("q")
+            eventually(lambda: "the token has expired" in cluster.log("r1"))
+            assert fill(connection, "q", 100) == drain(connection, "q")
+        provider.shutdown()
 
 
 def test_encryption_and_key_rotation(keys):

@@ -21,6 +21,9 @@ class Options:
     #: The credentials, required if the cluster has users.
     user: str = ""
     password: str = field(default="", repr=False)
+    #: Returns the OAuth 2 token that replaces them. The router ends the session when the token expires, and the client
+    #: reconnects with the next one. Runs on the event loop for each connection attempt, so it must return quickly.
+    token: Callable[[], str] | None = None
     #: A file of router public keys. Without it nothing is encrypted, not even the password. Key files are read again
     #: for each reconnect.
     router_key_file: str | os.PathLike[str] | None = None

@@ -34,6 +34,7 @@ class Protocol:
         self.opened = Signal()
         #: Set once the connection has ended for good.
         self.error: Error | None = None
+        self._token = options.token
         self._hello = pb.Hello(
             protocol_version=1,
             client_name=options.client_name,
@@ -67,6 +68,8 @@ class Protocol:
             if now < self.routers.next_attempt:
                 return self.routers.next_attempt
             self.session = session = Session(self.routers.current, now)
+            if self._token:
+                self._hello.password = self._token()
             self._hello.catalog_index = self.requests.catalog_index
             session.send(pb.ClientFrame(hello=self._hello))
         heartbeat = session.limits.heartbeat_ms / 1000

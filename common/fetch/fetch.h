@@ -1,0 +1,28 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <string>
+
+#include "common/base/status.h"
+
+namespace segue {
+
+struct FetchOptions {
+  std::chrono::seconds timeout;
+  std::size_t max_bytes;
+  std::string user = {};  // for Basic authentication, unless it is empty
+  std::string password = {};
+  std::string ca_file = {};  // empty for the system's authorities
+  std::string certificate_file = {};
+  std::string key_file = {};
+};
+
+/// Sends a GET request through libcurl, and blocks until it has the body. Follows no redirect. Only
+/// https:// URLs use the proxy that the environment names. Thread-safe.
+///
+/// Returns ACCESS_REFUSED for status 401, and IO_ERROR for any other failure or status than 200.
+/// The message names the URL without its query.
+Result<std::string> fetch_url(const std::string& url, const FetchOptions& options);
+
+}  // namespace segue

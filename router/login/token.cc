@@ -1,0 +1,260 @@
+#include "router/login/token.h"
+
+#include <fmt/core.h>
+#include <openssl/err.h>
+
+#include <algorithm>
+#include <charconv>
+#include <jwt/algorithm.hpp>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <sstream>
+
+#include "common/base/base64.h"
+#include "common/catalog/user_tags.h"
+#include "common/definitions/definitions_members.h"
+
+namespace segue::router {
+
+namespace {
+
+// Allows for a provider whose clock is ahead, because many set "nbf" to the time of issue.
+constexpr std::int64_t kNotBeforeLeewayMs = 10'000;
+constexpr std::size_t kMaxTokenUserBytes = 255;
+// Substituted claims could otherwise make a pattern far larger than its token.
+constexpr std::size_t kMaxScopePatternBytes = 1024;
+constexpr std::size_t kMaxScopes = 256;
+
+Status bad_token(std::string_view reason) {
+  return Status(Code::kAccessRefused, fmt::format("the token {}", reason));
+}
+
+// ---- the signature
+
+/// Requires a `signature` of valid base64url, because the library does not check that.
+bool has_signature(const std::string& algorithm, const std::string& pem,
+                   const std::string& signed_part, const std::string& signature) {
+  using Verify = jwt::verify_result_t (*)(jwt::string_view, jwt::string_view, jwt::string_view);
+  // jwt::decode() would refuse the type "at+jwt" of RFC 9068, so only the signature is left to the
+  // library. No symmetric algorithm may be listed, or a public key would serve as its secret.
+  static const std::map<std::string, Verify> kAlgorithms = {
+      {"RS256", jwt::PEMSign<jwt::algo::RS256>::verify},
+      {"RS384", jwt::PEMSign<jwt::algo::RS384>::verify},
+      {"RS512", jwt::PEMSign<jwt::algo::RS512>::verify},
+      {"ES256", jwt::PEMSign<jwt::algo::ES256>::verify},
+      {"ES384", jwt::PEMSign<jwt::algo::ES384>::verify},
+      {"ES512", jwt::PEMSign<jwt::algo::ES512>::verify}};
+  try {
+    const auto [valid, error] = kAlgorithms.at(algorithm)(pem, signed_part, signature);
+    ERR_clear_error();
+    return valid && !error;
+  } catch (const std::exception&) {
+    return false;
+  }
+}
+
+Status check_signature(const JsonValue& header, const std::string& signed_part,
+                       const std::string& signature, const SigningKeys& keys,
+                       const OauthConfig& config) {
+  Members members(header, "");
+  const std::string algorithm = members.text("alg", "");
+  const bool accepted = config.algorithms.empty()
+                            ? algorithm == "RS256" || algorithm == "ES256"
+                            : std::ranges::count(config.algorithms, algorithm) > 0;
+  if (!accepted)
+    return bad_token(fmt::format("uses the algorithm {}, which oauth.algorithms does not allow",
+                                 in_quotes(algorithm, 16)));
+  if (members.has("crit")) return bad_token("requires an extension that Segue does not have");
+  const std::string id = members.text("kid", "");
+  auto key = std::ranges::find(keys, id, &SigningKey::id);
+  if (key == keys.end() && keys.size() == 1 && (id.empty() || keys[0].id.empty()))
+    key = keys.begin();
+  if (key == keys.end()) return Status(Code::kNotFound, "the token is signed with an unknown key");
+  if (has_signature(algorithm, key->pem, signed_part, signature)) return {};
+  // A key without an id, or a token without one, cannot show that the key has been rotated.
+  return Status(id.empty() || key->id.empty() ? Code::kNotFound : Code::kAccessRefused,
+                "the token has a wrong signature");
+}
+
+// ---- the claims
+
+std::optional<std::int64_t> time_claim_ms(const JsonValue& claims, const char* name) {
+  const JsonValue* const value = find_member(claims, name);
+  if (value == nullptr || !value->is_number()) return std::nullopt;
+  return static_cast<std::int64_t>(std::clamp(value->get<double>(), 0.0, 1e12) * 1000);
+}
+
+/// Adds the words in the strings at `path`, whose dots select members. Arrays are searched.
+void collect_words(const JsonValue& value, std::string_view path, std::set<std::string>& words) {
+  if (value.is_array()) {
+    for (const JsonValue& item : value) collect_words(item, path, words);
+  } else if (path.empty() && value.is_string()) {
+    std::istringstream text(*as_string(value));
+    for (std::string word; text >> word;) words.insert(word);
+  } else if (const JsonValue* const whole = path.empty() ? nullptr : find_member(value, path)) {
+    collect_words(*whole, "", words);  // the name of a claim can be a URL with dots
+  } else if (const std::size_t dot = path.find('.'); dot != std::string_view::npos) {
+    if (const JsonValue* const first = find_member(value, path.substr(0, dot)))
+      collect_words(*first, path.substr(dot + 1), words);
+  }
+}
+
+/// Returns the token's scopes for this cluster, with aliases expanded and without their prefix.
+std::vector<std::string> scopes_of(const JsonValue& claims, const OauthConfig& config) {
+  std::set<std::string> words;
+  collect_words(claims, "scope", words);
+  for (const std::string& key : config.additional_scopes_keys) collect_words(claims, key, words);
+  std::set<std::string> expanded;
+  for (const std::string& alias : config.scope_aliases) {
+    const std::size_t equals = alias.find('=');
+    if (words.contains(alias.substr(0, equals)))
+      collect_words(alias.substr(equals + 1), "", expanded);
+  }
+  words.merge(expanded);
+  const std::string prefix = config.scope_prefix.empty()     ? config.resource_server_id + "."
+                             : config.scope_prefix == "none" ? ""
+                                                             : config.scope_prefix;
+  std::vector<std::string> scopes;
+  for (const std::string& word : words) {
+    if (word.starts_with(prefix)) scopes.push_back(word.substr(prefix.size()));
+  }
+  return scopes;
+}
+
+/// Returns nullopt if the pattern is malformed, or names a claim that is not a string. A
+/// substituted claim is literal text, even if it has an asterisk.
+std::optional<ScopePattern> parse_scope_pattern(std::string_view text, const JsonValue& claims) {
+  ScopePattern pattern{{""}};
+  for (std::size_t bytes = 0; !text.empty();) {
+    std::string literal(1, text[0]);
+    std::size_t used = 1;
+    if (text[0] == '*') {
+      pattern.parts.emplace_back();
+      literal.clear();
+    } else if (text[0] == '%') {
+      used = 3;
+      unsigned char byte = 0;
+      if (text.size() < used ||
+          std::from_chars(text.data() + 1, text.data() + used, byte, 16).ptr != text.data() + used)
+        return std::nullopt;
+      literal[0] = static_cast<char>(byte);
+    } else if (text.starts_with("{vhost}")) {
+      text.remove_prefix(text.find('}') + 1);
+      pattern.parts.back() += ScopePattern::kVhostMark;
+      continue;
+    } else if (text[0] == '{') {
+      used = text.find('}') + 1;
+      const JsonValue* const claim =
+          used == 0 ? nullptr : find_member(claims, text.substr(1, used - 2));
+      if (claim == nullptr || !claim->is_string()) return std::nullopt;
+      literal = *as_string(*claim);
+    }
+    bytes += literal.size();
+    if (bytes > kMaxScopePatternBytes ||
+        literal.find(ScopePattern::kVhostMark) != std::string::npos)
+      return std::nullopt;
+    pattern.parts.back() += literal;
+    text.remove_prefix(used);
+  }
+  return pattern;
+}
+
+/// Adds a scope to `grant`. Ignores one that it does not understand, which then grants nothing.
+void add_scope(const std::string& scope, const JsonValue& claims, TokenGrant& grant) {
+  static const std::map<std::string, Users::Right> kRights = {
+      {"configure", Users::Right::kConfigure},
+      {"write", Users::Right::kWrite},
+      {"read", Users::Right::kRead}};
+  const std::size_t colon = scope.find(':');
+  if (colon == std::string::npos) return;
+  const std::string kind = scope.substr(0, colon);
+  const std::string value = scope.substr(colon + 1);
+  if (kind == "tag" && !value.empty()) {
+    if (value == kAdministratorTag) grant.account.set_administrator(true);
+    grant.account.add_tags(value);
+  }
+  if (!kRights.contains(kind)) return;
+  std::vector<ScopePattern> patterns;
+  std::istringstream parts(value + "/");
+  for (std::string part; std::getline(parts, part, '/');) {
+    std::optional<ScopePattern> pattern = parse_scope_pattern(part, claims);
+    if (!pattern) return;
+    patterns.push_back(*std::move(pattern));
+  }
+  if (patterns.size() != 2 && patterns.size() != 3) return;
+  grant.scopes.push_back({kRights.at(kind), patterns[0], patterns[1],
+                          patterns.size() == 3 ? std::optional(patterns[2]) : std::nullopt});
+}
+
+std::string user_of_claims(const JsonValue& claims, const OauthConfig& config) {
+  std::vector<std::string> names = config.preferred_username_claims;
+  names.insert(names.end(), {"sub", "client_id"});
+  for (const std::string& name : names) {
+    const JsonValue* const value = find_member(claims, name);
+    if (value != nullptr && value->is_string() && !as_string(*value)->empty())
+      return *as_string(*value);
+  }
+  return "";
+}
+
+}  // namespace
+
+Result<TokenGrant> read_token_claims(std::string_view json, const OauthConfig& config,
+                                     std::int64_t now_ms) {
+  const Result<JsonValue> parsed = parse_json(json);
+  if (!parsed || !parsed->is_object()) return bad_token("has malformed claims");
+  const JsonValue& claims = *parsed;
+  const std::string issuer = Members(claims, "").text("iss", "");
+  if (issuer != config.issuer)
+    return bad_token(fmt::format("has the issuer {} instead of oauth.issuer", in_quotes(issuer)));
+  const JsonValue* const audience = find_member(claims, "aud");
+  const auto is_ours = [&](const JsonValue& one) {
+    return one.is_string() && *as_string(one) == config.resource_server_id;
+  };
+  if (audience == nullptr ||
+      !(audience->is_array() ? std::any_of(audience->begin(), audience->end(), is_ours)
+                             : is_ours(*audience))) {
+    return bad_token(fmt::format("lacks the audience {}", in_quotes(config.resource_server_id)));
+  }
+  const std::optional<std::int64_t> expires_ms = time_claim_ms(claims, "exp");
+  if (!expires_ms) return bad_token("has no expiry time");
+  if (*expires_ms <= now_ms) return bad_token("has expired");
+  if (find_member(claims, "nbf") != nullptr &&
+      time_claim_ms(claims, "nbf").value_or(INT64_MAX) > now_ms + kNotBeforeLeewayMs) {
+    return bad_token("is not valid yet; check the clocks of the router and the provider");
+  }
+  TokenGrant grant;
+  grant.expires_ms = *expires_ms;
+  grant.account.set_name(user_of_claims(claims, config));
+  const std::string& name = grant.account.name();
+  if (name.empty() || name.size() > kMaxTokenUserBytes)
+    return bad_token("names no user of 1 to 255 bytes in sub or client_id");
+  const std::vector<std::string> scopes = scopes_of(claims, config);
+  // Without a prefix, a token's unrelated scopes are listed too, so count only those that are kept.
+  for (const std::string& scope : scopes) {
+    add_scope(scope, claims, grant);
+    if (grant.scopes.size() > kMaxScopes)
+      return bad_token(fmt::format("has more than {} scopes", kMaxScopes));
+  }
+  return grant;
+}
+
+Result<TokenGrant> verify_token(std::string_view token, const SigningKeys& keys,
+                                const OauthConfig& config, std::int64_t now_ms) {
+  const std::size_t first_dot = token.find('.');
+  const std::size_t last_dot = token.rfind('.');
+  if (first_dot == last_dot) return bad_token("is malformed");
+  const std::string signature(token.substr(last_dot + 1));
+  const Result<JsonValue> header =
+      parse_json(base64url_decode(token.substr(0, first_dot)).value_or(""));
+  const std::optional<std::string> claims =
+      base64url_decode(token.substr(first_dot + 1, last_dot - first_dot - 1));
+  if (!header || !claims || base64url_decode(signature).value_or("").empty())
+    return bad_token("is malformed or unsigned");
+  SEGUE_RETURN_IF_ERROR(
+      check_signature(*header, std::string(token.substr(0, last_dot)), signature, keys, config));
+  return read_token_claims(*claims, config, now_ms);
+}
+
+}  // namespace segue::router

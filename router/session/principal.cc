@@ -1,0 +1,86 @@
+#include "router/session/principal.h"
+
+#include <algorithm>
+
+#include "common/catalog/user_tags.h"
+
+namespace segue::router {
+
+namespace {
+
+// The Users::work() of testing one scope.
+constexpr std::int64_t kScopeWork = 5;
+
+}  // namespace
+
+bool ScopePattern::matches(std::string_view name, std::string_view vhost) const {
+  std::string expanded;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    std::string_view part = parts[i];
+    if (part.find(kVhostMark) != std::string_view::npos) {
+      expanded.clear();
+      for (const char letter : part) letter == kVhostMark ? expanded += vhost : expanded += letter;
+      part = expanded;
+    }
+    if (i + 1 == parts.size()) return i == 0 ? name == part : name.ends_with(part);
+    // Taking the first occurrence leaves the most for the later parts, so no backtracking is
+    // needed.
+    const std::size_t at = i == 0 ? (name.starts_with(part) ? 0 : name.npos) : name.find(part);
+    if (at == name.npos) return false;
+    name.remove_prefix(at + part.size());
+  }
+  return false;
+}
+
+template <typename Accepts>
+bool Rights::has_scope(std::string_view vhost, const Accepts& accepts) const {
+  return std::ranges::any_of(principal_.token->scopes, [&](const TokenGrant::Scope& scope) {
+    users_.add_work(kScopeWork);
+    return scope.vhost.matches(vhost, vhost) && accepts(scope);
+  });
+}
+
+const v1::UserDefinition* Rights::account() const {
+  return principal_.token != nullptr ? &principal_.token->account : users_.find(name());
+}
+
+bool Rights::has_role(std::string_view role) const {
+  const v1::UserDefinition* const user = account();
+  return user != nullptr ? segue::has_role(*user, role)
+                         : is_anonymous() && role != kImpersonatorTag;
+}
+
+bool Rights::may_enter(std::string_view vhost) const {
+  if (principal_.token == nullptr) return is_anonymous() || users_.may_enter(name(), vhost);
+  return has_scope(vhost, [](const auto&) { return true; });
+}
+
+bool Rights::has_any_pattern(std::string_view vhost) const {
+  if (principal_.token != nullptr) return may_enter(vhost);
+  const v1::PermissionDefinition* const permission = users_.find_permission(vhost, name());
+  return permission != nullptr && !(permission->configure().empty() &&
+                                    permission->write().empty() && permission->read().empty());
+}
+
+Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_view object) const {
+  if (is_anonymous()) return Pattern::Match::kYes;
+  if (principal_.token == nullptr) return users_.match(name(), vhost, right, object);
+  const bool found = object.size() <= Users::kMatchedNameBytes &&
+                     has_scope(vhost, [&](const TokenGrant::Scope& scope) {
+                       return scope.right == right && scope.name.matches(object, vhost);
+                     });
+  return found ? Pattern::Match::kYes : Pattern::Match::kNo;
+}
+
+bool Rights::may_use_topic(std::string_view vhost, Right right, std::string_view exchange,
+                           std::string_view key) const {
+  if (principal_.token == nullptr)
+    return is_anonymous() || users_.may_use_topic(name(), vhost, right, exchange, key);
+  return key.size() <= Users::kMatchedNameBytes &&
+         has_scope(vhost, [&](const TokenGrant::Scope& scope) {
+           return scope.right == right && scope.routing_key &&
+                  scope.name.matches(exchange, vhost) && scope.routing_key->matches(key, vhost);
+         });
+}
+
+}  // namespace segue::router

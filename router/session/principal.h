@@ -1,0 +1,91 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/catalog/users.h"
+
+namespace segue::router {
+
+/// A pattern in a token's scope, which matches whole names. Wildcards lie between its parts.
+struct ScopePattern {
+  /// In a part, stands for the name of the virtual host.
+  static constexpr char kVhostMark = '\0';
+
+  std::vector<std::string> parts;
+
+  bool matches(std::string_view name, std::string_view vhost) const;
+};
+
+/// The rights that a verified OAuth 2 token grants.
+struct TokenGrant {
+  struct Scope {
+    Users::Right right;
+    ScopePattern vhost;
+    ScopePattern name;
+    std::optional<ScopePattern> routing_key;  // required for a topic exchange
+  };
+
+  v1::UserDefinition account;  // has only a name and tags
+  std::vector<Scope> scopes;
+  std::int64_t expires_ms = 0;  // in Unix milliseconds
+};
+
+/// Whom a session acts as: a user of the catalog, the holder of a token, or with an empty name an
+/// anonymous client. The holder of a token is unrelated to the user of the same name.
+struct Principal {
+  Principal() = default;
+  Principal(std::string user) : name(std::move(user)) {}  // NOLINT(google-explicit-constructor)
+  Principal(const char* user) : name(user) {}             // NOLINT(google-explicit-constructor)
+  explicit Principal(std::shared_ptr<const TokenGrant> grant)
+      : name(grant->account.name()), token(std::move(grant)) {}
+
+  /// Returns a string that is equal only for the same principal. It is never the name of another
+  /// user, because names are UTF-8.
+  std::string key() const { return token == nullptr ? name : "\xff" + name; }
+
+  std::string name;
+  std::shared_ptr<const TokenGrant> token;
+  bool expired = false;  // the token has expired since the login
+};
+
+/// Answers what a principal may do, from its token or else from the catalog. An anonymous client is
+/// an administrator. The arguments must outlive this object.
+class Rights {
+ public:
+  using Right = Users::Right;
+
+  Rights(const Users& users, const Principal& principal) : users_(users), principal_(principal) {}
+
+  const std::string& name() const { return principal_.name; }
+  bool is_anonymous() const { return principal_.name.empty(); }
+  /// Returns the name and tags, or null for an anonymous client or a deleted user.
+  const v1::UserDefinition* account() const;
+  /// Returns true for the role that the tag `role` grants.
+  bool has_role(std::string_view role) const;
+  bool may_enter(std::string_view vhost) const;
+  /// Returns true if the principal has a right on some possible object in the virtual host.
+  bool has_any_pattern(std::string_view vhost) const;
+  /// These are documented in Users. A token's tag "administrator" grants no right on an object.
+  Pattern::Match match(std::string_view vhost, Right right, std::string_view object) const;
+  bool may(std::string_view vhost, Right right, std::string_view object) const {
+    return match(vhost, right, object) == Pattern::Match::kYes;
+  }
+  bool may_use_topic(std::string_view vhost, Right right, std::string_view exchange,
+                     std::string_view key) const;
+
+ private:
+  /// Returns true if `accepts` one of the token's scopes for the virtual host.
+  template <typename Accepts>
+  bool has_scope(std::string_view vhost, const Accepts& accepts) const;
+
+  const Users& users_;
+  const Principal& principal_;
+};
+
+}  // namespace segue::router
