@@ -58,7 +58,8 @@ Status check_password(std::string_view password) {
   const char* const wrong = password.empty()                      ? "is empty"
                             : password.size() > kMaxPasswordBytes ? "has more than 1,024 bytes"
                             : !is_utf8(password)                  ? "is not UTF-8"
-                                                                  : nullptr;
+                            : is_token(password) ? "has the form of an OAuth 2 token"
+                                                 : nullptr;
   return wrong == nullptr ? Status() : Status(Code::kPreconditionFailed, wrong);
 }
 

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "common/definitions/definitions.h"
 #include "common/protocol/listing.h"
 
 namespace segue {
@@ -20,5 +21,13 @@ struct ExportVisitor {
 /// Visits the objects of the session's virtual host. Skips those that an import could not create:
 /// built-in exchanges, and exclusive and server-named queues with their bindings.
 Status export_vhost(RequestSender& session, const ExportVisitor& visit);
+
+/// Adds what export_vhost() visits to `to`. Requires that the session is in `vhost`.
+Status collect_objects(RequestSender& session, const std::string& vhost, Definitions& to,
+                       const std::function<void(const std::string&)>& skipped_queue = {});
+/// Adds the cluster's virtual hosts and their limits to `to`, but not the objects inside them.
+Status collect_vhosts(RequestSender& session, Definitions& to);
+/// Adds the cluster's users and their permissions to `to`.
+Status collect_users(RequestSender& session, Definitions& to);
 
 }  // namespace segue

@@ -167,7 +167,7 @@ class RabbitReader {
       if (!vhost) return members.status();
       note(true, object(printable(component).c_str(), *vhost, members.text("name", "")),
            component == "shovel"
-               ? shovel_advice(*value, *vhost)
+               ? shovel_advice(*value)
                : "federation is not supported; link the sites with `segue shovel`");
       return members.status();
     }

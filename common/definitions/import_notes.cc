@@ -3,7 +3,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <cctype>
 #include <nlohmann/json.hpp>
 
 #include "common/catalog/cluster_health.h"
@@ -29,7 +28,7 @@ std::string shell_word(const std::string& word) {
 
 /// Returns a shovel's first URL without its password and its parameters. A URL without a host means
 /// the broker itself, and becomes a placeholder.
-std::string shovel_url(const JsonValue& shovel, const char* member, const std::string& vhost) {
+std::string shovel_url(const JsonValue& shovel, const char* member) {
   const JsonValue* value = find_member(shovel, member);
   if (value != nullptr && value->is_array() && !value->empty()) value = &value->front();
   const std::string url = value != nullptr && value->is_string() ? *as_string(*value) : "";
@@ -42,14 +41,7 @@ std::string shovel_url(const JsonValue& shovel, const char* member, const std::s
     rest.erase(0, at + 1);
   }
   if (!rest.empty() && rest[0] != '/') return url.substr(0, scheme_end + 3) + user + rest;
-  if (rest.empty()) {
-    rest = "/";
-    for (const unsigned char letter : vhost) {
-      rest += std::isalnum(letter) != 0 ? std::string(1, static_cast<char>(letter))
-                                        : fmt::format("%{:02X}", letter);
-    }
-  }
-  return "amqp://USER@SEGUE_HOST" + rest;
+  return "amqp://USER@SEGUE_HOST" + (rest.empty() ? "/%2F" : rest);
 }
 
 bool allows_everything(const v1::PermissionDefinition& permission) {
@@ -107,16 +99,15 @@ void add_behavior_notes(ReadDefinitions& document, const v1::ClusterStatusOk& cl
   }
 }
 
-std::string shovel_advice(const JsonValue& value, const std::string& vhost) {
+std::string shovel_advice(const JsonValue& value) {
   Members shovel(value, "");
   if (shovel.text("src-protocol", "") == "amqp10" || shovel.text("dest-protocol", "") == "amqp10") {
     return "uses AMQP 1.0, which Segue does not support; keep it on RabbitMQ";
   }
   const std::string queue = shovel.text("src-queue", "");
-  std::string command = fmt::format("segue shovel --from {} --queue {} --to {}",
-                                    shell_word(shovel_url(value, "src-uri", vhost)),
-                                    queue.empty() ? "QUEUE" : shell_word(queue),
-                                    shell_word(shovel_url(value, "dest-uri", vhost)));
+  std::string command = fmt::format(
+      "segue shovel --from {} --queue {} --to {}", shell_word(shovel_url(value, "src-uri")),
+      queue.empty() ? "QUEUE" : shell_word(queue), shell_word(shovel_url(value, "dest-uri")));
   for (const auto& [member, option] :
        {std::pair("dest-queue", "to-queue"), std::pair("dest-exchange", "to-exchange"),
         std::pair("dest-exchange-key", "routing-key")}) {

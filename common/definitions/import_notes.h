@@ -14,9 +14,9 @@ namespace segue {
 void add_behavior_notes(ReadDefinitions& document, const v1::ClusterStatusOk& cluster,
                         const std::string& home);
 
-/// Returns the `segue shovel` command that replaces a RabbitMQ shovel in `vhost`, without
+/// Returns the `segue shovel` command that replaces a RabbitMQ shovel, without
 /// passwords, or explains why there is none. `value` is the value of the shovel's parameter.
-std::string shovel_advice(const JsonValue& value, const std::string& vhost);
+std::string shovel_advice(const JsonValue& value);
 
 /// Writes the member `notes` of an import's report.
 void write_notes(JsonWriter& json, const ReadDefinitions& document);

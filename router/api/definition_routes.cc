@@ -118,6 +118,32 @@ Status check_complete(const std::vector<DefinitionNote>& notes) {
       note->object, note->text));
 }
 
+/// Writes the member "refusals", with the objects that the cluster would refuse.
+Status write_refusals(Call& call, const std::vector<DefinedObject>& objects, JsonWriter& json) {
+  constexpr std::size_t kBytesPerObject = 2048;  // an estimate, for its two copies
+  Definitions current;
+  SEGUE_RETURN_IF_ERROR(collect_vhosts(call.session, current));
+  SEGUE_RETURN_IF_ERROR(collect_users(call.session, current));
+  std::size_t counted = 0;
+  const auto collect = [&] {
+    SEGUE_RETURN_IF_ERROR(collect_objects(call.session, call.session.vhost(), current));
+    const std::size_t count =
+        current.queues.size() + current.exchanges.size() + current.bindings.size();
+    return call.memory.add(kBytesPerObject * (count - std::exchange(counted, count)),
+                           "use `segue definitions import --dry-run`");
+  };
+  SEGUE_RETURN_IF_ERROR(in_each_vhost(call, collect));
+  TrialCatalog trial(current);
+  json.key("refusals").begin_array();
+  for (const DefinedObject& object : objects) {
+    const Status status = trial.apply(object.operation);
+    if (!status)
+      json.begin_object().field("object", object.text).field("text", status.message()).end_object();
+  }
+  json.end_array();
+  return {};
+}
+
 Reply import_definitions(Call& call) {
   // The reader also accepts YAML, whose memory use body() could not estimate.
   SEGUE_RETURN_IF_ERROR(call.body().status());
@@ -130,8 +156,6 @@ Reply import_definitions(Call& call) {
   add_behavior_notes(read, cluster, options.vhost);
   JsonWriter report;
   write_notes(report.begin_object(), read);
-  if (call.flag("dry_run")) return ok(report.end_object());
-  if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
   std::vector<DefinedObject> objects = objects_of(read.definitions, options.vhost);
   if (call.has("vhost")) {
     std::erase_if(objects, [](const DefinedObject& object) {
@@ -141,6 +165,11 @@ Reply import_definitions(Call& call) {
     for (DefinedObject& object : objects) object.vhost = options.vhost;
   }
   for (DefinedObject& object : objects) SEGUE_RETURN_IF_ERROR(keep_settings(call.session, object));
+  if (call.flag("dry_run")) {
+    SEGUE_RETURN_IF_ERROR(write_refusals(call, objects, report));
+    return ok(report.end_object());
+  }
+  if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
   for (const auto batch : batches_of(objects, kImportWindow)) {
     SEGUE_RETURN_IF_ERROR(create_objects(call.session, batch));
   }

@@ -1777,6 +1777,7 @@ components:
       type: object
       properties:
         notes: {type: array, items: {type: object, description: "Has object, text and left_out."}}
+        refusals: {type: array, items: {type: object, description: "Only in a dry run. Has object and text."}}
     Policy:
       type: object
       required: [pattern, definition]

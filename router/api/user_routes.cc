@@ -44,7 +44,11 @@ Reply put_user(Call& call) {
   const std::string password = members.text("password", "");
   const std::vector<std::string> tags = members.tags();
   SEGUE_RETURN_IF_ERROR(members.status());
-  if (members.has("tags")) {
+  // Tools repeat the tags when users change their own password.
+  const bool repeats_own_tags =
+      user.name() == call.session.user() && !call.session.has_token() &&
+      std::ranges::is_permutation(tags, user_tags(call.session.account()));
+  if (members.has("tags") && !repeats_own_tags) {
     user.set_administrator(std::ranges::count(tags, kAdministratorTag) > 0);
     user.mutable_tags()->mutable_tags()->Assign(tags.begin(), tags.end());
   }

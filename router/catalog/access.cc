@@ -210,10 +210,10 @@ Status check_vhost_access(const Users& users, const Principal& principal, const 
   if (user.may_enter(vhost)) return {};
   if (management && user.has_role(kMonitoringTag)) return {};
   if (vhost.empty() && user.account() != nullptr) return {};
-  const Status error = refused(
-      fmt::format("user {} has no permissions in virtual host {}; an administrator can grant them "
-                  "(segue permission set)",
-                  in_quotes(user.name()), in_quotes(vhost)));
+  const Status error = refused(fmt::format(
+      "user {} has no permissions in virtual host {}; {}", in_quotes(user.name()), in_quotes(vhost),
+      principal.token != nullptr ? "the token needs a scope such as read:VHOST/NAME"
+                                 : "an administrator can grant them (segue permission set)"));
   return with_cause(error, Cause::NO_VHOST_ACCESS, {in_quotes(user.name())});
 }
 
@@ -221,9 +221,11 @@ Status check_api_access(const Users& users, const Principal& principal) {
   const Rights user(users, principal);
   if (user.has_role(kManagementTag)) return {};
   return refused(fmt::format(
-      "user {} may not use the HTTP API or the console; an administrator can add the tag "
-      "'management' or 'monitoring' (segue user change --tags)",
-      in_quotes(user.name())));
+      "user {} may not use the HTTP API or the console without the tag 'management' or "
+      "'monitoring'; {}",
+      in_quotes(user.name()),
+      principal.token != nullptr ? "the token needs a scope such as tag:management"
+                                 : "an administrator can add it (segue user change --tags)"));
 }
 
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
@@ -245,6 +247,7 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
   Status status = check_unexpired(principal);
   if (status.is_ok() && !is_routed)
     status = rights.administrator("enqueuing with a preserved route");
+  if (status.is_ok() && !is_routed) status = rights.publish("", header.direct_queue()).status();
   if (status.is_ok() && is_routed && !exchange.empty())
     status = rights.exchange(Right::kWrite, exchange).status();
   if (status.is_ok() && is_routed) status = check_key(header.routing_key());

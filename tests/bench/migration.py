@@ -41,12 +41,16 @@ def measure(tool, api, kind, count, directory):
         shovel = {"src-uri": "amqp://", "src-queue": "q", "src-predeclared": True, "ack-mode": "on-confirm",
                   "dest-uri": f"amqp://{cluster.address(listener='amqp')}", "dest-queue": "q", "dest-predeclared": True}
         started = time.monotonic()
+        migration = None
         if tool == "migrate":
-            cluster.spawn("migrate", "--from", f"http://{api}", stderr=subprocess.DEVNULL)
+            migration = cluster.spawn("migrate", "--from", f"http://{api}", stderr=subprocess.DEVNULL)
         else:
             assert fetch(api, "PUT", "/api/parameters/shovel/%2F/s", {"value": shovel}, login=GUEST).status == 201
-        while target.ready("q") < count:
-            assert time.monotonic() < started + 600, f"{tool} did not finish"
+        while True:
+            has_ended = migration is not None and migration.poll() is not None
+            if target.ready("q") >= count:
+                break
+            assert not has_ended and time.monotonic() < started + 600, f"{tool} did not move all messages"
             time.sleep(0.02)
         rate = count / (time.monotonic() - started)
         fetch(api, "DELETE", "/api/parameters/shovel/%2F/s", login=GUEST)

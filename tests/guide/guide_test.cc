@@ -183,7 +183,7 @@ TEST_F(Guide, TutorialOutputMatchesThePage) {
 }
 
 TEST_F(Guide, RabbitMqMigrationOutputMatchesThePage) {
-  run_page("docs/tutorial/from-rabbitmq.md", 9);
+  run_page("docs/tutorial/from-rabbitmq.md", 8);
 }
 
 }  // namespace

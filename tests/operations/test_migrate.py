@@ -199,6 +199,64 @@ def test_follow_moves_new_messages_and_queues_and_names_clients(source, target, 
     assert "2 messages moved" in process.communicate(timeout=TIMEOUT)[0] and process.returncode == 0
 
 
+def test_follow_imports_new_objects_but_no_temporary_queues(source, target):
+    target.spawn("migrate", "--from", api_url(source), "--follow")
+    eventually(lambda: source.get("consumers"))
+    subscriber = open_channel(source)
+    subscriber.declare("temporary", auto_delete=True)
+    subscriber.consume("temporary")
+    source.api("POST", "definitions", {
+        "vhosts": [{"name": "new"}], "queues": [{"name": "n", "vhost": "new"}],
+        "exchanges": [{"name": "x", "vhost": "/", "type": "fanout"}],
+        "bindings": [{"source": "x", "vhost": "/", "destination": "q", "destination_type": "queue", "routing_key": ""}]})
+    open_channel(source, vhost="new").publish("n", b"")
+    eventually(lambda: [binding for binding in target.get("bindings") if binding["source"] == "x"])
+    eventually(lambda: {queue["name"]: queue["messages"] for queue in target.get("queues")} == {"q": 0, "n": 1})
+
+
+@pytest.mark.parametrize("limit", ["expires", "max-length", "message-ttl"])
+def test_a_queue_that_discards_messages_is_left_to_its_consumers(source, target, limit):
+    source.api("PUT", "policies/%2F/p", {"pattern": "", "definition": {limit: 600_000}})
+    fill(source, "q", numbered(5))
+    consumer = open_channel(source)
+    consumer.call(spec.Basic.Qos(prefetch_count=1))
+    consumer.consume("q")
+    assert "has 1 consumer at the source" in target.segue("migrate", "--from", api_url(source), code=1)
+    assert length(target, "q") == 0
+    target.spawn("migrate", "--from", api_url(source), "--follow")
+    consumer.connection.close()
+    eventually(lambda: length(target, "q") == 5)
+
+    consumer = open_channel(source)
+    consumer.consume("q")
+    eventually(lambda: len(source.get("consumers")) == 1)
+    consumer.publish("q", b"late")
+    assert consumer.receive().body == b"late"
+
+
+def test_messages_that_a_consumer_holds_are_reported(source, target):
+    fill(source, "q", numbered(5))
+    consumer = open_channel(source)
+    consumer.consume("q")
+    assert "has 1 consumer at the source" in target.segue("migrate", "--from", api_url(source), code=1)
+
+
+def test_headers_that_fill_a_frame_stop_no_other_message(source, target):
+    fill(source, "q", [b"1"])
+    fill(source, "q", [b"large"], encoded=properties(headers={"h": "x" * 131_020}))
+    fill(source, "q", [b"2"])
+    assert "do not fit" in target.segue("migrate", "--from", api_url(source), code=1)
+    assert (bodies_in(source, "q"), bodies_in(target, "q")) == ([b"large"], [b"1", b"2"])
+
+
+def test_pulling_keeps_an_auto_delete_queue(source, target):
+    open_channel(source).declare("a", auto_delete=True)
+    fill(source, "a", numbered(5))
+    command = shovel(source, target, "--queue", "a", "--once")
+    assert "5 counted as left" in target.segue(*command, "--pull", code=1)
+    assert length(source, "a") == 5
+
+
 def test_tls_verifies_the_certificate(source, make_broker, tmp_path):
     server, other = (make_certificate(tmp_path, name) for name in ("server", "other"))
     target = make_broker(settings={"http": server}, amqps_listen="127.0.0.1:0")
@@ -222,13 +280,24 @@ def test_both_imports_report_what_will_differ(cluster):
     document = {
         "rabbit_version": "4.2.5",
         "queues": [{"name": "jobs", "vhost": "/", "arguments": {"x-queue-type": "quorum"}}],
-        "parameters": [{"component": "shovel", "name": "s", "vhost": "/", "value": {
+        "exchanges": [{"name": "old", "vhost": "/", "type": "fanout"}],
+        "parameters": [{"component": "shovel", "name": "s", "vhost": "shop", "value": {
             "src-uri": "amqp://", "src-queue": "it's", "dest-uri": ["amqps://ann:secret@b:5671/v?verify=verify_peer"],
             "dest-exchange": "x"}}]}
-    notes = cluster.api("POST", "definitions?dry_run=true", document, 200).json["notes"]
+    cluster.api("PUT", "exchanges/%2F/old", {"type": "direct"})
+    report = cluster.api("POST", "definitions?dry_run=true", document, 200).json
+    notes = report["notes"]
     printed = cluster.segue("definitions", "import", "--dry-run", "--json", stdin=json.dumps(document), code=1)
     assert json.loads(printed)["notes"] == notes
+    assert json.loads(printed)["refusals"] == report["refusals"] != []
     assert notes[0]["text"].endswith(
         r"segue shovel --from 'amqp://USER@SEGUE_HOST/%2F' --queue 'it'\''s' --to 'amqps://ann@b:5671/v' --to-exchange 'x'")
     assert notes[1]["object"] == "queue 'jobs'" and "single copy" in notes[1]["text"]
     assert cluster.get("queues") == []
+
+
+def test_a_file_without_an_administrator_loads_beside_the_first_one(make_cluster, tmp_path, monkeypatch):
+    (tmp_path / "rabbit.json").write_text(json.dumps({"users": [{"name": "app", "password": "app", "tags": ""}]}))
+    monkeypatch.setenv("SEGUE_ADMIN_PASSWORD", "secret")
+    cluster = make_cluster(nodes=1, settings={"definitions": [str(tmp_path / "rabbit.json")]})
+    assert [user["name"] for user in cluster.get("users", login=("admin", "secret"))] == ["admin", "app"]

@@ -11,7 +11,7 @@ from pika import spec
 
 from amqp_client import METHOD, Closed, Connection, frame, properties
 from browser import Console, start_chromium
-from cluster import eventually
+from cluster import TIMEOUT, eventually
 from identity_provider import EVERYTHING, Provider, base64url
 
 ADMINISTRATOR = EVERYTHING + " segue.tag:administrator"
@@ -122,6 +122,14 @@ def test_scopes_grant_rights(cluster, provider):
     assert may_publish(connection, "a.b.z", "amq.topic") and not may_publish(connection, "a.z", "amq.topic")
 
 
+def test_the_administrator_tag_opens_no_queue(cluster, provider):
+    cluster.api("PUT", "queues/%2F/q")
+    route = properties(headers={"x-segue-route": ["", "key", False]})
+    for scope, expected in ("segue.read:*/*", False), ("segue.write:*/q", True):
+        connection = connect(cluster, provider.token(scope + " segue.tag:administrator"))
+        assert may_publish(connection, "q", "amq.segue.enqueue", encoded=route) == expected
+
+
 def test_settings_select_the_keys_claims_and_aliases(make_broker, provider, tmp_path):
     (tmp_path / "key.pem").write_bytes(public_pem(provider))
     provider.down = True
@@ -134,6 +142,7 @@ def test_settings_select_the_keys_claims_and_aliases(make_broker, provider, tmp_
 
 def test_a_token_is_not_the_local_user_of_the_same_name(cluster, provider):
     cluster.api("PUT", "users/ann", {"password": "secret", "tags": "administrator"})
+    cluster.api("PUT", "users/ann", {"password": "eyJ.like.token"}, 400)
     local = connect(cluster, "secret", "ann")
     token = provider.token("segue.read:*/q segue.tag:management")
     connection = connect(cluster, token, "ann")
@@ -166,11 +175,15 @@ def test_a_bad_replacement_closes_the_connection(cluster, provider):
         assert update_secret(connect(cluster, provider.token()), token) == 530
 
 
-def test_a_native_session_ends_when_its_token_expires(cluster, provider):
+def test_a_native_session_needs_a_new_token_after_the_expiry(cluster, provider, tmp_path):
     cluster.api("PUT", "queues/%2F/q")
-    cluster.login = ("", provider.token(seconds=3))
-    cluster.segue("consume", "q", code=1)
-    assert "the token has expired" in cluster.log("r1")
+    (tmp_path / "token").write_text(provider.token(seconds=4))
+    consumer = cluster.spawn("consume", "q", "--count", 1, "--password-file", tmp_path / "token")
+    cluster.wait_for_log("r1", "audit_login_failed .*the token has expired")
+    cluster.segue("publish", "--queue", "q", stdin="body")
+    assert cluster.get("consumers") == [] and consumer.poll() is None
+    (tmp_path / "token").write_text(provider.token())
+    assert consumer.wait(TIMEOUT) == 0
 
 
 def test_keys_rotate_and_outlast_the_provider(cluster, provider):

@@ -183,3 +183,12 @@ def test_topic_permissions_are_stored_and_exported(cluster, make_cluster):
         assert copy.get("users/app/topic-permissions", login=ROOT) == expected
     cluster.segue("permission", "delete", "app", "--exchange", "amq.topic")
     cluster.api("GET", "topic-permissions/%2F/app", status=404)
+
+
+def test_a_change_of_ones_own_password_may_repeat_the_tags(make_cluster):
+    cluster = make_cluster(nodes=1)
+    cluster.api("PUT", "users/admin", {"password": "admin", "tags": "administrator"})
+    cluster.api("PUT", "users/ann", {"password": "old", "tags": "management"}, login=("admin", "admin"))
+    cluster.api("PUT", "users/ann", {"password": "new", "tags": "monitoring"}, 401, login=("ann", "old"))
+    cluster.api("PUT", "users/ann", {"password": "new", "tags": "management"}, login=("ann", "old"))
+    assert cluster.get("whoami", login=("ann", "new"))["tags"] == ["management"]

@@ -250,10 +250,10 @@ TEST_F(Permissions, Line05CliManagesUsersAndLogsIn) {
   EXPECT_TRUE(log_in("shop", "a"));
   const CommandResult list = as_ann({"user", "list", "--json"});
   EXPECT_EQ(list.out,
-            R"([{"name":"ann","administrator":true,"tags":["administrator"],"permissions":[]},)"
-            R"({"name":"shop","administrator":false,"tags":[],)"
+            R"([{"name":"ann","administrator":true,"tags":["administrator"],"permissions":[],)"
+            R"("topic_permissions":[]},{"name":"shop","administrator":false,"tags":[],)"
             R"("permissions":[{"vhost":"/","configure":"",)"
-            R"("write":"^orders$","read":""}]}])"
+            R"("write":"^orders$","read":""}],"topic_permissions":[]}])"
             "\n");
 
   // The user is not created if the generated password cannot be printed.

@@ -40,65 +40,19 @@ client::Connection* VhostSessions::in(const std::string& vhost, int& exit_code) 
 client::Status add_definitions(client::Connection& connection, const std::string& vhost,
                                Definitions& to,
                                const std::function<void(const std::string&)>& skipped_queue) {
-  ExportVisitor visit;
-  visit.exchange = [&](const v1::ExchangeDescription& exchange) {
-    v1::ExchangeDefinition& definition = to.exchanges[{vhost, exchange.name()}];
-    definition.set_vhost(vhost);
-    definition.set_name(exchange.name());
-    definition.set_type(exchange.type());
-    definition.set_durable(exchange.durable());
-    definition.set_auto_delete(exchange.auto_delete());
-    definition.set_internal(exchange.internal());
-    *definition.mutable_arguments() = exchange.arguments();
-    return Status();
-  };
-  visit.queue = [&](const v1::QueueDescription& queue) {
-    v1::QueueDefinition& definition = to.queues[{vhost, queue.name()}];
-    definition.set_vhost(vhost);
-    definition.set_name(queue.name());
-    definition.set_durable(queue.durable());
-    definition.set_auto_delete(queue.auto_delete());
-    *definition.mutable_arguments() = queue.arguments();
-    return Status();
-  };
-  visit.binding = [&](const v1::BindingDescription& binding) {
-    v1::BindingDefinition& definition = to.bindings.emplace_back();
-    definition.set_vhost(vhost);
-    definition.set_exchange(binding.exchange());
-    definition.set_queue(binding.queue());
-    definition.set_to_exchange(binding.to_exchange());
-    definition.set_routing_key(binding.routing_key());
-    *definition.mutable_arguments() = binding.arguments();
-    return Status();
-  };
-  visit.policy = [&](const v1::PolicyDefinition& policy) {
-    (policy.is_operator() ? to.operator_policies : to.policies)[{vhost, policy.name()}] = policy;
-    return Status();
-  };
-  visit.skipped_queue = skipped_queue;
-  return run_listing(connection.admin(),
-                     [&](RequestSender& session) { return export_vhost(session, visit); });
+  return run_listing(connection.admin(), [&](RequestSender& session) {
+    return collect_objects(session, vhost, to, skipped_queue);
+  });
 }
 
 client::Status add_vhosts(client::Connection& connection, Definitions& to) {
-  const auto add = [&](const v1::VhostDescription& vhost) {
-    to.vhosts[vhost.definition().name()] = vhost.definition();
-    return Status();
-  };
   return run_listing(connection.admin(),
-                     [&](RequestSender& session) { return each_vhost(session, {}, add); });
+                     [&](RequestSender& session) { return collect_vhosts(session, to); });
 }
 
 client::Status add_users(client::Connection& connection, Definitions& to) {
-  const auto add = [&](const v1::UserDescription& user) {
-    to.users[user.definition().name()] = user.definition();
-    for (const v1::PermissionDefinition& permission : user.permissions()) {
-      to.permissions[{permission.vhost(), permission.user()}] = permission;
-    }
-    return Status();
-  };
   return run_listing(connection.admin(),
-                     [&](RequestSender& session) { return each_user(session, {}, add); });
+                     [&](RequestSender& session) { return collect_users(session, to); });
 }
 
 std::optional<Definitions> current_definitions(Console& console, VhostSessions& sessions,

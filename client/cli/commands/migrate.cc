@@ -1,4 +1,5 @@
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
@@ -11,7 +12,10 @@
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
 #include "client/operator_calls.h"
+#include "common/catalog/catalog_state.h"
 #include "common/definitions/import_notes.h"
+#include "common/rules/queue_arguments.h"
+#include "common/rules/queue_policies.h"
 
 namespace segue::cli {
 
@@ -41,6 +45,56 @@ Result<BrokerUrl> router_amqp_url(const v1::ClusterStatusOk& cluster, const std:
   }
   return usage_error(
       "the router has no AMQP listener; set routers[].amqp_listen, or specify one with --to");
+}
+
+/// Returns true if taking the queue's messages could harm its consumers at the source. Segue might
+/// discard the messages before a consumer arrives, or the consumers need all of them.
+bool must_yield(const v1::QueueDefinition& queue, const Policies& policies) {
+  Policies::Matches matches;
+  policies.match(policy_target(queue), queue.vhost(), queue.name(), matches);
+  const auto has = [&](const QueueArgument& argument) {
+    const std::string key(argument.name.substr(2));  // a policy's key has no "x-"
+    return value_of(queue, argument) != nullptr ||
+           std::ranges::any_of(matches.policies, [&](const Policies::Shared& policy) {
+             return policy->definition().contains(key);
+           });
+  };
+  return queue.auto_delete() || is_set(queue, kSingleActiveConsumer) || has(kExpires) ||
+         has(kMessageTtl) || has(kMaxLength) || has(kMaxLengthBytes);
+}
+
+/// Removes the selected queues and their bindings.
+template <typename Selects>
+void remove_queues(Definitions& definitions, const Selects& selects) {
+  std::erase_if(definitions.queues,
+                [&](const auto& queue) { return selects(queue.first, queue.second); });
+  std::erase_if(definitions.bindings, [&](const v1::BindingDefinition& binding) {
+    return !binding.queue().empty() &&
+           !definitions.queues.contains({binding.vhost(), binding.queue()});
+  });
+}
+
+/// Removes the objects and notes that `seen` lists, and adds the others to `seen`.
+void keep_unseen(ReadDefinitions& document, std::set<std::string>& seen) {
+  const auto keep = [&](const char* kind, auto& objects) {
+    std::erase_if(objects, [&](const auto& object) {
+      return !seen.insert(fmt::format("{} {}", kind, object.first)).second;
+    });
+  };
+  Definitions& all = document.definitions;
+  keep("vhost", all.vhosts);
+  keep("exchange", all.exchanges);
+  keep("queue", all.queues);
+  keep("policy", all.policies);
+  keep("operator policy", all.operator_policies);
+  keep("user", all.users);
+  keep("permission", all.permissions);
+  // Unlike the wire format, the text format sorts the arguments.
+  std::erase_if(all.bindings,
+                [&](const auto& binding) { return !seen.insert(binding.DebugString()).second; });
+  std::erase_if(document.notes, [&](const DefinitionNote& note) {
+    return !seen.insert(note.object + note.text).second;
+  });
 }
 
 class Migrate final : public SessionCommand {
@@ -85,31 +139,29 @@ class Migrate final : public SessionCommand {
     VhostSessions sessions(console, session_options_, connection, stalls_);
     const auto cluster = cluster_status(connection.admin());
     if (!cluster) return report(console, "read the cluster's status", cluster.error());
-    auto document = rabbitmq.definitions(sessions.home());
+    auto document = read_source(rabbitmq, *cluster, sessions.home());
     if (!document) return failed(console, document.status());
     const auto clients = rabbitmq.clients(kMigrateConnectionName);
     if (!clients) return failed(console, clients.status());
     int exit_code = kExitOk;
     if (!check_ && !find_listeners(console, rabbitmq, *cluster, exit_code)) return exit_code;
 
-    add_behavior_notes(*document, *cluster, sessions.home());
     for (DefinitionNote& note : client_notes(*clients, document->definitions))
       document->notes.push_back(std::move(note));
-    print_notes(console, document->notes);
-    is_complete_ = std::ranges::none_of(document->notes, &DefinitionNote::left_out);
-    if (!import(console, sessions, document->definitions, exit_code)) return exit_code;
+    ShovelGroup group(console);
+    if (!take_over(console, sessions, *std::move(document), group, exit_code)) return exit_code;
     if (check_) return is_complete_ ? kExitOk : kExitRefused;
 
-    ShovelGroup group(console);
-    start_shovels(group, document->definitions);
     int seconds = 0;
     const auto follow = [&] {
       if (seconds++ % kSecondsPerFollowPoll != 0) return;
       list_clients(console, rabbitmq);
-      add_new_queues(console, rabbitmq, sessions, group);
+      // The shovels report an unreachable RabbitMQ, and the next poll repeats a failed import.
+      if (auto current = read_source(rabbitmq, *cluster, sessions.home()))
+        take_over(console, sessions, *std::move(current), group, exit_code);
     };
     group.wait(follow_ ? std::function<void()>(follow) : nullptr);
-    exit_code = group.print_results();
+    exit_code = group.print_results(/*must_be_unused=*/true);
     if (console.stop_requested() && !follow_) return kExitInterrupted;
     return exit_code == kExitOk && !is_complete_ ? kExitRefused : exit_code;
   }
@@ -145,9 +197,55 @@ class Migrate final : public SessionCommand {
     return true;
   }
 
-  /// Creates the missing objects, or with --check predicts that. Returns false after a fatal error.
-  bool import(Console& console, VhostSessions& sessions, const Definitions& wanted,
-              int& exit_code) {
+  /// Returns RabbitMQ's definitions, without the temporary queues of its subscribers. They declare
+  /// their own in Segue, where a copy would collect messages forever.
+  Result<ReadDefinitions> read_source(const RabbitMqCluster& rabbitmq,
+                                      const v1::ClusterStatusOk& cluster, const std::string& home) {
+    Result<ReadDefinitions> document = rabbitmq.definitions(home);
+    const auto consumed = document ? rabbitmq.consumed_queues() : document.status();
+    if (!consumed) return consumed.status();
+    const std::set<Definitions::Key> was_idle = std::exchange(idle_queues_, {});
+    remove_queues(document->definitions, [&](const auto& key, const v1::QueueDefinition& queue) {
+      if (!queue.auto_delete()) return false;
+      if (consumed->contains(key)) {
+        document->notes.push_back({false,
+                                   fmt::format("queue {} of virtual host {}", in_quotes(key.second),
+                                               in_quotes(key.first)),
+                                   "is auto-delete and in use, so its consumers empty it, and "
+                                   "declare it again in Segue"});
+        return true;
+      }
+      idle_queues_.insert(key);
+      // RabbitMQ reports the consumer of a new queue only after some seconds.
+      return !seen_.empty() && !was_idle.contains(key);
+    });
+    add_behavior_notes(*document, cluster, home);
+    return document;
+  }
+
+  /// Imports the objects that no earlier call has seen, and starts to move their messages. An
+  /// operator may have deleted the others from Segue since. Returns false after a fatal error.
+  bool take_over(Console& console, VhostSessions& sessions, ReadDefinitions document,
+                 ShovelGroup& group, int& exit_code) {
+    const CatalogState rules =
+        catalog_of({.policies = document.definitions.policies,
+                    .operator_policies = document.definitions.operator_policies});
+    std::set<std::string> seen = seen_;
+    keep_unseen(document, seen);
+    print_notes(console, document.notes);
+    console.flush();
+    is_complete_ &= std::ranges::none_of(document.notes, &DefinitionNote::left_out);
+    Definitions& added = document.definitions;
+    const bool is_new = seen_.empty() || !objects_of(added, sessions.home()).empty();
+    if (is_new && !import(console, sessions, added, exit_code)) return false;
+    seen_ = std::move(seen);
+    if (!check_) start_shovels(group, added, rules.policies());
+    return true;
+  }
+
+  /// Creates the missing objects, or with --check predicts that. Removes the queues that could not
+  /// be created from `wanted`. Returns false after a fatal error.
+  bool import(Console& console, VhostSessions& sessions, Definitions& wanted, int& exit_code) {
     const auto current = current_definitions(console, sessions, wanted, exit_code);
     if (!current) return false;
     const auto print_refusal = [&](const std::string& object, const std::string& why) {
@@ -156,6 +254,12 @@ class Migrate final : public SessionCommand {
     const ImportOutcome outcome =
         import_definitions(console, sessions, wanted, *current, {update_, check_, print_refusal});
     is_complete_ &= outcome.refusals.empty();
+    const std::map<std::string, std::string> refused(outcome.refusals.begin(),
+                                                     outcome.refusals.end());
+    for (const DefinedObject& object : objects_of({.queues = wanted.queues}, sessions.home())) {
+      const Definitions::Key key(object.vhost, object.operation.declare_queue().queue().name());
+      if (refused.contains(object.text) && !current->queues.contains(key)) wanted.queues.erase(key);
+    }
     console.write(fmt::format(
         "definitions: {} {}, {} equal, {} refused{}\n", grouped(outcome.created + outcome.changed),
         check_ ? "to create" : "created", grouped(outcome.equal), grouped(outcome.refusals.size()),
@@ -173,13 +277,13 @@ class Migrate final : public SessionCommand {
     return exit_code == kExitOk;
   }
 
-  /// Starts to move the queues that have no shovel yet.
-  void start_shovels(ShovelGroup& group, const Definitions& definitions) {
+  void start_shovels(ShovelGroup& group, const Definitions& definitions, const Policies& policies) {
     std::map<std::string, std::vector<ShovelRoute>> routes;  // by virtual host
     for (const auto& [key, queue] : definitions.queues) {
-      if (!known_queues_.insert(key).second) continue;
-      routes[key.first].push_back(
-          {key.second, {"", key.second, /*keeps_route=*/true}, /*pulls=*/queue.auto_delete()});
+      routes[key.first].push_back({key.second,
+                                   {"", key.second, /*keeps_route=*/true},
+                                   /*pulls=*/queue.auto_delete(),
+                                   must_yield(queue, policies)});
     }
     for (const auto& [vhost, queues] : routes) {
       const std::size_t window =
@@ -206,27 +310,6 @@ class Migrate final : public SessionCommand {
     for (const RabbitMqCluster::Client& client : *clients) console.note("  " + client.label);
   }
 
-  /// Imports and moves the queues that applications have declared on RabbitMQ in the meantime.
-  void add_new_queues(Console& console, const RabbitMqCluster& rabbitmq, VhostSessions& sessions,
-                      ShovelGroup& group) {
-    const auto queues = rabbitmq.queues();
-    if (!queues || std::ranges::includes(known_queues_, *queues)) return;
-    auto document = rabbitmq.definitions(sessions.home());
-    if (!document) return;
-    // Import no other objects again, because an operator may have deleted them from Segue since.
-    Definitions added{.queues = std::move(document->definitions.queues),
-                      .bindings = std::move(document->definitions.bindings)};
-    std::erase_if(added.queues,
-                  [&](const auto& queue) { return known_queues_.contains(queue.first); });
-    std::erase_if(added.bindings, [&](const auto& binding) {
-      return !added.queues.contains({binding.vhost(), binding.queue()});
-    });
-    int exit_code = kExitOk;
-    if (!added.queues.empty() && !import(console, sessions, added, exit_code)) return;
-    start_shovels(group, added);
-    known_queues_.insert(queues->begin(), queues->end());  // including those that are left out
-  }
-
   std::string from_;
   std::string from_amqp_;
   std::string to_;
@@ -236,8 +319,10 @@ class Migrate final : public SessionCommand {
   std::optional<BrokerUrl> api_;
   std::optional<BrokerUrl> source_;
   std::optional<BrokerUrl> destination_;
-  bool is_complete_ = true;  // no object or client is left out or refused
-  std::set<Definitions::Key> known_queues_;
+  bool is_complete_ = true;     // no object or client is left out or refused
+  std::set<std::string> seen_;  // see keep_unseen()
+  /// The auto-delete queues that had no consumer at the last poll.
+  std::set<Definitions::Key> idle_queues_;
   std::optional<std::set<RabbitMqCluster::Client>> listed_clients_;
 };
 
@@ -247,13 +332,13 @@ CommandEntry migrate_command() {
   return {
       "migrate", "import the definitions and messages of a running RabbitMQ",
       "Imports all virtual hosts, users and other definitions, and then moves each queue's "
-      "messages "
-      "into the queue of the same name. They keep their order, exchange, routing key and "
+      "messages into the queue of the same name. They keep their order, exchange, routing key and "
       "properties. A message is removed from RabbitMQ only after Segue has confirmed it. Run the "
       "command again to continue after an interruption.\n\n"
       "Both users must be administrators, and RabbitMQ's user needs read permission in every "
       "virtual host. A URL without a password takes it from SEGUE_FROM_PASSWORD or "
-      "SEGUE_TO_PASSWORD. Exits with 1 if an object, a client or a message is left out.\n\n"
+      "SEGUE_TO_PASSWORD. Exits with 1 if an object, a client or a message is left out, or if a "
+      "queue still has consumers on RabbitMQ.\n\n"
       "Examples:\n"
       "  segue migrate --from http://admin@rabbit:15672 --check\n"
       "  segue migrate --from http://admin@rabbit:15672 --follow\n",

@@ -33,6 +33,9 @@ class ShovelCommand final : public Command {
                    {"window", 0, "N", "maximum unconfirmed messages per queue (default: 1000)"}, 1,
                    UINT16_MAX);
     options.flag(once_, {"once", 0, "", "exit after moving the current backlog"});
+    options.flag(pull_, {"pull", 0, "",
+                         "fetch with basic.get, which is slower; an auto-delete queue is otherwise "
+                         "deleted with its remaining messages when the shovel disconnects"});
     options.text(metrics_file_,
                  {"metrics-file", 0, "FILE", "write Prometheus metrics to FILE every second"});
     for (const char* exchange : {"to-exchange", "original-exchange"})
@@ -63,7 +66,7 @@ class ShovelCommand final : public Command {
         if (name.size() > UINT8_MAX)
           return usage_error("names and routing keys have at most 255 bytes");
       }
-      shovel_.routes.push_back({queue, target});
+      shovel_.routes.push_back({queue, target, pull_});
     }
     return check_not_circular(shovel_);
   }
@@ -77,7 +80,7 @@ class ShovelCommand final : public Command {
     // A later failure shows in the age of the file, and must not stop the messages.
     group.wait([&] { write_metrics(group); });
     write_metrics(group);
-    const int exit_code = group.print_results();
+    const int exit_code = group.print_results(/*must_be_unused=*/false);
     return once_ && console.stop_requested() ? kExitInterrupted : exit_code;
   }
 
@@ -101,6 +104,7 @@ class ShovelCommand final : public Command {
   bool original_exchange_ = false;
   bool keep_route_ = false;
   bool once_ = false;
+  bool pull_ = false;
   Shovel::Options shovel_;
 };
 

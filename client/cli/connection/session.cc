@@ -12,6 +12,7 @@
 #include "client/cli/terminal/input_file.h"
 #include "client/cli/terminal/table_output.h"
 #include "common/catalog/password.h"
+#include "common/process/regular_file.h"
 
 namespace segue::cli {
 
@@ -200,6 +201,13 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
   const bool same_user =
       !password_file.empty() || endpoint->user.empty() || to.user == endpoint->user;
   if (same_user) to.password = endpoint->password;
+  if (is_token(to.password) && !password_file.empty() && password_file != "-") {
+    // Another program can renew the token in the file while this command runs.
+    to.token = [path = password_file, first = to.password] {
+      const Result<std::string> text = read_regular_file(path, 2 * kMaxTokenBytes);
+      return text ? text->substr(0, text->find_first_of("\r\n")) : first;
+    };
+  }
   return *std::move(endpoint);
 }
 

@@ -22,6 +22,8 @@ namespace {
 
 constexpr std::string_view kConsumerTag = "segue-shovel";
 constexpr int kHeartbeatSeconds = 30;
+constexpr std::size_t kHeaderFrameOverhead = 20;
+constexpr std::size_t kMaxRouteHeaderBytes = 1024;
 constexpr timeval kBrokerTimeout{10, 0};
 
 amqp_bytes_t amqp_bytes_of(std::string_view text) {
@@ -212,9 +214,10 @@ std::optional<AmqpLink::Event> AmqpLink::on_method(Channel channel, std::uint32_
       return Event{kOpened, channel};
     case AMQP_CONFIRM_SELECT_OK_METHOD:
       return Event{kConfirming, channel};
-    case AMQP_QUEUE_DECLARE_OK_METHOD:
-      return Event{kCounted, channel,
-                   static_cast<const amqp_queue_declare_ok_t*>(fields)->message_count};
+    case AMQP_QUEUE_DECLARE_OK_METHOD: {
+      const auto& counts = *static_cast<const amqp_queue_declare_ok_t*>(fields);
+      return Event{kCounted, channel, counts.message_count, false, {}, {}, counts.consumer_count};
+    }
     case AMQP_BASIC_GET_EMPTY_METHOD:
       return Event{kEmpty, channel};
     case AMQP_BASIC_CANCEL_METHOD:
@@ -238,7 +241,8 @@ std::optional<AmqpLink::Event> AmqpLink::on_method(Channel channel, std::uint32_
                             routed_by(*static_cast<const amqp_basic_return_t*>(fields))}});
       break;
     case AMQP_CHANNEL_CLOSE_METHOD: {
-      Event closed{kClosed, channel, 0, false, {}, close_reason<amqp_channel_close_t>(fields)};
+      Event closed{kClosed, channel, static_cast<const amqp_channel_close_t*>(fields)->reply_code};
+      closed.reason = close_reason<amqp_channel_close_t>(fields);
       amqp_channel_close_ok_t reply{};
       send(channel, AMQP_CHANNEL_CLOSE_OK_METHOD, &reply);
       return closed;
@@ -299,8 +303,8 @@ void AmqpLink::ack(Channel channel, std::uint64_t tag, bool multiple) {
   send(channel, AMQP_BASIC_ACK_METHOD, &fields);
 }
 
-void AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target) {
-  if (!status_) return;
+bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target) {
+  if (!status_) return true;
   const std::string_view exchange = target.keeps_route ? kEnqueueExchange
                                     : target.exchange  ? *target.exchange
                                                        : message.exchange;
@@ -308,9 +312,10 @@ void AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
   init_amqp_pool(&pool, 1024);
   const std::unique_ptr<amqp_pool_t, void (*)(amqp_pool_t*)> owner(&pool, empty_amqp_pool);
   void* decoded = nullptr;
-  check(
-      amqp_decode_properties(AMQP_BASIC_CLASS, &pool, amqp_bytes_of(message.properties), &decoded));
-  if (!status_) return;
+  if (amqp_decode_properties(AMQP_BASIC_CLASS, &pool, amqp_bytes_of(message.properties), &decoded) <
+      0) {
+    return false;
+  }
   auto& properties = *static_cast<amqp_basic_properties_t*>(decoded);
 
   const int count =
@@ -332,10 +337,18 @@ void AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
     properties._flags |= AMQP_BASIC_HEADERS_FLAG;
   }
   properties.headers = {static_cast<int>(headers.size()), headers.data()};
+  // The library would notice an overflow only after it has sent the method.
+  const std::size_t room = amqp_get_frame_max(connection_) - kHeaderFrameOverhead;
+  if (message.properties.size() + kMaxRouteHeaderBytes > room) {
+    std::string trial(room, '\0');
+    if (amqp_encode_properties(AMQP_BASIC_CLASS, &properties, amqp_bytes_of(trial)) < 0)
+      return false;
+  }
   check(amqp_basic_publish(
       connection_, channel, amqp_bytes_of(exchange),
       amqp_bytes_of(target.routing_key ? *target.routing_key : message.routing_key),
       /*mandatory=*/1, /*immediate=*/0, &properties, amqp_bytes_of(message.body)));
+  return true;
 }
 
 }  // namespace segue::cli

@@ -52,7 +52,7 @@ class AmqpLink {
       kConfirmed,   // `number` is the publish's number, counting from 1
       kRejected,
       kReturned,
-      kClosed,  // the broker has closed the channel for the `reason`
+      kClosed,  // the broker has closed the channel for the `reason`; `number` is the code
     };
     Type type;
     Channel channel = 0;
@@ -60,6 +60,7 @@ class AmqpLink {
     bool multiple = false;  // a confirm or rejection also covers all lower numbers
     AmqpMessage message = {};
     std::string reason = {};
+    std::uint32_t consumers = 0;  // for kCounted
   };
 
   /// Connects and logs in, which can block for about 30 seconds. Operators see the connection under
@@ -88,8 +89,9 @@ class AmqpLink {
   void get(Channel channel, const std::string& queue);
   void ack(Channel channel, std::uint64_t tag, bool multiple);
   /// Publishes with the mandatory flag. Keeps the properties, except for the x-delivery-count of a
-  /// redelivery, and a CC header that the default exchange would route by.
-  void publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target);
+  /// redelivery, and a CC header that the default exchange would route by. Returns false,
+  /// and sends nothing, if the properties are malformed or do not fit in a frame.
+  bool publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target);
   /// Closes the connection in order, which waits for the broker for a few seconds.
   void close();
 

@@ -25,13 +25,14 @@ Result<ReadDefinitions> RabbitMqCluster::definitions(const std::string& home) co
   return read_definitions(text, {.vhost = home, .name = "the definitions of " + api_.authority()});
 }
 
-Result<std::set<Definitions::Key>> RabbitMqCluster::queues() const {
-  SEGUE_ASSIGN_OR_RETURN(
-      listed, read_api_json(api_, "queues?disable_stats=true&columns=vhost,name,exclusive"));
+Result<std::set<Definitions::Key>> RabbitMqCluster::consumed_queues() const {
+  SEGUE_ASSIGN_OR_RETURN(listed, read_api_json(api_, "queues?columns=vhost,name,consumers"));
   std::set<Definitions::Key> queues;
   for (const JsonValue& item : listed) {
     Members queue(item, "");
-    if (!queue.boolean("exclusive", false)) queues.emplace(queue.text("vhost"), queue.text("name"));
+    const JsonValue* const consumers = find_member(item, "consumers");
+    if (consumers != nullptr && consumers->is_number() && *consumers != 0)
+      queues.emplace(queue.text("vhost"), queue.text("name"));
   }
   return queues;
 }
@@ -91,7 +92,7 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
     } else if (!definitions.users.empty() && !definitions.users.contains(client.user)) {
       notes.push_back({true, client.label,
                        "cannot log in, because its user is not imported; it may come from LDAP or "
-                       "OAuth 2. Create it with `segue user create`"});
+                       "OAuth 2. Create it with `segue user create`, or configure token logins"});
     } else if (client.mechanism == "EXTERNAL") {
       notes.push_back({false, client.label,
                        "logs in with a certificate; set amqp.client_ca_file, and name the user "

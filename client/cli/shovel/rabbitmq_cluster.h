@@ -28,8 +28,8 @@ class RabbitMqCluster {
 
   /// Returns the definitions, in which labels omit the virtual host `home`.
   Result<ReadDefinitions> definitions(const std::string& home) const;
-  /// Returns the virtual host and name of each queue that is not exclusive.
-  Result<std::set<Definitions::Key>> queues() const;
+  /// Returns the virtual host and name of each queue that has a consumer.
+  Result<std::set<Definitions::Key>> consumed_queues() const;
   /// Returns the connected clients, except those whose connection is called `own_name`.
   Result<std::set<Client>> clients(const std::string& own_name) const;
   /// Returns the AMQP listener on the host of the API, with the same login. Uses TLS if the API

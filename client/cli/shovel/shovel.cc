@@ -65,10 +65,8 @@ void Shovel::run(const std::stop_token& stop) {
   }
   const bool is_complete =
       source_.link != nullptr && std::ranges::all_of(queues_, &SourceQueue::is_stopped);
-  if (options_.once && failure_ && !is_complete && !stop.stop_requested()) {
-    failure_ =
-        Status(Code::kIoError, "a broker failed before it had answered for the last messages");
-  }
+  if (failure_ && !is_complete)
+    failure_ = Status(Code::kIoError, "a broker did not answer, so the counts are incomplete");
   for (Peer* peer : {&source_, &destination_}) {
     if (peer->link != nullptr) peer->link->close();
   }
@@ -174,7 +172,7 @@ void Shovel::publish_report(bool finished) {
                              in_quotes(options_.source.path),
                              progress.problem.empty()
                                  ? "messages are moving again"
-                                 : "messages stay at the source: " + progress.problem));
+                                 : "messages are not moved: " + progress.problem));
   }
   const std::lock_guard lock(mutex_);
   report_ = std::move(next);

@@ -75,12 +75,13 @@ void ShovelGroup::wait(const std::function<void()>& on_second) {
   console_.end_progress();
 }
 
-int ShovelGroup::print_results() const {
+int ShovelGroup::print_results(bool must_be_unused) const {
   constexpr auto kRight = Table::Align::kRight;
   Table table({{"VHOST"}, {"QUEUE"}, {"MOVED", kRight}, {"LEFT", kRight}, {"PROBLEM"}});
   int exit_code = kExitOk;
   std::uint64_t moved = 0;
   std::uint64_t left = 0;
+  bool has_refusals = false;
   for (const Member& member : members_) {
     const Shovel::Report report = member.shovel.report();
     if (!report.failure) {
@@ -88,9 +89,16 @@ int ShovelGroup::print_results() const {
                                 in_quotes(member.vhost), report.failure.message()));
       exit_code = report.failure.code() == Code::kAccessRefused ? kExitRefused : kExitUnavailable;
     }
-    for (const ShovelProgress& queue : report.queues) {
+    for (ShovelProgress queue : report.queues) {
+      if (must_be_unused && queue.other_consumers > 0 && queue.problem.empty()) {
+        queue.problem = fmt::format(
+            "has {} at the source, whose unacknowledged messages are not counted; switch the "
+            "consumers, and run the command again",
+            counted(queue.other_consumers, "consumer"));
+      }
       moved += queue.moved;
-      left += queue.ready.value_or(0) + queue.refused;
+      left += queue.ready ? *queue.ready + queue.refused : 0;
+      has_refusals |= queue.ready && queue.refused > 0;
       if (!queue.problem.empty() && exit_code == kExitOk) exit_code = kExitRefused;
       table.add({member.vhost, queue.queue, grouped(queue.moved),
                  queue.ready ? grouped(*queue.ready + queue.refused) : "-", queue.problem});
@@ -99,6 +107,11 @@ int ShovelGroup::print_results() const {
   console_.write(table.text());
   console_.write(fmt::format("{} moved, {} counted as left at the source\n",
                              counted(moved, "message"), grouped(left)));
+  if (has_refusals) {
+    console_.note(
+        "segue: warning: each run counts as a delivery of the refused messages, and a quorum queue "
+        "discards them at its delivery limit; remove the cause before you run the command again");
+  }
   return exit_code;
 }
 

@@ -20,8 +20,9 @@ class ShovelGroup {
   /// Waits until all shovels have finished. An interrupt stops them, and a second one ends the
   /// process. `on_second` runs once per second until then.
   void wait(const std::function<void()>& on_second = {});
-  /// Prints the counts and problems of each queue. Returns the exit code for them.
-  int print_results() const;
+  /// Prints the counts and problems of each queue. Returns the exit code for them. With
+  /// `must_be_unused`, another consumer at the source is a problem.
+  int print_results(bool must_be_unused) const;
   /// Returns the counts in Prometheus's text format.
   std::string metrics() const;
 

@@ -14,6 +14,10 @@ constexpr std::size_t kBytesPerPoll = 256 << 10;
 
 void ShovelOutput::set_link(AmqpLink* link) {
   link_ = link;
+  // A message that makes the destination close the connection must not be sent forever.
+  if (in_flight_.size() == 1 && in_flight_.begin()->second.alone)
+    refuse_first("the connection to the destination ends when the message is sent");
+  for (auto& [number, message] : in_flight_) message.alone |= std::exchange(message.resent, true);
   resend_in_flight(/*alone=*/false);
   if (link_ != nullptr) link_->open_channel(kOutputChannel);
 }
@@ -35,9 +39,13 @@ bool ShovelOutput::poll() {
   if (link_ == nullptr) return false;
   while (const auto event = link_->next_event()) on_event(*event);
   for (std::size_t sent = 0; sent < kBytesPerPoll && can_send(); waiting_.pop_front()) {
-    Message& message = in_flight_[++published_] = std::move(waiting_.front());
-    link_->publish(kOutputChannel, message.content, *message.target);
+    Message& message = waiting_.front();
     sent += message.content.bytes();
+    if (link_->publish(kOutputChannel, message.content, *message.target)) {
+      in_flight_[++published_] = std::move(message);
+    } else {
+      finish(std::move(message), Outcome::kRefused, "its headers do not fit in an AMQP frame");
+    }
   }
   return can_send();
 }
@@ -67,10 +75,7 @@ void ShovelOutput::on_event(const AmqpLink::Event& event) {
       on_answer(std::move(in_flight_.extract(next++).mapped()), event.type == kConfirmed);
     }
   } else if (event.type == kClosed) {
-    if (in_flight_.size() == 1) {
-      finish(std::move(in_flight_.extract(in_flight_.begin()).mapped()), Outcome::kRefused,
-             event.reason);
-    }
+    if (in_flight_.size() == 1) refuse_first("the destination refused: " + event.reason);
     resend_in_flight(/*alone=*/true);
     link_->open_channel(kOutputChannel);
   }
@@ -89,6 +94,10 @@ void ShovelOutput::on_answer(Message message, bool confirmed) {
     message.alone = true;
     waiting_.push_back(std::move(message));
   }
+}
+
+void ShovelOutput::refuse_first(const std::string& reason) {
+  finish(std::move(in_flight_.extract(in_flight_.begin()).mapped()), Outcome::kRefused, reason);
 }
 
 void ShovelOutput::resend_in_flight(bool alone) {

@@ -27,6 +27,7 @@ class ShovelOutput {
     bool alone = false;      // is sent only while no other message is in flight
     bool returned = false;   // equals a message that the destination has returned
     bool forgotten = false;  // see forget()
+    bool resent = false;     // was in flight when a connection was lost
     bool retried = false;    // was refused before
   };
   enum class Outcome {
@@ -57,6 +58,7 @@ class ShovelOutput {
  private:
   void on_event(const AmqpLink::Event& event);
   void on_answer(Message message, bool confirmed);
+  void refuse_first(const std::string& reason);
   void resend_in_flight(bool alone);
   void finish(Message message, Outcome outcome, const std::string& reason);
   bool can_send() const;

@@ -11,6 +11,7 @@ namespace {
 constexpr Duration kStarvedAfter = std::chrono::seconds(10);
 // Thousands of empty queues would otherwise keep the source busy.
 constexpr Duration kIdleCountInterval = std::chrono::seconds(10);
+constexpr std::uint64_t kNotFoundCode = 404;
 
 }  // namespace
 
@@ -30,7 +31,7 @@ void SourceQueue::forget_deliveries() {
   refused_.clear();
   refused_bytes_ = ack_through_ = 0;
   awaited_counts_ = 0;
-  awaits_get_ = found_empty_ = blocked_ = false;
+  subscribed_ = cancelling_ = awaits_get_ = found_empty_ = blocked_ = false;
   backlog_.reset();
   state_ = State::kClosed;
 }
@@ -40,45 +41,72 @@ void SourceQueue::on_event(AmqpLink::Event& event, TimePoint now) {
   if (event.type == kOpened) {
     count();
   } else if (event.type == kCounted) {
-    on_counted(event.number, now);
+    on_counted(event.number, event.consumers, now);
   } else if (event.type == kDelivered) {
     take(event, now);
   } else if (event.type == kEmpty) {
     awaits_get_ = false;
     found_empty_ = true;
-  } else if (event.type == kCancelled && state_ == State::kCancelling) {
-    state_ = State::kSettling;
-  } else if (event.type == kCancelled && state_ == State::kMoving) {
-    // The queue has a new leader. If it was deleted instead, this closes the channel.
-    link_->consume(channel_, route_.queue, window_);
+  } else if (event.type == kCancelled) {
+    // If the broker has cancelled the consumer, the queue has a new leader or was deleted.
+    subscribed_ = cancelling_ = false;
   } else if (event.type == kClosed) {
-    progress_.problem = std::move(event.reason);
-    failed_ = true;
-    abandoned_ = progress_.refused > 0;
-    forget_deliveries();
+    on_closed(event);
   }
+}
+
+void SourceQueue::on_closed(AmqpLink::Event& event) {
+  const bool has_vanished = event.number == kNotFoundCode && progress_.ready.has_value();
+  if (has_vanished && route_.pulls && progress_.refused == 0) {
+    progress_.ready = 0;  // its last consumer has left, which deletes an auto-delete queue
+    progress_.problem.clear();
+  } else if (has_vanished || progress_.ready || progress_.problem.empty()) {
+    progress_.ready.reset();
+    progress_.problem =
+        has_vanished ? "the source queue is down, or was deleted with its remaining messages; an "
+                       "auto-delete queue needs --pull"
+                     : "the source refused: " + event.reason;
+  }
+  progress_.other_consumers = 0;
+  failed_ = true;
+  abandoned_ = progress_.refused > 0;
+  forget_deliveries();
 }
 
 void SourceQueue::count() {
   ++awaited_counts_;
+  took_since_count_ = false;
   link_->count(channel_, route_.queue);
 }
 
-void SourceQueue::on_counted(std::uint64_t ready, TimePoint now) {
+void SourceQueue::on_counted(std::uint64_t ready, std::uint32_t consumers, TimePoint now) {
   --awaited_counts_;
+  // A quorum queue's count can overtake deliveries, so one count cannot shorten the backlog.
+  if (!backlog_ || (ready == 0 && progress_.ready == 0u)) backlog_ = ready;
   progress_.ready = ready;
+  const std::uint32_t others = consumers - (subscribed_ && consumers > 0 ? 1 : 0);
+  // A quorum queue can still count a consumer that has just been cancelled.
+  progress_.other_consumers =
+      state_ > State::kMoving ? std::min(progress_.other_consumers, others) : others;
   counted_at_ = now;
-  backlog_ = std::min(backlog_.value_or(ready), ready);
   if (ready == 0 && progress_.refused == 0) progress_.problem.clear();
   if (state_ == State::kCounting && awaited_counts_ == 0) state_ = State::kStopped;
   if (state_ != State::kOpening) return;
   state_ = State::kMoving;
   active_at_ = now;
-  if (!route_.pulls) link_->consume(channel_, route_.queue, window_);
+}
+
+void SourceQueue::update_subscription() {
+  const bool wanted = state_ == State::kMoving && !route_.pulls && !is_yielding();
+  // A count that is under way must see the subscription that on_counted() assumes.
+  if (wanted == subscribed_ || cancelling_ || awaited_counts_ > 0) return;
+  wanted ? link_->consume(channel_, route_.queue, window_) : link_->cancel(channel_);
+  (wanted ? subscribed_ : cancelling_) = true;
 }
 
 void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
   awaits_get_ = false;
+  took_since_count_ = true;
   active_at_ = now;
   if (backlog_ > 0u) --*backlog_;
   unacked_.insert(unacked_.end(), delivery.number);
@@ -113,8 +141,10 @@ void SourceQueue::on_outcome(ShovelOutput::Message message, ShovelOutput::Outcom
 
 void SourceQueue::flush() {
   if (ack_through_ != 0) link_->ack(channel_, std::exchange(ack_through_, 0), /*multiple=*/true);
-  if (state_ == State::kMoving && route_.pulls) pull();
-  if (state_ == State::kSettling && !awaits_get_ && unacked_.size() == refused_.size()) {
+  update_subscription();
+  if (state_ == State::kMoving && route_.pulls && !is_yielding()) pull();
+  if (state_ == State::kSettling && !subscribed_ && !awaits_get_ &&
+      unacked_.size() == refused_.size()) {
     state_ = State::kCounting;
     count();
   }
@@ -129,10 +159,10 @@ void SourceQueue::pull() {
 void SourceQueue::on_tick(TimePoint now, bool retries) {
   if (failed_ && retries) return set_link(link_);
   if (state_ != State::kMoving) return;
-  if (awaited_counts_ == 0 && (progress_.ready > 0u || now - counted_at_ >= kIdleCountInterval))
-    count();
+  const bool is_busy = took_since_count_ || progress_.ready > 0u || backlog_ > 0u;
+  if (awaited_counts_ == 0 && (is_busy || now - counted_at_ >= kIdleCountInterval)) count();
   found_empty_ = false;
-  if (!unacked_.empty() || progress_.ready == 0u) active_at_ = now;
+  if (!unacked_.empty() || progress_.ready == 0u || is_yielding()) active_at_ = now;
   if (now - active_at_ >= kStarvedAfter) {
     progress_.problem =
         "the source delivers only to other consumers, such as a single active consumer";
@@ -149,14 +179,12 @@ void SourceQueue::on_tick(TimePoint now, bool retries) {
 
 void SourceQueue::stop() {
   if (state_ == State::kOpening) state_ = State::kStopped;
-  if (state_ != State::kMoving) return;
-  state_ = route_.pulls ? State::kSettling : State::kCancelling;
-  if (!route_.pulls) link_->cancel(channel_);
+  if (state_ == State::kMoving) state_ = State::kSettling;
 }
 
 bool SourceQueue::is_drained() const {
   const bool is_stuck = blocked_ || refused_.size() >= window_;
-  return failed_ || backlog_ == 0u || is_stuck;
+  return failed_ || backlog_ == 0u || is_stuck || is_yielding();
 }
 
 }  // namespace segue::cli

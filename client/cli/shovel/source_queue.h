@@ -20,6 +20,8 @@ struct ShovelRoute {
   /// Fetches the messages with basic.get. An auto-delete queue needs this, or the end of the
   /// shovel's consumer would delete it together with its remaining messages.
   bool pulls = false;
+  /// Takes no messages while the queue has another consumer.
+  bool yields = false;
 };
 
 struct ShovelProgress {
@@ -28,7 +30,8 @@ struct ShovelProgress {
   std::uint64_t refused = 0;  // held unacknowledged, so that they stay at the source
   /// The source's ready messages at the last count.
   std::optional<std::uint64_t> ready = {};
-  std::string problem = {};  // why messages are not being moved
+  std::uint32_t other_consumers = 0;  // whose unacknowledged messages no count includes
+  std::string problem = {};           // why messages are not being moved
 };
 
 /// The consuming half of a shovel, for one queue on its own channel. Acknowledges a message only
@@ -65,9 +68,12 @@ class SourceQueue {
   std::size_t refused_bytes() const { return refused_bytes_; }
 
  private:
-  enum class State { kClosed, kOpening, kMoving, kCancelling, kSettling, kCounting, kStopped };
+  enum class State { kClosed, kOpening, kMoving, kSettling, kCounting, kStopped };
 
-  void on_counted(std::uint64_t ready, TimePoint now);
+  void on_counted(std::uint64_t ready, std::uint32_t consumers, TimePoint now);
+  void on_closed(AmqpLink::Event& event);
+  bool is_yielding() const { return route_.yields && progress_.other_consumers > 0; }
+  void update_subscription();
   void take(AmqpLink::Event& delivery, TimePoint now);
   void hold(ShovelOutput::Message message);
   void count();
@@ -90,6 +96,9 @@ class SourceQueue {
   TimePoint active_at_{};  // when a message last arrived or awaited its outcome
   TimePoint counted_at_{};
   int awaited_counts_ = 0;
+  bool subscribed_ = false;
+  bool cancelling_ = false;
+  bool took_since_count_ = false;
   bool awaits_get_ = false;
   bool found_empty_ = false;  // the last basic.get had no message
   /// The destination is full, so later messages wait behind the refused ones to keep their order.

@@ -211,22 +211,23 @@ TEST(Definitions, ImportRabbitMqUsersWithPasswords) {
     "permissions": [
       {"user": "bob", "vhost": "/", "configure": "", "write": ".*", "read": "^q"},
       {"user": "guest", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
-    "topic_permissions": [{"user": "bob"}]})",
+    "topic_permissions": [
+      {"user": "bob", "vhost": "/", "exchange": "e", "write": "^a", "read": ""}]})",
                                      {});
   ASSERT_TRUE(read) << read.status().message();
   const Definitions& taken = read->definitions;
-  ASSERT_EQ(taken.users.size(), 2u);
+  ASSERT_EQ(taken.users.size(), 4u);
+  EXPECT_EQ(taken.users.at("certificate").password_hash(), "");
+  EXPECT_EQ(taken.users.at("bob").topic_permissions(0).write(), "^a");
   EXPECT_TRUE(taken.users.at("ann").administrator());
   EXPECT_FALSE(taken.users.at("bob").administrator());
   EXPECT_TRUE(verify_password("test12", taken.users.at("bob").password_hash()));
-  ASSERT_EQ(taken.permissions.size(), 1u);
+  ASSERT_EQ(taken.permissions.size(), 2u);
   EXPECT_EQ(taken.permissions.at({"/", "bob"}).read(), "^q");
   std::map<std::string, bool> notes;
   for (const DefinitionNote& note : read->notes) notes[note.object] = note.left_out;
-  const std::map<std::string, bool> expected = {{"user 'guest'", true},
-                                                {"user 'old'", true},
-                                                {"user 'certificate'", true},
-                                                {"topic_permissions", true}};
+  const std::map<std::string, bool> expected = {
+      {"user 'guest'", false}, {"user 'old'", true}, {"user 'certificate'", false}};
   EXPECT_EQ(notes, expected);
 }
 
@@ -312,7 +313,7 @@ TEST(Definitions, ImportAllRabbitMqVirtualHostsWithLimits) {
   for (const DefinitionNote& note : read->notes) notes[note.object] = note.left_out;
   const std::map<std::string, bool> expected = {
       {"virtual host 'old'", false},
-      {"parameters", true},
+      {"shovel 's'", true},
       {"exchange 'e' of virtual host 'shop'", true},
       {"binding of exchange 'e' to queue 'q' with key '' of virtual host 'shop'", true}};
   EXPECT_EQ(notes, expected);
@@ -498,8 +499,7 @@ TEST(Definitions, ReportEverySkippedRabbitMqSettingAsLeftOut) {
            R"({"queues": [], "limits": {"max-queues": 1}})",
            R"({"queues": [], "global_parameters": [{"name": "mqtt_default_vhosts"}]})",
            R"({"vhosts": [{"name": "v", "max_queues": 1}]})",
-           R"({"users": [{"name": "guest", "password": "guest"}]})",
-           R"({"users": [{"name": "u", "password": ""}]})",
+           R"({"users": [{"name": "u", "password_hash": "malformed"}]})",
            R"({"users": [{"name": "u", "password": "p", "limits": {"max-queues": 1}}]})",
            R"({"policies": [{"name": "p", "pattern": ".",
                "definition": {"max-length": 1, "federation-upstream": "u"}}]})",

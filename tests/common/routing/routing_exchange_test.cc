@@ -39,7 +39,7 @@ TEST(ExchangeTypes, AnUnknownOneIsRefusedWithASuggestion) {
   EXPECT_EQ(router.status().code(), Code::kPreconditionFailed);
   EXPECT_EQ(router.status().message(),
             "there is no exchange type 'topics'; the types are direct, fanout, topic, headers, "
-            "x-consistent-hash, x-delayed-message; did you mean 'topic'?");
+            "x-consistent-hash, x-modulus-hash, x-delayed-message; did you mean 'topic'?");
   EXPECT_EQ(check_exchange_type("topics", {}), router.status());
   EXPECT_FALSE(check_exchange_type("", {}).is_ok());
   EXPECT_FALSE(check_exchange_type("Topic", {}).is_ok());
