@@ -9,6 +9,7 @@ from pika import spec
 
 from amqp_client import Closed, Connection, properties
 from cluster import BIN, TIMEOUT, eventually, free_ports, make_certificate
+from identity_provider import EVERYTHING, Provider
 
 LOGIN = ("admin", "p@ss")
 
@@ -111,6 +112,17 @@ def test_messages_keep_their_order_route_and_properties(source, cluster):
     assert len(drain(cluster, "work", vhost="a b")) == 4
     [dead] = drain(cluster, "dead", vhost="a b")
     assert dead.properties.headers["x-death"][0]["queue"] == "work"
+
+
+def test_a_migration_publishes_with_the_operators_token(source, make_cluster):
+    fill(source, "q", [b"1"])
+    with Provider() as provider:
+        target = make_cluster(nodes=1, settings={"oauth": {"resource_server_id": "segue", "issuer": provider.issuer}})
+        target.login = ("", provider.token(EVERYTHING + " segue.tag:administrator"))
+        target.api("PUT", "users/admin", {"password": "differs from the source's", "tags": "administrator"})
+        # The exit code reports that the existing user was kept.
+        assert "1 message moved" in target.segue("migrate", "--from", api_url(source), code=1)
+        provider.shutdown()
 
 
 def test_only_an_administrator_keeps_a_route(target):

@@ -182,8 +182,8 @@ class Migrate final : public SessionCommand {
         destination_ ? *destination_ : router_amqp_url(cluster, own.routers.front());
     if (destination && !destination_) {
       // A cluster without users is about to get RabbitMQ's, including the one who exports them.
-      destination->user = own.user.empty() ? api_->user : own.user;
-      destination->password = own.user.empty() ? api_->password : own.password;
+      destination->user = own.password.empty() ? api_->user : own.user;
+      destination->password = own.password.empty() ? api_->password : own.password;
     }
     Status status = source ? destination.status() : source.status();
     if (status && source->authority() == destination->authority())
