@@ -181,7 +181,7 @@ class Migrate final : public SessionCommand {
     Result<BrokerUrl> destination =
         destination_ ? *destination_ : router_amqp_url(cluster, own.routers.front());
     if (destination && !destination_) {
-      // A cluster without users is about to get RabbitMQ's, including the one who exports them.
+      // A cluster without users needs no login until the import, which creates the user of --from.
       destination->user = own.password.empty() ? api_->user : own.user;
       destination->password = own.password.empty() ? api_->password : own.password;
     }

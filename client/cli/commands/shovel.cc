@@ -77,7 +77,7 @@ class ShovelCommand final : public Command {
       return fail(console, fmt::format("cannot write the metrics to '{}'", metrics_file_),
                   kExitInputOutput);
     group.start(shovel_);
-    // A later failure shows in the age of the file, and must not stop the messages.
+    // Keep moving messages if a later write fails. Monitoring sees that the file is out of date.
     group.wait([&] { write_metrics(group); });
     write_metrics(group);
     const int exit_code = group.print_results(/*must_be_unused=*/false);

@@ -104,8 +104,8 @@ class SourceQueue {
   /// The destination is full, so later messages wait behind the refused ones to keep their order.
   bool blocked_ = false;
   bool failed_ = false;  // the broker has closed the channel
-  /// That has requeued refused messages. The channel then stays closed, because each further
-  /// redelivery would bring them closer to a delivery limit.
+  /// The broker has closed the channel while it held refused messages. It stays closed, because
+  /// each further redelivery would bring those messages closer to a delivery limit.
   bool abandoned_ = false;
 };
 
