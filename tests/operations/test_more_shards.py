@@ -59,7 +59,8 @@ def test_a_higher_setting_takes_effect_when_the_file_is_applied(cluster):
     assert len(cluster.wait_for_shards(lambda shard: shard["available"])) == 12
     cluster.config["shards"] = 8
     cluster.write_config()
-    assert "set 'shards' to 12" in refusal(cluster, "cluster", "apply", cluster.config_file)
+    cluster.segue("cluster", "apply", cluster.config_file)
+    assert len(cluster.shards()) == 12
 
 
 @pytest.mark.parametrize("count", [0, 4, 4097, "many"])

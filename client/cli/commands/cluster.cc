@@ -56,12 +56,6 @@ class ClusterApply final : public ChangeCommand {
   }
 
   client::Status compare(const v1::ClusterStatusOk& cluster) {
-    if (config_.shards < cluster.shard_count()) {
-      return mismatch(fmt::format(
-          "a cluster with {0} shards, but this one has {1}; shards cannot be removed, so set "
-          "'shards' to {1}",
-          config_.shards, cluster.shard_count()));
-    }
     if (config_.shards > cluster.shard_count()) change_.set_shard_count(config_.shards);
     change_.set_rebalance(true);
     for (const NodeConfig& wanted : config_.nodes) {
@@ -94,9 +88,9 @@ class ClusterApply final : public ChangeCommand {
 CommandEntry cluster_apply_command() {
   return {"cluster apply", "add, rebalance and drain nodes to match a file",
           "Prints the difference between FILE and the running cluster. Then adds the new nodes "
-          "and shards, drains the nodes that FILE omits, and rebalances, all in one plan. Drained "
-          "nodes are "
-          "removed at the end of --wait, or when the command is repeated. Drains of nodes that "
+          "and shards, drains the nodes that FILE omits, and rebalances, all in one plan. Shards "
+          "are never removed. Drained nodes are removed at the end of --wait, or when the command "
+          "is repeated. Drains of nodes that "
           "FILE lists are cancelled.\n\n"
           "This command starts no processes and changes no other settings. Routers join and leave "
           "simply by starting and stopping.\n\n"
