@@ -18,11 +18,6 @@ namespace segue::router {
 
 namespace {
 
-/// The most ticks that a Get waits for the new partitions of a queue to open.
-constexpr int kMaxGetRetries = 20;
-
-// The maximum number of unsettled Get deliveries per session.
-constexpr std::size_t kMaxUnsettledGets = 65536;
 // Limits how many of a session's acks, rejects and requeues may be awaiting a node's confirmation.
 constexpr std::size_t kMaxSettleConfirms = 65536;
 constexpr std::size_t kMaxTagBytes = 255;
@@ -81,7 +76,8 @@ DeliveryPath::DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeou
       requests_(requests),
       time_(time),
       log_(log),
-      confirms_(sessions) {}
+      confirms_(sessions),
+      gets_(catalog, routes, sessions, requests, next_id_) {}
 
 Consumer* DeliveryPath::find(ConsumerId id) {
   const auto found = consumers_.find(id);
@@ -125,13 +121,13 @@ std::vector<const Consumer*> DeliveryPath::consumers(std::optional<QueueId> queu
 std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
   constexpr std::uint64_t kConsumerBytes = 640;
   constexpr std::uint64_t kMapEntryBytes = 80;
+  std::uint64_t entries = 3 * confirms_.pending_count(session.id());
+  if (const GetDeliveries* gets = gets_.find(session.id()))
+    entries += gets->unsettled() + gets->subscriptions().size();
   const auto found = sessions_consumers_.find(session.id());
-  if (found == sessions_consumers_.end()) return 0;
+  if (found == sessions_consumers_.end()) return kMapEntryBytes * entries;
   const SessionConsumers& state = found->second;
-  const std::uint64_t entries = state.settled_ranges + state.used_numbers.ranges().size() +
-                                state.stale_tags.size() + state.gets.unsettled() +
-                                state.gets.subscriptions().size() +
-                                3 * confirms_.pending_count(session.id());
+  entries += state.settled_ranges + state.used_numbers.ranges().size() + state.stale_tags.size();
   return kConsumerBytes * state.by_number.size() + state.metadata_bytes + kMapEntryBytes * entries;
 }
 
@@ -434,30 +430,25 @@ void DeliveryPath::unsubscribe_all(Consumer& consumer, bool interrupted) {
 
 void DeliveryPath::end_session(Session& session) {
   confirms_.end_session(session.id());
-  SessionConsumers* state = consumers_of(session);
-  if (state == nullptr) return;
-  std::vector<ConsumerId> ids;
-  for (const auto& [number, id] : state->by_number) ids.push_back(id);
-  for (const ConsumerId id : ids) {
-    unsubscribe_all(*find(id), session.interrupted());
-    remove(id);
+  if (const SessionConsumers* state = consumers_of(session)) {
+    for (const auto& [number, id] : std::unordered_map(state->by_number)) {
+      unsubscribe_all(*find(id), session.interrupted());
+      remove(id);
+    }
+    sessions_consumers_.erase(session.id());
   }
-  // Abandon the session's pending Get requests. The node will not reply to them after the
-  // unsubscribe below.
-  for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
-  for (const auto& [queue, subscription] : state->gets.subscriptions()) {
-    unsubscribe(*subscription.route, subscription.id, true, session.interrupted());
-    timed_gets_.erase(subscription.id);
+  if (const GetDeliveries* gets = gets_.find(session.id())) {
+    for (const auto& [queue, subscription] : gets->subscriptions())
+      unsubscribe(*subscription.route, subscription.id, true, session.interrupted());
+    gets_.end_session(session.id());
   }
-  sessions_consumers_.erase(session.id());
 }
 
 void DeliveryPath::on_rights_changed(const Session& session) {
-  const SessionConsumers* const state = consumers_of(session);
-  if (state == nullptr) return;
   // A client that replaces its token faster than this list is checked must not make it grow.
-  if (unchecked_.size() > consumers_.size() + sessions_consumers_.size()) return on_users_changed();
-  list_readers(session.id(), *state);
+  if (unchecked_.size() > retained_count()) return on_users_changed();
+  if (const SessionConsumers* state = consumers_of(session)) list_readers(session.id(), *state);
+  if (const GetDeliveries* gets = gets_.find(session.id())) list_readers(session.id(), *gets);
 }
 
 void DeliveryPath::list_readers(SessionId session, const SessionConsumers& state) {
@@ -466,16 +457,19 @@ void DeliveryPath::list_readers(SessionId session, const SessionConsumers& state
     if (consumer != nullptr && !consumer->direct_reply)
       unchecked_.push_back({session, consumer->queue, id});
   }
-  if (state.gets.unsettled() == 0 && state.gets.pending_requests.empty()) return;
-  for (const auto& [queue, subscription] : state.gets.subscriptions()) {
+}
+
+void DeliveryPath::list_readers(SessionId session, const GetDeliveries& gets) {
+  if (gets.unsettled() == 0 && gets.pending_requests.empty()) return;
+  for (const auto& [queue, subscription] : gets.subscriptions())
     unchecked_.push_back({session, queue, std::nullopt});
-  }
 }
 
 void DeliveryPath::recheck_access() {
   // Finish one pass before the next, so that frequent changes cannot starve any reader.
   if (unchecked_.empty() && std::exchange(users_changed_, false)) {
     for (const auto& [session, state] : sessions_consumers_) list_readers(session, state);
+    for (const auto& [session, gets] : gets_.all()) list_readers(session, gets);
   }
   const Users& users = catalog_.state().users();
   for (RoutingBudget budget; !unchecked_.empty() && !budget.exhausted(); unchecked_.pop_front()) {
@@ -522,7 +516,7 @@ void DeliveryPath::on_catalog_replaced() {
 }
 
 void DeliveryPath::on_tick() {
-  for (Get& get : std::exchange(deferred_gets_, {})) get_from_partitions(std::move(get));
+  gets_.on_tick();
   std::vector<ConsumerId> expired;
   std::vector<ConsumerId> cancelling;
   for (const auto& [id, consumer] : consumers_) {
@@ -655,10 +649,9 @@ void DeliveryPath::on_timed_out(ConsumerId id, const v1::TimedOut& event) {
     const std::uint64_t tag = consumer->base + event.number();
     notice.set_timed_out_tag(consumer->head != nullptr ? consumer->head->partitions->tag_of(id, tag)
                                                        : tag);
-  } else if (const auto gets = timed_gets_.find(id); gets != timed_gets_.end()) {
-    const auto [session_id, queue] = gets->second;
-    session = sessions_.find(session_id);
-    notice.set_timed_out_tag(sessions_consumers_.at(session_id).gets.tag_of(queue, event.number()));
+  } else if (const auto fetched = gets_.timed_delivery(id, event.number())) {
+    session = sessions_.find(fetched->first);
+    notice.set_timed_out_tag(fetched->second);
   }
   if (session == nullptr || notice.timed_out_tag() == 0) return;
   *notice.mutable_reason() =
@@ -714,7 +707,7 @@ void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
   for (const ConsumerId id : ending) {
     if (Consumer* consumer = find(id)) finish_cancel(*consumer);
   }
-  for (auto& [session, state] : sessions_consumers_) state.gets.on_lost(lost);
+  gets_.on_lost(lost);
 }
 
 // ---- settles
@@ -826,7 +819,7 @@ void DeliveryPath::settle_removed(Session& session, const v1::Settle& settle) {
 void DeliveryPath::settle_gets(Session& session, const v1::Settle& settle) {
   const bool confirm = settle.confirm_id() != 0;
   const auto join = SettleConfirms::begin(session.id(), settle.confirm_id());
-  GetDeliveries::Settled settled = sessions_consumers_[session.id()].gets.settle(settle);
+  GetDeliveries::Settled settled = gets_.deliveries(session.id()).settle(settle);
   if (settled.stale) join->error = stale_error();
   if (!settled.invalid.empty()) join->error = invalid_tags_error(settled.invalid);
   for (GetDeliveries::Part& part : settled.parts) {
@@ -973,136 +966,6 @@ void DeliveryPath::await_quiet(ConsumerId member) {
 void DeliveryPath::review_soon(ConsumerId member) {
   start_timer();
   reviews_.insert(find(member)->head->id);
-}
-
-// ---- Get requests
-
-void DeliveryPath::get(const RequestContext& context, Session& session,
-                       const v1::QueueDefinition& queue, bool no_ack) {
-  const std::size_t unsettled = sessions_consumers_[session.id()].gets.unsettled();
-  if (unsettled >= kMaxUnsettledGets) {
-    return context.fail(
-        Code::kResourceError, queue.name(),
-        fmt::format("{} messages fetched with Get are unsettled; settle some first", unsettled));
-  }
-  if (!is_partitioned(queue)) return send_get({context, no_ack, {QueueId(queue.id())}});
-  get_from_partitions({context, no_ack, {}, QueueId(queue.id()), kMaxGetRetries});
-}
-
-void DeliveryPath::get_from_partitions(Get get) {
-  const v1::QueueDefinition* const found = catalog_.state().find_queue(get.partitioned);
-  if (found == nullptr) return get.context.fail(Code::kNotFound, "", "the queue was deleted");
-  const v1::QueueDefinition& queue = *found;
-  if (std::ranges::none_of(queue.partitions(), &v1::Partition::waits)) get.retries = 0;
-  // Only the queue itself can expire, so it must learn that it is in use.
-  v1::QueueRequest touch;
-  touch.set_queue_id(queue.id());
-  touch.mutable_status()->set_declared(true);
-  requests_.send(routes_.of(queue), std::move(touch), {}, {},
-                 [](v1::QueueReply&, const SharedBytes&) {});
-  const std::uint32_t count = partition_count(queue);
-  const std::uint64_t turn = get_turn_++;
-  for (int i = 0; i < queue.partitions_size(); ++i) {
-    // The sealed partitions have the oldest messages, so they are tried first.
-    const auto at = static_cast<std::uint32_t>(i);
-    const v1::Partition& partition =
-        queue.partitions(at < count ? static_cast<int>((turn + at) % count) : i);
-    const ShardRoute& route = routes_.of(ShardId(static_cast<std::uint16_t>(partition.shard())));
-    if (route.node != nullptr && route.node->up) get.queues.emplace_back(partition.id());
-  }
-  if (get.queues.empty()) get.queues.emplace_back(queue.partitions(0).id());
-  send_get(std::move(get));
-}
-
-void DeliveryPath::send_get(Get get) {
-  const QueueId id = get.queues.back();
-  get.queues.pop_back();
-  const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
-  const Session* const session = sessions_.find(get.context.session());
-  if (session == nullptr) return;
-  if (queue == nullptr) {  // the partition has just been deleted
-    v1::QueueReply empty;
-    return on_get_reply(get, id, empty, {});
-  }
-  GetDeliveries& gets = sessions_consumers_[session->id()].gets;
-  const ShardRoute& route = routes_.of(*queue);
-  v1::QueueRequest request;
-  request.set_queue_id(id.value);
-  request.mutable_get()->set_no_ack(get.no_ack);
-  if (route.node != nullptr) {
-    GetDeliveries::Subscription* subscription = gets.find(id);
-    if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
-    if (session->dialect().reports_timeouts) {
-      timed_gets_.try_emplace(subscription->id, session->id(), id);
-    }
-    request.mutable_get()->set_consumer(subscription->id.value);
-  }
-  NodeRequests::Options options;
-  options.wait_for_node = true;
-  options.no_timeout = true;
-  options.idempotent = !get.no_ack;
-  const std::uint64_t number = requests_.send(
-      route, std::move(request), catalog_.required_index_for(id), options,
-      [this, get, id, is_partition = queue->partition_of() != 0](v1::QueueReply& reply,
-                                                                 const SharedBytes& body) {
-        if (is_partition && reply.error().code() == static_cast<std::uint32_t>(Code::kNotFound))
-          reply.clear_error();
-        on_get_reply(get, id, reply, body);
-      });
-  // send() returns 0 if the request failed immediately.
-  if (number != 0) gets.pending_requests.insert(number);
-}
-
-void DeliveryPath::on_get_reply(const Get& get, QueueId queue, v1::QueueReply& reply,
-                                const SharedBytes& body) {
-  const RequestContext& context = get.context;
-  const auto state = sessions_consumers_.find(context.session());
-  if (state == sessions_consumers_.end()) return;
-  GetDeliveries& gets = state->second.gets;
-  gets.pending_requests.erase(reply.request_id());
-  if (!reply.has_error() && !reply.has_delivery() && !get.queues.empty()) return send_get(get);
-  if (reply.has_error()) return context.fail(reply.error());
-  v1::Reply answer;
-  v1::GetOk& result = *answer.mutable_get_ok();
-  result.set_remaining(reply.remaining());
-  if (!reply.has_delivery())
-    return get.retries > 0 ? count_remaining(get, answer, {}) : context.reply(std::move(answer));
-  result.set_found(true);
-  if (!result.mutable_batch()->ParseFromString(reply.delivery().batch())) {
-    return context.fail(Code::kInternalError, "", "cannot parse the node's reply");
-  }
-  if (!get.no_ack) {
-    result.set_tag(gets.delivered(*gets.find(queue), queue, reply.delivery().first_number()));
-  }
-  if (get.partitioned != QueueId()) return count_remaining(get, std::move(answer), body);
-  context.reply(std::move(answer), &body);
-}
-
-void DeliveryPath::count_remaining(Get get, v1::Reply answer, SharedBytes body) {
-  const QueueId id = get.partitioned;
-  auto counted = [this, get = std::move(get), answer = std::move(answer), body = std::move(body)](
-                     const v1::QueueReply& status, const SharedBytes&) mutable {
-    if (answer.get_ok().found()) {
-      answer.mutable_get_ok()->set_remaining(status.queue().ready());
-      return get.context.reply(std::move(answer), &body);
-    }
-    // New partitions open a moment after the old ones have drained. A client that gets messages
-    // until the queue is empty must not stop in between.
-    const v1::QueueDefinition* const queue = catalog_.state().find_queue(get.partitioned);
-    const auto is_busy_parent = [&](const v1::PartitionDescription& part) {
-      return !is_open(*queue, part.partition().id()) && part.ready() + part.unacked() > 0;
-    };
-    if (queue == nullptr || status.queue().ready() == 0 ||
-        std::ranges::any_of(status.queue().partitions(), is_busy_parent))
-      return get.context.reply(std::move(answer));
-    --get.retries;
-    deferred_gets_.push_back(std::move(get));
-  };
-  const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
-  if (queue == nullptr) return counted({}, {});
-  v1::QueueRequest request;
-  request.mutable_status();
-  requests_.send(*queue, std::move(request), {}, {}, std::move(counted));
 }
 
 }  // namespace segue::router

@@ -17,14 +17,14 @@
 #include "common/process/logging.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/consumer.h"
-#include "router/delivery/get_deliveries.h"
+#include "router/delivery/get_path.h"
 #include "router/delivery/settle_confirms.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
 
-/// Manages consumers and Get requests. Forwards deliveries to clients without parsing them, and
+/// Manages consumers. Forwards deliveries to clients without parsing them, and
 /// forwards settles (acks, rejects and requeues) to nodes. Resubscribes consumers after
 /// reconnecting to their node. Not thread-safe.
 class DeliveryPath final : private PartitionedConsumer::Output {
@@ -42,8 +42,7 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   /// If the consumer was the last one of an auto-delete queue, replies once the queue is deleted.
   void cancel(const RequestContext& context, Session& session, const v1::Cancel& cancel);
   void qos(const RequestContext& context, Session& session, const v1::Qos& qos);
-  void get(const RequestContext& context, Session& session, const v1::QueueDefinition& queue,
-           bool no_ack);
+  GetPath& gets() { return gets_; }
   void on_settle(Session& session, const v1::Settle& settle);
   /// A receipt that is known to cover only a few `bytes` waits briefly, because an ack that follows
   /// makes it unnecessary.
@@ -96,19 +95,18 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
   /// detect leaks.
   std::size_t retained_count() const {
-    return consumers_.size() + sessions_consumers_.size() + timed_gets_.size() +
+    return consumers_.size() + sessions_consumers_.size() + gets_.retained_count() +
            confirms_.pending();
   }
 
  private:
-  /// The consumers and Get deliveries of one session.
+  /// The consumers of one session.
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
     /// The client-chosen consumer numbers already used in this session, which must not be reused.
     /// Number N is stored as N - 1, because RangeSet cannot hold 2^64 - 1. If the numbers have too
     /// many gaps, the lowest are forgotten.
     RangeSet used_numbers;
-    GetDeliveries gets;
     std::size_t settled_ranges = 0;  // in all of the session's consumers
     std::size_t metadata_bytes = 0;  // the consumers' tags and arguments
     /// Lets the router recognize late acks from cancelled consumers. When a node disconnects, it
@@ -127,15 +125,6 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   struct Receipt {
     std::uint64_t tag = 0;
     std::uint64_t bytes = 0;
-  };
-
-  /// A Get request, and the partitions that it has yet to try, the next one last.
-  struct Get {
-    RequestContext context;
-    bool no_ack;
-    std::vector<QueueId> queues;
-    QueueId partitioned{};  // the queue, if it has partitions
-    int retries = 0;        // how often it may still wait for new partitions to open
   };
 
   void write(std::uint64_t first_tag, PartitionedConsumer::Batch& batch) override;
@@ -158,12 +147,9 @@ class DeliveryPath final : private PartitionedConsumer::Output {
                       const SettleConfirms::JoinPtr& join);
   void add_receipt(const Consumer& consumer, std::uint64_t tag, std::optional<std::uint64_t> bytes);
   void start_timer();
-  void get_from_partitions(Get get);
-  void send_get(Get get);
-  /// Completes a Get on a partitioned queue, with the count of all partitions.
-  void count_remaining(Get get, v1::Reply answer, SharedBytes body);
 
   void list_readers(SessionId session, const SessionConsumers& state);
+  void list_readers(SessionId session, const GetDeliveries& gets);
   void recheck_access(const Reader& reader);
   void send_receipt(ConsumerId id, std::uint64_t tag);
   Consumer* find(ConsumerId id);
@@ -202,7 +188,6 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   void send_settle_error(SessionId session_id, const v1::Error& error);
   void finish_settle(const SettleConfirms::JoinPtr& join, bool invalid);
   bool may_confirm(Session& session, const v1::Settle& settle);
-  void on_get_reply(const Get& get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
 
   LimitsConfig limits_;
   const Duration subscribe_timeout_;
@@ -214,18 +199,15 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   Logger& log_;
   SettleConfirms confirms_;
   std::uint64_t next_id_ = 1;
+  GetPath gets_;
   std::unordered_map<ConsumerId, std::unique_ptr<Consumer>> consumers_;
   std::unordered_map<QueueId, std::set<ConsumerId>> by_queue_;
   std::unordered_map<SessionId, SessionConsumers> sessions_consumers_;
-  /// The session and queue of each subscription that tracks gets, if the session reports timeouts.
-  std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_gets_;
   std::map<ConsumerId, Receipt> receipts_;  // not sent yet
   std::set<ConsumerId> reviews_;
-  TimePoint timer_{};               // for `receipts_` and `reviews_`
-  std::size_t parts_ = 0;           // the entries of `consumers_` that clients do not know
-  std::uint64_t get_turn_ = 0;      // rotates the partition that a Get tries first
-  std::vector<Get> deferred_gets_;  // until the next tick
-  bool users_changed_ = false;      // since `unchecked_` was last filled
+  TimePoint timer_{};           // for `receipts_` and `reviews_`
+  std::size_t parts_ = 0;       // the entries of `consumers_` that clients do not know
+  bool users_changed_ = false;  // since `unchecked_` was last filled
   std::deque<Reader> unchecked_;
   v1::RawDeliverFrame deliver_frame_;  // reused to avoid allocations
 };

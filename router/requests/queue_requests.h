@@ -23,7 +23,7 @@ class QueueRequests {
   /// `name` differs from the request's queue only for direct reply-to.
   void consume(const RequestContext& context, Session& session, const v1::Consume& request,
                const std::string& name);
-  void get(const RequestContext& context, Session& session, const v1::Get& request);
+  void get(const RequestContext& context, const v1::Get& request);
 
  private:
   /// Fills in the reply to the client from the node's successful answer.

@@ -1,0 +1,78 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "router/catalog/catalog_view.h"
+#include "router/delivery/get_deliveries.h"
+#include "router/nodes/node_requests.h"
+#include "router/session/request_context.h"
+#include "router/session/session_table.h"
+
+namespace segue::router {
+
+/// Runs Get requests, and owns each session's unsettled deliveries from them. A Get on a
+/// partitioned queue tries one partition after another. Not thread-safe.
+class GetPath {
+ public:
+  /// `next_id` is the counter from which all subscriptions take their ids. The references must
+  /// outlive this object.
+  GetPath(const CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
+          NodeRequests& requests, std::uint64_t& next_id)
+      : catalog_(catalog),
+        routes_(routes),
+        sessions_(sessions),
+        requests_(requests),
+        next_id_(next_id) {}
+
+  /// Requires that the session may read `queue`.
+  void get(const RequestContext& context, const v1::QueueDefinition& queue, bool no_ack);
+  void on_tick();
+  /// Invalidates the deliveries that were made over the selected routes.
+  void on_lost(const RouteFilter& lost);
+  /// Abandons the session's pending requests. The caller must end its subscriptions.
+  void end_session(SessionId session);
+
+  GetDeliveries& deliveries(SessionId session) { return deliveries_[session]; }
+  const std::unordered_map<SessionId, GetDeliveries>& all() const { return deliveries_; }
+  /// Returns null if the session has used no Get.
+  const GetDeliveries* find(SessionId session) const;
+  /// Returns the session and the client's tag for a node's delivery `number`, if the session
+  /// reports timeouts. The tag is 0 if the delivery is settled.
+  std::optional<std::pair<SessionId, std::uint64_t>> timed_delivery(ConsumerId subscription,
+                                                                    std::uint64_t number) const;
+  /// Returns the number of records in memory. Used to detect leaks.
+  std::size_t retained_count() const { return deliveries_.size() + timed_.size(); }
+
+ private:
+  /// A Get request, and the partitions that it has yet to try, the next one last.
+  struct Get {
+    RequestContext context;
+    bool no_ack;
+    std::vector<QueueId> queues;
+    QueueId partitioned{};  // the queue, if it has partitions
+    int retries = 0;        // how often it may still wait for new partitions to open
+  };
+
+  void get_from_partitions(Get get);
+  void send(Get get);
+  void on_reply(const Get& get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
+  /// Completes a Get on a partitioned queue, with the count of all partitions.
+  void finish_partitioned(Get get, v1::Reply answer, SharedBytes body);
+
+  const CatalogView& catalog_;
+  ShardRoutes& routes_;
+  SessionTable& sessions_;
+  NodeRequests& requests_;
+  std::uint64_t& next_id_;
+  std::unordered_map<SessionId, GetDeliveries> deliveries_;
+  /// The session and queue of each subscription, if the session reports timeouts.
+  std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_;
+  std::uint64_t turn_ = 0;     // rotates the partition that a Get tries first
+  std::vector<Get> deferred_;  // until the next tick
+};
+
+}  // namespace segue::router
