@@ -284,6 +284,7 @@ void CatalogState::update_queue(const v1::QueueDefinition& definition) {
   auto queue = std::make_shared<v1::QueueDefinition>(*found->second);
   *queue->mutable_arguments() = definition.arguments();
   *queue->mutable_partitions() = definition.partitions();
+  *queue->mutable_former_partitions() = definition.former_partitions();
   queue->set_key_source(definition.key_source());
   refund(*found->second);
   charge(*queue);

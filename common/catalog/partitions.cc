@@ -42,10 +42,9 @@ std::uint64_t Partitioner::hash(std::string_view header) const {
   return id.empty() ? KeySource::kNoKey : xxh3_64(id);
 }
 
-const v1::Partition& Partitioner::choose(std::uint64_t hash, std::uint64_t spread) const {
+int Partitioner::index(std::uint64_t hash, std::uint64_t spread, std::uint32_t count) {
   // The low bits of the hash select the fair lane.
-  const std::uint64_t number = hash == KeySource::kNoKey ? spread : hash >> 32;
-  return queue_.partitions(static_cast<int>(number % partition_count(queue_)));
+  return static_cast<int>((hash == KeySource::kNoKey ? spread : hash >> 32) % count);
 }
 
 }  // namespace segue

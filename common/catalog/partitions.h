@@ -46,7 +46,11 @@ class Partitioner {
   /// else KeySource::kNoKey.
   std::uint64_t hash(std::string_view header) const;
   /// Returns the partition for a result of hash(). Messages without a key go by `spread`.
-  const v1::Partition& choose(std::uint64_t hash, std::uint64_t spread) const;
+  const v1::Partition& choose(std::uint64_t hash, std::uint64_t spread) const {
+    return queue_.partitions(index(hash, spread, partition_count(queue_)));
+  }
+  /// Returns the index that choose() selects in a layout of `count` partitions.
+  static int index(std::uint64_t hash, std::uint64_t spread, std::uint32_t count);
 
  private:
   const v1::QueueDefinition& queue_;

@@ -37,10 +37,14 @@ bool resize(const CatalogState& state, std::uint32_t count, v1::QueueDefinition&
     itself.set_shard(queue.shard());
     itself.set_count(1);
   }
+  auto& former = *queue.mutable_former_partitions();
   for (v1::Partition& partition : *queue.mutable_partitions()) {
-    if (partition.state() == v1::Partition::STATE_OPEN)
-      partition.set_state(v1::Partition::STATE_DRAINING);
+    if (partition.state() != v1::Partition::STATE_OPEN) continue;
+    partition.set_state(v1::Partition::STATE_DRAINING);
+    *former.Add() = partition;
   }
+  while (former.size() > kMaxListedPartitions)
+    former.DeleteSubrange(0, static_cast<int>(former[0].count()));
   add_partitions(state, count, queue);
   return true;
 }

@@ -38,6 +38,8 @@ constexpr std::size_t kMinHoldsPerStream = 64;
 /// How long to wait before dropping an unroutable dead letter. A client may have just created a
 /// binding that this node has not learned about yet.
 constexpr std::int64_t kUnroutableGraceMs = 1000;
+/// How far the clock of a shard's previous leader may be ahead.
+constexpr std::int64_t kMaxLeaderSkewMs = 10'000;
 
 /// Returns the prefix of the producer id that `messages` uses to publish dead letters. The caller
 /// appends the target queue's id, so that each target detects duplicates separately.
@@ -80,6 +82,10 @@ const DeadLetterForwarder::StreamPtr& DeadLetterForwarder::stream_of(const Lane&
   stream = std::make_shared<DeadLetterStream>();
   stream->lane = lane.messages.id();
   stream->tenant = tenant;
+  // An earlier leader may have sent its letters to any layout.
+  const auto oldest = lane.messages.dead().from_number(0);
+  if (oldest && oldest->time_ms > shards_.of(lane).serving_since_ms + kMaxLeaderSkewMs)
+    stream->first_unseen_id = transport_->next_queue_id();
   return stream;
 }
 
@@ -256,11 +262,10 @@ bool DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& ra
       return false;
     }
     budget_.spend(kTargetCheckWork);
-    if (may_send(turn, *target, range.first_number)) {
+    if (const auto to = recipient(turn, *target, range.first_number)) {
       const bool delayed = target->delayed && !rewritten_.delayed_header.empty();
-      sender_.add(turn.stream, scan, *target,
-                  delayed ? rewritten_.delayed_header : rewritten_.header, body,
-                  rewritten_.min_catalog_index);
+      sender_.add(turn.stream, scan, *to, delayed ? rewritten_.delayed_header : rewritten_.header,
+                  body, rewritten_.min_catalog_index);
       ++copies;
     } else {
       scan.attempt->complete = false;
@@ -319,33 +324,28 @@ bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
   return true;
 }
 
-bool DeadLetterForwarder::awaits_resize(const Turn& turn, const DeadLetterTarget& target,
-                                        std::uint64_t number) {
+std::optional<DeadLetterTarget> DeadLetterForwarder::recipient(const Turn& turn,
+                                                               const DeadLetterTarget& target,
+                                                               std::uint64_t number) {
   DeadLetterStream& stream = *turn.stream;
-  const DeadLetterHolds::Destination whole{DeadLetterHolds::kNowhere.shard, target.partition_of};
-  if (QueueId& layout = stream.layouts[target.partition_of]; layout != target.layout) {
-    const bool may_be_refused = std::ranges::any_of(stream.unanswered, [&](const auto& sent) {
-      return sent.second.public_id == target.partition_of && sent.first < target.layout;
-    });
-    if (!may_be_refused) layout = target.layout;
-    // Start again from the oldest letter, because any hold may stand for a sealed partition.
-    if (may_be_refused || stream.holds.size() > 0)
-      stream.holds.hold(whole, stream.settled_below, HoldCause::kFull, clock_.now);
+  const auto is_held = [&](const auto& at) {
+    return stream.holds.blocks({at.shard}, number, turn.is_retry) ||
+           stream.holds.blocks({at.shard, at.queue}, number, turn.is_retry);
+  };
+  DeadLetterTarget chosen{target.queue, target.shard, target.delayed, target.partition_of};
+  for (const DeadLetterTarget::Former& former : target.former) {
+    if (former.replaced_by < stream.first_unseen_id) continue;
+    if (is_held(former)) return std::nullopt;
+    const auto refused = stream.refused_from.find(former.queue);
+    if (refused != stream.refused_from.end() && number >= refused->second) continue;
+    chosen.queue = former.queue;
+    chosen.shard = former.shard;
+    break;
   }
-  return stream.holds.blocks(whole, number, turn.is_retry);
-}
-
-bool DeadLetterForwarder::may_send(const Turn& turn, const DeadLetterTarget& target,
-                                   std::uint64_t number) {
-  if (target.partition_of != QueueId() && awaits_resize(turn, target, number)) return false;
-  DeadLetterHolds& holds = turn.stream->holds;
-  if (holds.blocks({target.shard}, number, turn.is_retry) ||
-      holds.blocks({target.shard, target.queue}, number, turn.is_retry)) {
-    return false;
-  }
-  if (sender_.available(target.shard)) return true;
-  holds.hold({target.shard}, number, HoldCause::kUnavailable, clock_.now);
-  return false;
+  if (is_held(chosen)) return std::nullopt;
+  if (sender_.available(chosen.shard)) return chosen;
+  stream.holds.hold({chosen.shard}, number, HoldCause::kUnavailable, clock_.now);
+  return std::nullopt;
 }
 
 void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::Range& range) {
@@ -417,6 +417,11 @@ void DeadLetterForwarder::on_full(const v1::ShardConfirm& confirm) {
   }
   batch->letters.erase(batch->letters.begin(),
                        batch->letters.begin() + static_cast<std::ptrdiff_t>(stored));
+  if (std::ranges::any_of(confirm.refusals(), &v1::QueueRefusal::sealed)) {
+    std::uint64_t& from =
+        batch->stream->refused_from.try_emplace(batch->target.queue, UINT64_MAX).first->second;
+    from = std::min(from, batch->letters.front()->number);
+  }
   on_failed(*batch, HoldCause::kFull);
 }
 

@@ -108,10 +108,10 @@ class DeadLetterForwarder final : public DeadLetterListener {
   bool forward(const Turn& turn, const DeadLetters::Range& range, const MessageRun& run);
   /// Sets `rewritten_`. Returns false if the budget ran out.
   bool rewrite(const Turn& turn, const DeadLetters::Range& range, const MessageRun& run);
-  /// Returns true if the letter could overtake one that was sent before its target was resized.
-  bool awaits_resize(const Turn& turn, const DeadLetterTarget& target, std::uint64_t number);
-  /// Returns true if `target` may receive the letter now. Otherwise a hold covers the letter.
-  bool may_send(const Turn& turn, const DeadLetterTarget& target, std::uint64_t number);
+  /// Returns the queue to which the letter for `target` must be sent now, or nullopt if a hold
+  /// covers the letter. A sealed partition may have stored it, so it goes there until refused.
+  std::optional<DeadLetterTarget> recipient(const Turn& turn, const DeadLetterTarget& target,
+                                            std::uint64_t number);
   void drop_unroutable(const Turn& turn, const DeadLetters::Range& range);
   void end_part(Lane& lane, DeadLetterStream& stream, DeadLetterAttempt& attempt);
   void remove(Lane& lane, DeadLetterStream& stream, std::uint64_t number, Sequence sequence);

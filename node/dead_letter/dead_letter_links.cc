@@ -15,6 +15,29 @@ namespace {
 /// Target frame size, large enough to amortize the per-frame overhead.
 constexpr std::size_t kFrameBytes = 1 << 20;
 
+/// Returns the partition of `queue` for a letter with the serialized `header`.
+DeadLetterTarget partition_target(const v1::QueueDefinition& queue, std::string_view header,
+                                  bool delayed) {
+  const auto shard_of = [](const v1::Partition& partition) {
+    return ShardId(static_cast<std::uint16_t>(partition.shard()));
+  };
+  const Partitioner partitioner(queue);
+  const std::uint64_t hash = partitioner.hash(header);
+  // A resend must choose the same partition, so letters without a key go by their source queue.
+  const std::uint64_t spread = xxh3_64(find_header(header, "x-last-death-queue"));
+  const v1::Partition& open = partitioner.choose(hash, spread);
+  DeadLetterTarget target{QueueId(open.id()), shard_of(open), delayed, QueueId(queue.id())};
+  const auto& former = queue.former_partitions();
+  for (int first = 0; first < former.size();) {
+    const std::uint32_t count = former[first].count();
+    const v1::Partition& chosen = former[first + Partitioner::index(hash, spread, count)];
+    first += static_cast<int>(count);
+    const v1::Partition& next = first < former.size() ? former[first] : queue.partitions(0);
+    target.former.push_back({QueueId(chosen.id()), shard_of(chosen), QueueId(next.id())});
+  }
+  return target;
+}
+
 }  // namespace
 
 /// The link to one node.
@@ -114,15 +137,9 @@ std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost,
       targets.push_back({id, ShardId(static_cast<std::uint16_t>(queue->shard())), delayed});
       continue;
     }
-    // A resend must choose the same partition, so letters without a key go by their source queue.
     const std::string serialized = header.SerializeAsString();
     budget.spend(RoutingBudget::header_work(serialized.size()));
-    const Partitioner partitioner(*queue);
-    const v1::Partition& partition = partitioner.choose(
-        partitioner.hash(serialized), xxh3_64(find_header(serialized, "x-last-death-queue")));
-    targets.push_back({QueueId(partition.id()),
-                       ShardId(static_cast<std::uint16_t>(partition.shard())), delayed, id,
-                       QueueId(queue->partitions(0).id())});
+    targets.push_back(partition_target(*queue, serialized, delayed));
   }
   if (catalog_.partition_count() > 0) std::ranges::sort(targets, {}, &DeadLetterTarget::queue);
   return catalog_.index();

@@ -42,6 +42,7 @@ class DeadLetterLinks final : public DeadLetterTransport {
                                     RouteWalk& walk, RoutingBudget& budget,
                                     std::vector<DeadLetterTarget>& targets) override;
   bool routes_are_current() const override { return options_.catalog_is_current(); }
+  QueueId next_queue_id() const override { return QueueId(catalog_.next_queue_id()); }
   bool reachable(ShardId shard) override;
   void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
                CatalogIndex min_catalog_index) override;

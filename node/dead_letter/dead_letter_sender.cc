@@ -113,7 +113,6 @@ void DeadLetterSender::send(Part& part) {
   DeadLetterStream::Unanswered& unanswered = stream.unanswered[batch.target.queue];
   publish.set_follows_seq(unanswered.last_number);
   unanswered.last_number = std::max(unanswered.last_number, last);
-  unanswered.public_id = batch.target.public_id();
   ++unanswered.batches;
   ShardFlow& flow = flows_[batch.target.shard];
   publish.set_resumes(std::exchange(flow.refusing, false));

@@ -69,7 +69,6 @@ struct DeadLetterStream {
   struct Unanswered {
     std::uint32_t batches = 0;
     std::uint64_t last_number = 0;
-    QueueId public_id;
   };
 
   /// Returns the first letters of `dead` from `number` on that are not `done`.
@@ -93,7 +92,10 @@ struct DeadLetterStream {
   DeadLetterHolds holds;
   RangeSet done;  // the letters from `settled_below` on that were forwarded or dropped
   std::map<QueueId, Unanswered> unanswered;
-  std::map<QueueId, QueueId> layouts;  // DeadLetterTarget::layout of each partitioned target
+  /// None of the letters was sent to a layout whose successor has lower ids than this.
+  QueueId first_unseen_id;
+  /// The first letter that each sealed partition has refused. It has none of the later ones either.
+  std::map<QueueId, std::uint64_t> refused_from;
   bool in_line = false;
   bool retry_went_first = false;
   bool closed = false;  // true if the results of its batches no longer matter

@@ -22,8 +22,13 @@ struct DeadLetterTarget {
   bool delayed = false;
   /// Set if `queue` is a partition of the queue with this id.
   QueueId partition_of{};
-  /// The lowest id among that queue's open partitions. Each resize raises it.
-  QueueId layout{};
+  /// A partition that the letter would have gone to before a resize.
+  struct Former {
+    QueueId queue;
+    ShardId shard;
+    QueueId replaced_by;  // the lowest id in the next layout
+  };
+  std::vector<Former> former{};  // oldest first
 
   /// Returns the id under which clients know the queue.
   QueueId public_id() const { return partition_of != QueueId() ? partition_of : queue; }
@@ -45,6 +50,8 @@ class DeadLetterTransport {
   /// Returns false while route() may lack queues and bindings, because this node has lost the
   /// catalog leader.
   virtual bool routes_are_current() const { return true; }
+  /// Returns an id above those of all queues and partitions that route() has used so far.
+  virtual QueueId next_queue_id() const { return {}; }
   /// Returns true if the shard's node is connected. Otherwise starts connecting to it.
   virtual bool reachable(ShardId shard) = 0;
   /// Sends a batch of dead letters at the end of the loop iteration. Reports exactly one result to

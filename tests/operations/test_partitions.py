@@ -9,7 +9,7 @@ from pika import spec
 
 from amqp_client import Closed, properties
 from cluster import eventually
-from queue_helpers import bodies, cluster_for, open_channel, pending, publish, refusal, set_policy, status, take
+from queue_helpers import bodies, cluster_for, interrupt, open_channel, pending, publish, refusal, set_policy, status, take
 from test_keyed_queues import BY_ID, by_key, consumer, key_of, send
 
 KEYS = [f"key{number}" for number in range(40)]
@@ -276,6 +276,33 @@ def test_dead_letters_keep_their_order_while_their_target_is_resized(cluster, ch
     thread.join()
     received += take(taker, len(sent) - len(received))
     assert by_key(bodies(received)) == by_key(sent)
+
+
+@pytest.mark.parametrize("crash", [False, True])
+def test_dead_letters_that_are_resent_after_a_resize_arrive_once(cluster, channel, crash):
+    # The full queue keeps the letters in their source, which resends them to both targets.
+    channel.declare("k", arguments=BY_ID)
+    channel.declare("full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+    channel.declare("source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout"})
+    for queue in "k", "full":
+        channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+    sent = []
+    for number, count in enumerate([4, 2, 8]):
+        batch = [f"{key}:{number}".encode() for key in KEYS[:6]]
+        publish(cluster, "source", batch, lambda body: {"correlation_id": key_of(body)})
+        sent += batch
+        assert by_key(bodies(take(taker := consumer(cluster, 100), len(batch)))) == by_key(batch)
+        taker.close()
+        resize(cluster, count)
+        eventually(lambda: states(cluster) == [(count, "open")] * count)
+    if crash:
+        interrupt(cluster, "source", "kill")
+    taker = open_channel(cluster, 100)
+    taker.consume("full")
+    assert bodies(take(taker, len(sent))) == sent
+    eventually(lambda: json.loads(cluster.segue("queue", "show", "source", "--json"))["dead_lettering"] == 0)
+    eventually(lambda: status(cluster, "k")["state"] == "running")
+    assert status(cluster, "k")["messages"] == 0
 
 
 def test_a_full_partition_refuses_under_the_name_of_the_queue(cluster, channel):
