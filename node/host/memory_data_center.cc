@@ -65,7 +65,7 @@ struct DiskBackedParts {
                 options.ack_delay},
         damage(disk, queues, shards),
         read_ahead(damage, queues, shards, memory, log),
-        streams(damage, queues, memory, log),
+        streams(damage, queues, memory, clock, log),
         flusher(disk, queues, memory, gate, clock, log),
         spiller(queues, memory, flusher, read_ahead, clock),
         checkpointer({options.checkpoint_after_bytes(), options.checkpoint_interval}, disk, queues,
@@ -178,7 +178,7 @@ struct MemoryDataCenter::Parts {
   }
   // Returns the time until the next timer that concerns queues or their messages.
   Duration next_timer_in() {
-    Duration soonest = unused.next_in();
+    Duration soonest = std::min(unused.next_in(), open().streams.next_read_in());
     for (const ShardSettler* settler : open().unflushed)
       soonest = std::min(soonest, settler->flush_due_in());
     const std::int64_t next_ms =
@@ -529,6 +529,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   parts_->set_time(now, wall_ms);
   open.subscriptions.begin_deliveries();
   open.read_ahead.end_iteration();
+  open.streams.start_reads();
   parts_->unused.end_iteration();
   parts_->release_due_retries();
   open.delays.end_iteration();

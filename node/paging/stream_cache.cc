@@ -14,6 +14,11 @@ constexpr std::uint64_t kProbeBytes = 4 << 10;
 /// Queues share the thread that reads, so they never wait for more chunks than this.
 constexpr std::size_t kMaxStreamReads = 2;
 constexpr std::uint32_t kTicksPerSweep = 10;
+/// For this long after a publish to a queue, reads are small and have a pause between them. A
+/// replay at full speed would occupy the CPUs that confirms need.
+constexpr Duration kYieldTime = std::chrono::seconds(1);
+constexpr std::uint64_t kYieldingChunkBytes = 256 << 10;
+constexpr double kYieldingReadsPerSecond = 300;
 
 }  // namespace
 
@@ -65,12 +70,23 @@ void StreamCache::request(const Queue& stream, Sequence from, Access access) {
   const std::uint64_t share = capacity() / (2 * std::uint64_t{stream.consumer_count()} + 8);
   waiting_.emplace_back(key, access == Access::kRandom
                                  ? kProbeBytes
-                                 : std::clamp(share, kMinChunkBytes, kMaxChunkBytes));
+                                 : std::clamp(share, kMinChunkBytes,
+                                              yields() ? kYieldingChunkBytes : kMaxChunkBytes));
   start_reads();
 }
 
+bool StreamCache::yields() const {
+  return clock_.now - kYieldTime < queues_.activity().queue_published_at;
+}
+
+Duration StreamCache::next_read_in() const {
+  return waiting_.empty() || reads_ > 0 ? Duration::max()
+                                        : std::max(next_read_at_ - clock_.now, Duration::zero());
+}
+
 void StreamCache::start_reads() {
-  while (!waiting_.empty() && reads_ < (memory_.above_block_mark() ? 1 : kMaxStreamReads)) {
+  while (!waiting_.empty() && clock_.now >= next_read_at_ &&
+         reads_ < (yields() || memory_.above_block_mark() ? 1 : kMaxStreamReads)) {
     const auto [key, bytes] = waiting_.front();
     waiting_.pop_front();
     const Queue* const stream = queues_.find_queue(key.first);
@@ -95,6 +111,14 @@ void StreamCache::on_read(const Key& key, const Result<storage::LoadedMessages>&
                                    {"through", result->corrupt.back()}});
     }
     add(key, memory_.tracked(*result));
+    if (yields()) {
+      // Reading must stay faster than the stream grows, or its readers would never catch up.
+      const auto messages =
+          static_cast<double>(result->scanned_through.next().value - key.second.value);
+      const double growth = stream->traffic->rate(Flow::kPublished, clock_.now) / messages;
+      const std::chrono::duration<double> pause(1 / (kYieldingReadsPerSecond + 4 * growth));
+      next_read_at_ = clock_.now + std::chrono::duration_cast<Duration>(pause);
+    }
     requested_.erase(key);
     queues_.wake(*stream);
   } else {

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
 #include "node/queue/queue_table.h"
@@ -22,8 +23,9 @@ namespace segue::node {
 class StreamCache {
  public:
   /// The references must outlive this object and its pending disk reads.
-  StreamCache(DamageDetector& damage, QueueTable& queues, MemoryBudget& memory, Logger& log)
-      : damage_(damage), queues_(queues), memory_(memory), log_(log) {}
+  StreamCache(DamageDetector& damage, QueueTable& queues, MemoryBudget& memory,
+              const LoopTime& clock, Logger& log)
+      : damage_(damage), queues_(queues), memory_(memory), clock_(clock), log_(log) {}
 
   enum class Access : std::uint8_t { kSequential, kRandom };
 
@@ -32,6 +34,9 @@ class StreamCache {
   std::optional<MessageRun> find(const Queue& stream, Sequence from, Access access);
   /// Frees the chunks that nobody is reading, and lets readers retry failed reads.
   void on_tick();
+  /// Starts the reads that are due. Call in every loop iteration, and within next_read_in().
+  void start_reads();
+  Duration next_read_in() const;
 
  private:
   using Key = std::pair<QueueId, Sequence>;
@@ -44,15 +49,17 @@ class StreamCache {
   };
 
   std::uint64_t capacity() const;
+  /// Returns true while reads are slowed down in favour of publishers.
+  bool yields() const;
   Chunk* find_chunk(const Key& key);
   void request(const Queue& stream, Sequence from, Access access);
-  void start_reads();
   void on_read(const Key& key, const Result<storage::LoadedMessages>& result);
   void add(const Key& key, const storage::LoadedMessages& loaded);
 
   DamageDetector& damage_;
   QueueTable& queues_;
   MemoryBudget& memory_;
+  const LoopTime& clock_;
   Logger& log_;
   std::map<Key, Chunk> chunks_;
   std::uint64_t bytes_ = 0;
@@ -63,6 +70,7 @@ class StreamCache {
   std::set<Key> requested_;                          // waiting, being read or in `failed_`
   std::vector<Key> failed_;
   std::size_t reads_ = 0;
+  TimePoint next_read_at_{};
 };
 
 }  // namespace segue::node

@@ -9,7 +9,7 @@
 namespace segue::node {
 
 /// Counts the activity of all queues since the node started, including queues that have since been
-/// deleted or moved. The counts are only reported, never acted on. Reactor thread only.
+/// deleted or moved. Reactor thread only.
 struct NodeActivity {
   /// Adds to the traffic of the node, and of the queue that owns `lane`.
   void count(const Lane& lane, Flow flow, std::uint64_t messages, TimePoint now) {
@@ -28,7 +28,8 @@ struct NodeActivity {
 
   TrafficMeter traffic;
   DiscardCounts discards;
-  std::uint64_t consumers = 0;  // the current number
+  std::uint64_t consumers = 0;                      // the current number
+  TimePoint queue_published_at = TimePoint::min();  // the last publish, except to a stream
 };
 
 }  // namespace segue::node

@@ -198,7 +198,8 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   std::vector<NumberRange> seqs;
   std::vector<PartialRefusal> refusals;
   if (!producer.empty() && work.plan.refusals().empty()) {
-    seqs = seq_ranges(work.checked, work.fresh);
+    seqs =
+        publish.owns_gaps() ? std::vector{work.checked.seqs} : seq_ranges(work.checked, work.fresh);
   } else if (!producer.empty()) {
     const std::vector<std::uint32_t> accepted = work.plan.accepted_positions();
     seqs = seq_ranges(work.checked, accepted);

@@ -426,6 +426,7 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
       activity.count_dead_lettered(lane, DiscardReason::kMaxlen, target.count(*batch));
     } else {
       activity.count(lane, Flow::kPublished, target.count(*batch), context_.clock.now);
+      if (!lane.queue_settings().stream) activity.queue_published_at = context_.clock.now;
     }
   }
   if (target.first_dead_number > 0) {

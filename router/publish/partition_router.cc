@@ -1,5 +1,7 @@
 #include "router/publish/partition_router.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <numeric>
 #include <string>
@@ -192,13 +194,21 @@ void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece,
         position);
   }
   line.layout = queue.partitions(0).id();
+  const std::string key_source = fmt::format(" {:x}", xxh3_64(queue.key_source()) >> 16);
+  // If so, the numbers that one part skips all belong to other partitions.
+  const bool is_consecutive =
+      original.seq(piece.positions.back()) - original.seq(piece.positions.front()) <
+      piece.positions.size();
   for (auto& [index, positions] : by_index) {
     const v1::Partition& partition = queue.partitions(static_cast<int>(index));
     auto part = make_part(*piece.whole, std::move(positions));
     // A shard skips a sequence number that it has stored for any queue, so each partition needs its
-    // own producer id.
-    if (!producer.empty())
+    // own producer id. The id also names the key source, which decides where the gaps belong.
+    if (!producer.empty()) {
       part->wire.mutable_producer_id()->append(1, '\0').append(std::to_string(partition.id()));
+      part->wire.mutable_producer_id()->append(key_source);
+    }
+    part->wire.set_owns_gaps(is_consecutive);
     part->wire.set_shard(partition.shard());
     v1::QueueTarget& target = *part->wire.add_targets();
     target.set_queue_id(partition.id());
