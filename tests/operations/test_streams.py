@@ -128,8 +128,10 @@ def test_readers_continue_without_a_gap_or_a_repeat(make_cluster, fault):
     eventually(lambda: status(cluster, "s")["stream"]["readers"] == {"me": 20})
     pending(named, "s")
     named.close()
+    # A position is logged without a sync. The confirm of a later message proves that it is on disk.
+    publish(cluster, "s", numbered(range(500, 501)))
     interrupt(cluster, "s", fault)
-    publish(cluster, "s", numbered(range(500, 600)))
+    publish(cluster, "s", numbered(range(501, 600)))
     assert offsets(seen + take(behind, 500)) == list(range(600))
     assert offsets(take(waiting, 100)) == list(range(500, 600))
     assert offsets(take(reader(cluster, "first", 1, "me", TRACKED), 1)) == [20]
