@@ -122,7 +122,7 @@ def quiet_latency(backlog):
         publisher, consumer = open_channel(cluster), open_channel(cluster, prefetch=1)
         consumer.consume(QUEUE)
         latencies = []
-        for number in range(1000):
+        for number in range(3000):
             key = f"quiet-{number}"
             started = time.monotonic()
             publisher.publish(QUEUE, key.encode(), encoded=properties(delivery_mode=2, correlation_id=key))
@@ -133,7 +133,7 @@ def quiet_latency(backlog):
                 if message.body == key.encode():
                     latencies[-1] = time.monotonic() - started
                     break
-        return sorted(latencies)[950] * 1000
+        return [sorted(part)[950] * 1000 for part in (latencies[:1000], latencies[-1000:])]
 
 
 def fairness():
@@ -141,8 +141,9 @@ def fairness():
         with segue(policy) as cluster:
             return load(cluster, "classic", "both", seconds=4, keys=10_000)["rate"]
 
-    yield ("p95 delivery of quiet keys beside 1,000,000 messages against none, ms", quiet_latency(1_000_000),
-           quiet_latency(0), "at most 3")
+    # During the first 1,000 keys, the node is still writing the backlog to its segments.
+    for when, *figures in zip(("just published", "waiting"), quiet_latency(1_000_000), quiet_latency(0)):
+        yield f"p95 delivery of quiet keys beside 1,000,000 messages, {when}, against none, ms", *figures, "at most 3"
     yield "a fair queue with 10,000 keys against an ordinary one, messages/s", rate(KEYED | {"fair": True}), rate(None), "at least 0.5"
 
 
