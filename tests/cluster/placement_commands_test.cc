@@ -70,7 +70,7 @@ TEST_F(PlacementCommands, RefusalsGiveTheReasonAndChangeNothing) {
   expect({"shard", "move", "0"}, 64, "target");
   expect({"rebalance"}, 64, "--plan");
   const TestCluster other({.nodes = 1, .shards = 5});
-  expect({"cluster", "apply", other.config()}, 1, "with 5 shards");
+  expect({"cluster", "apply", other.config()}, 1, "describes node n1 at");
   expect({"cluster", "apply", cluster_.config()}, 0, "Nothing to do");
   EXPECT_EQ(counts(), "n1:3 n2:3 ");
 }
