@@ -311,14 +311,7 @@ Result<std::uint64_t> Admin::cancel_delayed(const std::string& queue,
 Status Admin::set_policy(const PolicyDescription& policy) {
   if (Status valid = check_table(policy.definition); !valid) return valid.error();
   v1::Request request;
-  v1::PolicyDefinition* wire = request.mutable_set_policy();
-  wire->set_name(policy.name);
-  wire->set_pattern(policy.pattern);
-  wire->set_apply_to(policy.apply_to);
-  wire->set_priority(policy.priority);
-  wire->set_no_inherit(!policy.inherit);
-  wire->set_is_operator(policy.is_operator);
-  to_wire(policy.definition, wire->mutable_definition());
+  *request.mutable_set_policy() = to_wire(policy);
   return fetch(*this, std::move(request));
 }
 

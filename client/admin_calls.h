@@ -31,10 +31,8 @@ inline bool is_repeatable(const v1::Request& request) {
     case v1::Request::kQueuePurge:
     case v1::Request::kExchangeDelete:
     case v1::Request::kCancelDelayed:
-    // The ids in these mean something else to another router.
-    case v1::Request::kListSessions:
+    case v1::Request::kRemoveMessage:
     case v1::Request::kCloseSession:
-    case v1::Request::kListConsumers:
       return false;
     default:
       return true;

@@ -13,19 +13,24 @@ std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request) {
   return send_request<v1::Reply>(ConnectionCore::of(admin), std::move(request), std::identity());
 }
 
-Status run_listing(Admin& admin, const std::function<segue::Status(RequestSender&)>& list) {
+Status run_listing(Admin& admin, const std::function<segue::Status(RequestSender&)>& list,
+                   std::set<std::string>* missing_routers) {
   // A segue::Status cannot express every error of the client library, so the original is kept.
   struct Adapter final : RequestSender {
     segue::Result<v1::Reply> request(const v1::Request& message) override {
       auto reply = call(*target, message);
+      if (reply && missing != nullptr)
+        missing->insert(reply->missing_routers().begin(), reply->missing_routers().end());
       if (reply) return std::move(*reply);
       outcome = reply.error();
       return segue::Status(Code::kInternalError, reply.error().text);
     }
     Admin* target = nullptr;
+    std::set<std::string>* missing = nullptr;
     Status outcome;
   } sender;
   sender.target = &admin;
+  sender.missing = missing_routers;
   const segue::Status listed = list(sender);
   SEGUE_CHECK(listed.is_ok() == sender.outcome.is_ok());
   return sender.outcome;

@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <future>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,8 +25,9 @@ std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request);
 
 /// Runs `list`, which uses the functions of common/protocol/listing.h, on the connection of
 /// `admin`. Returns the error of the request that failed, if any. Requires that the visitors return
-/// no error.
-Status run_listing(Admin& admin, const std::function<segue::Status(RequestSender&)>& list);
+/// no error. Adds the routers that did not answer to `missing_routers`, unless that is null.
+Status run_listing(Admin& admin, const std::function<segue::Status(RequestSender&)>& list,
+                   std::set<std::string>* missing_routers = nullptr);
 
 /// Returns the state of the routers, nodes and shards, as seen by the connected router.
 Result<v1::ClusterStatusOk> cluster_status(Admin& admin);

@@ -246,14 +246,17 @@ void Node::assemble() {
       placement_->context(), etcd_records_, end_transfers, memory_.replicas(),
       *opened_.disk->held_log(), *catalog_, links_, environment_.clock, *opened_.disk});
   placement_->incoming().add_owner(*replicator_);
+  history_ = std::make_unique<NodeHistory>(
+      self_.id, self_.data_dir, MemoryShares{self_.memory_limit}.history_bytes(),
+      environment_.files, *opened_.disk, environment_.clock, environment_.log);
   dispatch_ = std::make_unique<PeerDispatch>(
-      PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, links_});
+      PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, *history_, links_});
   links_.set_handler(*dispatch_);
   links_.set_catalog(catalog_->position(), clock_.now());
   connect_dead_letters();
   reactor_ = std::make_unique<Reactor>(
       Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, *placement_, *replicator_,
-                     links_, clock_, environment_.log},
+                     *history_, links_, clock_, environment_.log},
       environment_.config.timeouts.shutdown);
 }
 

@@ -106,6 +106,7 @@ class Node {
   PlacementRecords etcd_records_{clock_, environment_.random, environment_.log};
   std::unique_ptr<PlacementController> placement_;
   std::unique_ptr<Replicator> replicator_;
+  std::unique_ptr<NodeHistory> history_;
   std::unique_ptr<PeerDispatch> dispatch_;
   std::unique_ptr<DeadLetterLinks> dead_letters_;
   std::unique_ptr<Reactor> reactor_;

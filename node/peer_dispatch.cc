@@ -93,6 +93,7 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       return {};
     case v1::PeerFrame::kReplication:
       return parts_.replicator.on_requests(peer, frame.replication(), bodies);
+    case v1::PeerFrame::kRelay:
     case v1::PeerFrame::kHello:
     case v1::PeerFrame::kHeartbeat:
     case v1::PeerFrame::kClose:
@@ -127,12 +128,15 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
 }
 
 void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
-  if (!request.has_report_shards() && !request.has_override_placement()) {
+  const bool is_history = request.has_record_history() || request.has_read_history();
+  if (!is_history && !request.has_report_shards() && !request.has_override_placement()) {
     return parts_.memory.on_queue_request(peer, request);
   }
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
-  if (request.has_report_shards()) {
+  if (is_history) {
+    parts_.history.on_request(request, reply);
+  } else if (request.has_report_shards()) {
     *reply.mutable_shard_reports() = parts_.placement.report();
     for (v1::ReplicaReport& report : parts_.replicator.reports()) {
       *reply.mutable_shard_reports()->add_replicas() = std::move(report);

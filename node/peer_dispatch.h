@@ -1,6 +1,7 @@
 #pragma once
 
 #include "node/catalog/node_catalog.h"
+#include "node/history/node_history.h"
 #include "node/host/memory_data_center.h"
 #include "node/peer/peer_handler.h"
 #include "node/placement/placement_controller.h"
@@ -19,6 +20,7 @@ class PeerDispatch final : public PeerHandler {
     NodeCatalog& catalog;
     PlacementController& placement;
     Replicator& replicator;
+    NodeHistory& history;
     PeerOutput& output;
   };
 

@@ -98,6 +98,8 @@ void Reactor::tick() {
   next_tick_ = now_ + kTick;
   parts_.memory.on_tick(now_, parts_.clock.wall_ms());
   parts_.catalog.on_tick(now_);
+  // The history must not take the last disk space or memory from messages.
+  if (!draining_ && !parts_.memory.blocked()) parts_.history.on_tick();
   if (parts_.catalog.was_removed() && !stopping_) stop();
   report_state();
 }
@@ -152,12 +154,14 @@ void Reactor::drain() {
   parts_.catalog.begin_shutdown(now_);
   parts_.dead_letters.close(now_);
   parts_.placement.close();
+  if (!parts_.memory.blocked()) parts_.history.save();
   parts_.memory.begin_shutdown([this] { checkpointed_ = true; });
 }
 
 bool Reactor::is_finished() const {
   if (!draining_) return false;
-  return forced_stop_ || (checkpointed_ && parts_.catalog.is_written()) ||
+  return forced_stop_ ||
+         (checkpointed_ && parts_.catalog.is_written() && !parts_.history.is_saving()) ||
          parts_.clock.now() >= deadline_;
 }
 

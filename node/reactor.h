@@ -6,6 +6,7 @@
 #include "common/process/logging.h"
 #include "node/catalog/node_catalog.h"
 #include "node/dead_letter/dead_letter_links.h"
+#include "node/history/node_history.h"
 #include "node/host/memory_data_center.h"
 #include "node/peer/link_server.h"
 #include "node/placement/placement_controller.h"
@@ -26,6 +27,7 @@ class Reactor {
     DeadLetterLinks& dead_letters;
     PlacementController& placement;
     Replicator& replicator;
+    NodeHistory& history;
     LinkServer& links;
     const Clock& clock;
     Logger& log;

@@ -33,6 +33,7 @@
 #include "router/publish/publish_path.h"
 #include "router/requests/cluster_report.h"
 #include "router/requests/list_requests.h"
+#include "router/requests/local_clients.h"
 #include "router/requests/queue_requests.h"
 #include "router/requests/request_path.h"
 #include "router/requests/topology_requests.h"
@@ -95,14 +96,26 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                  time, log),
         memory(shares, sessions, delivery, publish.shards(), time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
-        queues(lookup, node_requests, delivery),
+        peers(router_id, catalog, nodes, sessions, time,
+              [this](const v1::RouterQuery& query) {
+                return query.request().has_trace() ? traces.answer(query.request().trace())
+                                                   : local_clients.answer(query);
+              }),
+        queues(lookup, node_requests, delivery, routes, peers),
         lists(lookup, node_requests, usage, sessions),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                 topology, report),
-        connections(catalog, sessions, delivery),
-        requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
-                 {topology, queues, delivery, lists, cluster, connections}, audit),
+        local_clients(incarnation, catalog, sessions, delivery, publish.stats(), report, time),
+        connections(catalog, sessions, peers, report),
+        history(router_id, catalog, nodes, node_requests, sessions, time,
+                [this] { return report.report(); }),
+        traces(publish.traces(), catalog, sessions, peers, nodes, node_requests, random, time),
+        explainer(catalog, sessions),
+        requests(
+            config.limits.max_requests_in_flight, request_pool, catalog, sessions,
+            {topology, queues, delivery, lists, cluster, connections, history, traces, explainer},
+            audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
         departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
@@ -207,11 +220,16 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   DeliveryPath delivery;
   MemoryGovernor memory;
   TopologyRequests topology;
+  RouterPeers peers;
   QueueRequests queues;
   ListRequests lists;
   ClusterReport report;
   ClusterRequests cluster;
+  LocalClients local_clients;
   SessionRequests connections;
+  ClusterHistory history;
+  TraceRequests traces;
+  RouteExplainer explainer;
   RequestPath requests;
   ExclusiveQueues exclusive;
   DepartedRouters departed;
@@ -393,6 +411,9 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       components_->routes.follow_leaders();
       components_->renew_catalog_lease();
       break;
+    case v1::NodeFrame::kRelay:
+      components_->peers.on_relay(*node, *frame.mutable_relay());
+      break;
     case v1::NodeFrame::kState:
       node->state = frame.state();
       components_->on_node_state(*node);
@@ -423,6 +444,11 @@ void Router::on_tick() {
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
   components_->usage.on_tick();
   components_->lists.on_tick();
+  components_->publish.stats().on_tick();
+  components_->publish.traces().on_tick(components_->time.now);
+  components_->peers.on_tick();
+  components_->history.on_tick();
+  components_->explainer.on_tick();
   components_->audit.on_tick();
   components_->authenticator.on_tick();
   components_->tokens.on_tick();
@@ -496,9 +522,12 @@ std::string_view Router::why_not_ready() const {
 
 std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
   Components& parts = *components_;
+  v1::RouterQuery everyone;
+  everyone.set_sees_all(true);
   return std::make_unique<RouterSnapshot>(parts.lookup.router_id(), parts.publish, parts.delivery,
                                           parts.sessions, parts.memory, parts.catalog, parts.nodes,
-                                          parts.authenticator, parts.report.report());
+                                          parts.authenticator, parts.report.report(),
+                                          parts.local_clients.stalled_consumers(everyone));
 }
 
 std::size_t Router::session_count() const {

@@ -1,6 +1,10 @@
 #include "router/router_snapshot.h"
 
 #include <algorithm>
+#include <map>
+
+#include "common/catalog/cluster_health.h"
+#include "common/text/enum_text.h"
 
 namespace segue::router {
 
@@ -8,7 +12,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
                                const DeliveryPath& delivery, const SessionTable& sessions,
                                const MemoryGovernor& memory, const CatalogView& catalog,
                                NodeTable& nodes, const Authenticator& logins,
-                               const v1::ClusterStatusOk& status)
+                               const v1::ClusterStatusOk& status, std::uint64_t stalled_consumers)
     : report_(router_id) {
   const PublishPath::Counts& publishes = publish.counts();
   const auto available = std::ranges::count_if(status.shards(), &v1::ShardDescription::available);
@@ -29,6 +33,10 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
   report_.gauge("segue_router_sessions", "Open client sessions.").add(sessions.open_count());
   report_.gauge("segue_router_consumers", "Consumers of all sessions.")
       .add(delivery.consumer_count());
+  report_
+      .gauge("segue_router_stalled_consumers",
+             "Consumers that have held messages for a minute without settling any.")
+      .add(stalled_consumers);
   report_.counter("segue_router_shed_sessions_total", "Sessions closed for lack of memory.")
       .add(memory.shed_sessions());
   report_.gauge("segue_router_waiting_logins", "Logins that wait for their password check.")
@@ -37,6 +45,14 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       .add(logins.failures());
   report_.gauge("segue_router_alarm", "1 while a shortage restricts clients, otherwise 0.")
       .add(memory.exhausted(), {{"alarm", "memory"}});
+  std::map<std::string, std::uint64_t> alarms;
+  for (int kind = v1::ALARM_NONE + 1; kind <= v1::AlarmKind_MAX; ++kind) {
+    if (v1::AlarmKind_IsValid(kind)) alarms[enum_text(v1::AlarmKind_Name(kind))] = 0;
+  }
+  for (const Alarm& alarm : alarms_of(status)) ++alarms[enum_text(v1::AlarmKind_Name(alarm.kind))];
+  report_.gauge("segue_router_cluster_alarms",
+                "The active alarms that the router's console shows.");
+  for (const auto& [name, count] : alarms) report_.add(count, {{"alarm", name}});
   report_.gauge("segue_router_catalog_complete", "1 once the router has the leader's catalog.")
       .add(catalog.complete());
   report_.gauge("segue_router_shards", "The cluster's shards, as the router sees them.")

@@ -21,7 +21,8 @@ class RouterSnapshot final : public metrics::Snapshot {
   RouterSnapshot(const std::string& router_id, const PublishPath& publish,
                  const DeliveryPath& delivery, const SessionTable& sessions,
                  const MemoryGovernor& memory, const CatalogView& catalog, NodeTable& nodes,
-                 const Authenticator& logins, const v1::ClusterStatusOk& status);
+                 const Authenticator& logins, const v1::ClusterStatusOk& status,
+                 std::uint64_t stalled_consumers);
 
   bool collect() override { return false; }
   void write(metrics::Report& report) const override { report.append(report_); }

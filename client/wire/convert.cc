@@ -238,6 +238,18 @@ QueueDescription from_wire(const v1::QueueDescription& wire) {
   return queue;
 }
 
+v1::PolicyDefinition to_wire(const PolicyDescription& policy) {
+  v1::PolicyDefinition wire;
+  wire.set_name(policy.name);
+  wire.set_pattern(policy.pattern);
+  wire.set_apply_to(policy.apply_to);
+  wire.set_priority(policy.priority);
+  wire.set_no_inherit(!policy.inherit);
+  wire.set_is_operator(policy.is_operator);
+  to_wire(policy.definition, wire.mutable_definition());
+  return wire;
+}
+
 PolicyDescription from_wire(const v1::PolicyDefinition& wire) {
   return {wire.name(),
           wire.pattern(),

@@ -31,6 +31,7 @@ Durability from_wire(v1::Durability wire);
 QueueDescription from_wire(const v1::QueueDescription& wire);
 ExchangeDescription from_wire(const v1::ExchangeDescription& wire);
 BindingDescription from_wire(const v1::BindingDescription& wire);
+v1::PolicyDefinition to_wire(const PolicyDescription& policy);
 PolicyDescription from_wire(const v1::PolicyDefinition& wire);
 UserDescription from_wire(const v1::UserDescription& wire);
 VhostDescription from_wire(const v1::VhostDescription& wire);

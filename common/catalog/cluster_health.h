@@ -80,6 +80,11 @@ bool is_set_aside(const v1::NodeDescription& node, std::uint32_t shard);
 /// empty string.
 std::string set_aside_problem(const v1::NodeDescription& node);
 
+// ---- consumers
+
+/// A consumer counts as stalled once it has held messages for this long without settling any.
+inline constexpr std::uint64_t kStalledConsumerMs = 60'000;
+
 // ---- the cluster
 
 /// Explains a replicated cluster whose running nodes are all empty. It names no member, because

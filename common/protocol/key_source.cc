@@ -23,11 +23,15 @@ std::optional<KeySource> KeySource::parse(std::string_view text) {
   return source;
 }
 
+std::string_view KeySource::find(std::string_view header) const {
+  return kind_ == Kind::kGroupId         ? find_group_id(header)
+         : kind_ == Kind::kRoutingKey    ? find_routing_key(header)
+         : kind_ == Kind::kCorrelationId ? find_correlation_id(header)
+                                         : find_header(header, header_name_);
+}
+
 std::uint64_t KeySource::hash(std::string_view header) const {
-  const std::string_view key = kind_ == Kind::kGroupId         ? find_group_id(header)
-                               : kind_ == Kind::kRoutingKey    ? find_routing_key(header)
-                               : kind_ == Kind::kCorrelationId ? find_correlation_id(header)
-                                                               : find_header(header, header_name_);
+  const std::string_view key = find(header);
   return key.empty() ? kNoKey : std::max<std::uint64_t>(xxh3_64(key), 1);
 }
 

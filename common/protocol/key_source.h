@@ -17,8 +17,9 @@ class KeySource {
   /// Accepts "routing-key", "correlation-id" and "header:NAME". Returns nullopt for anything else.
   static std::optional<KeySource> parse(std::string_view text);
 
-  /// Returns a hash of the key in a serialized MessageHeader, or kNoKey if the key is absent or
-  /// empty. A header counts only if its value is a string, bytes or an integer.
+  /// Returns the key in a serialized MessageHeader, or "". See find_header() for a header's value.
+  std::string_view find(std::string_view header) const;
+  /// Returns a hash of find(), or kNoKey if the key is empty.
   std::uint64_t hash(std::string_view header) const;
 
  private:

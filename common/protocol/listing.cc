@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/utf8.h"
+
 namespace segue {
 
 namespace {
@@ -53,6 +55,7 @@ Status each_session(RequestSender& session, v1::ListSessions filter,
                     const Visit<v1::SessionDescription>& visit) {
   v1::Request request;
   v1::ListSessions& next = *request.mutable_list_sessions() = std::move(filter);
+  next.set_all_routers(true);
   return visit_pages(session, request, &v1::Reply::list_sessions_ok, &v1::ListSessionsOk::sessions,
                      visit, [&](const auto& last) { next.set_after(last.id()); });
 }
@@ -62,6 +65,7 @@ Status each_consumer(RequestSender& session, const std::string& queue,
   v1::Request request;
   v1::ListConsumers& next = *request.mutable_list_consumers();
   next.set_queue(queue);
+  next.set_all_routers(true);
   return visit_pages(session, request, &v1::Reply::list_consumers_ok,
                      &v1::ListConsumersOk::consumers, visit,
                      [&](const auto& last) { next.set_after(last.id()); });
@@ -90,6 +94,17 @@ Status each_exchange(RequestSender& session, const OnlyName& name,
                      [&](const auto& last) { next.set_after(last.name()); });
 }
 
+Status each_exchange_rate(RequestSender& session, const OnlyName& name,
+                          const Visit<v1::ExchangeRates>& visit) {
+  v1::Request request;
+  v1::ListExchangeRates& wanted = *request.mutable_list_exchange_rates();
+  if (name) wanted.set_name(*name);
+  SEGUE_ASSIGN_OR_RETURN(reply, session.request(request));
+  for (const v1::ExchangeRates& rates : reply.list_exchange_rates_ok().exchanges())
+    SEGUE_RETURN_IF_ERROR(visit(rates));
+  return {};
+}
+
 Status each_binding(RequestSender& session, v1::ListBindings filter,
                     const Visit<v1::BindingDescription>& visit) {
   v1::Request request;
@@ -110,6 +125,13 @@ Status each_policy(RequestSender& session, bool is_operator, const OnlyName& nam
   };
   return visit_pages(session, request, &v1::Reply::list_policies_ok, &v1::ListPoliciesOk::policies,
                      filtered, [&](const auto& last) { next.set_after(last.name()); });
+}
+
+std::string client_text(const v1::SessionDescription& session) {
+  const std::string origin =
+      (session.user().empty() ? "" : session.user() + " at ") + session.address();
+  return printable(session.client_name().empty() ? origin
+                                                 : session.client_name() + " (" + origin + ")");
 }
 
 v1::ListQueues queue_definitions(const OnlyName& name) {

@@ -28,6 +28,7 @@ Status each_vhost(RequestSender& session, const OnlyName& name,
                   const Visit<v1::VhostDescription>& visit);
 Status each_user(RequestSender& session, const OnlyName& name,
                  const Visit<v1::UserDescription>& visit);
+/// These two cover all routers.
 Status each_session(RequestSender& session, v1::ListSessions filter,
                     const Visit<v1::SessionDescription>& visit);
 Status each_consumer(RequestSender& session, const std::string& queue,
@@ -39,10 +40,15 @@ Status each_queue(RequestSender& session, v1::ListQueues filter,
                   const Visit<v1::QueueDescription>& visit);
 Status each_exchange(RequestSender& session, const OnlyName& name,
                      const Visit<v1::ExchangeDescription>& visit);
+Status each_exchange_rate(RequestSender& session, const OnlyName& name,
+                          const Visit<v1::ExchangeRates>& visit);
 Status each_binding(RequestSender& session, v1::ListBindings filter,
                     const Visit<v1::BindingDescription>& visit);
 Status each_policy(RequestSender& session, bool is_operator, const OnlyName& name,
                    const Visit<v1::PolicyDefinition>& visit);
+
+/// Describes a client for people, such as "billing (alice at 10.0.0.7)".
+std::string client_text(const v1::SessionDescription& session);
 
 /// Returns a filter for the definitions of all queues, or of one, without their statistics.
 v1::ListQueues queue_definitions(const OnlyName& name = std::nullopt);

@@ -3,17 +3,20 @@
 #include <cstdint>
 
 #include "common/protocol/wire_scan.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue {
 
 namespace {
 
 // Field numbers in MessageHeader, Properties and FieldValue.
+constexpr std::uint64_t kExchangeField = 1;
 constexpr std::uint64_t kRoutingKeyField = 2;
 constexpr std::uint64_t kMessagePropertiesField = 4;
 constexpr std::uint64_t kRepublishedField = 6;
 constexpr std::uint64_t kHeadersField = 3;
 constexpr std::uint64_t kCorrelationIdField = 6;
+constexpr std::uint64_t kMessageIdField = 9;
 constexpr std::uint64_t kTimestampField = 10;
 constexpr std::uint64_t kGroupIdField = 16;
 constexpr std::uint64_t kIntegerValue = 2;
@@ -49,6 +52,14 @@ std::string_view find_property(std::string_view header, std::uint64_t field) {
   return valid ? found : std::string_view();
 }
 
+std::string_view find_header_field(std::string_view header, std::uint64_t field) {
+  std::string_view found;
+  const bool valid = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
+    if (number == field) found = bytes;
+  });
+  return valid ? found : std::string_view();
+}
+
 void skip_bytes(std::uint64_t /*number*/, std::string_view /*bytes*/) {}
 
 }  // namespace
@@ -56,12 +67,16 @@ void skip_bytes(std::uint64_t /*number*/, std::string_view /*bytes*/) {}
 // If a field is encoded more than once, the functions below use the last value, as a protobuf
 // parser would.
 
+std::string_view find_exchange(std::string_view header) {
+  return find_header_field(header, kExchangeField);
+}
+
 std::string_view find_routing_key(std::string_view header) {
-  std::string_view key;
-  const bool valid = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
-    if (number == kRoutingKeyField) key = bytes;
-  });
-  return valid ? key : std::string_view();
+  return find_header_field(header, kRoutingKeyField);
+}
+
+std::string_view find_message_id(std::string_view header) {
+  return find_property(header, kMessageIdField);
 }
 
 std::string_view find_correlation_id(std::string_view header) {
@@ -84,6 +99,14 @@ std::string_view find_header(std::string_view header, std::string_view name) {
     if (key == name) found = id_in(value);
   });
   return valid ? found : std::string_view();
+}
+
+std::string header_text(std::string_view value) {
+  // An encoded integer starts with a control character, unlike any ordinary text.
+  v1::FieldValue integer;
+  const bool is_integer = value.starts_with(static_cast<char>(kIntegerValue << 3)) &&
+                          integer.ParseFromArray(value.data(), static_cast<int>(value.size()));
+  return is_integer ? std::to_string(integer.int_value()) : std::string(value);
 }
 
 std::string_view find_deduplication_id(std::string_view header) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 namespace segue {
@@ -11,6 +12,8 @@ inline constexpr std::string_view kDeduplicationHeader = "x-deduplication-id";
 // These functions scan a serialized MessageHeader without fully parsing it. They return a view into
 // it, which is empty if the field is absent or the header is malformed.
 
+std::string_view find_exchange(std::string_view header);
+std::string_view find_message_id(std::string_view header);
 std::string_view find_routing_key(std::string_view header);
 std::string_view find_correlation_id(std::string_view header);
 std::string_view find_group_id(std::string_view header);
@@ -18,6 +21,9 @@ std::string_view find_group_id(std::string_view header);
 /// Returns the string or bytes value of the application header `name`, or the encoded FieldValue of
 /// an integer.
 std::string_view find_header(std::string_view header, std::string_view name);
+
+/// Returns a result of find_header() as text.
+std::string header_text(std::string_view value);
 
 /// Returns find_header() of kDeduplicationHeader. A republished dead letter has no id, because a
 /// queue would take the retry for a duplicate of the original.

@@ -110,6 +110,15 @@ std::vector<Rejections> rejections_of(const v1::MessageHeader& header) {
   return found;
 }
 
+std::optional<LastDeath> last_death_of(const v1::Properties& properties) {
+  const auto deaths = properties.headers().find("x-death");
+  if (deaths == properties.headers().end() || deaths->second.array_value().values().empty())
+    return std::nullopt;
+  HeaderMap entry = deaths->second.array_value().values(0).table_value().fields();
+  return LastDeath{entry["queue"].string_value(), entry["reason"].string_value(),
+                   entry["time"].timestamp_ms(), entry["count"].int_value()};
+}
+
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan,
                                           const v1::MessageHeader& header) {
   const HeaderMap& original = header.properties().headers();

@@ -32,6 +32,17 @@ struct RedrivePlan {
 /// is saved in x-original-exchange and x-original-routing-key.
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan, const v1::MessageHeader& header);
 
+/// The latest dead-lettering of a message, according to its header x-death.
+struct LastDeath {
+  std::string queue;
+  std::string reason;        // "rejected", "expired", "maxlen" or "delivery_limit"
+  std::int64_t time_ms = 0;  // of the first death in that queue for that reason
+  std::int64_t count = 1;
+};
+
+/// Returns nullopt for a message that was never dead-lettered.
+std::optional<LastDeath> last_death_of(const v1::Properties& properties);
+
 /// How often the consumers of one queue have rejected a message.
 struct Rejections {
   std::string_view queue;

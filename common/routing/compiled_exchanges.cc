@@ -21,6 +21,7 @@ void RouteWalk::restart(std::uint64_t generation) {
   generation_ = generation;
   visits_.clear();
   seen_.clear();
+  hops_.clear();
   destinations_.clear();
   current_ = step_ = alternates_begin_ = alternates_end_ = distinct_ = 0;
   matched_ = false;
@@ -99,6 +100,7 @@ void CompiledExchanges::step(const RoutedMessage& message, RouteWalk& walk, Rout
     budget.spend(router->match_step(message, walk.step_++, targets_));
     budget.spend(kTargetWork * targets_.size());
     walk.matched_ |= !targets_.empty();
+    if (walk.max_hops_ > 0) record_hops(*exchange, walk);
     for (const RouteTarget target : targets_) {
       if (target.is_queue()) {
         walk.destinations_.push_back({target.queue(), visit.second});
@@ -122,6 +124,17 @@ void CompiledExchanges::step(const RoutedMessage& message, RouteWalk& walk, Rout
   }
 }
 
+void CompiledExchanges::record_hops(const Exchange& exchange, RouteWalk& walk) {
+  for (const RouteTarget target : targets_) {
+    if (walk.hops_.size() == walk.max_hops_) return;
+    if (target.is_queue()) {
+      walk.hops_.push_back({exchange.key.second, target.queue(), ""});
+    } else if (const Exchange* next = find(target.exchange())) {
+      walk.hops_.push_back({exchange.key.second, {}, next->key.second});
+    }
+  }
+}
+
 void CompiledExchanges::visit_alternate(RouteWalk::Visit from, RouteWalk& walk,
                                         RoutingBudget& budget) {
   budget.spend(kLookupWork);
@@ -138,6 +151,8 @@ void CompiledExchanges::visit_alternate(RouteWalk::Visit from, RouteWalk& walk,
       exchange->alternate = alternate.exchange;
     }
   }
+  if (!exchange->alternate.empty() && walk.hops_.size() < walk.max_hops_)
+    walk.hops_.push_back({name, {}, exchange->alternate, true});
   // An alternate exchange that is named but not declared is ignored.
   if (!exchange->alternate.empty() && state_.find_exchange(vhost, exchange->alternate) != nullptr) {
     walk.visit(number_of({vhost, exchange->alternate}), from.second);

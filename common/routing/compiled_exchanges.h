@@ -29,6 +29,17 @@ struct Destination {
 /// The progress of one message through the exchanges, and then its result. Reusable.
 class RouteWalk {
  public:
+  /// One step of the message, from an exchange to a queue or to another exchange.
+  struct Hop {
+    std::string from;
+    QueueId queue;         // 0 if the destination is an exchange
+    std::string exchange;  // an alternate exchange need not exist
+    bool is_alternate = false;
+  };
+
+  /// Makes the walk record its first `limit` hops. The default exchange has none.
+  void record_hops(std::size_t limit) { max_hops_ = limit; }
+  const std::vector<Hop>& hops() const { return hops_; }
   /// Returns the queues, sorted and without duplicates. Requires a finished walk.
   const std::vector<Destination>& destinations() const { return destinations_; }
   /// Returns true if the result depends only on the routing keys. Requires a finished walk.
@@ -64,6 +75,8 @@ class RouteWalk {
   std::vector<Destination> destinations_;
   std::size_t distinct_ = 0;  // the size of destinations_ after the last remove_duplicates()
   bool by_key_alone_ = true;
+  std::size_t max_hops_ = 0;
+  std::vector<Hop> hops_;
 };
 
 /// Routes messages through a catalog's exchanges. Compiles each exchange's bindings into a lookup
@@ -129,6 +142,8 @@ class CompiledExchanges final : private CatalogState::Listener {
 
   /// Carries out the next step of the walk's current visit.
   void step(const RoutedMessage& message, RouteWalk& walk, RoutingBudget& budget);
+  /// Adds a hop from `exchange` to each of `targets_`.
+  void record_hops(const Exchange& exchange, RouteWalk& walk);
   void visit_alternate(RouteWalk::Visit from, RouteWalk& walk, RoutingBudget& budget);
 
   const CatalogState& state_;

@@ -4,6 +4,8 @@
 
 #include <array>
 
+#include <cmath>
+
 namespace segue {
 
 std::string grouped(std::uint64_t number) {
@@ -26,6 +28,27 @@ std::string human_bytes(std::uint64_t bytes) {
     ++unit;
   }
   return fmt::format("{:.1f} {}", value, kUnits[unit]);
+}
+
+std::string human_duration(std::uint64_t milliseconds) {
+  const std::uint64_t seconds = milliseconds / 1000;
+  const auto two = [](std::uint64_t large, const char* unit, std::uint64_t small,
+                      const char* small_unit) {
+    return small > 0 ? fmt::format("{}{} {}{}", large, unit, small, small_unit)
+                     : fmt::format("{}{}", large, unit);
+  };
+  if (seconds == 0) return fmt::format("{}ms", milliseconds);
+  if (seconds < 60) return fmt::format("{}s", seconds);
+  if (seconds < 3600) return two(seconds / 60, "m", seconds % 60, "s");
+  if (seconds < 86400) return two(seconds / 3600, "h", seconds % 3600 / 60, "m");
+  return two(seconds / 86400, "d", seconds % 86400 / 3600, "h");
+}
+
+std::string human_rate(double per_second) {
+  return (per_second > 0 && per_second < 9.95
+              ? fmt::format("{:.1f}", per_second)
+              : grouped(static_cast<std::uint64_t>(std::llround(per_second)))) +
+         "/s";
 }
 
 }  // namespace segue

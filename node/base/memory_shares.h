@@ -72,6 +72,8 @@ struct MemoryShares {
   std::uint64_t publish_window_bytes() const { return limit / 8; }
   /// The rings of the consistent-hash exchanges that route dead letters.
   std::uint64_t hash_ring_bytes() const { return limit / 16; }
+  /// The history of queues.
+  std::uint64_t history_bytes() const { return limit / 64; }
   /// The idle read buffers that are kept for reuse.
   std::uint64_t kept_read_bytes() const { return limit / 32; }
   /// Each of the three buffers of shard transfers.

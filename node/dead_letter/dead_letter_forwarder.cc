@@ -359,6 +359,8 @@ void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::R
     const DiscardReason reason = rewritten_.forms_cycle ? DiscardReason::kDeadLetterCycle
                                                         : DiscardReason::kUnroutableDeadLetter;
     shards_.of(turn.lane).settler.count_dropped(turn.lane, reason, 1);
+    queues_.tracer().on_discarded(turn.lane, {range.sequences.first, range.sequences.first}, reason,
+                                  clock_.wall_ms);
     remove(turn.lane, stream, range.first_number, Sequence{range.sequences.first});
   } else if (!stream.holds.blocks(DeadLetterHolds::kNowhere, range.first_number, turn.is_retry)) {
     stream.holds.hold(DeadLetterHolds::kNowhere, range.first_number, HoldCause::kUnroutable,

@@ -155,8 +155,9 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
   LaneMessages& messages = lane.messages;
   const std::uint64_t number = consumer.next_number();
   add_to_frames(messages, consumer, run);
+  queues_.activity().count_delivered(lane, run, clock_.now);
+  queues_.tracer().on_delivered(lane, run, consumer.session(), clock_.wall_ms);
   messages.take(run);
-  queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
   queue_messages_ += run.count;
   queue_bytes_ += run.body_bytes();
   if (!consumer.no_ack()) {
@@ -282,6 +283,8 @@ bool Delivery::serve_reader(Queue& stream, Consumer& consumer, std::uint64_t lim
     const std::uint32_t admitted = consumer.admits(run);
     if (admitted > 0) {
       add_to_frames(stream.messages, consumer, run.part(0, admitted));
+      queues_.tracer().on_delivered(stream, run.part(0, admitted), consumer.session(),
+                                    clock_.wall_ms);
       cursor.next = run.first.next(admitted);
       stream.messages.stats().delivered += admitted;
       queues_.activity().count(stream, Flow::kDelivered, admitted, clock_.now);

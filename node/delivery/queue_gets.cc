@@ -31,7 +31,8 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
                                          queue.display_name())));
   }
   unused_.touch(queue);
-  queues_.make_readers(queue).gets.push_back({peer, request_id, get.consumer(), get.no_ack()});
+  queues_.make_readers(queue).gets.push_back(
+      {peer, request_id, get.consumer(), get.no_ack(), get.session()});
   serve(queue);
 }
 
@@ -83,9 +84,10 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     DeliveryFrame::Built built = frame.take(consumer);
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
+    queues_.activity().count_delivered(lane, run, clock_.now);
+    queues_.tracer().on_delivered(lane, run, get.session, clock_.wall_ms);
     messages.take(run);
     queues_.note_new_head(lane);
-    queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
     if (!get.no_ack && lane.groups) group_reader_.on_delivered(lane, consumer, run);
     if (!get.no_ack) subscriptions_.lease(consumer, lane, {number, number});
     if (get.no_ack) {

@@ -313,6 +313,10 @@ void MemoryDataCenter::remove_queue(QueueId id) {
     settler.count_dropped(*queue, DiscardReason::kQueueDeleted,
                           queue->ready() + queue->unacked() + queue->delayed());
     settler.count_dropped(*queue, DiscardReason::kUnsentDeadLetter, queue->dead());
+    queue->each_lane([&](const Lane& part) {
+      parts.queues.tracer().on_discarded(part, {0, UINT64_MAX}, DiscardReason::kQueueDeleted,
+                                         parts.clock.wall_ms);
+    });
     parts.open().gets.end_gets_of(*queue);
     parts.open().subscriptions.end_consumers_of(*queue);
   }
@@ -508,6 +512,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.log_gate();
   parts.log_publish_limit(disk.gc.publish_limit_bytes_per_second > 0);
   parts.auto_delete.on_tick();
+  parts.queues.tracer().traces().on_tick(now);
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
   open.delivery.on_tick();

@@ -48,11 +48,19 @@ std::vector<MessageRun> visible_runs(const LaneMessages& messages,
 
 }  // namespace
 
+Sequence QueueBrowse::sequence_of(std::uint64_t position) {
+  return Sequence{position & kSequenceMask};
+}
+
 void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
-                            const v1::Browse& browse) {
+                            const v1::Browse& browse, std::uint64_t generation) {
   const std::uint64_t wanted = browse.max_bytes() == 0 ? kDefaultPageBytes : browse.max_bytes();
-  Page page{peer, request_id, queue.messages.id(), Sequence{browse.after() & kSequenceMask},
-            std::min(wanted, kMaxPageBytes)};
+  Page page{peer,
+            request_id,
+            queue.messages.id(),
+            Sequence{browse.after() & kSequenceMask},
+            std::min(wanted, kMaxPageBytes),
+            generation};
   if (browse.delayed()) {
     page.delayed = true;
     if (queue.delay_lane == nullptr) return send(page, {}, browse.after(), false);
@@ -143,6 +151,8 @@ void QueueBrowse::send(const Page& page, const std::vector<MessageRun>& runs, st
   browsed.set_through(through);
   browsed.set_more(more);
   browsed.set_corrupt(page.corrupt);
+  browsed.set_lane(page.queue.value);
+  browsed.set_generation(page.generation);
   std::vector<SharedBytes> bodies;
   if (!runs.empty()) {
     MessageBatchBuilder builder(MessageBatchBuilder::Reader::kConsumer);

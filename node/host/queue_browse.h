@@ -21,8 +21,11 @@ class QueueBrowse {
   QueueBrowse(DamageDetector& damage, QueueTable& queues, PeerOutput& output, const LoopTime& clock)
       : damage_(damage), queues_(queues), output_(output), clock_(clock) {}
 
+  /// `generation` is the Shard::transient_id of the queue's shard.
   void on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
-                 const v1::Browse& browse);
+                 const v1::Browse& browse, std::uint64_t generation);
+  /// Returns the sequence of the message at a position that a browse has returned.
+  static Sequence sequence_of(std::uint64_t position);
 
  private:
   /// The state of one browse request.
@@ -32,6 +35,7 @@ class QueueBrowse {
     QueueId queue;
     Sequence after;
     std::uint64_t max_bytes = 0;
+    std::uint64_t generation = 0;
     std::uint64_t corrupt = 0;
     /// The priority level being read, counted from the top. 0 means the queue's highest priority.
     std::uint64_t lanes_before = 0;

@@ -147,22 +147,31 @@ void add_discards(const DiscardCounts& discards, v1::QueueDescription& descripti
 
 }  // namespace
 
+bool QueueRequests::answer_for_node(const v1::QueueRequest& request, v1::QueueReply& reply) {
+  if (request.has_collect_garbage()) {
+    collect_garbage(request.collect_garbage(), nullptr, reply);
+  } else if (request.has_backup()) {
+    backup(request.backup(), reply);
+  } else if (request.has_vhost_bytes()) {
+    add_vhost_bytes(request.vhost_bytes(), *reply.mutable_vhost_bytes());
+  } else if (request.has_sample_queues()) {
+    sampler_.sample(queues_, request.sample_queues(), clock_.now, reply);
+  } else if (!request.has_trace()) {
+    return false;
+  } else if (auto output = queues_.tracer().traces().collect(request.trace(), clock_.now)) {
+    *reply.mutable_trace() = *std::move(output);
+  } else {
+    *reply.mutable_error() = status_error(output.status());
+  }
+  return true;
+}
+
 void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
   Queue* queue = queues_.find_queue(QueueId{request.queue_id()});
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
-  if (request.queue_id() == 0 && request.has_collect_garbage()) {
-    collect_garbage(request.collect_garbage(), nullptr, reply);
+  if (request.queue_id() == 0 && answer_for_node(request, reply))
     return output_.queue_reply(peer, std::move(reply), {});
-  }
-  if (request.queue_id() == 0 && request.has_backup()) {
-    backup(request.backup(), reply);
-    return output_.queue_reply(peer, std::move(reply), {});
-  }
-  if (request.queue_id() == 0 && request.has_vhost_bytes()) {
-    add_vhost_bytes(request.vhost_bytes(), *reply.mutable_vhost_bytes());
-    return output_.queue_reply(peer, std::move(reply), {});
-  }
   if (queue == nullptr || !queue->defined) {
     const std::string id = std::to_string(request.queue_id());
     *reply.mutable_error() = status_error(
@@ -182,15 +191,20 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     case v1::QueueRequest::kGet:
       return gets_.on_get(peer, request.request_id(), *queue, request.get());
     case v1::QueueRequest::kBrowse:
-      return browse_.on_browse(peer, request.request_id(), *queue, request.browse());
+      return browse_.on_browse(peer, request.request_id(), *queue, request.browse(),
+                               shards_.of(*queue).transient_id);
     case v1::QueueRequest::kPurge:
       return purge(peer, request.request_id(), *queue);
     case v1::QueueRequest::kCancelDelayed:
       return cancel_delayed(peer, request, *queue);
+    case v1::QueueRequest::kRemoveMessage:
+      return remove_message(peer, request, *queue);
     case v1::QueueRequest::kStatus:
       if (request.status().declared()) unused_.touch(*queue);
       reply.set_deleting(queue->deleting);
       describe(*queue, *reply.mutable_queue());
+      if (request.status().diagnose())
+        queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
       if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
       break;
     case v1::QueueRequest::kCheckDelete:
@@ -202,12 +216,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     case v1::QueueRequest::kCollectGarbage:
       collect_garbage(request.collect_garbage(), queue, reply);
       break;
-    case v1::QueueRequest::kAttach:
-    case v1::QueueRequest::kOverridePlacement:
-    case v1::QueueRequest::kReportShards:
-    case v1::QueueRequest::kBackup:
-    case v1::QueueRequest::kVhostBytes:
-    case v1::QueueRequest::KIND_NOT_SET:
+    default:
       *reply.mutable_error() = status_error(Code::kNotImplemented, queue->display_name(),
                                             "this node does not support the queue request type");
       break;
@@ -302,6 +311,38 @@ void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request,
   } else {
     output_.queue_reply(peer, std::move(answer.reply), {});
   }
+}
+
+void QueueRequests::remove_message(PeerId peer, const v1::QueueRequest& request, Queue& queue) {
+  DeferredQueueReply answer{peer, {}};
+  answer.reply.set_request_id(request.request_id());
+  const v1::RemoveMessage& wanted = request.remove_message();
+  const Sequence sequence = QueueBrowse::sequence_of(wanted.position());
+  Lane* const lane = queues_.find(QueueId{wanted.lane()});
+  const char* const obstacle =
+      queue.settings.stream ? "it is a stream"
+      : wanted.generation() != shards_.of(queue).transient_id
+          ? "its shard has restarted; browse it again"
+      : lane == nullptr || lane->parent != &queue || lane->schedule ||
+              !lane->messages.is_ready(sequence, disk_)
+          ? "the message is with a consumer, waits for a retry, or has left"
+          : nullptr;
+  if (obstacle != nullptr) {
+    *answer.reply.mutable_error() = status_error(
+        Code::kNotFound, queue.display_name(),
+        fmt::format("cannot remove the message from queue {}: {}", queue.display_name(), obstacle));
+  }
+  if (obstacle != nullptr || wanted.dry_run())
+    return output_.queue_reply(peer, std::move(answer.reply), {});
+  const NumberRange range{sequence.value, sequence.value};
+  const std::vector<NumberRange> taken = lane->messages.take_expired({range});
+  SEGUE_CHECK(taken.size() == 1);
+  ++lane->messages.stats().settled;
+  ShardSettler& settler = shards_.of(queue).settler;
+  settler.remove(*lane, range, RemovalReason::kAcked);
+  queues_.note_memory(*lane);
+  settler.reply_after_removals(std::move(answer),
+                               queue.messages.durability() == QueueDurability::kSync);
 }
 
 void QueueRequests::check_delete(const v1::QueueDelete& conditions, Queue& queue,

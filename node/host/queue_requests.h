@@ -4,6 +4,7 @@
 #include "node/delivery/queue_gets.h"
 #include "node/host/host_statistics.h"
 #include "node/host/queue_browse.h"
+#include "node/host/queue_sampler.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/policy_source.h"
 #include "node/queue/queue_table.h"
@@ -15,7 +16,8 @@
 namespace segue::node {
 
 /// Handles requests about a single queue, such as get, browse, purge and status. Also handles
-/// node-wide requests: garbage collection, backup and virtual host sizes. Reactor thread only.
+/// node-wide requests: garbage collection, backup, virtual host sizes, samples and traces. Reactor
+/// thread only.
 class QueueRequests {
  public:
   /// `backup` holds the options for all backups. Its target directory is ignored, because each
@@ -49,6 +51,9 @@ class QueueRequests {
   void purge(PeerId peer, std::uint64_t request_id, Queue& queue);
   bool advance_purge(Purge& purge, std::size_t& budget);
   void cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue);
+  void remove_message(PeerId peer, const v1::QueueRequest& request, Queue& queue);
+  /// Answers a request about the entire node. Returns false if it is of another kind.
+  bool answer_for_node(const v1::QueueRequest& request, v1::QueueReply& reply);
   void check_delete(const v1::QueueDelete& conditions, Queue& queue, v1::QueueReply& reply);
   void list_segments(const Queue& queue, const v1::ListSegments& wanted,
                      v1::QueueReply& reply) const;
@@ -71,6 +76,7 @@ class QueueRequests {
   const LoopTime& clock_;
   const PolicySource* policies_ = nullptr;
   TimePoint next_measurement_{};
+  QueueSampler sampler_;
 };
 
 }  // namespace segue::node

@@ -168,7 +168,8 @@ void ShardRoles::report_lost_messages(ShardId id) {
     const Lane* lane = state.find_lane(loss.queue);
     // Missing files are expected for transient and deleted queues.
     if (lane == nullptr || !lane->defined || !lane->messages.durable()) continue;
-    context.queues.activity().count_dropped(*lane, DiscardReason::kDamaged, loss.messages);
+    context.queues.activity().count_dropped(*lane, DiscardReason::kDamaged, loss.messages,
+                                            context.clock.now);
     context.log.error(
         "messages_lost",
         {{"queue", lane->queue_name()},

@@ -59,6 +59,7 @@ struct LinkServer::Peer {
   std::string route;
   Link link;
   PeerIdentity identity;
+  bool accepts_relay = false;
   PeerOutbox outbox;
   bool dirty = false;
   bool is_beside_light_publisher = false;  // to be reported in the next confirm
@@ -174,6 +175,7 @@ v1::NodeFrame LinkServer::hello_reply() const {
   ok->set_catalog_leader(state_.leads_catalog());
   ok->set_publish_window_bytes(options_.publish_window_bytes);
   ok->set_pid(options_.pid);
+  ok->set_monitors(true);
   ok->set_machine(options_.machine);
   *ok->mutable_state() = state_;
   ok->set_catalog_history(applied_.history);
@@ -214,6 +216,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.total_delivery_bytes(),
                    hello.endpoint()};
   peer.state_sent_at = now_;
+  peer.accepts_relay = hello.kind() == v1::PEER_KIND_ROUTER && hello.accepts_relay();
   peer.identity.link_id = options_.incarnation + id.value;
   reply.mutable_hello_ok()->set_link_id(peer.identity.link_id);
   peers_.emplace(id, std::move(created));
@@ -297,7 +300,23 @@ void LinkServer::hold(Peer& peer, WireMessage message) {
   }
 }
 
+void LinkServer::relay(Peer& sender, v1::Relay& message) {
+  if (!sender.accepts_relay) return;
+  v1::NodeFrame frame;
+  v1::Relay& passed = *frame.mutable_relay() = std::move(message);
+  for (const auto& [id, peer] : peers_) {
+    if (!peer->accepts_relay || peer->failed || peer->identity.id != passed.router()) continue;
+    passed.set_router(sender.identity.id);
+    return transmit(*peer, frame, {});
+  }
+  if (passed.is_reply()) return;
+  passed.set_is_reply(true);
+  passed.clear_payload();
+  transmit(sender, frame, {});
+}
+
 void LinkServer::dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies) {
+  if (frame.has_relay()) return relay(peer, *frame.mutable_relay());
   if (std::ranges::any_of(frame.publishes().publishes(), &v1::ShardPublish::has_light_publisher)) {
     for (const auto& [id, other] : peers_) other->is_beside_light_publisher |= id != peer.id;
   }

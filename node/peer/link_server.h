@@ -121,6 +121,7 @@ class LinkServer final : public PeerOutput {
   bool refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame);
   void hold(Peer& peer, WireMessage message);
   void dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies);
+  void relay(Peer& sender, v1::Relay& message);
   void release_held(Peer& peer);
   v1::PeerFrame* parse(const WireMessage& message);
 

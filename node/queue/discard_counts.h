@@ -29,6 +29,10 @@ inline constexpr std::array kDiscardReasonNames = {
     "unsent_dead_letter", "damaged"};
 static_assert(kDiscardReasonNames.size() == static_cast<std::size_t>(DiscardReason::kDamaged) + 1);
 
+inline const char* name_of(DiscardReason reason) {
+  return kDiscardReasonNames[static_cast<std::size_t>(reason)];
+}
+
 /// Counts the discarded messages of a queue or a node by reason.
 class DiscardCounts {
  public:

@@ -626,6 +626,12 @@ std::optional<NumberRange> LaneMessages::first_present(NumberRange range,
   return NumberRange{in_memory->first.value, in_memory->last().value};
 }
 
+bool LaneMessages::is_ready(Sequence sequence, const storage::MessageStore& disk) const {
+  return !find_waiting({sequence.value, sequence.value}, disk).empty() &&
+         (sequence >= cursor_ || sets_->requeued.contains(sequence.value) ||
+          sets_->back.messages().contains(sequence.value));
+}
+
 std::vector<NumberRange> LaneMessages::find_waiting(NumberRange range,
                                                     const storage::MessageStore& disk) const {
   std::vector<NumberRange> waiting;

@@ -219,6 +219,8 @@ class LaneMessages {
   /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
   /// on the sub-queue that holds delayed messages.
   void take_delayed(const std::vector<NumberRange>& ranges);
+  /// Returns true if the message is in the lane, and could be delivered now.
+  bool is_ready(Sequence sequence, const storage::MessageStore& disk) const;
   /// Returns the delayed messages in `range` that have been neither enqueued nor cancelled yet.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
   bool is_unavailable(Sequence sequence) const;

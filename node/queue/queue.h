@@ -12,6 +12,7 @@
 #include "node/consumer/message_groups.h"
 #include "node/dedupe/dedupe_window.h"
 #include "node/messages/delay_schedule.h"
+#include "node/queue/busiest_keys.h"
 #include "node/queue/discard_counts.h"
 #include "node/queue/lane_messages.h"
 #include "node/queue/queue_readers.h"
@@ -67,6 +68,10 @@ struct Lane {
   bool has_waiting_readers() const;
 };
 
+struct QueueTraffic : TrafficMeter {
+  Lazy<BusiestKeys> keys;  // counted only if the queue uses keys
+};
+
 /// A queue as clients see it. Holds the state that all its lanes (sub-queues) share, such as the
 /// name, settings and consumers. The Lane base class holds the messages of priority 0, so a plain
 /// queue needs only one object. Reactor thread only.
@@ -99,7 +104,7 @@ struct Queue : Lane {
   std::unique_ptr<DedupeWindow> dedupe;   // null unless deduplication is enabled
   std::vector<Lane*> lanes;               // the fair lanes and priorities above 0, highest id first
   Lane* delay_lane = nullptr;             // sub-queue for delayed messages; created on first use
-  Lazy<TrafficMeter> traffic;
+  Lazy<QueueTraffic> traffic;
   Lazy<DiscardCounts> discards;
   Lazy<std::map<std::string, Sequence>> positions;  // of a stream's named readers
 

@@ -21,6 +21,7 @@ struct WaitingGet {
   std::uint64_t request_id = 0;
   std::uint64_t consumer = 0;
   bool no_ack = false;
+  std::uint64_t session = 0;
 };
 
 /// The consumers and waiting get requests of one queue.

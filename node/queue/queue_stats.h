@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "common/base/clock.h"
 
@@ -15,6 +16,7 @@ struct QueueStats {
 
 /// Sums over this node's queues in one virtual host.
 struct QueueTotals {
+  std::string_view vhost;
   /// The number of queues. Internal sub-queues for priorities and delays each count as one.
   std::uint64_t queues = 0;
   std::uint64_t ready = 0;  // excludes delayed messages

@@ -15,6 +15,7 @@ Lane& QueueTable::find_or_add(QueueId id, ShardId shard) {
 
 void QueueTable::hide(Lane& lane) {
   if (std::exchange(lane.hidden, true)) return;
+  tracer_.on_lane_left(lane);
   lane.messages.attach_totals(hidden_, 0);
   dead_.remove(lane);
   head_timers_.remove(lane);
@@ -75,12 +76,26 @@ QueueTotals QueueTable::totals() const {
   return sum;
 }
 
+std::vector<Queue*> QueueTable::scan(std::size_t& cursor, std::size_t count) const {
+  std::vector<Queue*> found;
+  for (std::size_t i = 0; i < std::min(queues_.bucket_count(), 4 * count) && found.size() < count;
+       ++i) {
+    cursor = (cursor + 1) % queues_.bucket_count();
+    for (auto at = queues_.begin(cursor); at != queues_.end(cursor); ++at) {
+      if (!at->second->hidden) found.push_back(at->second.get());
+    }
+  }
+  return found;
+}
+
 QueueTotals& QueueTable::totals_of(const std::string& vhost) {
   const auto found = vhosts_.find(vhost);
   if (found != vhosts_.end()) return found->second;
   // Drop virtual hosts without queues here, so that the map stays small.
   std::erase_if(vhosts_, [](const auto& known) { return known.second.queues == 0; });
-  return vhosts_[vhost];
+  auto& [name, totals] = *vhosts_.try_emplace(vhost).first;
+  totals.vhost = name;
+  return totals;
 }
 
 QueueTotals* QueueTable::find_totals(std::string_view vhost) {

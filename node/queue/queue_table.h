@@ -14,6 +14,7 @@
 #include "node/queue/lane_timers.h"
 #include "node/queue/node_activity.h"
 #include "node/queue/queue.h"
+#include "node/queue/tracer.h"
 
 namespace segue::node {
 
@@ -94,6 +95,9 @@ class QueueTable {
   /// Returns the number of queues, not counting hidden queues or internal sub-queues.
   std::size_t size() const { return queues_.size() - hidden_queues_; }
   std::vector<Lane*> all_lanes() const;
+  /// Returns roughly the next `count` queues of a scan that wraps around, and advances `cursor`,
+  /// which may start at any value. A scan can miss or repeat queues while others are added.
+  std::vector<Queue*> scan(std::size_t& cursor, std::size_t count) const;
   /// Returns the queue and message counts of all virtual hosts combined. The result's `body_bytes`
   /// is not meaningful.
   QueueTotals totals() const;
@@ -108,6 +112,7 @@ class QueueTable {
   std::size_t measure_overhead(const storage::MessageStore& disk);
   NodeActivity& activity() { return activity_; }
   const NodeActivity& activity() const { return activity_; }
+  Tracer& tracer() { return tracer_; }
 
   // ---- Work lists
 
@@ -148,6 +153,7 @@ class QueueTable {
 
  private:
   NodeActivity activity_;
+  Tracer tracer_;
   /// Message totals of the queues whose virtual host is not known yet, as during recovery.
   QueueTotals undefined_;
   QueueTotals hidden_;  // absorbs the counts of hidden sub-queues, and is never reported

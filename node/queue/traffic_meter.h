@@ -9,7 +9,14 @@
 
 namespace segue::node {
 
-enum class Flow : std::uint8_t { kPublished, kDelivered, kAcked };
+enum class Flow : std::uint8_t {
+  kPublished,
+  kDelivered,
+  kAcked,
+  kRedelivered,
+  kRejected,
+  kDiscarded
+};
 
 /// Counts messages, and averages their rates over the last five seconds. Needs no timer, so an idle
 /// meter costs no CPU time. The times passed to it must not decrease.
@@ -22,7 +29,7 @@ class TrafficMeter {
   void describe(TimePoint now, v1::Traffic& traffic) const;
 
  private:
-  static constexpr std::size_t kFlows = 3;
+  static constexpr std::size_t kFlows = 6;
   static constexpr std::uint64_t kWindowSeconds = 5;
   /// The window covers parts of its first and last second.
   static constexpr std::uint64_t kSlots = kWindowSeconds + 1;

@@ -28,12 +28,16 @@ void EnqueuePlan::offer(Queue& queue, Positions positions) {
   if (any && batch_->any_delayed()) any = divert_delayed(queue, positions);
   if (any && queue.settings.limits.rejects) any = enforce_limits(queue, positions, filter);
   if (filter.duplicates() > 0) {
+    const std::size_t earlier = duplicates_.size();
     filter.add_duplicates(duplicates_);
+    context_.queues.tracer().on_refused(queue, *batch_, std::span(duplicates_).subspan(earlier),
+                                        DiscardReason::kDuplicate, context_.clock.wall_ms);
     if (queue.logged()) {
       logged_duplicates_ = true;
       sync_ = sync_ || queue.messages.durability() == QueueDurability::kSync;
     }
-    context_.queues.activity().count_dropped(queue, DiscardReason::kDuplicate, filter.duplicates());
+    context_.queues.activity().count_dropped(queue, DiscardReason::kDuplicate, filter.duplicates(),
+                                             context_.clock.now);
   }
   if (any) add(queue, std::move(positions));
 }
@@ -49,7 +53,10 @@ bool EnqueuePlan::enforce_limits(Queue& queue, Positions& positions, DedupeFilte
   if (queue.settings.limits.dead_letters_rejected && queue.settings.dead_letters) {
     add(queue, std::move(refused), true);
   } else {
-    context_.queues.activity().count_dropped(queue, DiscardReason::kRefused, refused.size());
+    context_.queues.activity().count_dropped(queue, DiscardReason::kRefused, refused.size(),
+                                             context_.clock.now);
+    context_.queues.tracer().on_refused(queue, *batch_, refused, DiscardReason::kRefused,
+                                        context_.clock.wall_ms);
   }
   return any;
 }

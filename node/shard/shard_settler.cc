@@ -56,16 +56,26 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   // frees a group, schedule delivery so that another consumer can take it.
   if (lane.groups && lane.groups->on_removed(sequences)) context_.queues.wake(lane);
   NodeActivity& activity = context_.queues.activity();
+  Tracer& tracer = context_.queues.tracer();
+  const LoopTime& clock = context_.clock;
   if (reason == RemovalReason::kAcked) {
-    activity.count(lane, Flow::kAcked, sequences.count(), context_.clock.now);
-  } else if (reason == RemovalReason::kDamaged) {
-    count_dropped(lane, DiscardReason::kDamaged, sequences.count());
-  } else if (const auto cause = death_cause_of(reason)) {
-    if (lane.queue_settings().dead_letters != nullptr) {
-      activity.count_dead_lettered(lane, cause->counted, sequences.count());
+    activity.count(lane, Flow::kAcked, sequences.count(), clock.now);
+    tracer.on_event(lane, sequences, v1::TraceEvent::KIND_ACK, "", clock.wall_ms);
+  } else if (reason == RemovalReason::kPurged) {
+    tracer.on_discarded(lane, sequences, DiscardReason::kPurged, clock.wall_ms);
+  } else if (reason == RemovalReason::kForwarded) {
+    tracer.on_event(lane, sequences, v1::TraceEvent::KIND_UNSPECIFIED, "", clock.wall_ms);
+  } else {
+    const auto cause = death_cause_of(reason);
+    if (cause && lane.queue_settings().dead_letters != nullptr) {
+      activity.count_dead_lettered(lane, cause->counted, sequences.count(), clock.now);
+      tracer.on_event(lane, sequences, v1::TraceEvent::KIND_DEAD_LETTER, name_of(cause->counted),
+                      clock.wall_ms);
       return dead_letter(lane, sequences, cause->logged);
     }
-    count_dropped(lane, cause->counted, sequences.count());
+    const DiscardReason counted = cause ? cause->counted : DiscardReason::kDamaged;
+    count_dropped(lane, counted, sequences.count());
+    tracer.on_discarded(lane, sequences, counted, clock.wall_ms);
   }
   if (lane.logged()) {
     removals_.add(lane.messages.id(), sequences);
@@ -79,7 +89,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
 
 void ShardSettler::count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages) {
   if (messages == 0) return;
-  context_.queues.activity().count_dropped(lane, reason, messages);
+  context_.queues.activity().count_dropped(lane, reason, messages, context_.clock.now);
   switch (reason) {
     case DiscardReason::kExpired:
     case DiscardReason::kMaxlen:
@@ -173,6 +183,8 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
 
 void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
                                  bool at_back) {
+  context_.queues.tracer().on_event(lane, sequences, v1::TraceEvent::KIND_REQUEUE,
+                                    backoff_ms > 0 ? "with a backoff" : "", context_.clock.wall_ms);
   const bool logged = lane.logged();
   std::int64_t until_ms = 0;
   if (logged) {
@@ -194,6 +206,8 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
 }
 
 void ShardSettler::release(Lane& lane, NumberRange sequences) {
+  context_.queues.tracer().on_event(lane, sequences, v1::TraceEvent::KIND_REQUEUE, "released",
+                                    context_.clock.wall_ms);
   lane.messages.make_ready(sequences);
   on_requeued(lane, {&sequences, 1});
 }

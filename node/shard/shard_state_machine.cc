@@ -417,18 +417,33 @@ Lane* ShardStateMachine::find_for_apply(QueueId id) {
   return following() && context_.queues.find_any(id) == nullptr ? &add_lane(id) : find_lane(id);
 }
 
+void ShardStateMachine::report_arrival(const Lane& lane, const EnqueueTarget& target,
+                                       const MessageBatch& batch, bool was_delayed) {
+  const LoopTime& clock = context_.clock;
+  NodeActivity& activity = context_.queues.activity();
+  Tracer& tracer = context_.queues.tracer();
+  const std::uint32_t count = target.count(batch);
+  tracer.on_enqueued(lane, target.first, batch, target.positions, clock.wall_ms);
+  if (was_delayed) return;
+  if (target.first_dead_number > 0) {
+    tracer.on_event(lane, {target.first.value, target.first.value + count - 1},
+                    v1::TraceEvent::KIND_DEAD_LETTER, name_of(DiscardReason::kMaxlen),
+                    clock.wall_ms);
+    return activity.count_dead_lettered(lane, DiscardReason::kMaxlen, count, clock.now);
+  }
+  activity.count(lane, Flow::kPublished, count, clock.now);
+  const QueueSettings& settings = lane.queue_settings();
+  if (!settings.stream) activity.queue_published_at = clock.now;
+  if (settings.key_source.allocated() || settings.message_groups || settings.fair)
+    lane.parent->traffic.edit().keys.edit().add(*settings.key_source, batch, target.positions,
+                                                clock.now);
+}
+
 void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
                                 const MessageBatchPtr& batch, std::int64_t time_ms,
                                 bool was_delayed) {
   context_.queues.note_memory(lane);
-  if (NodeActivity& activity = context_.queues.activity(); !following() && !was_delayed) {
-    if (target.first_dead_number > 0) {
-      activity.count_dead_lettered(lane, DiscardReason::kMaxlen, target.count(*batch));
-    } else {
-      activity.count(lane, Flow::kPublished, target.count(*batch), context_.clock.now);
-      if (!lane.queue_settings().stream) activity.queue_published_at = context_.clock.now;
-    }
-  }
+  if (!following()) report_arrival(lane, target, *batch, was_delayed);
   if (target.first_dead_number > 0) {
     lane.messages.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
                                      target.first_dead_number);

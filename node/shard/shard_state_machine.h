@@ -140,6 +140,9 @@ class ShardStateMachine {
   void raise_dead_number(Lane& lane) const;
   /// Returns the sub-queue that a command names, or null if the command must skip it.
   Lane* find_for_apply(QueueId id);
+  /// Counts and traces new messages.
+  void report_arrival(const Lane& lane, const EnqueueTarget& target, const MessageBatch& batch,
+                      bool was_delayed);
   void apply(const EnqueueCommand& command);
   void apply(const SettleCommand& command);
   void apply(const RequeueCommand& command);

@@ -22,6 +22,12 @@ v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
     traffic.set_published(traffic.published() + node.client_publishes().published());
     traffic.set_delivered(traffic.delivered() + node.traffic().delivered());
     traffic.set_acked(traffic.acked() + node.traffic().acked());
+    traffic.set_redelivered(traffic.redelivered() + node.traffic().redelivered());
+    traffic.set_rejected(traffic.rejected() + node.traffic().rejected());
+    traffic.set_discarded(traffic.discarded() + node.traffic().discarded());
+    traffic.set_redeliver_rate(traffic.redeliver_rate() + node.traffic().redeliver_rate());
+    traffic.set_reject_rate(traffic.reject_rate() + node.traffic().reject_rate());
+    traffic.set_discard_rate(traffic.discard_rate() + node.traffic().discard_rate());
     traffic.set_publish_rate(traffic.publish_rate() + node.client_publishes().publish_rate());
     traffic.set_deliver_rate(traffic.deliver_rate() + node.traffic().deliver_rate());
     traffic.set_ack_rate(traffic.ack_rate() + node.traffic().ack_rate());
@@ -30,7 +36,17 @@ v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
 }
 
 Reply get_overview(Call& call) {
-  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call, /*all_routers=*/true));
+  std::uint64_t connections = 0;
+  std::uint64_t channels = 0;
+  std::uint64_t stalled_consumers = 0;
+  std::vector<std::string> silent_routers;
+  for (const v1::RouterDescription& one : status.routers()) {
+    if (one.pid() == 0 && !one.down()) silent_routers.push_back(one.id());
+    connections += one.sessions();
+    channels += one.channels();
+    stalled_consumers += one.stalled_consumers();
+  }
   const v1::NodeDescription totals = cluster_totals(status);
   const v1::RouterDescription& router = answering_router(status);
   JsonWriter json;
@@ -40,7 +56,8 @@ Reply get_overview(Call& call) {
   write_message_counts(json.key("queue_totals").begin_object(), totals.ready(), totals.unacked());
   json.end_object().key("object_totals").begin_object().field("queues", status.queues());
   json.field("exchanges", status.exchanges()).field("consumers", totals.consumers());
-  json.field("connections", router.sessions()).field("channels", router.channels()).end_object();
+  json.field("connections", connections).field("channels", channels).end_object();
+  json.field("stalled_consumers", stalled_consumers).array_field("silent_routers", silent_routers);
   json.field("disable_stats", false)
       .field("enable_queue_totals", false)
       .field("rates_mode", "basic");
@@ -73,7 +90,7 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("running", node.connected()).field("endpoint", node.endpoint());
   json.field("shards", node.shards()).field("draining", node.draining());
   json.field("catalog_leader", node.id() == status.catalog_leader()).field("zone", node.zone());
-  json.field("being_drained", node.draining());
+  json.field("being_drained", node.draining()).field("drained", is_drained(status, node));
   if (!node.connected()) return json.end_object().take();
   json.field("os_pid", std::to_string(node.pid()));
   json.field("uptime", node.uptime_ms()).field("queues", node.queues());
@@ -135,14 +152,23 @@ std::string router_json(const v1::RouterDescription& router) {
   JsonWriter json;
   json.begin_object().field("name", router.id()).field("endpoint", router.endpoint());
   json.field("running", !router.down()).field("self", router.self());
-  if (!router.self()) return json.end_object().take();
+  if (router.pid() == 0) return json.end_object().take();
   json.field("connections", router.sessions()).field("unconfirmed", router.unconfirmed());
   json.field("uptime", router.uptime_ms()).field("mem_used", router.memory_bytes());
   return json.field("mem_limit", router.memory_limit()).end_object().take();
 }
 
-Status add_routers(Call& call, const AddRow& add) {
+Reply drain_node(Call& call, bool drains) {
+  v1::Request request;
+  v1::ClusterChange& wanted = *request.mutable_change_cluster();
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  if (find_node(status, call["name"]) == nullptr) return no_such_object("node", call["name"]);
+  drains ? wanted.add_drain(call["name"]) : wanted.add_cancel_drain(call["name"]);
+  return change(call, request);
+}
+
+Status add_routers(Call& call, const AddRow& add) {
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call, /*all_routers=*/true));
   for (const v1::RouterDescription& router : status.routers()) {
     SEGUE_RETURN_IF_ERROR(add(router.id(), router_json(router)));
   }
@@ -169,9 +195,9 @@ Reply get_global_parameter(Call& call) {
 
 }  // namespace
 
-Result<v1::ClusterStatusOk> cluster_status(Call& call) {
+Result<v1::ClusterStatusOk> cluster_status(Call& call, bool all_routers) {
   v1::Request request;
-  request.mutable_cluster_status();
+  request.mutable_cluster_status()->set_all_routers(all_routers);
   SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request));
   return std::move(*reply.mutable_cluster_status_ok());
 }
@@ -206,6 +232,8 @@ Routes cluster_routes() {
           {"GET", "nodes", list_of<add_nodes>},
           {"GET", "nodes/{name}", get_node},
           {"GET", "nodes/{name}/memory", get_node_memory},
+          {"PUT", "nodes/{name}/draining", [](Call& call) { return drain_node(call, true); }},
+          {"DELETE", "nodes/{name}/draining", [](Call& call) { return drain_node(call, false); }},
           {"GET", "routers", list_of<add_routers>}};
 }
 

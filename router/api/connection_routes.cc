@@ -13,7 +13,6 @@ namespace segue::router::api {
 namespace {
 
 using Connection = v1::SessionDescription;
-using VisitConnection = std::function<Status(const Connection&, const std::string& router)>;
 
 std::string channel_name(const Connection& connection, std::uint32_t number) {
   return fmt::format("{} ({})", connection.id(), number);
@@ -29,16 +28,18 @@ v1::ChannelDescription native_channel(const Connection& connection) {
   return channel;
 }
 
-JsonWriter begin_connection(const std::string& name, const Connection& connection,
-                            const std::string& router) {
+JsonWriter begin_connection(const std::string& name, const Connection& connection) {
   JsonWriter json;
-  json.begin_object().field("name", name).field("node", router).field("user", connection.user());
+  json.begin_object()
+      .field("name", name)
+      .field("node", connection.router())
+      .field("user", connection.user());
   json.field("vhost", connection.vhost()).field("peer_host", connection.address());
   return json;
 }
 
-std::string connection_json(const Connection& connection, const std::string& router) {
-  JsonWriter json = begin_connection(std::to_string(connection.id()), connection, router);
+std::string connection_json(const Connection& connection) {
+  JsonWriter json = begin_connection(std::to_string(connection.id()), connection);
   json.field("state", "running").field("type", "network");
   json.field("protocol", connection.protocol() == "amqp" ? "AMQP 0-9-1" : connection.protocol());
   if (!connection.mechanism().empty()) json.field("auth_mechanism", connection.mechanism());
@@ -54,10 +55,8 @@ std::string connection_json(const Connection& connection, const std::string& rou
   return json.end_object().take();
 }
 
-std::string channel_json(const Connection& connection, const v1::ChannelDescription& channel,
-                         const std::string& router) {
-  JsonWriter json =
-      begin_connection(channel_name(connection, channel.number()), connection, router);
+std::string channel_json(const Connection& connection, const v1::ChannelDescription& channel) {
+  JsonWriter json = begin_connection(channel_name(connection, channel.number()), connection);
   json.field("number", channel.number()).field("state", "running");
   json.field("confirm", channel.confirm()).field("transactional", channel.transactional());
   json.field("consumer_count", channel.consumers());
@@ -68,10 +67,10 @@ std::string channel_json(const Connection& connection, const v1::ChannelDescript
   return json.field("peer_host", connection.address()).end_object().end_object().take();
 }
 
-std::string consumer_json(const v1::ConsumerDescription& consumer, const std::string& router) {
+std::string consumer_json(const v1::ConsumerDescription& consumer) {
   const Connection& connection = consumer.session();
   const std::uint32_t number = std::max(consumer.channel(), 1u);
-  JsonWriter channel = begin_connection(channel_name(connection, number), connection, router);
+  JsonWriter channel = begin_connection(channel_name(connection, number), connection);
   channel.field("number", number).field("connection_name", std::to_string(connection.id()));
   JsonWriter json;
   json.begin_object().field("consumer_tag", consumer.tag().empty()
@@ -85,28 +84,25 @@ std::string consumer_json(const v1::ConsumerDescription& consumer, const std::st
   json.field("exclusive", consumer.exclusive()).field("active", consumer.active());
   json.field("activity_status", consumer.active() ? "up" : "suspected_down");
   json.field("delivered", consumer.delivered()).field("unacked", consumer.unacked());
+  json.field("held_ms", consumer.held_ms())
+      .field("stalled", consumer.held_ms() >= kStalledConsumerMs);
   write_fields(json.key("arguments"), consumer.arguments().fields());
   return json.end_object().take();
 }
 
-/// Returns the path's {name} without the router id that `segue connection list` puts before it.
-std::string session_in_path(const Call& call) {
-  const std::string name = call["name"];
-  return name.substr(name.rfind('/') + 1);
-}
-
 /// Visits the connections that match the path's {vhost}, {user} and {name}.
-Status each_connection(Call& call, bool with_channels, const VisitConnection& visit) {
-  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
-  const std::string router = answering_router(status).id();
+Status each_connection(Call& call, bool with_channels, const Visit<Connection>& visit) {
   v1::ListSessions filter;
+  if (call.has("name")) {
+    // An id that cannot exist selects nothing.
+    const Result<std::uint64_t> id = connection_in_path(call);
+    filter.add_ids(id ? *id : 0);
+  }
   filter.set_with_channels(with_channels);
   return each_session(call.session, filter, [&](const Connection& connection) {
     if (call.has("vhost") && connection.vhost() != call["vhost"]) return Status();
     if (call.has("user") && connection.user() != call["user"]) return Status();
-    if (call.has("name") && std::to_string(connection.id()) != session_in_path(call))
-      return Status();
-    return visit(connection, router);
+    return visit(connection);
   });
 }
 
@@ -117,25 +113,23 @@ std::string search_text(const Connection& connection) {
 }
 
 Status add_connections(Call& call, const AddRow& add) {
-  return each_connection(call, /*with_channels=*/false,
-                         [&](const Connection& connection, const std::string& router) {
-                           return add(search_text(connection), connection_json(connection, router));
-                         });
+  return each_connection(call, /*with_channels=*/false, [&](const Connection& connection) {
+    return add(search_text(connection), connection_json(connection));
+  });
 }
 
 Status add_channels(Call& call, const AddRow& add) {
-  return each_connection(
-      call, /*with_channels=*/true, [&](const Connection& connection, const std::string& router) {
-        const auto add_channel = [&](const v1::ChannelDescription& channel) {
-          if (call.has("channel") && channel_name(connection, channel.number()) != call["channel"])
-            return Status();
-          return add(search_text(connection), channel_json(connection, channel, router));
-        };
-        if (connection.protocol() != "amqp") return add_channel(native_channel(connection));
-        for (const v1::ChannelDescription& channel : connection.channel_details())
-          SEGUE_RETURN_IF_ERROR(add_channel(channel));
+  return each_connection(call, /*with_channels=*/true, [&](const Connection& connection) {
+    const auto add_channel = [&](const v1::ChannelDescription& channel) {
+      if (call.has("channel") && channel_name(connection, channel.number()) != call["channel"])
         return Status();
-      });
+      return add(search_text(connection), channel_json(connection, channel));
+    };
+    if (connection.protocol() != "amqp") return add_channel(native_channel(connection));
+    for (const v1::ChannelDescription& channel : connection.channel_details())
+      SEGUE_RETURN_IF_ERROR(add_channel(channel));
+    return Status();
+  });
 }
 
 Reply get_connection(Call& call) {
@@ -156,13 +150,12 @@ Reply close_session(Call& call, std::uint64_t id) {
 }
 
 Reply close_connection(Call& call) {
-  const Result<std::uint64_t> id = parse_number("name", session_in_path(call));
-  if (!id) return no_such_object("connection", call["name"]);
-  return close_session(call, *id);
+  SEGUE_ASSIGN_OR_RETURN(id, connection_in_path(call));
+  return close_session(call, id);
 }
 
 Reply close_connections_of_user(Call& call) {
-  const auto close = [&](const Connection& connection, const std::string&) {
+  const auto close = [&](const Connection& connection) {
     const Status closed = close_session(call, connection.id()).status();
     return closed.code() == Code::kNotFound ? Status() : closed;
   };
@@ -180,16 +173,19 @@ Reply list_consumers(Call& call) {
 
 }  // namespace
 
+Result<std::uint64_t> connection_in_path(const Call& call) {
+  // `segue connection list` puts the router's id first.
+  const std::string name = call["name"];
+  const Result<std::uint64_t> id = parse_number("name", name.substr(name.rfind('/') + 1));
+  return id ? id : no_such_object("connection", name);
+}
+
 Status add_consumers(Call& call, const std::string& queue, const AddRow& add) {
-  std::string
-      router;  // looked up only if needed, because every read of a queue lists its consumers
+  const Result<std::uint64_t> id = connection_in_path(call);
   return each_consumer(call.session, queue, [&](const v1::ConsumerDescription& consumer) -> Status {
     if (call.has("vhost") && consumer.session().vhost() != call["vhost"]) return {};
-    if (router.empty()) {
-      SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
-      router = answering_router(status).id();
-    }
-    return add(consumer.queue(), consumer_json(consumer, router));
+    if (call.has("name") && (!id || consumer.session().id() != *id)) return {};
+    return add(consumer.queue(), consumer_json(consumer));
   });
 }
 
@@ -202,6 +198,7 @@ Routes connection_routes() {
           {"DELETE", "connections/username/{user}", close_connections_of_user},
           {"GET", "channels/{channel}", get_channel},
           {"GET", "connections/{name}/channels", list_of<add_channels>},
+          {"GET", "connections/{name}/consumers", list_consumers},
           {"GET", "channels", list_of<add_channels>},
           {"GET", "vhosts/{vhost}/channels", list_of<add_channels>},
           {"GET", "consumers", list_consumers},

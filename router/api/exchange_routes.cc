@@ -1,3 +1,5 @@
+#include <map>
+
 #include "common/definitions/definitions_members.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
@@ -12,8 +14,17 @@ using Binding = v1::BindingDescription;
 // ---- exchanges
 
 Status add_exchanges(Call& call, const OnlyName& name, const AddRow& add) {
+  std::map<std::string, v1::ExchangeRates> rates;
+  if (!call.flag("disable_stats")) {
+    SEGUE_RETURN_IF_ERROR(each_exchange_rate(call.session, name, [&](const v1::ExchangeRates& one) {
+      rates[one.name()] = one;
+      return Status();
+    }));
+  }
   const auto add_one = [&](const v1::ExchangeDescription& exchange) {
-    return add(exchange.name(), exchange_json(call.session.vhost(), exchange));
+    const auto found = rates.find(exchange.name());
+    return add(exchange.name(), exchange_json(call.session.vhost(), exchange,
+                                              found == rates.end() ? nullptr : &found->second));
   };
   if (name.value_or("").empty()) {
     v1::ExchangeDescription unnamed;

@@ -1,6 +1,10 @@
+#include <fmt/core.h>
+
 #include <chrono>
+#include <cstring>
 #include <map>
 
+#include "common/base/checksum.h"
 #include "common/definitions/definitions_members.h"
 #include "common/protocol/redrive.h"
 #include "router/api/message_json.h"
@@ -17,6 +21,7 @@ constexpr std::uint64_t kMaxMessagesPerCall = 10'000;
 constexpr std::chrono::seconds kMessageCallTime{3};
 // A call that returns messages ends early once its response has this size.
 constexpr std::size_t kMessageResponseBytes = 4 << 20;
+constexpr const char* kNotDeadLettered = "the message was not dead-lettered; specify to_queue";
 constexpr std::size_t kRedriveBatchMessages = 128;
 constexpr std::size_t kRedriveBatchBytes = 32 << 10;
 
@@ -118,43 +123,137 @@ Reply get_messages(Call& call) {
   return ok(rows.json.end_array());
 }
 
+/// One message of a browse. The references are valid only during the visit.
+struct Browsed {
+  std::uint64_t lane;
+  std::uint64_t generation;
+  std::uint64_t position;
+  const v1::MessageHeader& header;
+  std::string_view body;
+
+  /// Identifies the message even if a resize has given its position to another one.
+  std::string id() const {
+    return fmt::format("{}-{:x}", position,
+                       xxh3_64(body) ^ xxh3_64(header.properties().message_id()) ^ lane);
+  }
+};
+
+/// Visits one page of the messages after the position `after`, and advances that. `visit` returns
+/// false to stop before a message. Returns true if more messages may follow.
+Result<bool> browse_page(Call& call, std::uint64_t& after,
+                         const std::function<Result<bool>(const Browsed&)>& visit) {
+  v1::Request request;
+  request.mutable_browse()->set_queue(call["queue"]);
+  request.mutable_browse()->set_after(after);
+  request.mutable_browse()->set_max_bytes(64 << 10);
+  std::string bodies;
+  SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request, &bodies));
+  const v1::BrowseOk& page = reply.browse_ok();
+  const v1::MessageBatch& batch = page.batch();
+  std::string_view rest = bodies;
+  int index = 0;
+  for (const v1::Range& range : page.places()) {
+    for (auto place = range.first(); place <= range.last(); ++place, ++index) {
+      const auto header = batch.header_index().empty() ? 0 : batch.header_index().at(index);
+      const std::string_view body = rest.substr(0, batch.sizes().at(index));
+      rest.remove_prefix(body.size());
+      SEGUE_ASSIGN_OR_RETURN(taken, visit({page.lane(), page.generation(), place,
+                                           batch.headers().at(static_cast<int>(header)), body}));
+      if (!taken) return true;
+      after = place;
+    }
+  }
+  after = page.through();
+  return page.more();
+}
+
+/// Returns true if the text occurs in the message's body, routing key, ids or headers.
+bool contains_text(const Browsed& message, const std::string& text) {
+  const v1::Properties& properties = message.header.properties();
+  const auto has = [&](std::string_view field) {
+    return !field.empty() &&
+           ::memmem(field.data(), field.size(), text.data(), text.size()) != nullptr;
+  };
+  return text.empty() || has(message.header.routing_key()) || has(properties.message_id()) ||
+         has(properties.correlation_id()) || has(message.body) ||
+         has(json_of(properties.headers()));
+}
+
 Reply browse_messages(Call& call) {
-  SEGUE_ASSIGN_OR_RETURN(after, call.number("after", 0));
+  SEGUE_ASSIGN_OR_RETURN(start, call.number("after", 0));
   SEGUE_ASSIGN_OR_RETURN(count, call.number("count", 20));
   SEGUE_ASSIGN_OR_RETURN(truncate, call.number("truncate", UINT64_MAX));
+  const std::string reason = call.query("reason");
+  const std::string search = call.query("search");
   const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
   MessageWriter rows(call, {false, truncate});
   rows.json.begin_object().key("items").begin_array();
-  bool more = true;
-  while (more && count > 0 && !rows.full() && std::chrono::steady_clock::now() < deadline) {
-    v1::Request request;
-    request.mutable_browse()->set_queue(call["queue"]);
-    request.mutable_browse()->set_after(after);
-    request.mutable_browse()->set_max_bytes(64 << 10);
-    std::string bodies;
-    SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request, &bodies));
-    const v1::BrowseOk& page = reply.browse_ok();
-    const v1::MessageBatch& batch = page.batch();
-    std::string_view rest = bodies;
-    int index = 0;
-    for (const v1::Range& range : page.places()) {
-      for (auto place = range.first(); place <= range.last() && count > 0; ++place, ++index) {
-        const auto header = batch.header_index().empty() ? 0 : batch.header_index().at(index);
-        const std::string_view payload = rest.substr(0, batch.sizes().at(index));
-        rest.remove_prefix(payload.size());
-        SEGUE_RETURN_IF_ERROR(
-            rows.begin_message(batch.headers().at(static_cast<int>(header)), payload));
-        rows.json.field("position", std::to_string(place)).end_object();
-        after = place;
-        --count;
-      }
+  std::uint64_t left = count;
+  const auto add = [&](const Browsed& message) -> Result<bool> {
+    if (left == 0) return false;
+    const std::optional<LastDeath> death = last_death_of(message.header.properties());
+    if ((!reason.empty() && (!death || death->reason != reason)) || !contains_text(message, search))
+      return true;
+    SEGUE_RETURN_IF_ERROR(rows.begin_message(message.header, message.body));
+    rows.json.field("position", std::to_string(message.position)).field("id", message.id());
+    if (death) {
+      rows.json.key("death")
+          .begin_object()
+          .field("reason", death->reason)
+          .field("queue", death->queue);
+      rows.json.field("time", death->time_ms).field("count", death->count).end_object();
     }
-    if (index < batch.sizes_size()) break;
-    after = page.through();
-    more = page.more();
+    rows.json.end_object();
+    --left;
+    return true;
+  };
+  std::uint64_t after = start;
+  bool more = true;
+  while (more && left > 0 && !rows.full() && std::chrono::steady_clock::now() < deadline) {
+    SEGUE_ASSIGN_OR_RETURN(continues, browse_page(call, after, add));
+    more = continues;
   }
   rows.json.end_array().field("next", std::to_string(after)).field("more", more);
   return ok(rows.json.end_object());
+}
+
+/// Republishes the browsed message with this id, and removes it once its copy is confirmed.
+Reply redrive_one(Call& call, const RedrivePlan& plan, const std::string& id) {
+  SEGUE_ASSIGN_OR_RETURN(position,
+                         parse_number("the start of body.id", id.substr(0, id.find('-'))));
+  std::uint64_t after = std::max<std::uint64_t>(position, 1) - 1;
+  std::optional<Message> message;
+  v1::Request removal;
+  const auto find = [&](const Browsed& first) -> Result<bool> {
+    if (first.id() == id) message = Message{first.header, std::string(first.body)};
+    removal.mutable_remove_message()->set_queue(call["queue"]);
+    removal.mutable_remove_message()->set_lane(first.lane);
+    removal.mutable_remove_message()->set_position(first.position);
+    removal.mutable_remove_message()->set_generation(first.generation);
+    return false;
+  };
+  SEGUE_RETURN_IF_ERROR(browse_page(call, after, find).status());
+  if (!message) return Status(Code::kNotFound, "the message is no longer in the queue");
+  std::optional<v1::MessageHeader> header = redriven(plan, message->header);
+  if (!header) return bad_request(kNotDeadLettered);
+  message->header = *std::move(header);
+  v1::Request check = removal;
+  check.mutable_remove_message()->set_dry_run(true);
+  SEGUE_RETURN_IF_ERROR(call.session.request(check).status());
+  SEGUE_ASSIGN_OR_RETURN(outcomes, call.session.publish({&*message}));
+  if (outcomes.front().code() == Code::kNoRoute)
+    return no_such_object("queue", message->header.routing_key());
+  SEGUE_RETURN_IF_ERROR(outcomes.front());
+  if (const Status removed = call.session.request(removal).status(); !removed) {
+    return bad_request(
+        fmt::format("queue {} has received a copy, but the original was not removed: {}",
+                    in_quotes(message->header.routing_key()), removed.message()));
+  }
+  return ok(JsonWriter()
+                .begin_object()
+                .field("moved", 1)
+                .field("queue", message->header.routing_key())
+                .end_object());
 }
 
 /// Republishes messages and acknowledges each original after its copy is confirmed. A failure can
@@ -169,7 +268,7 @@ class Redrive {
       if (!delivery) return flush();
       std::optional<v1::MessageHeader> header = redriven(plan_, delivery->message.header);
       if (!header) {
-        skip(delivery->tag, "the message was not dead-lettered; specify to_queue");
+        skip(delivery->tag, kNotDeadLettered);
         continue;
       }
       delivery->message.header = *std::move(header);
@@ -218,12 +317,14 @@ class Redrive {
 Reply redrive_messages(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(body, call.body());
   Members members(body, "body");
-  members.only({"count", "to_queue"});
+  members.only({"count", "to_queue", "id"});
   RedrivePlan plan;
   if (const std::string to = members.text("to_queue", ""); !to.empty()) plan.to_queue = to;
   MessageTaker taker(call, members.limit("count").value_or(kMaxMessagesPerCall));
+  const std::string id = members.text("id", "");
   SEGUE_RETURN_IF_ERROR(members.status());
   if (plan.to_queue == call["queue"]) return bad_request("to_queue must be another queue");
+  if (members.has("id")) return redrive_one(call, plan, id);
   Redrive redrive(call.session, plan);
   SEGUE_RETURN_IF_ERROR(redrive.run(taker));
   SEGUE_RETURN_IF_ERROR(call.session.settle(redrive.skipped, v1::OUTCOME_RELEASE));

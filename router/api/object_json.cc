@@ -79,6 +79,11 @@ JsonWriter& write_limits(JsonWriter& json, const Limits& limits, const Definitio
   return json.end_object();
 }
 
+void write_counter(JsonWriter& json, const std::string& name, std::uint64_t count, double rate) {
+  json.field(name, count).key(name + "_details").begin_object().key("rate").value(rate, 1);
+  json.end_object();
+}
+
 const char* hashing_algorithm(const std::string& hash) {
   constexpr std::size_t kSaltedSha512Bytes = 4 + 64;
   if (!hash.empty() && !is_legacy_hash(hash)) return "segue_password_hashing_argon2id";
@@ -90,14 +95,13 @@ const char* hashing_algorithm(const std::string& hash) {
 }  // namespace
 
 void write_message_stats(JsonWriter& json, const v1::Traffic& traffic) {
-  const auto counter = [&](const std::string& name, std::uint64_t count, double rate) {
-    json.field(name, count).key(name + "_details").begin_object().key("rate").value(rate, 1);
-    json.end_object();
-  };
   json.key("message_stats").begin_object();
-  counter("publish", traffic.published(), traffic.publish_rate());
-  counter("deliver_get", traffic.delivered(), traffic.deliver_rate());
-  counter("ack", traffic.acked(), traffic.ack_rate());
+  write_counter(json, "publish", traffic.published(), traffic.publish_rate());
+  write_counter(json, "deliver_get", traffic.delivered(), traffic.deliver_rate());
+  write_counter(json, "ack", traffic.acked(), traffic.ack_rate());
+  write_counter(json, "redeliver", traffic.redelivered(), traffic.redeliver_rate());
+  write_counter(json, "reject", traffic.rejected(), traffic.reject_rate());
+  write_counter(json, "discard", traffic.discarded(), traffic.discard_rate());
   json.end_object();
 }
 
@@ -134,13 +138,20 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   return json.end_object().take();
 }
 
-std::string exchange_json(const std::string& vhost, const v1::ExchangeDescription& exchange) {
+std::string exchange_json(const std::string& vhost, const v1::ExchangeDescription& exchange,
+                          const v1::ExchangeRates* rates) {
   JsonWriter json;
   json.begin_object().field("name", exchange.name()).field("vhost", vhost);
   json.field("type", exchange.type()).field("durable", exchange.durable());
   json.field("auto_delete", exchange.auto_delete()).field("internal", exchange.internal());
   write_fields(json.key("arguments"), exchange.arguments());
-  return json.end_object().take();
+  if (rates == nullptr) return json.end_object().take();
+  json.key("message_stats").begin_object();
+  write_counter(json, "publish_in", rates->published().messages(), rates->published().per_second());
+  write_counter(json, "publish_out", rates->routed().messages(), rates->routed().per_second());
+  write_counter(json, "unroutable", rates->unroutable().messages(),
+                rates->unroutable().per_second());
+  return json.end_object().end_object().take();
 }
 
 std::string properties_key(const v1::BindingDescription& binding) {

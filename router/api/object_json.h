@@ -18,7 +18,8 @@ std::string queue_definition_json(const v1::QueueDescription& queue);
 /// Also returns the queue's location, and its statistics if they are available. `queried` is true
 /// if the queue's node was asked for them.
 std::string queue_json(const v1::QueueDescription& queue, bool queried);
-std::string exchange_json(const std::string& vhost, const v1::ExchangeDescription& exchange);
+std::string exchange_json(const std::string& vhost, const v1::ExchangeDescription& exchange,
+                          const v1::ExchangeRates* rates = nullptr);
 std::string binding_json(const std::string& vhost, const v1::BindingDescription& binding);
 std::string policy_json(const v1::PolicyDefinition& policy);
 /// Returns an operator policy as an entry of `parameters` in a definitions document.

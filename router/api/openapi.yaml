@@ -7,6 +7,10 @@ info:
     Percent-encode each path segment: the virtual host `/` is `%2F`.
 
     A list is an array. With the `page` parameter it is a Page object, whose `items` are that array.
+
+    A caller needs the tag `management` or a higher role. Connections, channels, consumers and publishers cover all
+    routers that answer within 2 seconds. Administrators and monitoring users see all of them, and other users see
+    their own.
 servers:
   - url: /api
 security:
@@ -18,7 +22,7 @@ paths:
       summary: Get the cluster's totals, rates and alarms
       description: >-
         The totals omit nodes that are down. A publish counts once, however many queues it reaches.
-        Connections and listeners are those of the answering router.
+        Connections and channels cover all routers. Listeners are those of the answering router.
       responses:
         "200": {$ref: "#/components/responses/Overview"}
         default: {$ref: "#/components/responses/Error"}
@@ -192,6 +196,33 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Table"}
         default: {$ref: "#/components/responses/Error"}
+  /history:
+    get:
+      summary: Get the cluster's history
+      description: Returns 503 if no node answers.
+      parameters: &with_seconds
+        - {$ref: "#/components/parameters/seconds"}
+      responses:
+        "200": {$ref: "#/components/responses/History"}
+        default: {$ref: "#/components/responses/Error"}
+  /events:
+    get:
+      summary: List starts, failovers, moves, alarms and administrative changes, newest first
+      description: >-
+        Administrators see all changes. Other users see only those to the objects of a virtual host that they may see.
+        `name` searches the text and the user.
+      parameters:
+        - {$ref: "#/components/parameters/name"}
+        - {$ref: "#/components/parameters/use_regex"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/sort_reverse"}
+        - {$ref: "#/components/parameters/columns"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+        - {$ref: "#/components/parameters/event_seconds"}
+      responses:
+        "200": {$ref: "#/components/responses/EventList"}
+        default: {$ref: "#/components/responses/Error"}
   /nodes:
     get:
       summary: List nodes
@@ -214,6 +245,30 @@ paths:
       summary: Get a node's resident memory, as memory.total.rss
       responses:
         "200": {$ref: "#/components/responses/Table"}
+        default: {$ref: "#/components/responses/Error"}
+  /nodes/{node}/history:
+    parameters:
+      - {name: node, in: path, required: true, schema: {type: string}}
+    get:
+      summary: Get a node's history
+      parameters: *with_seconds
+      responses:
+        "200": {$ref: "#/components/responses/History"}
+        default: {$ref: "#/components/responses/Error"}
+  /nodes/{name}/draining:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    put:
+      summary: Start to move all shards and replicas off a node
+      description: Requires an administrator. The drain is complete when the node has `drained`.
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Cancel a node's drain
+      description: Requires an administrator.
+      responses:
+        "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
   /routers:
     get:
@@ -318,6 +373,36 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/BindingList"}
         default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/history:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: Get a queue's history
+      description: Only the 400 busiest queues have points.
+      parameters: *with_seconds
+      responses:
+        "200": {$ref: "#/components/responses/History"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/diagnosis:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: Explain why a queue has a backlog
+      responses:
+        "200": {$ref: "#/components/responses/Diagnosis"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/publishers:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: List a queue's 100 busiest publishers of the last 10 minutes
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PublisherList"}
+        default: {$ref: "#/components/responses/Error"}
   /queues/{vhost}/{queue}/get:
     parameters:
       - {$ref: "#/components/parameters/vhost"}
@@ -337,10 +422,15 @@ paths:
       - {$ref: "#/components/parameters/queue"}
     get:
       summary: Browse messages without delivering them
+      description: >-
+        Requires read permission. A call ends after a few seconds, so a filter can return no items although `more` is
+        true.
       parameters: &with_after
         - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/count"}
         - {$ref: "#/components/parameters/truncate"}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/search"}
       responses:
         "200": {$ref: "#/components/responses/Browsed"}
         default: {$ref: "#/components/responses/Error"}
@@ -352,7 +442,8 @@ paths:
       summary: Return dead letters to their queues
       description: >-
         Each message is acknowledged after its copy is confirmed. A call ends after a few seconds, so repeat it while
-        `moved` and `remaining` are above 0.
+        `moved` and `remaining` are above 0. Requires permission to read this queue and to publish to the target. With
+        `id`, returns 404 if the message has left the queue.
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Redrive"}}}}
       responses:
         "200": {$ref: "#/components/responses/Redriven"}
@@ -382,7 +473,15 @@ paths:
   /exchanges:
     get:
       summary: List the exchanges of all virtual hosts
-      parameters: *list
+      parameters: &list_disable_stats
+        - {$ref: "#/components/parameters/name"}
+        - {$ref: "#/components/parameters/use_regex"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/sort_reverse"}
+        - {$ref: "#/components/parameters/columns"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+        - {$ref: "#/components/parameters/disable_stats"}
       responses:
         "200": {$ref: "#/components/responses/ExchangeList"}
         default: {$ref: "#/components/responses/Error"}
@@ -391,7 +490,7 @@ paths:
       - {$ref: "#/components/parameters/vhost"}
     get:
       summary: List the exchanges of a virtual host
-      parameters: *list
+      parameters: *list_disable_stats
       responses:
         "200": {$ref: "#/components/responses/ExchangeList"}
         default: {$ref: "#/components/responses/Error"}
@@ -401,6 +500,8 @@ paths:
       - {$ref: "#/components/parameters/exchange"}
     get:
       summary: Get an exchange
+      parameters:
+        - {$ref: "#/components/parameters/disable_stats"}
       responses:
         "200": {$ref: "#/components/responses/Exchange"}
         default: {$ref: "#/components/responses/Error"}
@@ -427,6 +528,27 @@ paths:
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Publish"}}}}
       responses:
         "200": {$ref: "#/components/responses/Published"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}/{exchange}/publishers:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+    get:
+      summary: List an exchange's 100 busiest publishers of the last 10 minutes
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PublisherList"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}/{exchange}/route:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+    post:
+      summary: Show where a message would go, without publishing it
+      description: Needs no write permission.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/RouteQuery"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Route"}
         default: {$ref: "#/components/responses/Error"}
   /exchanges/{vhost}/{exchange}/bindings/source:
     parameters:
@@ -536,8 +658,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
   /connections:
     get:
-      summary: List the answering router's connections
-      description: An administrator sees all connections, and other users see their own.
+      summary: List connections
       parameters: *list
       responses:
         "200": {$ref: "#/components/responses/ConnectionList"}
@@ -551,7 +672,10 @@ paths:
         "200": {$ref: "#/components/responses/Connection"}
         default: {$ref: "#/components/responses/Error"}
     delete:
-      summary: Close a connection
+      summary: Close a connection on any router
+      description: >-
+        Only an administrator may close another user's connection. Returns 503 if the connection may be on a router that
+        did not answer.
       parameters: &with_X_Reason
         - {$ref: "#/components/parameters/X-Reason"}
       responses:
@@ -565,6 +689,24 @@ paths:
       parameters: *list
       responses:
         "200": {$ref: "#/components/responses/ChannelList"}
+        default: {$ref: "#/components/responses/Error"}
+  /connections/{name}/consumers:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List the consumers of a connection
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ConsumerList"}
+        default: {$ref: "#/components/responses/Error"}
+  /connections/{name}/destinations:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List the 100 busiest exchanges and queues to which a connection has published in the last 10 minutes
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PublisherList"}
         default: {$ref: "#/components/responses/Error"}
   /connections/username/{user}:
     parameters:
@@ -597,7 +739,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
   /consumers:
     get:
-      summary: List the answering router's consumers
+      summary: List consumers
       parameters: *list
       responses:
         "200": {$ref: "#/components/responses/ConsumerList"}
@@ -897,8 +1039,11 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     put:
       summary: Set a policy
+      parameters: &with_policy_dry_run
+        - {$ref: "#/components/parameters/policy_dry_run"}
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Policy"}}}}
       responses:
+        "200": {$ref: "#/components/responses/PolicyPreview"}
         "201": {description: Created.}
         "204": {description: "The object existed, and now has these settings."}
         default: {$ref: "#/components/responses/Error"}
@@ -934,8 +1079,10 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     put:
       summary: Set an operator policy
+      parameters: *with_policy_dry_run
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Policy"}}}}
       responses:
+        "200": {$ref: "#/components/responses/PolicyPreview"}
         "201": {description: Created.}
         "204": {description: "The object existed, and now has these settings."}
         default: {$ref: "#/components/responses/Error"}
@@ -977,6 +1124,19 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/ImportReport"}
         "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /trace/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    post:
+      summary: Start a trace of messages, collect its events, or stop it
+      description: >-
+        Requires an administrator or the tag `monitoring`, and returns only the events of queues and exchanges that the
+        user may read. Repeat the request with the returned `id`. A trace ends 10 seconds after its last request. At
+        most 8 traces run at once.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Trace"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Traced"}
         default: {$ref: "#/components/responses/Error"}
   /shards:
     get:
@@ -1109,7 +1269,7 @@ components:
       name: disable_stats
       in: query
       schema: {type: boolean}
-      description: Omits the statistics, so that no node is queried.
+      description: Omits the statistics, so that no node or other router is queried.
     if-empty:
       name: if-empty
       in: query
@@ -1134,6 +1294,33 @@ components:
       in: query
       schema: {type: integer}
       description: Cuts each payload after this many bytes.
+    reason:
+      name: reason
+      in: query
+      schema: {enum: [rejected, expired, maxlen, delivery_limit]}
+      description: Returns only the dead letters with this `death.reason`.
+    search:
+      name: search
+      in: query
+      schema: {type: string}
+      description: >-
+        Returns only the messages whose body, routing key, message id, correlation id or headers contain this text.
+        Case matters.
+    seconds:
+      name: seconds
+      in: query
+      schema: {type: integer, minimum: 1, maximum: 86400, default: 600}
+      description: How far to look back. The step is 5 s for up to 10 minutes, 1 minute for up to 2 hours, or 5 minutes.
+    event_seconds:
+      name: seconds
+      in: query
+      schema: {type: integer, minimum: 1, maximum: 86400, default: 86400}
+      description: How far to look back.
+    policy_dry_run:
+      name: dry_run
+      in: query
+      schema: {type: boolean}
+      description: Only lists the queues that would change. Requires an administrator or the tag `policymaker`.
     priority:
       name: priority
       in: query
@@ -1198,6 +1385,13 @@ components:
     Planned: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Planned"}}}}
     Table: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Table"}}}}
     Channel: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Channel"}}}}
+    History: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/History"}}}}
+    Diagnosis: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Diagnosis"}}}}
+    Route: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Route"}}}}
+    Traced: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Traced"}}}}
+    PolicyPreview:
+      description: The answer to dry_run=true.
+      content: {application/json: {schema: {$ref: "#/components/schemas/PolicyPreview"}}}
     ImportReport:
       description: The answer to dry_run=true or report=true.
       content: {application/json: {schema: {$ref: "#/components/schemas/ImportReport"}}}
@@ -1345,6 +1539,22 @@ components:
             oneOf:
               - {type: array, items: {$ref: "#/components/schemas/Shard"}}
               - {$ref: "#/components/schemas/Page"}
+    EventList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Event"}}
+              - {$ref: "#/components/schemas/Page"}
+    PublisherList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Publisher"}}
+              - {$ref: "#/components/schemas/Page"}
   schemas:
     Error:
       type: object
@@ -1377,9 +1587,27 @@ components:
         publish: {type: integer}
         deliver_get: {type: integer}
         ack: {type: integer}
+        redeliver: {type: integer}
+        reject: {type: integer, description: "Rejected by a consumer, and not requeued."}
+        discard: {type: integer, description: "Dropped or dead-lettered for another reason, such as expiry or a purge."}
         publish_details: {$ref: "#/components/schemas/Rate"}
         deliver_get_details: {$ref: "#/components/schemas/Rate"}
         ack_details: {$ref: "#/components/schemas/Rate"}
+        redeliver_details: {$ref: "#/components/schemas/Rate"}
+        reject_details: {$ref: "#/components/schemas/Rate"}
+        discard_details: {$ref: "#/components/schemas/Rate"}
+    ExchangeStats:
+      description: >-
+        Counts the publishes of clients on all routers. Only the 500 busiest exchanges of a virtual host have statistics
+        in a list, and an unused exchange has none. The counters fall when a router restarts.
+      type: object
+      properties:
+        publish_in: {type: integer}
+        publish_out: {type: integer, description: "The copies that were routed to queues."}
+        unroutable: {type: integer}
+        publish_in_details: {$ref: "#/components/schemas/Rate"}
+        publish_out_details: {$ref: "#/components/schemas/Rate"}
+        unroutable_details: {$ref: "#/components/schemas/Rate"}
     QueueTotals:
       type: object
       properties:
@@ -1422,6 +1650,11 @@ components:
         listeners: {type: array, items: {type: object, description: "Has node, protocol, ip_address, port and tls."}}
         exchange_types: {type: array, items: {type: object, description: "Has name and enabled."}}
         under_replicated_shards: {type: integer}
+        stalled_consumers: {type: integer, description: "The consumers with `stalled` that the user may see."}
+        silent_routers:
+          type: array
+          items: {type: string}
+          description: The routers that did not answer, and are not known to be down. Lists omit their clients.
         alarms: {type: array, items: {$ref: "#/components/schemas/Alarm"}}
     WhoAmI:
       type: object
@@ -1444,6 +1677,7 @@ components:
         running: {type: boolean}
         draining: {type: boolean}
         being_drained: {type: boolean, description: "The same as draining."}
+        drained: {type: boolean, description: "True once the drain is complete, so that the node can be removed."}
         os_pid: {type: string}
         catalog_leader: {type: boolean}
         zone: {type: string}
@@ -1466,7 +1700,7 @@ components:
         messages_unacknowledged: {type: integer}
         message_stats: {$ref: "#/components/schemas/MessageStats"}
     Router:
-      description: Only the answering router has statistics.
+      description: A router that is down or does not answer has no statistics.
       type: object
       properties:
         name: {type: string}
@@ -1544,7 +1778,7 @@ components:
           description: The share of the last few seconds, from 0 to 1, in which a consumer could take a delivery.
         consumer_utilisation: {type: number, description: "The older name of `consumer_capacity`."}
         consumer_details:
-          description: The answering router's consumers. Only for a single queue, and not with `columns`.
+          description: Only for a single queue, and not with `columns`.
           type: array
           items: {$ref: "#/components/schemas/Consumer"}
         message_stats: {$ref: "#/components/schemas/MessageStats"}
@@ -1578,6 +1812,15 @@ components:
         redelivered: {type: boolean}
         message_count: {type: integer, description: "Ready messages after this one."}
         position: {type: string, description: "Only when browsing."}
+        id: {type: string, description: "Only when browsing. Selects the message in a redrive."}
+        death:
+          type: object
+          description: Only when browsing a dead letter. The latest entry of its x-death header.
+          properties:
+            reason: {type: string}
+            queue: {type: string}
+            time: {type: integer, description: "The first death in that queue for that reason, in Unix milliseconds."}
+            count: {type: integer}
     Messages: {type: array, items: {$ref: "#/components/schemas/Message"}}
     Get:
       type: object
@@ -1598,10 +1841,13 @@ components:
       properties:
         count: {type: integer, description: "The default and the maximum are 10,000."}
         to_queue: {type: string, description: "Defaults to the queue that dead-lettered each message."}
+        id: {type: string, description: "The `id` of a browsed message. Moves only that message."}
     Redriven:
+      description: A redrive with `id` returns only moved and queue.
       type: object
       properties:
         moved: {type: integer}
+        queue: {type: string, description: "The queue that received the message with `id`."}
         skipped: {type: integer, description: "Messages that stay in the queue."}
         skipped_reason: {type: string, description: "The reason for the first of them."}
         remaining: {type: integer, description: "Ready messages that were not examined."}
@@ -1680,6 +1926,7 @@ components:
         auto_delete: {type: boolean}
         internal: {type: boolean}
         arguments: {$ref: "#/components/schemas/Table"}
+        message_stats: {$ref: "#/components/schemas/ExchangeStats"}
     BindingSettings:
       type: object
       properties:
@@ -1699,7 +1946,7 @@ components:
       type: object
       properties:
         name: {type: string}
-        node: {type: string}
+        node: {type: string, description: "The router."}
         user: {type: string}
         vhost: {type: string}
         peer_host: {type: string}
@@ -1743,6 +1990,8 @@ components:
         prefetch_count: {type: integer}
         delivered: {type: integer}
         unacked: {type: integer}
+        held_ms: {type: integer, description: "How long the consumer has held messages without settling any."}
+        stalled: {type: boolean, description: "True once held_ms reaches one minute."}
         ack_required: {type: boolean}
         exclusive: {type: boolean}
         active: {type: boolean}
@@ -1773,7 +2022,7 @@ components:
         metadata: {$ref: "#/components/schemas/Table"}
         tracing: {type: boolean}
         queues: {type: integer}
-        connections: {type: integer}
+        connections: {type: integer, description: "Those of the answering router."}
         limits: {$ref: "#/components/schemas/VhostLimits"}
     UserSettings:
       type: object
@@ -1843,6 +2092,20 @@ components:
         priority: {type: integer}
         inherit: {type: boolean, description: "Takes missing keys from the next lower policy. Omitted if false."}
         definition: {$ref: "#/components/schemas/Table"}
+    PolicyPreview:
+      type: object
+      properties:
+        matched: {type: integer, description: "The queues to which the policy would apply."}
+        changed: {type: integer, description: "The queues whose effective settings would change."}
+        complete: {type: boolean, description: "False if there was no time to examine all queues."}
+        queues:
+          type: array
+          description: The first 100 queues that would change.
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              changes: {type: array, items: {type: string, description: "For example `max-length: none -> 1000`."}}
     Definitions:
       type: object
       properties:
@@ -1931,3 +2194,124 @@ components:
       type: object
       properties:
         moves: {type: array, items: {$ref: "#/components/schemas/PlannedMove"}}
+    History:
+      description: Points and events are in time order. An interval without a sample has no point.
+      type: object
+      properties:
+        step_ms: {type: integer}
+        points: {type: array, items: {$ref: "#/components/schemas/HistoryPoint"}}
+        events:
+          type: array
+          description: The cluster's latest events of the period, as in /events.
+          items: {$ref: "#/components/schemas/Event"}
+    HistoryPoint:
+      description: Has the highest message counts of the interval, and the means of other values. Rates are per second.
+      type: object
+      properties:
+        time: {type: integer, description: "The start of the interval, in Unix milliseconds."}
+        ready: {type: number}
+        unacked: {type: number}
+        consumers: {type: number}
+        publish_rate: {type: number}
+        deliver_rate: {type: number}
+        ack_rate: {type: number}
+        redeliver_rate: {type: number}
+        reject_rate: {type: number}
+        discard_rate: {type: number}
+        memory_bytes: {type: number, description: "Not for a queue."}
+        disk_free_bytes: {type: number, description: "Not for a queue."}
+    Event:
+      type: object
+      properties:
+        time: {type: integer, description: "In Unix milliseconds."}
+        kind: {enum: [start, failover, move, alarm, alarm_cleared, change]}
+        text: {type: string}
+        user: {type: string, description: "Only for a change by a logged-in user."}
+        vhost: {type: string, description: "Only for a change within a virtual host."}
+    Diagnosis:
+      type: object
+      properties:
+        cause:
+          enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
+                 prefetch_limit, busy_groups, growing, draining]
+        text: {type: string, description: "One sentence, whose wording may change."}
+        busiest_keys:
+          type: array
+          description: Empty unless the queue has keys and the user has read permission.
+          items:
+            type: object
+            properties:
+              key: {type: string, description: "The first 100 bytes."}
+              share: {type: number, description: "The key's estimated share of the recent arrivals, from 0 to 1."}
+    Publisher:
+      type: object
+      properties:
+        connection:
+          type: [string, "null"]
+          description: Null for the sum of the closed connections that had the same client name, user and address.
+        router: {type: string}
+        client_name: {type: string}
+        user: {type: string}
+        peer_host: {type: string}
+        vhost: {type: string}
+        destination_type: {enum: [queue, exchange]}
+        destination: {type: string}
+        messages: {type: integer}
+        rate: {type: number, description: "Messages per second, averaged over the last few seconds."}
+        idle_ms: {type: integer, description: "The time since the last message."}
+    RouteQuery:
+      type: object
+      properties:
+        routing_key: {type: string}
+        headers: {$ref: "#/components/schemas/Table"}
+    Route:
+      type: object
+      properties:
+        queues: {type: integer, description: "The queues that would receive the message."}
+        truncated: {type: boolean, description: "True if there are more than 200 steps."}
+        steps: {type: array, items: {$ref: "#/components/schemas/RouteStep"}}
+    RouteStep:
+      description: One exchange or queue. A dead_letter step is taken only if its queue dead-letters the message.
+      type: object
+      properties:
+        via: {enum: [publish, binding, alternate, dead_letter]}
+        from: {type: integer, description: "The index of the previous step. Missing in the first step."}
+        type: {type: string, description: "`queue`, or an exchange's type. Empty if the exchange does not exist."}
+        name: {type: string}
+        hidden: {type: boolean, description: "True if the user may not see the object. Its name is then empty."}
+        key: {type: string, description: "The binding's key, or the routing key of the message or dead letter."}
+        note: {type: string, description: "Why the path ends here, if that is not obvious."}
+    Trace:
+      description: Needs message_id, routing_key or header in every request. A message must match all that are set.
+      type: object
+      properties:
+        id: {type: string, description: "From the previous response. Omit it to start a trace."}
+        message_id: {type: string}
+        routing_key: {type: string}
+        header: {type: string, description: "A header's name."}
+        header_value: {type: string, description: "By default, any value matches."}
+        stop: {type: boolean}
+    Traced:
+      type: object
+      properties:
+        id: {type: string}
+        dropped: {type: integer, description: "Events that did not fit in the buffers."}
+        unexamined: {type: integer, description: "Messages that there was no time to examine."}
+        incomplete: {type: array, items: {type: string}, description: "Routers and nodes whose events may be missing."}
+        events:
+          type: array
+          description: The events since the previous request.
+          items: {$ref: "#/components/schemas/TraceEvent"}
+    TraceEvent:
+      type: object
+      properties:
+        time: {type: integer, description: "In Unix milliseconds, by the clock of `member`."}
+        kind: {enum: [publish, enqueue, deliver, ack, requeue, dead_letter, discard]}
+        member: {type: string, description: "The router or node."}
+        message_id: {type: string}
+        exchange: {type: string}
+        routing_key: {type: string}
+        queue: {type: string, description: "Empty for a publish."}
+        connection: {type: [string, "null"], description: "The publisher's or the consumer's connection."}
+        client: {type: string, description: "Describes that connection, if it is still open."}
+        detail: {type: string, description: "For example the reason for a discard."}

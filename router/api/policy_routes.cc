@@ -1,4 +1,6 @@
 #include "common/definitions/definitions_members.h"
+#include "common/definitions/policy_preview.h"
+#include "common/rules/queue_policies.h"
 #include "router/api/listing.h"
 #include "router/api/object_json.h"
 #include "router/api/routes.h"
@@ -42,7 +44,14 @@ Reply put_policy(Call& call) {
   SEGUE_RETURN_IF_ERROR(members.status());
   if (policy.definition().empty())
     return bad_request("body.definition sets nothing; add a key such as max-length");
-  return change(call, request);
+  if (!call.flag("dry_run")) return change(call, request);
+  if (!has_role(call.session.account(), kPolicymakerTag))
+    return Status(Code::kAccessRefused,
+                  "previewing a policy requires an administrator or the tag 'policymaker'");
+  SEGUE_RETURN_IF_ERROR(check_policy(policy));
+  PolicyPreview preview;
+  SEGUE_RETURN_IF_ERROR(preview_policy(call.session, policy, preview));
+  return http::Response{200, preview.json()};
 }
 
 template <bool kOperator>

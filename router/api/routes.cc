@@ -24,9 +24,10 @@ std::optional<Call::Parameters> match_path(std::string_view path, const Url& url
 Routes all_routes() {
   Routes routes = message_routes();
   for (Route& route : routes) route.has_messages = true;
-  for (const Routes& group : {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(),
-                              user_routes(), definition_routes(), connection_routes(),
-                              cluster_routes(), health_routes(), storage_routes()}) {
+  for (const Routes& group :
+       {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(), user_routes(),
+        definition_routes(), connection_routes(), cluster_routes(), health_routes(),
+        storage_routes(), monitoring_routes()}) {
     routes.insert(routes.end(), group.begin(), group.end());
   }
   return routes;

@@ -33,6 +33,7 @@ Routes connection_routes();
 Routes cluster_routes();
 Routes health_routes();
 Routes storage_routes();
+Routes monitoring_routes();
 
 // ---- helpers for their handlers
 
@@ -56,13 +57,16 @@ Status in_each_vhost(Call& call, const std::function<Status()>& visit);
 Status require_queue(ApiSession& session, const std::string& name);
 Status require_exchange(ApiSession& session, const std::string& name);
 
-/// Returns the router's view of the cluster.
-Result<v1::ClusterStatusOk> cluster_status(Call& call);
+/// Returns the session id in the path's {name}, or NOT_FOUND.
+Result<std::uint64_t> connection_in_path(const Call& call);
+
+/// Returns the router's view of the cluster. See ClusterStatus.all_routers.
+Result<v1::ClusterStatusOk> cluster_status(Call& call, bool all_routers = false);
 /// Returns the router that reported `status`.
 const v1::RouterDescription& answering_router(const v1::ClusterStatusOk& status);
 /// Writes the member `alarms`.
 void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms);
-/// Adds the router's consumers of `queue`, or of all queues if it is empty. A path's {vhost}
+/// Adds the consumers of `queue`, or of all queues if it is empty. A path's {vhost}
 /// restricts them further.
 Status add_consumers(Call& call, const std::string& queue, const AddRow& add);
 

@@ -380,6 +380,21 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       return rights.queue(Right::kRead, request.browse().queue()).status();
     case v1::Request::kCancelDelayed:
       return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();
+    case v1::Request::kRemoveMessage:
+      return rights.queue(Right::kRead, request.remove_message().queue()).status();
+    case v1::Request::kTrace:
+      return rights.role(kMonitoringTag, "tracing messages");
+    case v1::Request::kExplainRoute:
+      return rights.inspect_exchange(request.explain_route().exchange());
+    case v1::Request::kReadHistory: {
+      const std::string& queue = request.read_history().subject().queue();
+      return queue.empty() ? Status() : rights.inspect_queue(queue);
+    }
+    case v1::Request::kListPublishers: {
+      const v1::ListPublishers& list = request.list_publishers();
+      return list.has_queue() ? rights.inspect_queue(list.queue())
+                              : rights.inspect_exchange(list.exchange());
+    }
     case v1::Request::kSetPolicy:
     case v1::Request::kDeletePolicy:
       if (request.set_policy().is_operator() || request.delete_policy().is_operator()) {
@@ -423,6 +438,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     // These return only the objects that Visibility allows.
     case v1::Request::kListQueues:
     case v1::Request::kListExchanges:
+    case v1::Request::kListExchangeRates:
     case v1::Request::kListBindings:
     case v1::Request::kListPolicies:
     case v1::Request::kListVhosts:

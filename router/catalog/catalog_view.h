@@ -106,6 +106,11 @@ class CatalogView final : private CatalogState::Listener {
   std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
                                      const RoutedMessage& message, RouteWalk& walk,
                                      RoutingBudget& budget);
+  /// Like CompiledExchanges::match(), which route() uses.
+  bool match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message, RouteWalk& walk,
+             RoutingBudget& budget) {
+    return compiled_.match(exchange, message, walk, budget);
+  }
   /// Returns the exchange, or the error that a publish to it gets.
   Result<const v1::ExchangeDefinition*> entry_exchange(std::string_view vhost,
                                                        std::string_view name) const;

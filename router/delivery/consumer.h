@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "common/base/clock.h"
 #include "common/base/range_set.h"
@@ -50,6 +51,10 @@ struct Consumer {
   std::unique_ptr<RequestContext> cancel_request;
   TimePoint deadline{};  // for that reply
 
+  /// When the client last settled a delivery or held none, and the settled deliveries at that time.
+  TimePoint progressed_at{};
+  std::uint64_t progress = 0;
+
   /// A consumer of a partitioned queue has a further Consumer for each partition, and is their
   /// `head`. All of them are members of its `partitions`, and their tags are not the client's.
   Consumer* head = nullptr;  // points to itself in the head, and is null for an ordinary queue
@@ -63,6 +68,25 @@ struct Consumer {
     return partitions ? partitions->prefetch() : subscribe.prefetch_count();
   }
   std::uint64_t last_tag() const { return base + delivered; }
+  /// These count the deliveries that the client has received, also from partitions.
+  std::uint64_t client_deliveries() const {
+    return partitions ? partitions->last_tag() : last_tag();
+  }
+  std::uint64_t unsettled() const {
+    return subscribe.no_ack() ? 0
+           : partitions       ? partitions->unsettled()
+                              : delivered - settled.count();
+  }
+  /// Updates `progressed_at`. Call on every tick.
+  void note_progress(TimePoint now) {
+    const std::uint64_t held = unsettled();
+    const std::uint64_t before = std::exchange(progress, client_deliveries() - held);
+    if (held == 0 || progress != before) progressed_at = now;
+  }
+  /// Returns how long the client has held deliveries without settling any.
+  Duration held_for(TimePoint now) const {
+    return unsettled() == 0 ? Duration::zero() : now - progressed_at;
+  }
   /// Resets the subscription after the connection to the node fails. The node redelivers the
   /// unacknowledged messages.
   void end_subscription() {

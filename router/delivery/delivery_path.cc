@@ -192,6 +192,7 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   consumer->subscribe = std::move(subscription);
   consumer->consume_request = std::make_unique<RequestContext>(context);
   consumer->deadline = time_.now + subscribe_timeout_;
+  consumer->progressed_at = time_.now;
   SessionConsumers& state = sessions_consumers_[session.id()];
   state.by_number[consumer->number] = consumer->id;
   state.metadata_bytes += metadata_bytes_of(*consumer);
@@ -307,9 +308,7 @@ void DeliveryPath::finish_cancel(Consumer& consumer) {
 
 void DeliveryPath::remove_if_done(Consumer& consumer) {
   if (consumer.state != Consumer::State::kCancelled || consumer.cancel_request) return;
-  const bool has_unsettled = consumer.partitions ? consumer.partitions->unsettled() > 0
-                                                 : consumer.settled.count() < consumer.delivered;
-  if (consumer.subscribe.no_ack() || !has_unsettled) remove_cancelled(consumer);
+  if (consumer.unsettled() == 0) remove_cancelled(consumer);
 }
 
 void DeliveryPath::remove_cancelled(Consumer& consumer) {
@@ -520,6 +519,7 @@ void DeliveryPath::on_tick() {
   std::vector<ConsumerId> expired;
   std::vector<ConsumerId> cancelling;
   for (const auto& [id, consumer] : consumers_) {
+    consumer->note_progress(time_.now);
     if (consumer->partitions) reviews_.insert(id);
     if (consumer->deadline > time_.now) continue;
     if (consumer->state == Consumer::State::kCancelling) cancelling.push_back(id);

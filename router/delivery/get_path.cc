@@ -62,6 +62,7 @@ void GetPath::send(Get get) {
   v1::QueueRequest request;
   request.set_queue_id(id.value);
   request.mutable_get()->set_no_ack(get.no_ack);
+  request.mutable_get()->set_session(session->id().value);
   if (route.node != nullptr) {
     GetDeliveries::Subscription* subscription = gets.find(id);
     if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);

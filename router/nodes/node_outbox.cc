@@ -120,6 +120,10 @@ void NodeOutbox::catalog_request(v1::CatalogRequest request) {
   *frame.frame.mutable_catalog_requests()->add_requests() = std::move(request);
 }
 
+void NodeOutbox::relay(v1::Relay message) {
+  *frames_.emplace_back().frame.mutable_relay() = std::move(message);
+}
+
 void NodeOutbox::catalog_follow(const CatalogPosition& after) {
   Frame& frame = frames_.emplace_back();
   frame.frame.mutable_catalog_follow()->set_after_index(after.index.value);

@@ -34,6 +34,7 @@ class NodeOutbox {
   void settle(v1::PeerSettle settle, std::uint64_t max_waiting = 0);
   void queue_request(v1::QueueRequest request, CatalogIndex required_index);
   void catalog_request(v1::CatalogRequest request);
+  void relay(v1::Relay message);
   void catalog_follow(const CatalogPosition& after);
   void catalog_applied(CatalogIndex index);
 

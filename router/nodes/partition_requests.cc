@@ -51,6 +51,7 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
     sum.set_head_timestamp_ms(part.head_timestamp_ms());
   add_numbers(part, sum);
   add_numbers(part.traffic(), *sum.mutable_traffic());
+  sum.mutable_busiest_keys()->MergeFrom(part.busiest_keys());
   sum.set_consumer_capacity(capacity);
   sum.set_head_age_ms(age_ms);
   sum.set_consumers(std::max(sum.consumers(), part.consumers()));

@@ -9,7 +9,9 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/utf8.h"
 #include "common/catalog/replica_sets.h"
+#include "common/protocol/listing.h"
 #include "common/protocol/reply_queue.h"
 #include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
@@ -267,6 +269,8 @@ bool PublishPath::advance(Incoming& incoming) {
                                  max_fan_out_bytes_)),
           {});
       incoming.next_message = count;
+    } else {
+      report_routes(incoming);
     }
   }
   while (incoming.next_message < count) {
@@ -427,6 +431,39 @@ bool PublishPath::rewrite_header(Session& session, Header& header) {
   header.no_reply_queue = session.reply_queue().name.empty();
   parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);
   return true;
+}
+
+void PublishPath::report_routes(const Incoming& incoming) {
+  const Session& session = incoming.session;
+  const std::uint32_t count = incoming.batch->count();
+  for (std::uint32_t begin = 0, end = 0; begin < count; begin = end) {
+    const Header& header = incoming.header_of(begin);
+    end = incoming.headers.size() == 1 ? count : begin + 1;
+    while (end < count && incoming.header_of(end).route == header.route &&
+           incoming.header_of(end).exchange == header.exchange)
+      ++end;
+    if (header.route->status.is_ok() && !header.too_large)
+      stats_.count_exchange(session, header.exchange, end - begin, header.target_count());
+  }
+  if (!traces_.active()) return;
+  traces_.examine(session.identity().vhost, *incoming.batch, 0, count, {},
+                  [&](TraceTable::Entry& trace, std::uint32_t index, v1::TraceEvent& event) {
+                    const Header& header = incoming.header_of(index);
+                    const bool is_invalid =
+                        header.too_large || header.bad_property || header.no_reply_queue ||
+                        incoming.batch->body_size(index) > limits_.max_message_bytes;
+                    event.set_time_ms(incoming.received.time.wall_ms);
+                    event.set_kind(v1::TraceEvent::KIND_PUBLISH);
+                    event.set_session(session.id().value);
+                    event.set_client(client_text(session.describe()));
+                    event.set_detail(!header.route->status.is_ok()
+                                         ? "rejected: " + printable(header.route->status.message())
+                                     : is_invalid ? "rejected: the message is invalid or too large"
+                                     : header.target_count() == 0
+                                         ? "unroutable"
+                                         : "routed to " + counted(header.target_count(), "queue"));
+                    trace.add(event);
+                  });
 }
 
 bool PublishPath::is_uniform(const Incoming& incoming) const {
@@ -646,7 +683,11 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
     publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
     if (split != nullptr && !part.positions.empty()) publish->overhead_bytes += publish->cost;
     for (const v1::QueueTarget& target : wire.targets()) {
-      publish->pairs += target.messages().empty() ? publish->count : target.messages().size();
+      const std::uint32_t messages = target.messages().empty()
+                                         ? publish->count
+                                         : static_cast<std::uint32_t>(target.messages_size());
+      stats_.count_queue(incoming.session, QueueId(target.queue_id()), messages);
+      publish->pairs += messages;
       publish->overhead_bytes +=
           sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
     }
@@ -829,6 +870,7 @@ void PublishPath::flush(Session& session) {
 
 void PublishPath::end_session(Session& session) {
   held_.erase(session.id());
+  stats_.end_session(session);
   session.ledger()->close();
   scheduler_.forget(session);
   partitions_.forget(*session.ledger());

@@ -13,11 +13,13 @@
 #include "common/metrics/histogram.h"
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
+#include "common/protocol/trace_table.h"
 #include "router/audit/audit_log.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
 #include "router/publish/partition_router.h"
+#include "router/publish/publish_stats.h"
 #include "router/publish/routing_scheduler.h"
 #include "router/session/session_table.h"
 #include "segue/v1/raw.pb.h"
@@ -49,6 +51,8 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
   void release_held();
   RoutingScheduler& scheduler() { return scheduler_; }
+  PublishStats& stats() { return stats_; }
+  TraceTable& traces() { return traces_; }
   InflightPublishes& shards() { return partitions_.shards(); }
   const InflightPublishes& shards() const { return partitions_.shards(); }
 
@@ -173,6 +177,8 @@ class PublishPath final : private InflightPublishes::Listener {
   static bool rewrite_batch(Incoming& incoming);
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, Header& header);
+  /// Counts and traces a batch whose routes are known.
+  void report_routes(const Incoming& incoming);
   bool is_uniform(const Incoming& incoming) const;
   bool fan_out_fits(const Incoming& incoming) const;
   /// These two functions submit the next chunk of the batch.
@@ -204,6 +210,8 @@ class PublishPath final : private InflightPublishes::Listener {
   AuditLog& audit_;
   PartitionRouter partitions_;
   RoutingScheduler scheduler_;
+  PublishStats stats_{catalog_, time_};
+  TraceTable traces_;
   Counts counts_;
   metrics::Histogram confirm_times_;
   v1::MessageHeader parsed_header_;  // reused to avoid allocations

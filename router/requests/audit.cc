@@ -2,10 +2,16 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <map>
 #include <optional>
+#include <sstream>
+#include <vector>
 
+#include "common/catalog/catalog_state.h"
 #include "common/catalog/user_tags.h"
 #include "common/protocol/reply_queue.h"
+#include "common/text/enum_text.h"
 
 namespace segue::router {
 
@@ -101,6 +107,22 @@ std::optional<std::string> audited_object(const v1::Request& request) {
   }
 }
 
+/// Turns text such as `cancel_drain: "n2"` or `ACTION_START n2` into "cancel drain n2" or "start
+/// n2".
+std::string as_words(const std::string& text) {
+  std::istringstream input(text);
+  std::vector<std::string> words;
+  for (std::string word; input >> word; words.push_back(word)) {
+    if (word.starts_with("ACTION_")) word = enum_text(word);
+    if (word.ends_with(':')) {
+      word.pop_back();
+      std::ranges::replace(word, '_', ' ');
+    }
+    std::erase(word, '"');
+  }
+  return fmt::format("{}", fmt::join(words, " "));
+}
+
 /// Returns the name of the queue, exchange or other object that an operation refers to, or "".
 std::string named_object(const google::protobuf::Message& operation) {
   for (const char* name : {"name", "queue", "exchange"}) {
@@ -142,6 +164,53 @@ void AuditRecord::write(AuditLog& log, const Session* session, const v1::Error& 
   log.write("audit_change", user, fields);
 }
 
+bool AuditRecord::is_event() const {
+  // Applications delete temporary queues all the time, and the names of those are secret.
+  return is_change && !object.starts_with(kGeneratedNamePrefix);
+}
+
+v1::ClusterEvent AuditRecord::event() const {
+  static const std::map<std::string_view, const char*> kVerbs = {
+      {"set_user", "set user"},
+      {"delete_user", "deleted user"},
+      {"set_permission", "set the permissions of"},
+      {"delete_permission", "deleted the permissions of"},
+      {"set_policy", "set policy"},
+      {"delete_policy", "deleted policy"},
+      {"vhost_declare", "declared virtual host"},
+      {"vhost_delete", "deleted virtual host"},
+      {"exchange_delete", "deleted exchange"},
+      {"queue_delete", "deleted queue"},
+      {"queue_purge", "purged queue"},
+      {"queue_declare", "changed queue"},
+      {"close_session", "closed connection"},
+      {"node_backup", "controlled a backup:"},
+      {"change_cluster", "changed the cluster:"},
+      {"override_placement", "overrode the placement on"},
+      {"collect_garbage", "controlled garbage collection:"}};
+  v1::ClusterEvent event;
+  event.set_kind(v1::ClusterEvent::KIND_CHANGE);
+  const std::string verb(kVerbs.contains(action) ? kVerbs.at(action) : action);
+  event.set_text(verb + " " + (verb.ends_with(':') ? as_words(object) : object));
+  for (const std::string_view state : {" paused", " resumed"}) {
+    if (action == "queue_declare" && object.ends_with(state))
+      event.set_text(fmt::format("{} queue {}", state.substr(1),
+                                 object.substr(0, object.size() - state.size())));
+  }
+  if (action.ends_with("_permission"))
+    event.set_text(fmt::format("{}, in virtual host {}", event.text(), vhost));
+  event.set_user(user);
+  event.set_by_administrator(by_administrator);
+  if (action.starts_with("queue_") || action.starts_with("exchange_") ||
+      action.ends_with("_policy"))
+    event.set_vhost(vhost);
+  return event;
+}
+
+bool is_audited_change(const v1::Request& request) {
+  return audited_object(request).has_value();
+}
+
 void audit_read(AuditLog& log, Session& session, const v1::Request& request) {
   switch (request.operation_case()) {
     case v1::Request::kConsume:
@@ -151,6 +220,10 @@ void audit_read(AuditLog& log, Session& session, const v1::Request& request) {
       return log.on_read(session, "get", request.get().queue());
     case v1::Request::kBrowse:
       return log.on_read(session, "browse", request.browse().queue());
+    case v1::Request::kRemoveMessage:
+      return log.on_read(session, "remove_message", request.remove_message().queue());
+    case v1::Request::kTrace:
+      return log.on_read(session, "trace", request.trace().ShortDebugString());
     case v1::Request::kListUsers:
       return log.on_read(session, "list_users", request.list_users().name());
     case v1::Request::kListBindings: {

@@ -25,7 +25,13 @@ struct AuditRecord {
                                                const Users& users);
   /// Records the result. `session` is null if it has ended.
   void write(AuditLog& log, const Session* session, const v1::Error& error) const;
+  /// Returns true if the change belongs in the cluster's event log.
+  bool is_event() const;
+  v1::ClusterEvent event() const;
 };
+
+/// Returns true for an administrative or destructive request.
+bool is_audited_change(const v1::Request& request);
 
 /// Records a permitted request if it reads messages, password hashes or all definitions.
 void audit_read(AuditLog& log, Session& session, const v1::Request& request);

@@ -118,20 +118,24 @@ void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
       if (!description.down()) add_unreachable_nodes(description);
       continue;
     }
-    description.set_memory_bytes(resident_bytes_);
-    description.set_memory_limit(router.memory_limit);
     description.set_self(true);
-    description.set_sessions(static_cast<std::uint32_t>(sessions_.open_count()));
-    description.mutable_listeners()->Assign(listeners_.begin(), listeners_.end());
-    sessions_.for_each([&](const Session& session) {
-      if (!session.open() || session.identity().management) return;
-      description.set_channels(description.channels() + session.output().channel_count());
-    });
-    description.set_unconfirmed(publish_.unconfirmed());
-    description.set_uptime_ms(milliseconds_since(started_));
-    description.set_pid(static_cast<std::uint32_t>(::getpid()));
-    description.set_machine(machine_);
+    add_statistics(description);
   }
+}
+
+void ClusterReport::add_statistics(v1::RouterDescription& description) const {
+  description.set_memory_bytes(resident_bytes_);
+  description.set_memory_limit(memory_limit_);
+  description.set_sessions(static_cast<std::uint32_t>(sessions_.open_count()));
+  description.mutable_listeners()->Assign(listeners_.begin(), listeners_.end());
+  sessions_.for_each([&](const Session& session) {
+    if (!session.open() || session.identity().management) return;
+    description.set_channels(description.channels() + session.output().channel_count());
+  });
+  description.set_unconfirmed(publish_.unconfirmed());
+  description.set_uptime_ms(milliseconds_since(started_));
+  description.set_pid(static_cast<std::uint32_t>(::getpid()));
+  description.set_machine(machine_);
 }
 
 void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {

@@ -25,6 +25,7 @@ class ClusterReport {
                 const LoopTime& time)
       : router_id_(std::move(router_id)),
         routers_(config.routers),
+        memory_limit_(config.find_router(router_id_)->memory_limit),
         configured_shards_(config.shards),
         configured_cluster_(config.cluster),
         configured_leader_(config.catalog_leader),
@@ -38,6 +39,8 @@ class ClusterReport {
         time_(time) {}
 
   v1::ClusterStatusOk report() const;
+  /// Adds the statistics of this router.
+  void add_statistics(v1::RouterDescription& description) const;
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
   void set_listeners(std::vector<v1::Listener> listeners) { listeners_ = std::move(listeners); }
 
@@ -54,6 +57,7 @@ class ClusterReport {
 
   const std::string router_id_;
   const std::vector<RouterConfig> routers_;
+  const std::uint64_t memory_limit_;
   const std::uint32_t configured_shards_;
   const std::string configured_cluster_;
   const std::string configured_leader_;

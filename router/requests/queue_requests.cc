@@ -1,5 +1,8 @@
 #include "router/requests/queue_requests.h"
 
+#include "router/catalog/access.h"
+#include "router/monitoring/diagnosis.h"
+
 namespace segue::router {
 
 void QueueRequests::send(const v1::QueueDefinition& queue, v1::QueueRequest query,
@@ -31,20 +34,61 @@ void QueueRequests::purge(const RequestContext& context, const v1::QueuePurge& r
           });
 }
 
-void QueueRequests::status(const RequestContext& context, const v1::QueueStatus& request) {
+void QueueRequests::status(const RequestContext& context, const Session& session,
+                           const v1::QueueStatus& request) {
   const auto queue = lookup_.find(context, request.name());
   if (!queue) return context.fail(queue.status(), request.name());
+  // Keys are part of the messages.
+  const bool shows_keys = request.diagnose() && check_read_access(lookup_.catalog().state().users(),
+                                                                  session.principal(), **queue);
   v1::QueueRequest query;
-  query.mutable_status();
+  query.mutable_status()->set_diagnose(shows_keys);
   send(**queue, std::move(query), {},
-       [context, description = lookup_.describe(**queue)](v1::QueueReply& answer,
-                                                          const SharedBytes&) {
+       [this, context, request, description = lookup_.describe(**queue)](v1::QueueReply& answer,
+                                                                         const SharedBytes&) {
          v1::Reply reply;
          v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue() =
              description;
          if (!answer.has_error()) QueueLookup::add_counts(*answer.mutable_queue(), full);
-         context.reply(std::move(reply));
+         request.diagnose() ? add_diagnosis(context, std::move(reply))
+                            : context.reply(std::move(reply));
        });
+}
+
+void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply status) {
+  v1::Request query;
+  query.mutable_queue_status()->set_name(status.queue_status_ok().queue().name());
+  peers_.gather(
+      context, std::move(query),
+      [context, status](RouterPeers::Replies& replies, const v1::Reply&) mutable {
+        v1::ConsumerDescription holder;
+        for (const auto& [router, reply] : replies) {
+          for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
+            if (consumer.held_ms() > holder.held_ms()) holder = consumer;
+          }
+        }
+        v1::QueueDescription& queue = *status.mutable_queue_status_ok()->mutable_queue();
+        *queue.mutable_diagnosis() = diagnose(queue, holder);
+        rank_keys(queue);
+        context.reply(std::move(status));
+      });
+}
+
+void QueueRequests::remove_message(const RequestContext& context,
+                                   const v1::RemoveMessage& request) {
+  const auto queue = lookup_.usable(context, request.queue());
+  if (!queue) return context.fail(queue.status(), request.queue());
+  const v1::QueueDefinition* const part =
+      lookup_.catalog().state().find_queue(queue_of_lane(QueueId(request.lane())));
+  if (part == nullptr || (part != *queue && part->partition_of() != (*queue)->id()))
+    return context.fail(Code::kNotFound, request.queue(), "the message has left the queue");
+  v1::QueueRequest query;
+  query.set_queue_id(part->id());
+  *query.mutable_remove_message() = request;
+  nodes_.send(routes_.of(*part), std::move(query), {}, {.wait_for_node = true},
+              [context](v1::QueueReply& answer, const SharedBytes&) {
+                answer.has_error() ? context.fail(answer.error()) : context.done();
+              });
 }
 
 void QueueRequests::browse(const RequestContext& context, const v1::Browse& request) {

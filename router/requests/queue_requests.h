@@ -2,6 +2,7 @@
 
 #include "router/catalog/queue_lookup.h"
 #include "router/delivery/delivery_path.h"
+#include "router/monitoring/router_peers.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/request_context.h"
 
@@ -11,11 +12,14 @@ namespace segue::router {
 /// others to the queue's node. Not thread-safe.
 class QueueRequests {
  public:
-  QueueRequests(const QueueLookup& lookup, NodeRequests& nodes, DeliveryPath& deliveries)
-      : lookup_(lookup), nodes_(nodes), deliveries_(deliveries) {}
+  QueueRequests(const QueueLookup& lookup, NodeRequests& nodes, DeliveryPath& deliveries,
+                ShardRoutes& routes, RouterPeers& peers)
+      : lookup_(lookup), nodes_(nodes), deliveries_(deliveries), routes_(routes), peers_(peers) {}
 
   void purge(const RequestContext& context, const v1::QueuePurge& request);
-  void status(const RequestContext& context, const v1::QueueStatus& request);
+  void status(const RequestContext& context, const Session& session,
+              const v1::QueueStatus& request);
+  void remove_message(const RequestContext& context, const v1::RemoveMessage& request);
   void browse(const RequestContext& context, const v1::Browse& request);
   void cancel_delayed(const RequestContext& context, const v1::CancelDelayed& request);
   void segments(const RequestContext& context, const v1::ListSegments& request);
@@ -34,10 +38,14 @@ class QueueRequests {
                v1::QueueRequest query, NodeRequests::Options options, Convert convert);
   void send(const v1::QueueDefinition& queue, v1::QueueRequest query, NodeRequests::Options options,
             NodeRequests::Callback callback);
+  /// Completes a status reply with the diagnosis, and sends it.
+  void add_diagnosis(const RequestContext& context, v1::Reply status);
 
   const QueueLookup& lookup_;
   NodeRequests& nodes_;
   DeliveryPath& deliveries_;
+  ShardRoutes& routes_;
+  RouterPeers& peers_;
 };
 
 }  // namespace segue::router

@@ -35,7 +35,8 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
     // that this router has not seen yet.
     request.mutable_set_user()->set_expected_password_hash(account->password_hash());
   }
-  audit_read(audit_, session, request);
+  if (!request.has_trace() || !handlers_.traces.is_running(request.trace(), context.vhost()))
+    audit_read(audit_, session, request);
   dispatch(context, session, request);
 }
 
@@ -46,14 +47,17 @@ RequestContext RequestPath::begin(const Session& session, const RequestPool::Res
   // would cost time for each message.
   const bool audited =
       (audit_.enabled() || request.has_set_user()) && !(allowed && request.has_get());
-  const auto audit =
-      audited ? AuditRecord::of(session, request, catalog_.state().users()) : nullptr;
-  return RequestContext(session.id(), session.identity().vhost, session.provisional_login(),
-                        [this, id = session.id(), memory, audit, request_id = request.request_id()](
-                            v1::Reply& reply, const SharedBytes* body) {
-                          if (audit) audit->write(audit_, sessions_.find(id), reply.error());
-                          send_reply(id, request_id, reply, body);
-                        });
+  const auto audit = audited || is_audited_change(request)
+                         ? AuditRecord::of(session, request, catalog_.state().users())
+                         : nullptr;
+  return RequestContext(
+      session.id(), session.identity().vhost, session.provisional_login(),
+      [this, id = session.id(), memory, audit, audited, request_id = request.request_id()](
+          v1::Reply& reply, const SharedBytes* body) {
+        if (audit && audited) audit->write(audit_, sessions_.find(id), reply.error());
+        if (audit && audit->is_event() && !reply.has_error()) handlers_.history.add(audit->event());
+        send_reply(id, request_id, reply, body);
+      });
 }
 
 void RequestPath::send_reply(SessionId session_id, std::uint64_t request_id, v1::Reply& reply,
@@ -93,7 +97,7 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kQueuePurge:
       return handlers_.queues.purge(context, request.queue_purge());
     case v1::Request::kQueueStatus:
-      return handlers_.queues.status(context, request.queue_status());
+      return handlers_.queues.status(context, session, request.queue_status());
     case v1::Request::kConsume:
       if (is_reply_queue(request.consume().queue())) {
         return replies_.consume(context, session, *request.mutable_consume());
@@ -137,13 +141,27 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kShardStatus:
       return handlers_.cluster.shard_status(context);
     case v1::Request::kListSessions:
-      return handlers_.sessions.list(context, request.list_sessions());
+      return handlers_.sessions.list_sessions(context, request);
     case v1::Request::kCloseSession:
-      return handlers_.sessions.close(context, request.close_session());
+      return handlers_.sessions.close_session(context, request);
     case v1::Request::kListConsumers:
-      return handlers_.sessions.list_consumers(context, request.list_consumers());
+      return handlers_.sessions.list_consumers(context, request);
+    case v1::Request::kListPublishers:
+      return handlers_.sessions.list_publishers(context, request);
+    case v1::Request::kListExchangeRates:
+      return handlers_.sessions.list_exchange_rates(context, request);
     case v1::Request::kClusterStatus:
-      return handlers_.cluster.cluster_status(context);
+      return request.cluster_status().all_routers()
+                 ? handlers_.sessions.cluster_status(context, request)
+                 : handlers_.cluster.cluster_status(context);
+    case v1::Request::kReadHistory:
+      return handlers_.history.read(context, request.read_history());
+    case v1::Request::kExplainRoute:
+      return handlers_.routes.explain(context, request.explain_route());
+    case v1::Request::kTrace:
+      return handlers_.traces.collect(context, request.trace());
+    case v1::Request::kRemoveMessage:
+      return handlers_.queues.remove_message(context, request.remove_message());
     case v1::Request::OPERATION_NOT_SET:
       break;
   }

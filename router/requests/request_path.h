@@ -5,6 +5,9 @@
 
 #include "router/audit/audit_log.h"
 #include "router/memory/request_pool.h"
+#include "router/monitoring/cluster_history.h"
+#include "router/monitoring/route_explainer.h"
+#include "router/monitoring/trace_requests.h"
 #include "router/requests/cluster_requests.h"
 #include "router/requests/list_requests.h"
 #include "router/requests/queue_requests.h"
@@ -26,6 +29,9 @@ class RequestPath {
     ListRequests& lists;
     ClusterRequests& cluster;
     SessionRequests& sessions;
+    ClusterHistory& history;
+    TraceRequests& traces;
+    RouteExplainer& routes;
   };
 
   RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,

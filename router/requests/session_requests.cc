@@ -3,151 +3,170 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <vector>
+#include <map>
+#include <utility>
 
-#include "common/base/utf8.h"
-#include "common/catalog/catalog_memory.h"
-#include "common/catalog/user_tags.h"
+#include "common/rules/catalog_checks.h"
 #include "router/catalog/access.h"
+#include "router/requests/local_clients.h"
 
 namespace segue::router {
 
 namespace {
 
-constexpr std::size_t kMaxSessionPage = 1000;
-constexpr int kMaxDetailsPerPage = 4000;
 constexpr std::size_t kMaxCloseReasonBytes = 200;
+constexpr int kMaxMergedPage = 1000;
 
-/// Reduces `found` to the first page in id order. Returns true if it removed any.
-template <typename Object, typename Id>
-bool keep_first_page(std::vector<const Object*>& found, std::uint32_t limit, Id id) {
-  const std::size_t wanted = limit == 0 ? kMaxSessionPage : limit;
-  const std::size_t size = std::min({wanted, kMaxSessionPage, found.size()});
-  std::ranges::partial_sort(found, found.begin() + static_cast<std::ptrdiff_t>(size), {}, id);
-  const bool more = found.size() > size;
-  found.resize(size);
-  return more;
+RouterPeers::Reach reach_of(bool all_routers) {
+  return all_routers ? RouterPeers::Reach::kAllRouters : RouterPeers::Reach::kThisRouter;
+}
+
+/// Merges the routers' pages into one in id order. `end` is the lowest id after which some router
+/// has more entries, which must be fetched before higher ids are listed. Returns true if more
+/// follow.
+template <typename Entry>
+bool merge_page(google::protobuf::RepeatedPtrField<Entry>& entries, std::uint64_t end,
+                std::uint32_t limit) {
+  std::sort(entries.pointer_begin(), entries.pointer_end(),
+            [](const Entry* one, const Entry* other) { return one->id() < other->id(); });
+  const int size = entries.size();
+  const auto most = static_cast<int>(
+      std::min<std::uint32_t>(limit == 0 ? kMaxMergedPage : limit, kMaxMergedPage));
+  while (entries.size() > most || (!entries.empty() && entries.rbegin()->id() > end))
+    entries.RemoveLast();
+  return entries.size() < size || end != UINT64_MAX;
+}
+
+void add_rate(const v1::MessageRate& rate, v1::MessageRate& sum) {
+  sum.set_messages(sum.messages() + rate.messages());
+  sum.set_per_second(sum.per_second() + rate.per_second());
 }
 
 }  // namespace
 
-bool SessionRequests::shows(const RequestContext& context, const Session* session) const {
-  if (session == nullptr || !session->open() || session->ended()) return false;
-  const Principal& user = sessions_.find(context.session())->principal();
-  return !session->identity().management &&
-         (session->principal().key() == user.key() ||
-          Visibility(catalog_.state(), user, context.vhost()).everything());
-}
-
-v1::SessionDescription SessionRequests::describe(const Session& session) const {
-  v1::SessionDescription description;
-  description.set_id(session.id().value);
-  description.set_client_name(session.identity().client_name);
-  description.set_user(session.user());
-  description.set_vhost(session.identity().vhost);
-  description.set_address(session.identity().address);
-  description.set_protocol(session.identity().protocol);
-  description.set_channels(static_cast<std::uint32_t>(session.output().channel_count()));
-  description.set_opened_ms(session.opened_ms());
-  description.set_consumers(static_cast<std::uint32_t>(delivery_.consumer_count(session)));
-  description.set_unconfirmed(session.ledger()->unconfirmed());
-  description.set_published(session.ledger()->published());
-  description.set_delivered(session.delivered());
-  return description;
-}
-
-void SessionRequests::list(const RequestContext& context, const v1::ListSessions& request) {
-  std::vector<const Session*> found;
-  sessions_.for_each([&](const Session& session) {
-    if (session.id().value > request.after() && shows(context, &session)) found.push_back(&session);
-  });
-  v1::Reply reply;
-  v1::ListSessionsOk& page = *reply.mutable_list_sessions_ok();
-  page.set_more(keep_first_page(found, request.limit(), &Session::id));
-  int details = 0;
-  for (const Session* session : found) {
-    if (details >= kMaxDetailsPerPage) {
-      page.set_more(true);
-      break;
+void SessionRequests::list_sessions(const RequestContext& context, const v1::Request& request) {
+  if (request.list_sessions().ids_size() > kMaxMergedPage)
+    return context.fail(Code::kPreconditionFailed, "", "a request may name at most 1,000 sessions");
+  const auto merge = [context, limit = request.list_sessions().limit()](
+                         RouterPeers::Replies& replies, v1::Reply result) {
+    v1::ListSessionsOk& page = *result.mutable_list_sessions_ok();
+    std::uint64_t end = UINT64_MAX;
+    for (auto& [router, reply] : replies) {
+      auto& sessions = *reply.mutable_list_sessions_ok()->mutable_sessions();
+      if (reply.list_sessions_ok().more() && !sessions.empty())
+        end = std::min(end, sessions.rbegin()->id());
+      for (v1::SessionDescription& session : sessions)
+        (*page.add_sessions() = std::move(session)).set_router(router);
     }
-    v1::SessionDescription& description = *page.add_sessions() = describe(*session);
-    description.set_mechanism(session->identity().mechanism);
-    if (request.with_channels()) {
-      session->output().describe_channels(description);
-    } else {
-      description.mutable_client_properties()->ParseFromString(
-          session->identity().client_properties);
-    }
-    // A property costs about as much time and memory as a channel.
-    details += description.channel_details_size() +
-               static_cast<int>(count_values(description.client_properties().fields()));
-  }
-  context.reply(std::move(reply));
+    page.set_more(merge_page(*page.mutable_sessions(), end, limit));
+    context.reply(std::move(result));
+  };
+  peers_.gather(context, request, merge, reach_of(request.list_sessions().all_routers()));
 }
 
-void SessionRequests::close(const RequestContext& context, const v1::CloseSession& request) {
-  Session* const session = sessions_.find(SessionId(request.session()));
-  if (!shows(context, session)) {
-    return context.fail(
-        Code::kNotFound, "",
-        fmt::format("this router has no connection {}; it has closed, or uses another router",
-                    request.session()));
-  }
-  const Principal& user = sessions_.find(context.session())->principal();
-  if (user.key() != session->principal().key() &&
-      !Rights(catalog_.state().users(), user).has_role(kAdministratorTag)) {
-    return context.fail(Code::kAccessRefused, "",
-                        "closing another user's connection requires an administrator");
-  }
-  if (request.reason().size() > kMaxCloseReasonBytes) {
+void SessionRequests::list_consumers(const RequestContext& context, const v1::Request& request) {
+  const auto merge = [context, limit = request.list_consumers().limit()](
+                         RouterPeers::Replies& replies, v1::Reply result) {
+    v1::ListConsumersOk& page = *result.mutable_list_consumers_ok();
+    std::uint64_t end = UINT64_MAX;
+    for (auto& [router, reply] : replies) {
+      auto& consumers = *reply.mutable_list_consumers_ok()->mutable_consumers();
+      if (reply.list_consumers_ok().more() && !consumers.empty())
+        end = std::min(end, consumers.rbegin()->id());
+      for (v1::ConsumerDescription& consumer : consumers)
+        (*page.add_consumers() = std::move(consumer)).mutable_session()->set_router(router);
+    }
+    page.set_more(merge_page(*page.mutable_consumers(), end, limit));
+    context.reply(std::move(result));
+  };
+  peers_.gather(context, request, merge, reach_of(request.list_consumers().all_routers()));
+}
+
+void SessionRequests::close_session(const RequestContext& context, const v1::Request& request) {
+  const SessionId target(request.close_session().session());
+  if (request.close_session().reason().size() > kMaxCloseReasonBytes) {
     return context.fail(Code::kPreconditionFailed, "",
                         fmt::format("the reason is longer than {} bytes", kMaxCloseReasonBytes));
   }
-  // Reply first, because a session may close itself.
-  context.done();
-  session->set_interrupted();
-  const std::string comment = printable(request.reason());
-  const Status closed(Code::kConnectionForced, fmt::format("closed by an operator{}{}",
-                                                           comment.empty() ? "" : ": ", comment));
-  session->close(with_cause(closed, Cause::CLOSED_BY_OPERATOR, {comment}));
+  // A session that closes itself could not receive the reply afterwards.
+  const bool is_own = target == context.session() && !sessions_.find(target)->identity().management;
+  if (is_own) context.done();
+  const auto merge = [context, is_own](RouterPeers::Replies& replies, const v1::Reply& result) {
+    if (is_own) return;
+    for (auto& [router, reply] : replies) {
+      if (code_from_number(reply.error().code()) != Code::kNotFound)
+        return context.reply(std::move(reply));
+    }
+    if (result.missing_routers().empty()) return context.fail(replies.begin()->second.error());
+    context.fail(Code::kShardUnavailable, "",
+                 fmt::format("router {} did not answer, and may have the connection; try again",
+                             result.missing_routers(0)));
+  };
+  peers_.gather(context, request, merge, reach_of(!sessions_.contains(target)));
 }
 
-void SessionRequests::list_consumers(const RequestContext& context,
-                                     const v1::ListConsumers& request) {
-  const CatalogState& state = catalog_.state();
-  const v1::QueueDefinition* const only = state.find_queue(context.vhost(), request.queue());
-  std::vector<const Consumer*> found;
-  if (request.queue().empty() || only != nullptr) {
-    found =
-        delivery_.consumers(only == nullptr ? std::nullopt : std::optional(QueueId(only->id())));
-  }
-  std::erase_if(found, [&](const Consumer* consumer) {
-    return consumer->id.value <= request.after() || state.find_queue(consumer->queue) == nullptr ||
-           !shows(context, sessions_.find(consumer->session));
+void SessionRequests::list_publishers(const RequestContext& context, const v1::Request& request) {
+  const v1::ListPublishers& wanted = request.list_publishers();
+  if (wanted.has_queue() && catalog_.state().find_queue(context.vhost(), wanted.queue()) == nullptr)
+    return context.fail(no_such_object("queue", wanted.queue()), wanted.queue());
+  if (wanted.has_exchange() &&
+      catalog_.state().find_exchange(context.vhost(), wanted.exchange()) == nullptr)
+    return context.fail(no_such_object("exchange", wanted.exchange()), wanted.exchange());
+  peers_.gather(context, request, [this, context](RouterPeers::Replies& replies, v1::Reply result) {
+    const Principal& user = sessions_.find(context.session())->principal();
+    v1::ListPublishersOk& list = *result.mutable_list_publishers_ok();
+    for (auto& [router, reply] : replies) {
+      for (v1::PublisherDescription& publisher :
+           *reply.mutable_list_publishers_ok()->mutable_publishers()) {
+        // An exchange can route a user's messages to queues whose names the user may not see.
+        if (publisher.has_queue() &&
+            !Visibility(catalog_.state(), user, publisher.session().vhost())
+                 .queue(publisher.queue()))
+          continue;
+        (*list.add_publishers() = std::move(publisher)).mutable_session()->set_router(router);
+      }
+    }
+    keep_busiest(list);
+    context.reply(std::move(result));
   });
-  v1::Reply reply;
-  v1::ListConsumersOk& page = *reply.mutable_list_consumers_ok();
-  page.set_more(keep_first_page(found, request.limit(), &Consumer::id));
-  for (const Consumer* consumer : found) {
-    const v1::Subscribe& settings = consumer->subscribe;
-    v1::ConsumerDescription& description = *page.add_consumers();
-    description.set_id(consumer->id.value);
-    description.set_consumer(consumer->number);
-    description.set_tag(consumer->tag);
-    description.set_channel(consumer->channel);
-    description.mutable_arguments()->ParseFromString(consumer->arguments);
-    *description.mutable_session() = describe(*sessions_.find(consumer->session));
-    description.set_queue(state.find_queue(consumer->queue)->name());
-    description.set_prefetch_count(consumer->prefetch_count());
-    description.set_no_ack(settings.no_ack());
-    description.set_exclusive(settings.exclusive());
-    description.set_priority(settings.priority());
-    description.set_active(consumer->state == Consumer::State::kSubscribed);
-    description.set_delivered(consumer->last_tag());
-    if (!settings.no_ack())
-      description.set_unacked(consumer->delivered - consumer->settled.count());
-  }
-  context.reply(std::move(reply));
+}
+
+void SessionRequests::list_exchange_rates(const RequestContext& context,
+                                          const v1::Request& request) {
+  peers_.gather(context, request, [this, context](RouterPeers::Replies& replies, v1::Reply result) {
+    std::map<std::string, v1::ExchangeRates> sums;
+    for (const auto& [router, reply] : replies) {
+      for (const v1::ExchangeRates& rates : reply.list_exchange_rates_ok().exchanges()) {
+        v1::ExchangeRates& sum = sums[rates.name()];
+        add_rate(rates.published(), *sum.mutable_published());
+        add_rate(rates.routed(), *sum.mutable_routed());
+        add_rate(rates.unroutable(), *sum.mutable_unroutable());
+      }
+    }
+    const Visibility visible(catalog_.state(), sessions_.find(context.session())->principal(),
+                             context.vhost());
+    v1::ListExchangeRatesOk& list = *result.mutable_list_exchange_rates_ok();
+    for (auto& [name, sum] : sums) {
+      if (visible.exchange(name.empty() ? "amq.default" : name))
+        (*list.add_exchanges() = std::move(sum)).set_name(name);
+    }
+    keep_busiest(list);
+    context.reply(std::move(result));
+  });
+}
+
+void SessionRequests::cluster_status(const RequestContext& context, const v1::Request& request) {
+  peers_.gather(context, request, [this, context](RouterPeers::Replies& replies, v1::Reply result) {
+    v1::ClusterStatusOk& status = *result.mutable_cluster_status_ok() = report_.report();
+    for (v1::RouterDescription& router : *status.mutable_routers()) {
+      for (const v1::RouterDescription& statistics :
+           replies[router.id()].cluster_status_ok().routers()) {
+        router.clear_listeners();
+        router.MergeFrom(statistics);
+      }
+    }
+    context.reply(std::move(result));
+  });
 }
 
 }  // namespace segue::router

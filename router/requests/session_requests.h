@@ -1,30 +1,35 @@
 #pragma once
 
-#include "router/catalog/queue_lookup.h"
-#include "router/delivery/delivery_path.h"
+#include "router/monitoring/router_peers.h"
+#include "router/requests/cluster_report.h"
 #include "router/session/request_context.h"
-#include "router/session/session_table.h"
 
 namespace segue::router {
 
-/// Lists and closes this router's client sessions, and lists their consumers. Administrators see
-/// all sessions, and other users see their own. Not thread-safe.
+/// Handles requests about the clients of all routers, by combining the answers of each router's
+/// LocalClients. Administrators and monitoring users see all sessions, and other users see their
+/// own. Not thread-safe.
 class SessionRequests {
  public:
-  SessionRequests(const CatalogView& catalog, SessionTable& sessions, const DeliveryPath& delivery)
-      : catalog_(catalog), sessions_(sessions), delivery_(delivery) {}
+  /// The references must outlive this object.
+  SessionRequests(const CatalogView& catalog, SessionTable& sessions, RouterPeers& peers,
+                  const ClusterReport& report)
+      : catalog_(catalog), sessions_(sessions), peers_(peers), report_(report) {}
 
-  void list(const RequestContext& context, const v1::ListSessions& request);
-  void close(const RequestContext& context, const v1::CloseSession& request);
-  void list_consumers(const RequestContext& context, const v1::ListConsumers& request);
+  /// Each requires a request of its own kind.
+  void list_sessions(const RequestContext& context, const v1::Request& request);
+  void close_session(const RequestContext& context, const v1::Request& request);
+  void list_consumers(const RequestContext& context, const v1::Request& request);
+  void list_publishers(const RequestContext& context, const v1::Request& request);
+  void list_exchange_rates(const RequestContext& context, const v1::Request& request);
+  /// Returns the cluster's status with the statistics of every router.
+  void cluster_status(const RequestContext& context, const v1::Request& request);
 
  private:
-  bool shows(const RequestContext& context, const Session* session) const;
-  v1::SessionDescription describe(const Session& session) const;
-
   const CatalogView& catalog_;
   SessionTable& sessions_;
-  const DeliveryPath& delivery_;
+  RouterPeers& peers_;
+  const ClusterReport& report_;
 };
 
 }  // namespace segue::router

@@ -10,6 +10,18 @@ Session::Session(Identity identity, PublishLedger::Options ledger,
       time_(time),
       ended_list_(ended) {}
 
+v1::SessionDescription Session::describe() const {
+  v1::SessionDescription description;
+  description.set_id(id().value);
+  description.set_client_name(identity_.client_name);
+  description.set_user(user());
+  description.set_vhost(identity_.vhost);
+  description.set_address(identity_.address);
+  description.set_protocol(identity_.protocol);
+  description.set_opened_ms(opened_ms_);
+  return description;
+}
+
 void Session::check_sent(bool sent) {
   if (!sent) drop(Status(Code::kConnectionForced, "the client disconnected or stopped reading"));
 }

@@ -70,6 +70,8 @@ class Session {
   const Identity& identity() const { return identity_; }
   const Dialect& dialect() const { return identity_.dialect; }
   SessionId id() const { return identity_.id; }
+  /// Returns the fields that identify the client.
+  v1::SessionDescription describe() const;
   void set_vhost(std::string vhost) { identity_.vhost = std::move(vhost); }
   SessionOutput& output() const { return *output_; }
   const std::shared_ptr<PublishLedger>& ledger() const { return ledger_; }

@@ -69,13 +69,22 @@ Status NodeCheck::report_bad_blocks(const BadBlocks& bad) {
 }
 
 void NodeCheck::check_names() {
-  const std::set<std::string> known{"identity",         "node.lock",         "wal",
-                                    "shards",           "catalog.db",        "catalog.db-wal",
-                                    "catalog.db-shm",   "log_ends",          "lost+found",
-                                    "quarantine",       kBackupManifestName, kGcReserveName,
-                                    kRestoredMarkerName};
+  const std::set<std::string> known{"identity",
+                                    "node.lock",
+                                    "wal",
+                                    "shards",
+                                    "catalog.db",
+                                    "catalog.db-wal",
+                                    "catalog.db-shm",
+                                    "log_ends",
+                                    "lost+found",
+                                    "quarantine",
+                                    kBackupManifestName,
+                                    kGcReserveName,
+                                    kRestoredMarkerName,
+                                    "history"};
   const std::set<std::string> unfinished{"identity.new", "log_ends.new", "catalog.db-journal",
-                                         "wal.repaired"};
+                                         "wal.repaired", "history.new"};
   const auto names = files_.list(directory_);
   if (!names.is_ok()) return report_.problem(directory_, names.status());
   for (const std::string& name : *names) {

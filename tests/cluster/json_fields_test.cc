@@ -133,6 +133,12 @@ TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
   run({"queue", "declare", "other"});
   run({"publish", "--queue", "q", "--body", "hello"});
   expect_documented("status --json", {{"status", "--json"}});
+  expect_documented("history --json", {{"history", "--json"}});
+  expect_documented("events --json", {{"events", "--json"}});
+  expect_documented("route --json", {{"route", "news", "--json"}});
+  expect_documented("publisher list --json", {{"publisher", "list", "q", "--json"}});
+  expect_documented("policy set --dry-run --json", {{"policy", "set", "p", "--pattern", "^o",
+                                                     "max-length=1", "--dry-run", "--json"}});
   expect_documented(
       "rebalance --json, cluster apply --json, shard move --json, node add|drain|remove --json",
       {{"rebalance", "--plan", "--json"}});

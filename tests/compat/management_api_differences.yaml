@@ -50,10 +50,10 @@
 
 # Segue could report the remaining fields, but does not measure or collect them yet.
 
-- reason: Messages are counted per queue and node, and only as publishes, deliveries and acknowledgements.
+- reason: Confirms and the kinds of delivery are not counted separately, nor is the traffic per binding or channel.
   routes: [overview, queues*]
   fields: [message_stats.confirm*, message_stats.deliver, message_stats.deliver_details, message_stats.deliver_no_ack*,
-           message_stats.get*, message_stats.redeliver*, "message_stats.*_unroutable*", incoming, deliveries]
+           message_stats.get*, "message_stats.*_unroutable*", incoming, deliveries]
 - reason: The same.
   routes: [exchanges*, vhosts*, "*channel*"]
   fields: [message_stats, incoming, outgoing, deliveries, publishes]

@@ -10,6 +10,7 @@
 #include "node/single_copy/catalog_placement.h"
 #include "tests/fakes/fake_catalog_db.h"
 #include "tests/fakes/fake_network.h"
+#include "tests/fakes/faulty_file_system.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
 namespace segue::node {
@@ -56,6 +57,8 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
   }
 
   UnusedHeldLog held_log_;
+  storage::FaultyFileSystem files_;
+  NodeHistory history_{"n2", "/", 0, files_, disk, clock, logger.logger()};
   FakeNetwork leader_network_;
   SeededRandom catalog_random_{2};
   PlacementRecords etcd_records_{clock, catalog_random_, logger.logger()};
@@ -80,7 +83,7 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
                          links,
                          clock,
                          disk});
-  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, *output});
+  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, *output});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
   frame.mutable_publishes();
@@ -110,7 +113,7 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
                          links,
                          clock,
                          disk});
-  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, links});
+  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, links});
   links.set_handler(dispatch);
   declare(1);
 
@@ -131,7 +134,7 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
 
   DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
   Reactor reactor(
-      {disk, *center, *catalog, dead_letters, *placement_, replicator, links, clock, log},
+      {disk, *center, *catalog, dead_letters, *placement_, replicator, history_, links, clock, log},
       std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);

@@ -30,30 +30,28 @@ def top(cluster, *arguments):
     return json.loads(cluster.segue("top", "--json", *arguments))
 
 
-def test_lists_cover_the_configured_routers_and_name_the_others(make_cluster):
+def test_lists_cover_all_routers_and_name_a_silent_one(make_cluster):
     cluster = make_cluster(routers=2)
-    both = ("--router", cluster.endpoint("r2"), "--router", cluster.endpoint("r1"))
     for queue, router in ((HOSTILE, "r1"), ("b", "r2")):
         cluster.segue("queue", "declare", queue)
         cluster.spawn("consume", queue, "--prefetch", 7, "--router", cluster.endpoint(router))
-    eventually(lambda: len(listed(cluster, "consumer", *both)) == 2)
-    consumers = listed(cluster, "consumer", *both)
+    eventually(lambda: len(listed(cluster, "consumer")) == 2)
+    consumers = sorted(listed(cluster, "consumer"), key=lambda consumer: consumer["router"])
     assert [(c["router"], c["queue"], c["prefetch_count"]) for c in consumers] == [
         ("r1", HOSTILE, 7), ("r2", "b", 7)]
-    assert [c["queue"] for c in listed(cluster, "consumer", "b", *both)] == ["b"]
+    assert [c["queue"] for c in listed(cluster, "consumer", "b")] == ["b"]
     ids = [consumer["connection"] for consumer in consumers]
-    eventually(lambda: [c["id"] for c in listed(cluster, "connection", *both)] == ids)
-
-    code, output, errors = run(cluster, "consumer", "list", *both)
+    eventually(lambda: sorted(c["id"] for c in listed(cluster, "connection")) == ids)
+    code, output, errors = run(cluster, "consumer", "list")
     assert (code, errors) == (0, "") and "evil" in output and "\x1b" not in output
-    code, output, errors = run(cluster, "connection", "list")
-    assert code == 0 and ids[0] in output and ids[1] not in output
-    assert "router r2" in errors
-    cluster.segue("connection", "close", ids[1], code=1)
 
-    cluster.stop("r2")
-    code, output, errors = run(cluster, "connection", "list", "--timeout", "2s", *both)
-    assert code == 69 and cluster.endpoint("r2") in errors
+    cluster.pause("r2")
+    code, output, errors = run(cluster, "connection", "list")
+    assert ids[0] in output and ids[1] not in output and "r2" in errors
+    cluster.resume("r2")
+    eventually(lambda: ids[1] in cluster.segue("connection", "list"))
+    cluster.segue("connection", "close", ids[1])
+    assert ids[1] not in cluster.segue("connection", "list")
 
 
 def test_close_ends_one_connection(cluster):

@@ -133,7 +133,8 @@ TEST(CatchUpScenario, ASnapshotIsSentIfItIsSmaller) {
     SimulatedNode& away = s.follower(0);
     const std::uint64_t copy = away.copy_id(Scenario::kShard);
     s.stop(away);
-    for (int i = 0; i < 600; ++i) ASSERT_TRUE(s.confirms_within(5s));
+    // The other clients leave up to 600 KB in the shard, so the missed log must be well above that.
+    for (int i = 0; i < 1200; ++i) ASSERT_TRUE(s.confirms_within(5s));
     s.run_for(20s);  // for the consumers and the garbage collection
     const std::uint64_t missed = s.leader().log(Scenario::kShard)->oldest();
     s.heal();

@@ -11,6 +11,8 @@
 #include "client/cli/messages/ndjson.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/wire/convert.h"
+#include "common/protocol/redrive.h"
 #include "common/text/time_text.h"
 
 namespace segue::cli {
@@ -23,7 +25,8 @@ constexpr const char* kBrowseDescription =
     "runs.\n\n"
     "Each message takes two lines. The first shows its position in the queue, exchange, routing "
     "key, size, due time (with --delayed) and properties. The second shows the body, with "
-    "unprintable bytes escaped as \\xNN. --ndjson uses the format of `segue consume --ndjson` and "
+    "unprintable bytes escaped as \\xNN. A dead letter has a line with its cause in between. "
+    "--ndjson uses the format of `segue consume --ndjson` and "
     "adds the position (\"place\") and the due time (\"due_ms\", in Unix milliseconds).\n\n"
     "Exits with 3 if no message matches, and with 1 if some messages are corrupt on disk.\n\n"
     "Examples:\n"
@@ -31,6 +34,17 @@ constexpr const char* kBrowseDescription =
     "  segue browse reminders --delayed    # positions for `segue queue cancel-delayed`\n"
     "  segue browse orders-dlq --filter reason=rejected --filter header.tenant=acme\n"
     "  segue browse orders --ndjson | jq -r .properties.message_id\n";
+
+/// Returns a line about the message's last dead-lettering, or "".
+std::string death_line(const client::Properties& properties) {
+  if (!properties.headers.contains("x-death")) return "";
+  v1::Properties wire;
+  client::to_wire(properties.headers, wire.mutable_headers());
+  const std::optional<LastDeath> death = last_death_of(wire);
+  if (!death) return "";
+  return fmt::format("  dead-lettered by queue {} at {}: {}\n", printable(death->queue),
+                     local_time(death->time_ms), printable(death->reason));
+}
 
 class BrowseCommand final : public SessionCommand {
  public:
@@ -90,7 +104,7 @@ class BrowseCommand final : public SessionCommand {
     if (!(header.properties == client::Properties())) {
       text += "  " + properties_text(header.properties);
     }
-    text += '\n';
+    text += '\n' + death_line(header.properties);
     if (!headers_only_) text += fmt::format("  {}\n", printable(entry.message.body));
     return text;
   }

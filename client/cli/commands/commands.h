@@ -9,6 +9,9 @@ namespace segue::cli {
 CommandEntry up_command();
 CommandEntry status_command();
 CommandEntry top_command();
+std::vector<CommandEntry> history_commands();
+CommandEntry route_command();
+CommandEntry trace_command();
 std::vector<CommandEntry> connection_commands();
 std::vector<CommandEntry> node_commands();
 CommandEntry router_remove_command();

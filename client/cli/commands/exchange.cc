@@ -106,7 +106,12 @@ class ExchangeList final : public SessionCommand {
       return kExitOk;
     }
     Policies policies;
+    std::map<std::string, v1::ExchangeRates> rates;
     const auto listed = run_listing(connection.admin(), [&](RequestSender& session) {
+      SEGUE_RETURN_IF_ERROR(each_exchange_rate(session, {}, [&](const v1::ExchangeRates& one) {
+        rates[one.name()] = one;
+        return Status();
+      }));
       return each_policy(session, false, {}, [&](v1::PolicyDefinition policy) {
         // `Policies` is keyed by virtual host. All listed policies belong to the same one, so
         // kDefaultVhost serves as a placeholder key, here and in alternate_of().
@@ -115,7 +120,7 @@ class ExchangeList final : public SessionCommand {
         return Status();
       });
     });
-    if (!listed) return report(console, "list the policies", listed.error());
+    if (!listed) return report(console, "list the rates and policies", listed.error());
     if (json_) {
       JsonWriter json;
       json.begin_array();
@@ -124,6 +129,8 @@ class ExchangeList final : public SessionCommand {
         json.field("durable", exchange.durable).field("auto_delete", exchange.auto_delete);
         json.field("internal", exchange.internal).field("bindings", exchange.bindings);
         json.key("arguments").raw(table_json(exchange.arguments));
+        json.field("publish_rate", rates[exchange.name].published().per_second());
+        json.field("unroutable_rate", rates[exchange.name].unroutable().per_second());
         json.key("effective").begin_array();
         if (const Alternate alternate = alternate_of(exchange, policies); !alternate.name.empty()) {
           json.begin_object().field("name", kAlternateExchange).field("value", alternate.name);
@@ -137,6 +144,8 @@ class ExchangeList final : public SessionCommand {
     Table table({{"EXCHANGE"},
                  {"TYPE"},
                  {"BINDINGS", Table::Align::kRight},
+                 {"PUBLISH", Table::Align::kRight},
+                 {"UNROUTABLE", Table::Align::kRight},
                  {"KIND"},
                  {"ALTERNATE"},
                  {"ARGUMENTS"}});
@@ -147,7 +156,8 @@ class ExchangeList final : public SessionCommand {
       const Alternate alternate = alternate_of(exchange, policies);
       table.add(
           {exchange.name.empty() ? "(default)" : exchange.name, exchange.type,
-           grouped(exchange.bindings), kind,
+           grouped(exchange.bindings), human_rate(rates[exchange.name].published().per_second()),
+           human_rate(rates[exchange.name].unroutable().per_second()), kind,
            alternate.name.empty() ? "" : fmt::format("{} ({})", alternate.name, alternate.origin),
            exchange.arguments.empty() ? "" : table_json(exchange.arguments)});
     }

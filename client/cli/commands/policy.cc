@@ -1,4 +1,4 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -11,8 +11,11 @@
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/outcome.h"
 #include "client/cli/terminal/table_output.h"
+#include "client/operator_calls.h"
+#include "client/wire/convert.h"
 #include "common/base/utf8.h"
-#include "common/catalog/policies.h"
+#include "common/definitions/policy_preview.h"
+#include "common/rules/queue_policies.h"
 #include "common/text/json_output.h"
 
 namespace segue::cli {
@@ -94,10 +97,13 @@ class PolicySet final : public SessionCommand {
     options.flag(policy_.is_operator, {"operator", 0, "", "set an operator policy"});
     options.custom({"definition", 0, "JSON", "the settings as a JSON object"},
                    [this](std::string_view text) { return set_definition(text); });
+    options.flag(dry_run_,
+                 {"dry-run", 0, "", "list the queues that would change, and set nothing"});
     declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
+    if (dry_run_) return preview(console, connection);
     const auto before = find_policy(connection, policy_.name, policy_.is_operator);
     if (!before)
       return report(console, fmt::format("look up policy '{}'", policy_.name), before.error());
@@ -114,6 +120,29 @@ class PolicySet final : public SessionCommand {
   }
 
  private:
+  int preview(Console& console, client::Connection& connection) const {
+    const v1::PolicyDefinition policy = client::to_wire(policy_);
+    if (const Status valid = check_policy(policy); !valid)
+      return fail(console, valid.message(), kExitRefused);
+    PolicyPreview result;
+    const auto listed = run_listing(connection.admin(), [&](RequestSender& session) {
+      return preview_policy(session, policy, result);
+    });
+    if (!listed)
+      return report(console, fmt::format("preview policy '{}'", policy_.name), listed.error());
+    Table table({{"QUEUE"}, {"CHANGES"}});
+    for (const PolicyPreview::Change& change : result.changes)
+      table.add({change.queue, fmt::to_string(fmt::join(change.settings, ", "))});
+    console.write(json_ ? result.json() + "\n"
+                        : fmt::format("{}The policy would apply to {} and change {}.\n",
+                                      table.empty() ? "" : table.text(),
+                                      counted(result.matched, "queue"), grouped(result.changed)));
+    return result.complete
+               ? kExitOk
+               : fail(console, "the patterns are too slow to try on all queues; simplify them",
+                      kExitRefused);
+  }
+
   Status set_definition(std::string_view text) {
     const Result<JsonValue> json = parse_json(text);
     if (!json) return usage_error(json.status().message());
@@ -125,6 +154,7 @@ class PolicySet final : public SessionCommand {
 
   client::PolicyDescription policy_;
   std::vector<std::string> assignments_;
+  bool dry_run_ = false;
 };
 
 class PolicyDelete final : public SessionCommand {

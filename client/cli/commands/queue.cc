@@ -9,7 +9,9 @@
 #include "client/cli/messages/field_values.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
-#include "common/text/json_output.h"
+#include "client/operator_calls.h"
+#include "client/wire/convert.h"
+#include "common/protocol/monitoring_json.h"
 
 namespace segue::cli {
 
@@ -30,7 +32,8 @@ constexpr const char* kDeclareHelp =
     "  segue queue declare orders --update -a x-consumer-timeout=60000\n"
     "  segue queue declare                                  # prints a generated name\n";
 
-void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
+/// Leaves the object open.
+JsonWriter& begin_queue(JsonWriter& json, const client::QueueDescription& queue) {
   json.begin_object().field("name", queue.name).field("id", queue.id);
   json.field("shard", queue.shard).field("node", queue.node).field("durable", queue.durable);
   json.field("exclusive", queue.exclusive).field("auto_delete", queue.auto_delete);
@@ -88,7 +91,33 @@ void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
     }
     json.end_object();
   }
-  json.end_object();
+  return json;
+}
+
+void write_rates(JsonWriter& json, const v1::Traffic& traffic) {
+  json.key("rates")
+      .begin_object()
+      .field("publish", traffic.publish_rate())
+      .field("deliver", traffic.deliver_rate());
+  json.field("ack", traffic.ack_rate()).field("redeliver", traffic.redeliver_rate());
+  json.field("reject", traffic.reject_rate()).field("discard", traffic.discard_rate()).end_object();
+}
+
+void add_diagnosis(Table& table, const v1::QueueDescription& queue) {
+  const v1::Traffic& traffic = queue.traffic();
+  if (queue.available()) {
+    table.add({"rates",
+               fmt::format("publish {}, deliver {}, ack {}, redeliver {}, reject {}, discard {}",
+                           human_rate(traffic.publish_rate()), human_rate(traffic.deliver_rate()),
+                           human_rate(traffic.ack_rate()), human_rate(traffic.redeliver_rate()),
+                           human_rate(traffic.reject_rate()), human_rate(traffic.discard_rate()))});
+  }
+  std::vector<std::string> keys;
+  for (const v1::KeyShare& key : queue.busiest_keys())
+    keys.push_back(
+        fmt::format("{} {:.0f} %", in_quotes(key.key()), 100 * key.messages() / key.total()));
+  if (!keys.empty()) table.add({"busiest keys", fmt::to_string(fmt::join(keys, ", "))});
+  if (queue.has_diagnosis()) table.add({"diagnosis", queue.diagnosis().text()});
 }
 
 /// Formats one kind of discard like "3 expired, 1 rejected".
@@ -241,7 +270,7 @@ class QueueList final : public SessionCommand {
         if (names_)
           json.value(queue.name);
         else
-          write_queue(json, queue);
+          begin_queue(json, queue).end_object();
       }
       json.end_array();
       console.write(json.take() + "\n");
@@ -291,52 +320,60 @@ class QueueShow final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto queue = connection.admin().queue_status(name_);
-    if (!queue) return report(console, fmt::format("show queue '{}'", name_), queue.error());
+    v1::Request request;
+    request.mutable_queue_status()->set_name(name_);
+    request.mutable_queue_status()->set_diagnose(true);
+    const auto reply = call(connection.admin(), request);
+    if (!reply) return report(console, fmt::format("show queue '{}'", name_), reply.error());
+    const v1::QueueDescription& details = reply->queue_status_ok().queue();
+    const client::QueueDescription queue = client::from_wire(details);
     if (json_) {
       JsonWriter json;
-      write_queue(json, *queue);
+      begin_queue(json, queue);
+      if (queue.available) write_rates(json, details.traffic());
+      write_diagnosis(json.key("diagnosis").begin_object(), details);
+      json.end_object().end_object();
       console.write(json.take() + "\n");
       return kExitOk;
     }
-    Table table({{"queue"}, {printable(queue->name)}});
-    table.add({"kind", kind_of(*queue)});
-    table.add({"arguments", queue->arguments.empty() ? "none" : table_json(queue->arguments)});
-    if (queue->available) {
+    Table table({{"queue"}, {printable(queue.name)}});
+    table.add({"kind", kind_of(queue)});
+    table.add({"arguments", queue.arguments.empty() ? "none" : table_json(queue.arguments)});
+    if (queue.available) {
       table.add(
-          {"effective", queue->effective.empty() ? "no arguments" : effective_settings(*queue)});
+          {"effective", queue.effective.empty() ? "no arguments" : effective_settings(queue)});
     }
-    table.add({"id", std::to_string(queue->id)});
-    table.add({"shard", fmt::format("{} on node {}", queue->shard, queue->node)});
-    if (queue->available) {
-      table.add({"ready", grouped(queue->ready)});
-      if (const auto& stream = queue->stream) {
+    table.add({"id", std::to_string(queue.id)});
+    table.add({"shard", fmt::format("{} on node {}", queue.shard, queue.node)});
+    if (queue.available) {
+      table.add({"ready", grouped(queue.ready)});
+      if (const auto& stream = queue.stream) {
         table.add({"offsets",
                    fmt::format("oldest {}, next {}", stream->first_offset, stream->next_offset)});
         table.add({"slowest consumer", counted(stream->max_lag, "message") + " behind"});
         for (const auto& [name, offset] : stream->readers)
           table.add({"reader " + printable(name), fmt::format("at offset {}", offset)});
       }
-      table.add({"unacked", grouped(queue->unacked)});
-      table.add({"delayed", grouped(queue->delayed)});
-      table.add({"dead-lettering", grouped(queue->dead_lettering)});
-      table.add({"consumers", grouped(queue->consumers)});
-      table.add({"bodies", human_bytes(queue->bytes)});
-      table.add({"disk", human_bytes(queue->disk_bytes)});
-      table.add({"memory", human_bytes(queue->memory_bytes)});
-      table.add({"enqueued", grouped(queue->enqueued_total)});
-      table.add({"delivered", grouped(queue->delivered_total)});
-      table.add({"settled", grouped(queue->settled_total)});
-      table.add({"dropped", discards_of(*queue, &client::DiscardCount::dropped)});
-      table.add({"dead-lettered", discards_of(*queue, &client::DiscardCount::dead_lettered)});
-      table.add({"in the dedupe window", grouped(queue->dedupe_entries)});
-      table.add({"assigned groups", grouped(queue->groups)});
+      table.add({"unacked", grouped(queue.unacked)});
+      table.add({"delayed", grouped(queue.delayed)});
+      table.add({"dead-lettering", grouped(queue.dead_lettering)});
+      table.add({"consumers", grouped(queue.consumers)});
+      table.add({"bodies", human_bytes(queue.bytes)});
+      table.add({"disk", human_bytes(queue.disk_bytes)});
+      table.add({"memory", human_bytes(queue.memory_bytes)});
+      table.add({"enqueued", grouped(queue.enqueued_total)});
+      table.add({"delivered", grouped(queue.delivered_total)});
+      table.add({"settled", grouped(queue.settled_total)});
+      table.add({"dropped", discards_of(queue, &client::DiscardCount::dropped)});
+      table.add({"dead-lettered", discards_of(queue, &client::DiscardCount::dead_lettered)});
+      table.add({"in the dedupe window", grouped(queue.dedupe_entries)});
+      table.add({"assigned groups", grouped(queue.groups)});
     } else {
-      table.add({"counts", queue->partitions.empty()
-                               ? fmt::format("unknown: node {} does not answer", queue->node)
+      table.add({"counts", queue.partitions.empty()
+                               ? fmt::format("unknown: node {} does not answer", queue.node)
                                : "unknown: a node does not answer"});
     }
-    for (const client::PartitionDescription& partition : queue->partitions) {
+    for (const client::PartitionDescription& partition : queue.partitions) {
       table.add({fmt::format("partition {}/{}", partition.index, partition.count),
                  fmt::format("{}, shard {} on node {}, {}", partition.state, partition.shard,
                              partition.node,
@@ -345,6 +382,7 @@ class QueueShow final : public SessionCommand {
                                                grouped(partition.unacked))
                                  : "no answer")});
     }
+    add_diagnosis(table, details);
     console.write(table.text());
     return kExitOk;
   }
@@ -456,7 +494,7 @@ std::vector<CommandEntry> queue_commands() {
        "  segue queue list bench- --names\n"
        "  segue queue list --json | jq 'map(.ready) | add'\n",
        make_command<QueueList>},
-      {"queue show", "show a queue's settings and counters",
+      {"queue show", "show a queue's settings and counters, and why it is growing",
        "Example:\n  segue queue show orders --json\n", make_command<QueueShow>},
       {"queue pause", "stop a queue's deliveries",
        "Publishing continues, consumers stay subscribed, and messages still expire. The pause "

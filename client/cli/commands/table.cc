@@ -7,6 +7,8 @@ namespace {
 std::vector<CommandEntry> all_commands() {
   const std::vector<CommandEntry> groups[] = {
       {up_command(), status_command(), top_command()},
+      history_commands(),
+      {route_command(), trace_command()},
       connection_commands(),
       queue_commands(),
       {purge_command("queue purge"), cancel_delayed_command()},

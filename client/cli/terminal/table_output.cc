@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <ctime>
 
 #include "common/base/check.h"
 
@@ -66,18 +67,12 @@ std::string ranges(const std::vector<std::uint32_t>& numbers) {
   return out;
 }
 
-std::string human_duration(std::uint64_t milliseconds) {
-  const std::uint64_t seconds = milliseconds / 1000;
-  const auto two = [](std::uint64_t large, const char* unit, std::uint64_t small,
-                      const char* small_unit) {
-    return small > 0 ? fmt::format("{}{} {}{}", large, unit, small, small_unit)
-                     : fmt::format("{}{}", large, unit);
-  };
-  if (seconds == 0) return fmt::format("{}ms", milliseconds);
-  if (seconds < 60) return fmt::format("{}s", seconds);
-  if (seconds < 3600) return two(seconds / 60, "m", seconds % 60, "s");
-  if (seconds < 86400) return two(seconds / 3600, "h", seconds % 3600 / 60, "m");
-  return two(seconds / 86400, "d", seconds % 86400 / 3600, "h");
+std::string local_time(std::int64_t wall_ms) {
+  const std::time_t seconds = wall_ms / 1000;
+  std::tm parts{};
+  std::array<char, 64> text{};
+  if (localtime_r(&seconds, &parts) == nullptr) return std::to_string(wall_ms);
+  return {text.data(), std::strftime(text.data(), text.size(), "%F %T", &parts)};
 }
 
 std::string name_line(std::string_view name) {

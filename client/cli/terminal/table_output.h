@@ -36,8 +36,8 @@ class Table {
 
 /// Formats ascending numbers as ranges, such as "1, 4-7".
 std::string ranges(const std::vector<std::uint32_t>& numbers);
-/// Formats a duration like "2d 3h", "4m 10s" or "850ms".
-std::string human_duration(std::uint64_t milliseconds);
+/// Formats Unix milliseconds in local time, like "2030-01-31 08:00:00".
+std::string local_time(std::int64_t wall_ms);
 /// Escapes `name` reversibly for scripts: doubles backslashes and writes unprintable bytes as \xNN.
 /// The shell's `printf %b` decodes it.
 std::string name_line(std::string_view name);

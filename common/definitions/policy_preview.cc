@@ -1,0 +1,105 @@
+#include "common/definitions/policy_preview.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <array>
+#include <map>
+
+#include "common/base/clock.h"
+#include "common/protocol/field_json.h"
+#include "common/rules/queue_arguments.h"
+#include "common/rules/queue_policies.h"
+
+namespace segue {
+
+namespace {
+
+constexpr std::size_t kMaxPreviewedQueues = 100;
+constexpr Duration kMaxPreviewTime = std::chrono::seconds(3);
+
+v1::QueueDefinition previewed_queue(const v1::QueueDescription& described) {
+  v1::QueueDefinition queue;
+  queue.set_name(described.name());
+  queue.set_durable(described.durable());
+  queue.set_exclusive(described.exclusive());
+  queue.set_auto_delete(described.auto_delete());
+  *queue.mutable_arguments() = described.arguments();
+  queue.set_default_delivery_limit(is_quorum(queue) && !described.implied_arguments().contains(
+                                                           std::string(kDeliveryLimit.name)));
+  return queue;
+}
+
+/// Describes the settings that differ between two sets of matching policies.
+std::vector<std::string> changed_settings(const v1::QueueDefinition& queue,
+                                          const std::array<Policies::Matches, 2>& matches) {
+  std::map<std::string, std::array<std::string, 2>> values;
+  for (std::size_t i = 0; i < 2; ++i) {
+    v1::QueueDescription described;
+    describe_policies(queue, matches[i], described);
+    for (const v1::EffectiveSetting& setting : described.effective())
+      values[setting.name()][i] = json_of(setting.value());
+  }
+  std::vector<std::string> changes;
+  for (const auto& [name, value] : values) {
+    if (value[0] == value[1]) continue;
+    changes.push_back(fmt::format("{}: {} -> {}", name.substr(name.starts_with("x-") ? 2 : 0),
+                                  value[0].empty() ? "none" : value[0],
+                                  value[1].empty() ? "none" : value[1]));
+  }
+  return changes;
+}
+
+}  // namespace
+
+std::string PolicyPreview::json() const {
+  JsonWriter out;
+  out.begin_object()
+      .field("matched", matched)
+      .field("changed", changed)
+      .field("complete", complete);
+  out.key("queues").begin_array();
+  for (const Change& change : changes)
+    out.begin_object()
+        .field("name", change.queue)
+        .array_field("changes", change.settings)
+        .end_object();
+  return out.end_array().end_object().take();
+}
+
+Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, PolicyPreview& preview) {
+  std::array<Policies, 2> policies;  // before and after
+  for (const bool is_operator : {false, true}) {
+    SEGUE_RETURN_IF_ERROR(each_policy(session, is_operator, {}, [&](v1::PolicyDefinition existing) {
+      existing.clear_vhost();
+      policies[0].set(existing);
+      return Status();
+    }));
+  }
+  policy.clear_vhost();
+  policies[1] = policies[0];
+  policies[1].set(policy);
+  const SystemClock clock;
+  Duration spent{};
+  return each_queue(session, queue_definitions(), [&](const v1::QueueDescription& described) {
+    preview.complete = spent < kMaxPreviewTime;
+    if (!preview.complete) return Status();
+    const TimePoint start = clock.now();
+    const v1::QueueDefinition queue = previewed_queue(described);
+    std::array<Policies::Matches, 2> matches;
+    for (std::size_t i = 0; i < 2; ++i)
+      policies[i].match(policy_target(queue), "", queue.name(), matches[i]);
+    preview.matched += std::ranges::any_of(matches[1].policies, [&](const Policies::Shared& one) {
+      return one->name() == policy.name() && one->is_operator() == policy.is_operator();
+    });
+    if (matches[0].policies != matches[1].policies) {
+      std::vector<std::string> settings = changed_settings(queue, matches);
+      if (!settings.empty() && preview.changed++ < kMaxPreviewedQueues)
+        preview.changes.push_back({queue.name(), std::move(settings)});
+    }
+    spent += clock.now() - start;
+    return Status();
+  });
+}
+
+}  // namespace segue

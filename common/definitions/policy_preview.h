@@ -1,0 +1,31 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "common/protocol/listing.h"
+
+namespace segue {
+
+/// The queues whose effective settings a policy would change.
+struct PolicyPreview {
+  struct Change {
+    std::string queue;
+    /// For example "max-length: none -> 1000".
+    std::vector<std::string> settings;
+  };
+
+  std::uint64_t matched = 0;  // the queues to which the policy would apply
+  std::uint64_t changed = 0;
+  std::vector<Change> changes;  // of the first 100 queues
+  bool complete = true;         // false if the patterns took too long to try on all queues
+
+  std::string json() const;
+};
+
+/// Compares the settings of the queues in the session's virtual host with and without `policy`,
+/// which replaces any policy of the same name. Changes nothing. Requires a valid policy.
+Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, PolicyPreview& preview);
+
+}  // namespace segue

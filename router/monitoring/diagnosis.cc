@@ -1,0 +1,186 @@
+#include "router/monitoring/diagnosis.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "common/catalog/cluster_health.h"
+#include "common/protocol/listing.h"
+#include "common/rules/queue_arguments.h"
+#include "common/text/number_format.h"
+
+namespace segue::router {
+
+namespace {
+
+/// The time over which nodes average their rates.
+constexpr double kRateWindowSeconds = 5;
+/// Messages that have waited for less than this are no backlog.
+constexpr std::uint64_t kBacklogAgeMs = 1000;
+/// Unacknowledged messages are a backlog if acknowledging them will take longer than this.
+constexpr double kHeldBacklogSeconds = 30;
+
+v1::Diagnosis cause(v1::Diagnosis::Cause kind, std::string text) {
+  v1::Diagnosis diagnosis;
+  diagnosis.set_cause(kind);
+  diagnosis.set_text(std::move(text));
+  return diagnosis;
+}
+
+std::string time_to_drain(std::uint64_t messages, double per_second) {
+  return human_duration(
+      std::max<std::uint64_t>(
+          1, static_cast<std::uint64_t>(static_cast<double>(messages) / per_second)) *
+      1000);
+}
+
+std::int64_t rate_limit_of(const v1::QueueDescription& queue) {
+  const auto found =
+      std::ranges::find(queue.effective(), kMaxDeliveryRate.name, &v1::EffectiveSetting::name);
+  return found == queue.effective().end() ? 0 : found->value().int_value();
+}
+
+/// Returns the unacknowledged messages of old partitions, if they alone keep new ones waiting.
+std::uint64_t blocking_a_resize(const v1::QueueDescription& queue) {
+  std::uint64_t unacked = 0;
+  std::uint64_t waiting = 0;
+  for (const v1::PartitionDescription& part : queue.partitions()) {
+    if (part.partition().waits()) waiting += part.ready();
+    if (part.partition().state() == v1::Partition::STATE_DRAINING) unacked += part.unacked();
+  }
+  return waiting == queue.ready() ? unacked : 0;
+}
+
+/// Compares the arrivals with the departures of a queue whose consumers are working.
+v1::Diagnosis trend(const v1::QueueDescription& queue, std::uint64_t backlog) {
+  const v1::Traffic& traffic = queue.traffic();
+  const double leaving = traffic.ack_rate() + traffic.reject_rate() + traffic.discard_rate();
+  const double growth = traffic.publish_rate() - leaving;
+  const std::string rates =
+      fmt::format("Messages arrive at {} and are acknowledged at {}",
+                  human_rate(traffic.publish_rate()), human_rate(traffic.ack_rate()));
+  if (growth < 0) {
+    return cause(v1::Diagnosis::CAUSE_DRAINING,
+                 fmt::format("{}, so the queue will be empty in about {}.", rates,
+                             time_to_drain(backlog, -growth)));
+  }
+  const std::string drain = leaving > 0 ? "; without new arrivals it would drain in about " +
+                                              time_to_drain(backlog, leaving)
+                                        : "";
+  return cause(
+      v1::Diagnosis::CAUSE_GROWING,
+      fmt::format("{}, so the queue {}{}.", rates,
+                  growth < 0.05 ? "does not shrink" : "grows by " + human_rate(growth), drain));
+}
+
+/// Requires that the queue has ready messages, and is not paused.
+v1::Diagnosis diagnose_backlog(const v1::QueueDescription& queue) {
+  const v1::Traffic& traffic = queue.traffic();
+  const std::string waiting = counted(queue.ready(), "waiting message");
+  if (queue.consumers() == 0) {
+    const std::string gets =
+        traffic.ack_rate() < 1
+            ? ""
+            : fmt::format(", but clients get messages at {}", human_rate(traffic.ack_rate()));
+    return cause(v1::Diagnosis::CAUSE_NO_CONSUMER,
+                 fmt::format("The queue has {} and no consumer{}.", waiting, gets));
+  }
+  if (const std::uint64_t unacked = blocking_a_resize(queue); unacked > 0) {
+    return cause(
+        v1::Diagnosis::CAUSE_RESIZE,
+        fmt::format(
+            "A resize holds back {} until consumers acknowledge {} from the old partitions.",
+            waiting, counted(unacked, "message")));
+  }
+  const auto limit = static_cast<double>(rate_limit_of(queue));
+  if (limit > 0 && traffic.deliver_rate() >= 0.8 * limit) {
+    return cause(
+        v1::Diagnosis::CAUSE_RATE_LIMIT,
+        fmt::format(
+            "Deliveries have reached the queue's rate limit of {}, so {} will take at least {}.",
+            human_rate(limit), waiting, time_to_drain(queue.ready(), limit)));
+  }
+  if (queue.head_age_ms() < kBacklogAgeMs)
+    return cause(v1::Diagnosis::CAUSE_NONE, "Consumers keep up with the arrivals.");
+  if (traffic.ack_rate() + traffic.reject_rate() > 0 || queue.unacked() == 0)
+    return trend(queue, queue.ready());
+  if (queue.groups() > 0 && queue.consumer_capacity() > 0.5) {
+    return cause(v1::Diagnosis::CAUSE_BUSY_GROUPS,
+                 "The next messages belong to groups whose consumers have not acknowledged the "
+                 "earlier ones.");
+  }
+  return cause(v1::Diagnosis::CAUSE_PREFETCH_LIMIT,
+               fmt::format("Every consumer is at its prefetch limit: they hold {}, and have "
+                           "acknowledged none in the last few seconds.",
+                           counted(queue.unacked(), "message")));
+}
+
+}  // namespace
+
+v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
+  const v1::Traffic& traffic = queue.traffic();
+  if (!queue.available())
+    return cause(v1::Diagnosis::CAUSE_UNAVAILABLE, "A node that stores the queue does not answer.");
+  if (queue.paused()) {
+    return cause(
+        v1::Diagnosis::CAUSE_PAUSED,
+        fmt::format("Deliveries are paused, with {}.", counted(queue.ready(), "waiting message")));
+  }
+  // After a consumer's crash, its messages are redelivered once and then acknowledged or held.
+  if (queue.consumers() > 0 &&
+      traffic.redeliver_rate() > 2 * (traffic.ack_rate() + traffic.reject_rate()) &&
+      traffic.redeliver_rate() * kRateWindowSeconds >
+          2 * static_cast<double>(queue.unacked()) + 1) {
+    return cause(v1::Diagnosis::CAUSE_REDELIVERY_LOOP,
+                 fmt::format("Consumers keep returning the same messages, which are redelivered at "
+                             "{} and acknowledged at {}.",
+                             human_rate(traffic.redeliver_rate()), human_rate(traffic.ack_rate())));
+  }
+  if (holder.held_ms() >= kStalledConsumerMs) {
+    const std::string name =
+        holder.has_session() ? "The consumer " + client_text(holder.session()) : "A consumer";
+    return cause(
+        v1::Diagnosis::CAUSE_STALLED_CONSUMER,
+        fmt::format("{} has held {} for {} without acknowledging any.", name,
+                    counted(holder.unacked(), "message"), human_duration(holder.held_ms())));
+  }
+  if (queue.has_stream()) {
+    const std::uint64_t lag = queue.stream().max_lag();
+    return cause(
+        v1::Diagnosis::CAUSE_NONE,
+        fmt::format(
+            "A stream keeps its messages until they reach its limit on age or size{}.",
+            lag == 0 ? "" : "; its slowest consumer is " + counted(lag, "message") + " behind"));
+  }
+  if (queue.ready() > 0) return diagnose_backlog(queue);
+  // Without a prefetch limit, the backlog is in the consumers.
+  if (traffic.ack_rate() > 0 &&
+      static_cast<double>(queue.unacked()) > kHeldBacklogSeconds * traffic.ack_rate())
+    return trend(queue, queue.unacked());
+  return cause(v1::Diagnosis::CAUSE_NONE, "No messages are waiting.");
+}
+
+void rank_keys(v1::QueueDescription& queue) {
+  constexpr int kListedKeys = 5;
+  double total = 0;
+  std::map<std::string, double> messages;  // a resize can leave a key in two partitions
+  for (const v1::KeyShare& share : queue.busiest_keys()) {
+    total += share.total();
+    if (!share.key().empty()) messages[share.key()] += share.messages();
+  }
+  auto& keys = *queue.mutable_busiest_keys();
+  keys.Clear();
+  while (keys.size() < kListedKeys && !messages.empty()) {
+    const auto busiest = messages.extract(
+        std::ranges::max_element(messages, {}, [](const auto& entry) { return entry.second; }));
+    v1::KeyShare& share = *keys.Add();
+    share.set_key(busiest.key());
+    share.set_messages(busiest.mapped());
+    share.set_total(total);
+  }
+}
+
+}  // namespace segue::router

@@ -1,0 +1,222 @@
+#include "router/requests/local_clients.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "common/base/utf8.h"
+#include "common/catalog/catalog_memory.h"
+#include "common/catalog/cluster_health.h"
+#include "common/protocol/error_cause.h"
+
+namespace segue::router {
+
+namespace {
+
+constexpr std::size_t kMaxSessionPage = 1000;
+constexpr int kMaxDetailsPerPage = 4000;
+
+/// Reduces `found` to the first page in id order. Returns true if it removed any.
+template <typename Object, typename Id>
+bool keep_first_page(std::vector<const Object*>& found, std::uint32_t limit, Id id) {
+  const std::size_t wanted = limit == 0 ? kMaxSessionPage : limit;
+  const std::size_t size = std::min({wanted, kMaxSessionPage, found.size()});
+  std::ranges::partial_sort(found, found.begin() + static_cast<std::ptrdiff_t>(size), {}, id);
+  const bool more = found.size() > size;
+  found.resize(size);
+  return more;
+}
+
+template <typename Entry>
+void keep_busiest_entries(google::protobuf::RepeatedPtrField<Entry>& entries, int limit) {
+  std::stable_sort(
+      entries.pointer_begin(), entries.pointer_end(), [](const Entry* one, const Entry* other) {
+        return std::pair(one->published().per_second(), one->published().messages()) >
+               std::pair(other->published().per_second(), other->published().messages());
+      });
+  if (entries.size() > limit) entries.DeleteSubrange(limit, entries.size() - limit);
+}
+
+}  // namespace
+
+void keep_busiest(v1::ListPublishersOk& list) {
+  keep_busiest_entries(*list.mutable_publishers(), 100);
+}
+
+void keep_busiest(v1::ListExchangeRatesOk& list) {
+  keep_busiest_entries(*list.mutable_exchanges(), 500);
+}
+
+v1::Reply LocalClients::answer(const v1::RouterQuery& query) {
+  const v1::Request& request = query.request();
+  v1::Reply reply;
+  switch (request.operation_case()) {
+    case v1::Request::kListSessions:
+      *reply.mutable_list_sessions_ok() = list_sessions(query);
+      break;
+    case v1::Request::kListConsumers:
+      *reply.mutable_list_consumers_ok() = list_consumers(query);
+      break;
+    case v1::Request::kQueueStatus:
+      *reply.mutable_list_consumers_ok() = longest_holder(query);
+      break;
+    case v1::Request::kCloseSession:
+      if (const Status closed = close(query); !closed)
+        *reply.mutable_error() = make_error(closed, "");
+      break;
+    case v1::Request::kListPublishers:
+      keep_busiest(*reply.mutable_list_publishers_ok() = publishes_.list(
+                       query.vhost(), request.list_publishers(), [&](const std::string& principal) {
+                         return query.sees_all() || principal == query.principal();
+                       }));
+      break;
+    case v1::Request::kListExchangeRates:
+      keep_busiest(*reply.mutable_list_exchange_rates_ok() =
+                       publishes_.list(query.vhost(), request.list_exchange_rates()));
+      break;
+    case v1::Request::kClusterStatus: {
+      v1::RouterDescription& router = *reply.mutable_cluster_status_ok()->add_routers();
+      report_.add_statistics(router);
+      router.set_stalled_consumers(stalled_consumers(query));
+      break;
+    }
+    default:
+      *reply.mutable_error() =
+          make_error(Code::kNotImplemented, "", "this router does not support the query");
+  }
+  return reply;
+}
+
+bool LocalClients::shows(const v1::RouterQuery& query, const Session* session) {
+  return session != nullptr && session->open() && !session->ended() &&
+         !session->identity().management &&
+         (query.sees_all() || session->principal().key() == query.principal());
+}
+
+v1::SessionDescription LocalClients::describe(const Session& session) const {
+  v1::SessionDescription description = session.describe();
+  description.set_channels(static_cast<std::uint32_t>(session.output().channel_count()));
+  description.set_consumers(static_cast<std::uint32_t>(delivery_.consumer_count(session)));
+  description.set_unconfirmed(session.ledger()->unconfirmed());
+  description.set_published(session.ledger()->published());
+  description.set_delivered(session.delivered());
+  return description;
+}
+
+v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) const {
+  const v1::ListSessions& request = query.request().list_sessions();
+  std::vector<const Session*> found;
+  const auto add = [&](const Session* session) {
+    if (shows(query, session) && session->id().value > request.after()) found.push_back(session);
+  };
+  for (const std::uint64_t id : request.ids()) add(sessions_.find(SessionId(id)));
+  if (request.ids().empty()) sessions_.for_each([&](const Session& session) { add(&session); });
+  v1::ListSessionsOk page;
+  page.set_more(keep_first_page(found, request.limit(), &Session::id));
+  int details = 0;
+  for (const Session* session : found) {
+    if (details >= kMaxDetailsPerPage) {
+      page.set_more(true);
+      break;
+    }
+    v1::SessionDescription& description = *page.add_sessions() = describe(*session);
+    description.set_mechanism(session->identity().mechanism);
+    if (request.with_channels()) {
+      session->output().describe_channels(description);
+    } else {
+      description.mutable_client_properties()->ParseFromString(
+          session->identity().client_properties);
+    }
+    // A property costs about as much time and memory as a channel.
+    details += description.channel_details_size() +
+               static_cast<int>(count_values(description.client_properties().fields()));
+  }
+  return page;
+}
+
+Status LocalClients::close(const v1::RouterQuery& query) {
+  const v1::CloseSession& request = query.request().close_session();
+  Session* const session = sessions_.find(SessionId(request.session()));
+  if (!shows(query, session))
+    return Status(Code::kNotFound,
+                  fmt::format("there is no connection {}; it may have closed", request.session()));
+  if (session->principal().key() != query.principal() && !query.is_administrator())
+    return Status(Code::kAccessRefused,
+                  "closing another user's connection requires an administrator");
+  session->set_interrupted();
+  const std::string comment = printable(request.reason());
+  const Status closed(Code::kConnectionForced, fmt::format("closed by an operator{}{}",
+                                                           comment.empty() ? "" : ": ", comment));
+  session->close(with_cause(closed, Cause::CLOSED_BY_OPERATOR, {comment}));
+  return {};
+}
+
+std::uint64_t LocalClients::held_ms(const Consumer& consumer) const {
+  return static_cast<std::uint64_t>(consumer.held_for(time_.now) / std::chrono::milliseconds(1));
+}
+
+v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
+  const v1::Subscribe& settings = consumer.subscribe;
+  v1::ConsumerDescription description;
+  description.set_id(consumer_base_ + consumer.id.value);
+  description.set_consumer(consumer.number);
+  description.set_tag(consumer.tag);
+  description.set_channel(consumer.channel);
+  description.mutable_arguments()->ParseFromString(consumer.arguments);
+  *description.mutable_session() = describe(*sessions_.find(consumer.session));
+  description.set_queue(catalog_.queue_name(consumer.queue));
+  description.set_prefetch_count(consumer.prefetch_count());
+  description.set_no_ack(settings.no_ack());
+  description.set_exclusive(settings.exclusive());
+  description.set_priority(settings.priority());
+  description.set_active(consumer.state == Consumer::State::kSubscribed);
+  description.set_delivered(consumer.client_deliveries());
+  description.set_unacked(consumer.unsettled());
+  description.set_held_ms(held_ms(consumer));
+  return description;
+}
+
+std::vector<const Consumer*> LocalClients::consumers_of(const std::string& vhost,
+                                                        const std::string& queue) const {
+  if (queue.empty()) return delivery_.consumers(std::nullopt);
+  const v1::QueueDefinition* const found = catalog_.state().find_queue(vhost, queue);
+  return found == nullptr ? std::vector<const Consumer*>()
+                          : delivery_.consumers(QueueId(found->id()));
+}
+
+v1::ListConsumersOk LocalClients::list_consumers(const v1::RouterQuery& query) const {
+  const v1::ListConsumers& request = query.request().list_consumers();
+  std::vector<const Consumer*> found = consumers_of(query.vhost(), request.queue());
+  std::erase_if(found, [&](const Consumer* consumer) {
+    return consumer_base_ + consumer->id.value <= request.after() ||
+           catalog_.state().find_queue(consumer->queue) == nullptr ||
+           !shows(query, sessions_.find(consumer->session));
+  });
+  v1::ListConsumersOk page;
+  page.set_more(keep_first_page(found, request.limit(), &Consumer::id));
+  for (const Consumer* consumer : found) *page.add_consumers() = describe(*consumer);
+  return page;
+}
+
+v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) const {
+  const std::vector<const Consumer*> found =
+      consumers_of(query.vhost(), query.request().queue_status().name());
+  v1::ListConsumersOk page;
+  if (found.empty()) return page;
+  const Consumer& holder =
+      *std::ranges::max(found, {}, [this](const Consumer* one) { return held_ms(*one); });
+  *page.add_consumers() = describe(holder);
+  if (!shows(query, sessions_.find(holder.session))) page.mutable_consumers(0)->clear_session();
+  return page;
+}
+
+std::uint64_t LocalClients::stalled_consumers(const v1::RouterQuery& query) const {
+  return static_cast<std::uint64_t>(
+      std::ranges::count_if(delivery_.consumers(std::nullopt), [&](const Consumer* consumer) {
+        return held_ms(*consumer) >= kStalledConsumerMs &&
+               shows(query, sessions_.find(consumer->session));
+      }));
+}
+
+}  // namespace segue::router

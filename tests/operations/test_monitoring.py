@@ -1,0 +1,205 @@
+"""History, events, publishers, routes and traces: their permissions, limits and behavior under faults."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from amqp_client import Connection, properties
+from cluster import eventually
+from queue_helpers import interrupt, publish, refusal, status
+
+
+def add_user(cluster, name, tags, pattern=None):
+    """Adds a user with all rights on the names that match `pattern`, and returns its login."""
+    cluster.api("PUT", f"users/{name}", {"password": "secret", "tags": tags})
+    cluster.login = cluster.login or (name, "secret")
+    if pattern:
+        cluster.api("PUT", f"permissions/%2F/{name}", dict.fromkeys(("configure", "write", "read"), pattern))
+    return name, "secret"
+
+
+def declare(cluster, *queues):
+    for queue in queues:
+        cluster.api("PUT", f"queues/%2F/{queue}", {"durable": True})
+
+
+def trace(cluster, terms, **options):
+    return cluster.api("POST", "trace/%2F", terms, **options).json
+
+
+def peak(cluster, path):
+    return max((point["ready"] for point in cluster.get(path)["points"]), default=0)
+
+
+def test_answers_follow_the_permissions(make_cluster):
+    cluster = make_cluster(routers=2)
+    root = add_user(cluster, "root", "administrator", ".*")
+    application = add_user(cluster, "application", "", "^(team|amq\\.fanout)")
+    manager = add_user(cluster, "manager", "management", "^team")
+    watcher = add_user(cluster, "watcher", "monitoring", "^team")
+    cluster.api("PUT", "vhosts/private", {})
+    cluster.api("PUT", "queues/private/payroll", {"durable": True})
+    cluster.api("DELETE", "queues/private/payroll/contents")
+    declare(cluster, "team", "secret")
+    for queue in "team", "secret":
+        cluster.api("POST", f"bindings/%2F/e/amq.fanout/q/{queue}", {})
+    terms = {"routing_key": "k"}
+    terms["id"] = trace(cluster, terms, login=watcher)["id"]
+    channel = Connection(cluster.address("r2", "amqp"), login=root).channel()
+    channel.publish("k", exchange="amq.fanout")
+    eventually(lambda: channel.ready("secret") == channel.ready("team") == 1)
+    connection, = [one["name"] for one in cluster.get("connections")]
+
+    assert {event["queue"] for event in trace(cluster, terms, login=watcher)["events"]} == {"team"}
+    cluster.api("POST", "trace/%2F", {"routing_key": "k"}, status=401, login=manager)
+    for path in "history", "diagnosis", "publishers":
+        cluster.get(f"queues/%2F/team/{path}", login=manager)
+        cluster.api("GET", f"queues/private/payroll/{path}", status=401, login=manager)
+    assert cluster.get("queues/%2F/team/publishers", login=manager) == cluster.get("connections", login=manager) == []
+    assert [one["user"] for one in cluster.get("queues/%2F/team/publishers", login=watcher)] == ["root"]
+    cluster.api("DELETE", f"connections/{connection}", status=404, login=manager)
+    cluster.api("DELETE", f"connections/{connection}", status=401, login=watcher)
+    eventually(lambda: "payroll" in str(cluster.get("events")))
+    events = str(cluster.get("events", login=manager))
+    assert "watcher" not in events and "payroll" not in events
+    cluster.api("PUT", "nodes/n1/draining", status=401, login=watcher)
+    cluster.api("PUT", "policies/%2F/p?dry_run=true", {"pattern": ".", "definition": {"max-length": 1}},
+                status=401, login=manager)
+
+    cluster.login = application
+    route = cluster.segue("route", "amq.fanout")
+    assert "team" in route and "secret" not in route
+    cluster.segue("history", "team")
+    for command in ["history"], ["publisher", "list"]:
+        assert "ACCESS_REFUSED" in refusal(cluster, *command, "secret")
+
+
+def test_a_paused_router_delays_no_list_for_long(make_cluster):
+    cluster = make_cluster(routers=2)
+    clients = [Connection(cluster.address(router, "amqp")) for router in ("r1", "r2")]
+    assert {one["node"] for one in cluster.get("connections")} == {"r1", "r2"}
+    cluster.pause("r2")
+    assert {one["node"] for one in cluster.get("connections")} == {"r1"}
+    overview = cluster.get("overview")
+    assert "r2" in overview["silent_routers"] + [alarm["node"] for alarm in overview["alarms"]]
+    cluster.resume("r2")
+    eventually(lambda: len(cluster.get("connections")) == len(clients))
+
+
+def test_the_next_router_continues_the_history(make_cluster):
+    cluster = make_cluster(routers=2)
+    declare(cluster, "q")
+    cluster.kill("r1")
+    channel = Connection(cluster.address("r2", "amqp")).channel()
+    channel.publish("q")
+    eventually(lambda: any(point["ready"] == 1 for point in cluster.get("history", router="r2")["points"]))
+
+
+def test_history_survives_a_restart_of_everything_but_not_damage(make_cluster):
+    cluster = make_cluster(nodes=1)
+    declare(cluster, "q")
+    publish(cluster, "q", [b"x"] * 9)
+    eventually(lambda: peak(cluster, "queues/%2F/q/history") == 9)
+    cluster.segue("purge", "q")
+    for name in "r1", "n1":
+        assert cluster.stop(name) == 0
+    cluster.start_all()
+    assert peak(cluster, "queues/%2F/q/history") == peak(cluster, "nodes/n1/history?seconds=86400") == 9
+
+    assert cluster.stop("n1") == 0
+    file = cluster.data_dir("n1") / "history"
+    file.write_bytes(file.read_bytes()[:-1])
+    cluster.start("n1")
+    cluster.wait_for_log("n1", "event=history_discarded")
+
+
+def test_a_trace_that_is_not_collected_drops_events_and_says_so(cluster):
+    declare(cluster, "q")
+    terms = {"routing_key": "q"}
+    terms["id"] = trace(cluster, terms)["id"]
+    publish(cluster, "q", [b"x"] * 5000)
+    answer = trace(cluster, terms | {"stop": True})
+    assert 0 < len(answer["events"]) <= 2000
+    assert len(answer["events"]) + answer["dropped"] + answer["unexamined"] == 2 * 5000
+
+
+@pytest.mark.parametrize("arguments, detail", [({"x-max-length": 0}, "maxlen"), ({"x-message-ttl": 0}, "expired")])
+def test_a_trace_reports_discards(cluster, connect, arguments, detail):
+    channel = connect().channel()
+    channel.declare("q", arguments=arguments)
+    terms, events = {"message_id": "m"}, []
+    terms["id"] = trace(cluster, terms)["id"]
+    channel.publish("q", encoded=properties(message_id="m"))
+    eventually(lambda: events.extend(trace(cluster, terms)["events"]) or "discard" in [e["kind"] for e in events])
+    assert detail in next(event["detail"] for event in events if event["kind"] == "discard")
+
+
+def test_traces_need_a_condition_and_are_few(cluster):
+    assert "message id" in trace(cluster, {}, status=400)["reason"]
+    ids = [trace(cluster, {"routing_key": "k"})["id"] for _ in range(8)]
+    refused = cluster.api("POST", "trace/%2F", {"routing_key": "k"}, status=503)
+    assert "8 traces are already running" in refused.json["reason"]
+    trace(cluster, {"routing_key": "k", "id": ids[0], "stop": True})
+    trace(cluster, {"routing_key": "k"})
+
+
+def test_a_message_is_redriven_only_once(cluster, channel):
+    declare(cluster, "other")
+    publish(cluster, "q", [b"a", b"b", b"c"])
+    wanted = {"id": cluster.get("queues/%2F/q/messages")["items"][1]["id"], "to_queue": "other"}
+    cluster.api("POST", "queues/%2F/q/redrive", wanted)
+    cluster.api("POST", "queues/%2F/q/redrive", wanted, status=404)
+    assert [channel.get(queue).body for queue in ("q", "q", "other")] == [b"a", b"c", b"b"]
+    assert channel.get("q") is channel.get("other") is None
+
+
+def test_a_message_that_a_consumer_holds_is_not_copied(cluster, channel):
+    declare(cluster, "other")
+    publish(cluster, "q", [b"a"])
+    wanted = {"id": cluster.get("queues/%2F/q/messages")["items"][0]["id"], "to_queue": "other"}
+    channel.get("q", no_ack=False)
+    assert "with a consumer" in cluster.api("POST", "queues/%2F/q/redrive", wanted, status=404).json["reason"]
+    assert channel.get("other") is None
+
+
+def test_a_redrive_never_removes_the_next_message_at_the_same_position(cluster, channel):
+    channel.declare("transient", durable=False)
+    source = status(cluster, "transient")["node"]
+    target = next(name for name in "abcdefgh" if channel.declare(name) and status(cluster, name)["node"] != source)
+    other = status(cluster, target)["node"]
+    publish(cluster, "transient", [b"old"])
+    wanted = {"id": cluster.get("queues/%2F/transient/messages")["items"][0]["id"], "to_queue": target}
+    cluster.pause(other)
+    with ThreadPoolExecutor() as pool:
+        redrive = pool.submit(cluster.api, "POST", "queues/%2F/transient/redrive", wanted, status=400)
+        eventually(lambda: cluster.get("routers")[0]["unconfirmed"] == 1)
+        cluster.kill(source)
+        cluster.start(source)
+        publish(cluster, "transient", [b"new"])
+        cluster.resume(other)
+        assert "has received a copy" in redrive.result().json["reason"]
+    assert channel.get("transient").body == b"new"
+
+
+def test_a_trace_admits_that_it_loses_a_message_in_a_move(cluster):
+    declare(cluster, "q")
+    terms = {"routing_key": "q"}
+    terms["id"] = trace(cluster, terms)["id"]
+    publish(cluster, "q", [b"x"])
+    interrupt(cluster, "q", "move")
+    eventually(lambda: trace(cluster, terms)["dropped"] == 1)
+
+
+def test_a_trace_is_audited_once_even_with_an_invented_id(cluster):
+    add_user(cluster, "root", "administrator")
+    for _ in range(2):
+        trace(cluster, {"id": "7", "routing_key": "k"})
+    cluster.api("GET", "definitions")
+    cluster.wait_for_log("r1", "action=export_definitions")
+    assert cluster.log("r1").count("action=trace") == 1
+
+
+def test_a_route_follows_the_header_cc(cluster):
+    declare(cluster, "a", "b")
+    route = cluster.api("POST", "exchanges/%2F/amq.default/route", {"routing_key": "a", "headers": {"CC": ["b"]}}).json
+    assert [step["name"] for step in route["steps"]] == ["", "a", "b"]
