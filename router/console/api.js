@@ -55,7 +55,8 @@ export function forgetLogin() {
   forgetTokens();
 }
 
-async function request(method, url, body, headers = {}) {
+/** Returns the text of the answer. `body` is an object, or a string of JSON. */
+async function requestText(method, url, body, headers = {}) {
   // A browser resolves these segments even when they are encoded. Purging the queue "." would
   // delete the queue "contents".
   if (/\/\.\.?(\/|$)/.test(url.split('?')[0])) {
@@ -67,7 +68,7 @@ async function request(method, url, body, headers = {}) {
   try {
     response = await fetch(`api/${url}`, {
       method,
-      body: body && JSON.stringify(body),
+      body: typeof body === 'object' ? JSON.stringify(body) : body,
       cache: 'no-store',
       signal: AbortSignal.timeout(method === 'GET' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS),
       headers: {
@@ -83,7 +84,7 @@ async function request(method, url, body, headers = {}) {
     const outcome = method === 'GET' ? '' : ' The change may or may not have been made.';
     throw new ApiError(0, '', `The router did not answer.${outcome}`);
   }
-  if (response.ok) return text ? JSON.parse(text) : null;
+  if (response.ok) return text;
 
   // A reverse proxy's error page is not JSON.
   const isJson = response.headers.get('Content-Type')?.includes('json');
@@ -95,6 +96,9 @@ async function request(method, url, body, headers = {}) {
   throw failure;
 }
 
+const request = async (...parts) => JSON.parse(await requestText(...parts) || 'null');
+
+export const getText = (url) => requestText('GET', url);
 export const get = (url) => request('GET', url);
 export const put = (url, body) => request('PUT', url, body);
 export const post = (url, body) => request('POST', url, body);

@@ -1,50 +1,92 @@
-// Live line charts, drawn by Chart.js. The router keeps no history, so the browser collects it.
+// Line charts, drawn by Chart.js, of the history that the nodes keep and of the page's own polls.
 
 import {h} from './dom.js';
-import {clock, compact, count, rate, rateOf} from './format.js';
-import {card} from './widgets.js';
+import {eventTable} from './events.js';
+import {bytes, clock, compact, count, dateTime, plural, rate, rateOf} from './format.js';
+import {card, muted} from './widgets.js';
 
 const MINUTE_MS = 60000;
-const HISTORY_MS = 10 * MINUTE_MS;
-const GAP_MS = 20000; // Samples further apart, as after a hidden tab, are not joined.
+const LIVE_MS = 10 * MINUTE_MS;
+const GAP_MS = 20000; // Samples further apart, as during an outage, are not joined.
+const PERIODS = [['10 minutes', LIVE_MS], ['2 hours', 120 * MINUTE_MS],
+  ['24 hours', 1440 * MINUTE_MS]];
+const TICK_MINUTES = [0.25, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 180, 360];
+const EVENT_COLORS = {alarm: 'red', failover: 'amber'};
 
-const DEPTH = [
-  {label: 'Ready', color: 'blue', value: (sample) => sample.messages_ready},
-  {label: 'Unacknowledged', color: 'amber', value: (sample) => sample.messages_unacknowledged},
-];
-const RATES = [
-  {label: 'Publish', color: 'blue', value: (sample) => rateOf(sample, 'publish')},
-  {label: 'Deliver', color: 'amber', value: (sample) => rateOf(sample, 'deliver_get')},
-  {label: 'Acknowledge', color: 'green', value: (sample) => rateOf(sample, 'ack'), dash: [5, 4]},
+// A series that is `rare` appears only if it was above zero in the period.
+const DEPTH = {title: 'Queued messages', format: count, series: [
+  {label: 'Ready', color: 'blue', field: 'ready'},
+  {label: 'Unacknowledged', color: 'amber', field: 'unacked'},
+]};
+const RATES = {title: 'Message rates', format: rate, series: [
+  {label: 'Publish', color: 'blue', field: 'publish_rate'},
+  {label: 'Deliver', color: 'amber', field: 'deliver_rate'},
+  {label: 'Acknowledge', color: 'green', field: 'ack_rate', dash: [5, 4]},
+  {label: 'Redeliver', color: 'violet', field: 'redeliver_rate', dash: [2, 3], rare: true},
+  {label: 'Reject', color: 'red', field: 'reject_rate', rare: true},
+  {label: 'Discard', color: 'gray', field: 'discard_rate', dash: [5, 4], rare: true},
+]};
+export const RESOURCES = [
+  {title: 'Memory', format: bytes,
+    series: [{label: 'In use', color: 'blue', field: 'memory_bytes'}]},
+  {title: 'Disk', format: bytes,
+    series: [{label: 'Free', color: 'green', field: 'disk_free_bytes'}]},
 ];
 
-/** The recent statistics of a queue or the cluster. */
-export class History {
+let period = LIVE_MS; // The choice carries over to the next page.
+
+/** The statistics of a queue, a node or the cluster that this tab has polled recently. */
+export class LiveSamples {
   samples = [];
 
-  add({messages_ready, messages_unacknowledged, message_stats}) {
+  add(object) {
     const time = Date.now();
-    this.samples = this.samples.filter((sample) => sample.time > time - HISTORY_MS);
-    this.samples.push({time, messages_ready, messages_unacknowledged, message_stats});
+    this.samples = this.samples.filter((sample) => sample.time > time - LIVE_MS);
+    this.samples.push({
+      time,
+      ready: object.messages_ready,
+      unacked: object.messages_unacknowledged,
+      deliver_rate: rateOf(object, 'deliver_get'),
+      ...Object.fromEntries(['publish', 'ack', 'redeliver', 'reject', 'discard']
+        .map((counter) => [`${counter}_rate`, rateOf(object, counter)])),
+      memory_bytes: object.mem_used,
+      disk_free_bytes: object.disk_free,
+    });
   }
 }
 
-function options(samples, format, css) {
+/** Joins the stored points with the live samples, which are finer and more recent. */
+function merge({points, step_ms: step}, live) {
+  if (period > LIVE_MS) return [...points, ...live.slice(-1)];
+  const isCovered = (point) => live.some(({time}) => Math.abs(time - point.time) < step / 2);
+  return [...points.filter((point) => !isCovered(point)), ...live].sort((a, b) => a.time - b.time);
+}
+
+function options({samples, events, step}, {format, series}, css) {
   const max = samples.at(-1)?.time ?? Date.now();
-  const min = Math.min(samples[0]?.time ?? max, max - MINUTE_MS);
-  const step = [15000, 30000, MINUTE_MS, 2 * MINUTE_MS].find((ms) => (max - min) / ms <= 5);
+  const min = Math.min(samples[0]?.time ?? max, max - period / 10);
+  const tickMs = MINUTE_MS * (TICK_MINUTES.find((m) => (max - min) / MINUTE_MS / m <= 5) ?? 360);
+  const zoneMs = MINUTE_MS * new Date(max).getTimezoneOffset();
   const ticks = {color: css('muted'), font: {family: css('font'), size: 11}};
+  const peak = Math.max(4, ...samples.map((sample) => sample[series[0].field] ?? 0));
+  const valueTicks = format === bytes
+    ? {callback: bytes, stepSize: 2 ** Math.ceil(Math.log2(peak / 4))}
+    : {callback: compact, maxTicksLimit: 5, precision: 0};
+  const eventsNear = ([item]) => events
+    .filter(({time}) => Math.abs(time - item.parsed.x) <= Math.max(step, (max - min) / 100))
+    .slice(-5).map(({text}) => (text.length > 60 ? `${text.slice(0, 59)}…` : text));
   return {
     animation: false,
     maintainAspectRatio: false,
-    spanGaps: GAP_MS,
+    spanGaps: Math.max(GAP_MS, 2.5 * step),
     interaction: {mode: 'index', intersect: false},
     plugins: {
       legend: {display: false},
       tooltip: {
         callbacks: {
-          title: ([item]) => clock(item.parsed.x),
+          title: ([item]) => dateTime(item.parsed.x),
           label: (item) => ` ${item.dataset.label}: ${format(item.parsed.y)}`,
+          afterBody: eventsNear,
         },
       },
     },
@@ -56,40 +98,61 @@ function options(samples, format, css) {
         grid: {display: false, borderColor: css('line')},
         afterBuildTicks: (axis) => {
           axis.ticks = [];
-          for (let value = Math.ceil(min / step) * step; value <= max; value += step) {
-            axis.ticks.push({value});
-          }
+          const first = Math.ceil((min - zoneMs) / tickMs) * tickMs + zoneMs;
+          for (let value = first; value <= max; value += tickMs) axis.ticks.push({value});
         },
-        ticks: {...ticks, callback: clock, maxRotation: 0},
+        ticks: {
+          ...ticks,
+          callback: (ms) => clock(ms).slice(0, tickMs < MINUTE_MS ? 8 : 5),
+          maxRotation: 0,
+        },
       },
       y: {
         min: 0,
         suggestedMax: 4,
         grid: {color: css('line'), drawBorder: false, drawTicks: false},
-        ticks: {...ticks, callback: compact, maxTicksLimit: 5, precision: 0, padding: 8},
+        ticks: {...ticks, ...valueTicks, padding: 8},
       },
     },
   };
 }
 
-function chart(scope, history, title, series, format) {
+/** A Chart.js plugin that draws `chart.marks`, each a {time, color}, as flags. */
+const EVENT_MARKS = {
+  id: 'marks',
+  beforeDatasetsDraw({ctx, chartArea: {top, bottom, left, right}, scales, marks = []}) {
+    for (const {time, color} of marks) {
+      const x = Math.round(scales.x.getPixelForValue(time));
+      if (x < left || x > right) continue;
+      ctx.fillStyle = `${color}55`;
+      ctx.fillRect(x, top, 1, bottom - top);
+      ctx.fillStyle = color;
+      ctx.fill(new Path2D(`M${x - 3.5} ${top}h8l-4 6z`));
+    }
+  },
+};
+
+function chart(scope, kind) {
   const frame = document.createElement('div');
   frame.className = 'chart';
   const canvas = frame.appendChild(document.createElement('canvas'));
   canvas.setAttribute('role', 'img');
-  canvas.setAttribute('aria-label', `Chart: ${title}`);
-  let instance, drawnSample, drawnTheme;
+  canvas.setAttribute('aria-label', `Chart: ${kind.title}`);
+  let instance, drawnData, drawnTheme;
   scope.onClose(() => instance?.destroy());
 
-  function draw() {
+  function draw(data, series) {
     const style = getComputedStyle(document.documentElement);
     const css = (name) => style.getPropertyValue(`--${name}`).trim();
-    const {samples} = history;
-    instance ??= new Chart(canvas, {type: 'line', options: options(samples, format, css)});
-    instance.options = options(samples, format, css);
-    instance.data.datasets = series.map(({label, color, value, dash}, index) => ({
+    const {samples, events} = data;
+    instance ??= new Chart(canvas,
+      {type: 'line', options: options(data, kind, css), plugins: [EVENT_MARKS]});
+    instance.options = options(data, kind, css);
+    instance.marks = events.map((event) =>
+      ({time: event.time, color: css(EVENT_COLORS[event.kind] ?? 'gray')}));
+    instance.data.datasets = series.map(({label, color, field, dash}, index) => ({
       label,
-      data: samples.map((sample) => ({x: sample.time, y: value(sample) ?? null})),
+      data: samples.map((sample) => ({x: sample.time, y: sample[field] ?? null})),
       borderColor: css(color),
       backgroundColor: `${css(color)}1f`,
       borderDash: dash,
@@ -104,20 +167,51 @@ function chart(scope, history, title, series, format) {
     instance.update();
   }
 
-  return () => {
-    const latest = history.samples.at(-1);
+  return (data) => {
+    const series = kind.series.filter(({field, rare}) =>
+      !rare || data.samples.some((sample) => sample[field] > 0));
     const {theme} = document.documentElement.dataset;
-    if (latest !== drawnSample || theme !== drawnTheme) draw();
-    [drawnSample, drawnTheme] = [latest, theme];
-    return card(title, h('ul.legend', series.map(({label, color, value}) =>
-      h('li', h('i', {class: color}), label, h('strong', format(latest && value(latest)))))),
-    frame);
+    if (data !== drawnData || theme !== drawnTheme) draw(data, series);
+    [drawnData, drawnTheme] = [data, theme];
+    const latest = data.samples.at(-1);
+    return card(kind.title, h('ul.legend', series.map(({label, color, field}) =>
+      h('li', h('i', {class: color}), label, h('strong', kind.format(latest?.[field]))))), frame);
   };
 }
 
-/** Returns a view of the queued messages and message rates in `history`. */
-export function trafficCharts(scope, history) {
-  const depth = chart(scope, history, 'Queued messages', DEPTH, count);
-  const rates = chart(scope, history, 'Message rates', RATES, rate);
-  return () => h('div.columns', depth(), rates());
+/**
+ * Returns a view of the history at `url`, continued by the LiveSamples `live`. It has charts of the
+ * queued messages, of the message rates and of the kinds in `more`.
+ */
+export function historyCharts(scope, url, live, more = []) {
+  const poll = scope.poll(() => `${url}?seconds=${period / 1000}`, 15);
+  const charts = [DEPTH, RATES, ...more].map((kind) => chart(scope, kind));
+  let data, sources = [];
+
+  const choice = ([label, ms]) => h('button', {
+    type: 'button',
+    'aria-pressed': String(ms === period),
+    onclick: () => {
+      period = ms;
+      poll.refresh();
+      scope.redraw();
+    },
+  }, label);
+
+  return () => {
+    const current = [poll.data, live.samples.at(-1)];
+    if (!data || current.some((source, i) => source !== sources[i])) {
+      const stored = poll.data ?? {points: [], events: [], step_ms: 0};
+      data = {samples: merge(stored, live.samples), events: stored.events, step: stored.step_ms};
+      sources = current;
+    }
+    return [
+      h('div.periods', poll.error && muted(`No stored history. ${poll.error.message}`),
+        h('div', {role: 'group', 'aria-label': 'Period'}, PERIODS.map(choice))),
+      h('div.columns', charts.map((view) => view(data))),
+      data.events.length > 0 && h('details.card.more.marks',
+        h('summary', `${plural(data.events.length, 'event')} in this period`),
+        eventTable([...data.events].reverse())),
+    ];
+  };
 }

@@ -6,13 +6,13 @@ import {h} from './dom.js';
 import {bytes, count, duration, percent, plural, rate, rateOf, sentence} from './format.js';
 import {session} from './session.js';
 import {buttons, number, table, text} from './table.js';
-import {badge, banner, button, card, facts, header, loaded, meter, muted, rowButton}
+import {badge, banner, button, card, facts, header, loaded, meter, muted, nodeLink, rowButton}
   from './widgets.js';
 
 export const nodeState = (node) => [
   node.running ? badge('running', 'good') : badge('down', 'bad'),
   node.catalog_leader && badge('catalog leader'),
-  node.draining && badge('draining', 'warn'),
+  node.draining && badge(node.drained ? 'drained' : 'draining', 'warn'),
   node.blocked_reason && badge('blocked', 'bad', node.blocked_reason),
   node.quarantined > 0 && badge('damaged data', 'bad'),
   node.etcd_problem && badge('etcd problem', 'bad', node.etcd_problem),
@@ -20,7 +20,8 @@ export const nodeState = (node) => [
 ];
 
 function moveShard(nodes, shard) {
-  const targets = nodes.filter((node) => node.running && node.name !== (shard?.home ?? shard?.node));
+  const source = shard?.home ?? shard?.node;
+  const targets = nodes.filter((node) => node.running && node.name !== source);
   openForm({
     title: 'Move a shard',
     text: 'The shard stays in service while it is copied, and pauses briefly at the end.',
@@ -101,7 +102,7 @@ function nodeCard(node, nodes, shards) {
     .filter((replica) => replica.node === node.name);
   const inSync = replicas.filter((replica) => replica.in_sync).length;
   const memory = bytes(node.mem_used) + (node.mem_limit ? ` of ${bytes(node.mem_limit)}` : '');
-  return card(node.name, nodeState(node), h('div.body',
+  return card(node.name, [nodeState(node), nodeLink(node.name, 'Details')], h('div.body',
     own.length ? h('ul.shards', {'aria-label': `Shards of ${node.name}`},
       own.map((shard) => shardCell(shard, node, nodes))) : muted('This node serves no shards.'),
     facts(

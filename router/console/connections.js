@@ -1,15 +1,20 @@
-// The connections and consumers of the router that serves the console.
+// The connections, consumers and publishers of all routers.
 
 import {path, remove} from './api.js';
 import {input, openForm} from './dialog.js';
 import {h} from './dom.js';
-import {count, duration} from './format.js';
+import {count, dateTime, duration, rate} from './format.js';
 import {session} from './session.js';
 import {buttons, list, number, text, vhostColumn} from './table.js';
-import {badge, header, muted, queueLink, rowButton} from './widgets.js';
+import {badge, button, card, chips, exchangeLink, facts, header, loaded, muted, queueLink,
+  rowButton, tile} from './widgets.js';
 
-// The router visits every session to build these lists.
+// Each router visits every session to build these lists.
 const seconds = (data) => Math.max(5, (data?.total_count ?? 0) / 500);
+
+/** Returns `text`, unless the user sees only their own clients. */
+const unlessLimited = (text) => (session.admin || session.user.tags.includes('monitoring')
+  ? text : 'You see only your own clients. The tag monitoring shows all of them.');
 
 const closeConnection = (id, client) => openForm({
   title: 'Close this connection?',
@@ -31,11 +36,11 @@ const closeConnection = (id, client) => openForm({
   },
 });
 
-const client = (id, name) => [h('div', name || muted('unnamed')), h('small.muted', id)];
-const clientName = (connection) => connection.client_properties?.connection_name;
+export const connectionLink = (id, name) =>
+  h('a.name', {href: path`#/connections/${id}`}, name || id);
 
-const subtitle = (noun) =>
-  `The ${noun} of router ${session.overview.data?.node ?? ''}. Each router lists its own.`;
+const client = (id, name) => [connectionLink(id, name), name && h('div', h('small.muted', id))];
+const clientName = (connection) => connection.client_properties?.connection_name;
 
 export function connectionsPage(scope) {
   const counter = (title, field) => number(title, (row) => count(row[field]), field);
@@ -43,11 +48,12 @@ export function connectionsPage(scope) {
     url: 'connections',
     seconds,
     noun: 'connections',
-    hint: 'Clients appear here while they are connected to this router.',
+    hint: unlessLimited('Clients appear here while they are connected.'),
     columns: () => [
       text('Client', (row) => client(row.name, clientName(row)),
         'client_properties.connection_name'),
       text('Address', (row) => row.peer_host, 'peer_host'),
+      text('Router', (row) => row.node, 'node'),
       text('User', (row) => row.user || muted('anonymous'), 'user'),
       vhostColumn(undefined, 'vhost'),
       counter('Consumers', 'consumers'),
@@ -62,29 +68,37 @@ export function connectionsPage(scope) {
     main: true,
     search: true,
   });
-  return () => [header('Connections', subtitle('connections')), h('section.card', connections())];
+  return () => [
+    header('Connections', unlessLimited('The clients of all routers.')),
+    h('section.card', connections()),
+  ];
 }
 
-/** Lists consumers. `options` are those of list(); a main list also shows the queues. */
-export const consumerList = (scope, options) => list(scope, {
+/** Lists consumers. `options` are those of list(); `within` is what they all belong to. */
+export const consumerList = (scope, {within, ...options}) => list(scope, {
   seconds,
   noun: 'consumers',
-  hint: 'Consumers appear here while they are subscribed through this router.',
+  hint: unlessLimited('Consumers appear here while they are subscribed.'),
   columns: () => [
-    options.main && text('Queue', ({queue}) => queueLink(queue.vhost, queue.name), 'queue.name'),
+    within !== 'queue' &&
+      text('Queue', ({queue}) => queueLink(queue.vhost, queue.name), 'queue.name'),
     options.main && vhostColumn(({queue}) => queue.vhost),
-    text('Client', (row) => client(row.channel_details.connection_name, row.client_name)),
-    text('Tag', (row) => h('code', row.consumer_tag)),
+    within !== 'connection' &&
+      text('Client', (row) => client(row.channel_details.connection_name, row.client_name)),
     text('State', (row) => [
-      row.active ? badge('active', 'good') : badge('waiting'),
+      row.stalled ? badge('stalled', 'warn', 'It has settled no message for a minute.')
+      : row.active ? badge('active', 'good') : badge('waiting'),
       row.exclusive && badge('exclusive'),
       !row.ack_required && badge('auto-ack'),
     ]),
+    text('Tag', (row) => h('code.tag', row.consumer_tag)),
     number('Prefetch', (row) => count(row.prefetch_count), 'prefetch_count'),
     number('Unacked', (row) => count(row.unacked), 'unacked'),
+    number('Held for', (row) => duration(row.unacked ? row.held_ms : null), 'held_ms'),
     number('Delivered', (row) => count(row.delivered), 'delivered'),
-    buttons(({channel_details: {connection_name: id}, client_name: name}) =>
-      rowButton('Close', `connection ${id}`, () => closeConnection(id, name))),
+    within !== 'connection' &&
+      buttons(({channel_details: {connection_name: id}, client_name: name}) =>
+        rowButton('Close', `connection ${id}`, () => closeConnection(id, name))),
   ],
   key: (row) => [row.channel_details.name, row.consumer_tag],
   ...options,
@@ -93,5 +107,70 @@ export const consumerList = (scope, options) => list(scope, {
 export function consumersPage(scope) {
   const consumers = consumerList(scope,
     {url: 'consumers', main: true, search: true, byVhost: true});
-  return () => [header('Consumers', subtitle('consumers')), h('section.card', consumers())];
+  return () => [
+    header('Consumers', unlessLimited('The consumers of all routers.')),
+    h('section.card', consumers()),
+  ];
+}
+
+/** Lists what was published recently, busiest first. `columns` come before the counts. */
+const publishList = (scope, url, noun, columns) => list(scope, {
+  url,
+  seconds: () => 5,
+  noun,
+  hint: unlessLimited('This lists what clients have published in the last 10 minutes.'),
+  columns: () => [
+    ...columns,
+    number('Rate', (row) => rate(row.rate), 'rate'),
+    number('Messages', (row) => count(row.messages), 'messages'),
+    number('Last publish', (row) => `${duration(row.idle_ms)} ago`),
+  ],
+  key: (row) => [row.connection, row.router, row.client_name, row.user, row.peer_host,
+    row.destination_type, row.destination],
+});
+
+/** Returns a view of the clients that publish to the queue or exchange at `url`. */
+export function publishersCard(scope, url) {
+  const publishers = publishList(scope, `${url}/publishers`, 'publishers', [
+    text('Client', (row) => (row.connection ? client(row.connection, row.client_name)
+      : [row.client_name, ' ', badge('disconnected')])),
+    text('Address', (row) => row.peer_host),
+    text('Router', (row) => row.router),
+    text('User', (row) => row.user || muted('anonymous')),
+  ]);
+  return () => card('Publishers', null, publishers());
+}
+
+export function connectionPage(scope, id) {
+  const url = path`connections/${id}`;
+  const poll = scope.poll(url, 5);
+  const consumers = consumerList(scope, {url: `${url}/consumers`, within: 'connection'});
+  const destinations = publishList(scope, `${url}/destinations`, 'destinations', [
+    text('Destination', (row) =>
+      (row.destination_type === 'queue' ? queueLink : exchangeLink)(row.vhost, row.destination)),
+    text('Kind', (row) => row.destination_type),
+  ]);
+  return () => [
+    h('a.back', {href: '#/connections'}, 'Connections'),
+    header(poll.data && clientName(poll.data) || id,
+      poll.data && `Connection ${id} · router ${poll.data.node}`,
+      poll.data && button('Close', () => closeConnection(id, clientName(poll.data)), 'danger')),
+    loaded(poll, (connection) => [
+      h('dl.tiles',
+        tile('Published', count(connection.published),
+          `${count(connection.unconfirmed)} unconfirmed`),
+        tile('Delivered', count(connection.delivered)),
+        tile('Channels', count(connection.channels)),
+        tile('Connected for', duration(Date.now() - connection.connected_at),
+          `since ${dateTime(connection.connected_at)}`)),
+      card('Publishes to', null, destinations()),
+      card('Consumers', null, consumers()),
+      card('Client', null, h('div.body', facts(
+        ['Address', connection.peer_host],
+        ['Protocol', connection.protocol],
+        ['User', connection.user || muted('anonymous')],
+        ['Virtual host', connection.vhost],
+        ['Properties', chips(connection.client_properties)]))),
+    ]),
+  ];
 }

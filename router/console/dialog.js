@@ -4,9 +4,10 @@ import {h, render} from './dom.js';
 import {pairLines, parsePairs} from './format.js';
 import {refreshAll} from './scope.js';
 import {session} from './session.js';
-import {banner} from './widgets.js';
+import {banner, muted} from './widgets.js';
 
 const TOAST_MS = 6000;
+const PREVIEW_DELAY_MS = 400;
 
 export function toast(text, tone = 'good') {
   const note = document.createElement('div');
@@ -36,7 +37,8 @@ export const input = (name, label, {help, ...props} = {}) => ({
   name,
   view: labelled(label,
     h('input', {name, autocomplete: 'off', spellcheck: 'false', ...props}), help),
-  read: ({value}) => (props.type === 'number' && value !== '' ? Number(value) : value),
+  read: ({value, files}) =>
+    (files ? files[0] : props.type === 'number' && value !== '' ? Number(value) : value),
 });
 
 export const textarea = (name, label, {help, ...props} = {}, ...extra) => ({
@@ -87,11 +89,23 @@ export const readFields = (form, fields) => Object.fromEntries(
 /**
  * Opens a modal form. `submit(values, progress)` returns the text to report, or throws, which
  * keeps the form open. `progress(text)` shows the text and returns whether the form is still open.
+ * `preview(values)` runs after each edit, and returns a view of what submitting would do.
  * With `danger`, the focus starts on Cancel, so that Enter destroys nothing.
  */
-export function openForm({title, text, fields = [], action, danger, submit}) {
+export function openForm({title, text, fields = [], action, danger, preview, submit}) {
   const dialog = document.body.appendChild(document.createElement('dialog'));
-  let busy, error;
+  let busy, error, outlook, typing;
+
+  function oninput({currentTarget: form}) {
+    clearTimeout(typing);
+    const timer = typing = setTimeout(async () => {
+      const view = await (async () => preview(readFields(form, fields)))()
+        .catch((failure) => muted(`No preview. ${failure.message}`));
+      if (timer !== typing) return;
+      outlook = view;
+      draw();
+    }, PREVIEW_DELAY_MS);
+  }
 
   function progress(note) {
     busy = note;
@@ -116,10 +130,11 @@ export function openForm({title, text, fields = [], action, danger, submit}) {
   }
 
   function draw() {
-    render(dialog, h('form', {onsubmit},
+    render(dialog, h('form', {onsubmit, oninput: preview && oninput},
       h('h2', {id: 'dialog-title'}, title),
       text && h('div.name', {id: 'dialog-text'}, text),
       fields.map((field) => field.view),
+      outlook && h('div.preview.name', {'aria-live': 'polite'}, outlook),
       error && banner('bad', error.forbidden ? 'Not permitted.' : '', error.message),
       h('footer.actions',
         h('span.muted', {role: 'status'}, busy),
@@ -131,6 +146,7 @@ export function openForm({title, text, fields = [], action, danger, submit}) {
   dialog.setAttribute('aria-labelledby', 'dialog-title');
   dialog.setAttribute('aria-describedby', 'dialog-text');
   dialog.onclose = () => {
+    clearTimeout(typing);
     dialog.remove();
     // The button that opened the dialog may have been deleted with its row.
     if (document.activeElement === document.body) document.querySelector('main')?.focus();

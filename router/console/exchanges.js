@@ -2,11 +2,15 @@
 
 import {create, path, remove} from './api.js';
 import {bindingsCard} from './bindings.js';
+import {publishersCard} from './connections.js';
 import {checkbox, confirmDelete, input, openForm, pairs, select, vhostField} from './dialog.js';
 import {h} from './dom.js';
+import {count, rate, rateOf} from './format.js';
 import {publish} from './messages.js';
-import {list, text, vhostColumn} from './table.js';
-import {badge, button, card, chips, exchangeLink, facts, flags, header, loaded} from './widgets.js';
+import {routeCard} from './route.js';
+import {list, number, text, vhostColumn} from './table.js';
+import {badge, button, card, chips, exchangeLink, facts, flags, header, loaded, tile}
+  from './widgets.js';
 
 const TYPES = {
   direct: 'Routes a message when its routing key equals the binding key.',
@@ -16,6 +20,8 @@ const TYPES = {
   'x-consistent-hash': 'Routes each message to one queue. The binding key is the queue’s weight.',
   'x-modulus-hash': 'Routes each message to one queue, which its routing key selects.',
 };
+
+const RATES = {publish_in: 'Published', publish_out: 'Routed', unroutable: 'Unroutable'};
 
 const builtIn = ({name}) => !name || name.startsWith('amq.');
 
@@ -40,7 +46,7 @@ const addExchange = () => openForm({
 export function exchangesPage(scope) {
   const exchanges = list(scope, {
     url: 'exchanges',
-    seconds: () => 30,
+    seconds: (data) => Math.max(5, (data?.total_count ?? 0) / 500),
     noun: 'exchanges',
     columns: () => [
       text('Name', (exchange) => [
@@ -51,6 +57,8 @@ export function exchangesPage(scope) {
       vhostColumn(undefined, 'vhost'),
       text('Type', (exchange) => exchange.type, 'type'),
       text('Arguments', (exchange) => chips(exchange.arguments)),
+      ...Object.entries(RATES).map(([counter, title]) => number(title,
+        (exchange) => rate(rateOf(exchange, counter)), `message_stats.${counter}_details.rate`)),
     ],
     key: (exchange) => [exchange.vhost, exchange.name],
     main: true,
@@ -67,7 +75,9 @@ export function exchangesPage(scope) {
 export function exchangePage(scope, vhost, name) {
   const url = path`exchanges/${vhost}/${name}`;
   const isDefault = name === 'amq.default';
-  const poll = scope.poll(url, 30);
+  const poll = scope.poll(url, 5);
+  const route = routeCard(scope, vhost, name);
+  const publishers = publishersCard(scope, url);
   const bindings = isDefault ? [] : [
     bindingsCard(scope, 'Outgoing bindings', `${url}/bindings/source`, {vhost, source: name}),
     bindingsCard(scope, 'Incoming bindings', `${url}/bindings/destination`,
@@ -87,12 +97,18 @@ export function exchangePage(scope, vhost, name) {
       !builtIn(poll.data) && button('Delete', deleteExchange, 'danger'),
     ]),
     loaded(poll, (exchange) => [
+      h('dl.tiles', Object.entries(RATES).map(([counter, title]) => tile(title,
+        rate(rateOf(exchange, counter)),
+        exchange.message_stats ? `${count(exchange.message_stats[counter])} in all`
+                               : 'nothing from clients'))),
+      publishers(),
+      bindings.map((view) => view()),
+      route(),
       card('Settings', flags(exchange), h('div.body', facts(
         ['Type', exchange.type],
         ['Routing', isDefault ? 'Routes a message to the queue that its routing key names.'
                               : TYPES[exchange.type]],
         ['Arguments', chips(exchange.arguments)]))),
-      bindings.map((view) => view()),
     ]),
   ];
 }

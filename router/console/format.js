@@ -11,6 +11,7 @@ export const compact = known((value) =>
 export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
 export const percent = (part, total) => `${total ? Math.min(100, (100 * part) / total) : 0}%`;
 export const clock = (ms) => new Date(ms).toLocaleTimeString('en-GB');
+export const dateTime = (ms) => `${new Date(ms).toLocaleDateString('sv')} ${clock(ms)}`;
 
 /** Turns one of the router's messages into a sentence. */
 export const sentence = (text) =>
@@ -33,7 +34,7 @@ export const duration = known((ms) => {
   return seconds ? `${seconds} s` : '< 1 s';
 });
 
-/** Returns the rate of `counter` (publish, deliver_get or ack) of a queue, node or cluster. */
+/** Returns the rate of `counter`, such as publish, of a queue, exchange, node or cluster. */
 export const rateOf = (object, counter) => object?.message_stats?.[`${counter}_details`]?.rate;
 
 function parseValue(text) {

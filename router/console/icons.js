@@ -14,6 +14,9 @@ const PATHS = {
   users: `${circle(10, 6.5, 3.5)}M3.5 17.5a6.5 5 0 0 1 13 0`,
   vhosts: 'M10 2.5l8 4.5-8 4.5L2 7zM2 12.5l8 4.5 8-4.5',
   policies: `M3 6h2M9 6h8M3 14h8M15 14h2${circle(7, 6, 2)}${circle(13, 14, 2)}`,
+  events: `${circle(10, 10, 7)}M10 6v4l3 2`,
+  trace: `${circle(8.5, 8.5, 5.5)}M12.5 12.5L17 17`,
+  definitions: 'M5 2.5h7l3.5 3.5v11.5H5zM8 10h4.5M8 13.5h4.5',
   dark: 'M16.5 12A7 7 0 1 1 8 3.5a6.2 6.2 0 0 0 8.5 8.5z',
   light: `${circle(10, 10, 3)}M10 2v2M10 16v2M2 10h2M16 10h2M4.5 4.5l1 1M14.5 14.5l1 1` +
     'M4.5 15.5l1-1M14.5 5.5l1-1',

@@ -2,12 +2,15 @@
 
 import {events, forgetLogin, get} from './api.js';
 import {clusterPage} from './cluster.js';
-import {connectionsPage, consumersPage} from './connections.js';
+import {connectionPage, connectionsPage, consumersPage} from './connections.js';
+import {definitionsPage} from './definitions.js';
 import {h, render} from './dom.js';
+import {eventsPage} from './events.js';
 import {exchangePage, exchangesPage} from './exchanges.js';
 import {clock, plural} from './format.js';
 import {icon} from './icons.js';
 import {loginPage} from './login.js';
+import {nodePage} from './node.js';
 import {alarmBanner, overviewPage} from './overview.js';
 import {policiesPage} from './policies.js';
 import {queuePage} from './queue.js';
@@ -16,21 +19,25 @@ import {Scope, unreachable} from './scope.js';
 import {session, startSession} from './session.js';
 import {accessToken, finishSignOn} from './sso.js';
 import {otherTheme, toggleTheme} from './theme.js';
+import {tracePage} from './trace.js';
 import {changePassword, usersPage} from './users.js';
 import {vhostsPage} from './vhosts.js';
 import {banner, button, empty, failure, loaded} from './widgets.js';
 
-// A page is a function of a Scope that returns a view. `detail` also takes a vhost and a name.
+// A page is a function of a Scope that returns a view. `detail` also takes the address's names.
 const SECTIONS = [
   {id: 'overview', title: 'Overview', page: overviewPage},
-  {id: 'cluster', title: 'Cluster', page: clusterPage},
+  {id: 'cluster', title: 'Cluster', page: clusterPage, detail: nodePage},
+  {id: 'events', title: 'Events', page: eventsPage},
   {id: 'queues', title: 'Queues', page: queuesPage, detail: queuePage, group: 'Messaging'},
   {id: 'exchanges', title: 'Exchanges', page: exchangesPage, detail: exchangePage},
-  {id: 'connections', title: 'Connections', page: connectionsPage},
+  {id: 'connections', title: 'Connections', page: connectionsPage, detail: connectionPage},
   {id: 'consumers', title: 'Consumers', page: consumersPage},
+  {id: 'trace', title: 'Trace', page: tracePage},
   {id: 'users', title: 'Users', page: usersPage, group: 'Administration'},
   {id: 'vhosts', title: 'Virtual hosts', page: vhostsPage},
   {id: 'policies', title: 'Policies', page: policiesPage},
+  {id: 'definitions', title: 'Definitions', page: definitionsPage},
 ];
 const MAX_ALARMS = 3; // on pages other than the overview
 
@@ -92,7 +99,8 @@ function route() {
   try {
     const [id, ...names] = location.hash.slice(2).split('?')[0].split('/').map(decodeURIComponent);
     const section = SECTIONS.find((candidate) => candidate.id === (id || 'overview'));
-    return {section, names, page: {0: section?.page, 2: section?.detail}[names.length]};
+    const page = names.length ? section?.detail : section?.page;
+    return {section, names, page: page?.length === 1 + names.length ? page : undefined};
   } catch {
     return {names: []}; // invalid percent-encoding
   }
@@ -105,7 +113,7 @@ function navigate() {
   const content = page?.(pageScope, ...names) ??
     (() => empty('No such page', 'Choose a page from the navigation.'));
   const key = location.hash;
-  show(names[1] ?? section?.title ?? 'No such page', () => h('div.shell',
+  show(names.at(-1) ?? section?.title ?? 'No such page', () => h('div.shell',
     button('Skip to content', () => document.querySelector('main').focus(), 'skip'),
     sidebar(section),
     h('main', {key, tabindex: -1},
@@ -116,7 +124,7 @@ function navigate() {
 function warnings(limit) {
   const {data, error} = session.overview;
   if (unreachable()) {
-    const time = session.history.samples.at(-1)?.time;
+    const time = session.live.samples.at(-1)?.time;
     return banner('bad', 'The router is unreachable.',
       time && `Its last status is from ${clock(time)}. `, 'Retrying every few seconds.');
   }
@@ -124,6 +132,8 @@ function warnings(limit) {
   const alarms = data?.alarms ?? [];
   return [
     alarms.slice(0, limit).map(alarmBanner),
+    data?.silent_routers.map((router) => banner('warn', `Router ${router} does not answer.`,
+      'Its connections, consumers and publishers are not shown.')),
     alarms.length > limit &&
       h('a', {href: '#/overview'}, `Show ${plural(alarms.length - limit, 'more alarm')}`),
   ];

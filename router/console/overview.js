@@ -1,12 +1,12 @@
 // The overview: totals, charts, alarms and nodes.
 
-import {trafficCharts} from './charts.js';
+import {historyCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {h} from './dom.js';
 import {bytes, count, duration, plural, rate, rateOf, sentence} from './format.js';
 import {session} from './session.js';
 import {number, table, text} from './table.js';
-import {badge, banner, card, header, loaded, meter, tile} from './widgets.js';
+import {badge, banner, card, header, loaded, meter, nodeLink, tile} from './widgets.js';
 
 const ALARMS = {
   node_down: 'Node down',
@@ -30,7 +30,7 @@ export const alarmBanner = ({node, resource, reason}) =>
     `${ALARMS[resource] ?? resource}${node ? `: ${node}` : ''}.`, sentence(reason));
 
 const NODE_COLUMNS = [
-  text('Node', (node) => h('strong', node.name)),
+  text('Node', (node) => nodeLink(node.name)),
   text('State', nodeState),
   number('Shards', (node) => count(node.shards)),
   number('Queues', (node) => count(node.queues)),
@@ -57,18 +57,24 @@ function totals(overview) {
     tile('Queues', link('queues'), plural(objects.exchanges, 'exchange')),
     tile('Consumers', link('consumers'),
       `${count(messages.messages_unacknowledged)} unacknowledged`),
-    tile('Connections', link('connections'), `on router ${overview.node}`));
+    tile('Connections', link('connections'), plural(objects.channels, 'channel')));
 }
+
+const health = ({alarms, stalled_consumers: stalled}) => [
+  alarms.length > 0 && badge(plural(alarms.length, 'alarm'), 'bad'),
+  stalled > 0 && h('a', {href: '#/consumers?sort=held_ms&reverse=true'},
+    badge(plural(stalled, 'stalled consumer'), 'warn')),
+  !alarms.length && !stalled && badge('No alarms', 'good'),
+];
 
 export function overviewPage(scope) {
   const nodes = scope.poll('nodes', 10);
-  const charts = trafficCharts(scope, session.history);
+  const charts = historyCharts(scope, 'history', session.live);
   return () => {
     const {data} = session.overview;
     return [
       header('Overview', data && `Segue ${data.product_version}, router ${data.node}`,
-        data && (data.alarms.length ? badge(plural(data.alarms.length, 'alarm'), 'bad')
-                                    : badge('No alarms', 'good'))),
+        data && health(data)),
       loaded(session.overview, (overview) => [totals(overview), charts()]),
       card('Nodes', h('a', {href: '#/cluster'}, 'Cluster map'),
         loaded(nodes, (rows) => table(NODE_COLUMNS, rows, (node) => node.name))),

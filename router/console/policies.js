@@ -3,6 +3,7 @@
 import {create, path, put, remove} from './api.js';
 import {checkbox, confirmDelete, input, openForm, pairs, select, vhostField} from './dialog.js';
 import {h} from './dom.js';
+import {count, plural} from './format.js';
 import {POLICY_KEYS} from './queues.js';
 import {session} from './session.js';
 import {buttons, list, number, text, vhostColumn} from './table.js';
@@ -31,6 +32,18 @@ const mayChange = (kind) =>
 
 const address = (kind, vhost, name) => kind.url + path`/${vhost}/${name}`;
 
+async function previewPolicy(url, settings) {
+  if (!settings.pattern || !Object.keys(settings.definition).length) return null;
+  const {matched, changed, complete, queues} = await put(`${url}?dry_run=true`, settings);
+  return [
+    h('strong', `It would apply to ${complete ? '' : 'at least '}${plural(matched, 'queue')}, ` +
+      `and change ${count(changed)}.`),
+    h('ul', queues.map(({name, changes}) =>
+      h('li', name, ' ', h('span.chips', changes.map((change) => h('code', change))))),
+    changed > queues.length && h('li.muted', `and ${count(changed - queues.length)} more`)),
+  ];
+}
+
 /** Adds a policy of this kind, or edits `policy`. */
 const editPolicy = (kind, policy) => openForm({
   title: `${policy ? 'Edit' : 'Add'} ${kind === OPERATOR ? 'an' : 'a'} ${kind.noun}`,
@@ -47,6 +60,8 @@ const editPolicy = (kind, policy) => openForm({
     pairs('definition', 'Definition', kind.keys, policy?.definition),
     checkbox('inherit', 'Inherit missing keys from the next lower policy', policy?.inherit),
   ],
+  preview: ({name = policy.name, vhost = policy.vhost, ...settings}) =>
+    previewPolicy(address(kind, vhost, name || 'unnamed'), settings),
   action: policy ? 'Save' : `Add ${kind.noun}`,
   submit: async ({name = policy.name, vhost = policy.vhost, ...settings}) => {
     await (policy ? put : create)(address(kind, vhost, name), settings);

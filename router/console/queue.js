@@ -2,19 +2,42 @@
 
 import {path, post, put, remove} from './api.js';
 import {bindingsCard} from './bindings.js';
-import {History, trafficCharts} from './charts.js';
-import {consumerList} from './connections.js';
+import {LiveSamples, historyCharts} from './charts.js';
+import {consumerList, publishersCard} from './connections.js';
 import {confirmDelete, input, openForm} from './dialog.js';
 import {h} from './dom.js';
-import {bytes, count, plural} from './format.js';
+import {bytes, count, plural, rate, rateOf} from './format.js';
 import {messagesCard, publish} from './messages.js';
 import {oldestAge} from './queues.js';
 import {segmentsCard} from './segments.js';
 import {number, table, text} from './table.js';
-import {badge, banner, button, card, chips, facts, flags, header, loaded, muted, tile}
+import {badge, banner, button, card, chips, facts, flags, header, loaded, meter, muted, tile}
   from './widgets.js';
 
 const REDRIVE_BATCH = 10000;
+
+const CAUSES = {
+  paused: 'Paused',
+  redelivery_loop: 'Redelivery loop',
+  stalled_consumer: 'Stalled consumer',
+  no_consumer: 'No consumer',
+  resize: 'Resize in progress',
+  rate_limit: 'Rate limit',
+  prefetch_limit: 'Prefetch limit',
+  busy_groups: 'Busy groups',
+  growing: 'Consumers are behind',
+  draining: 'Catching up',
+};
+
+const diagnosisNote = ({cause, text}) => CAUSES[cause] &&
+  h('div.banner.diagnosis', {class: cause === 'draining' ? 'info' : 'warn'},
+    h('p.name', h('strong', `${CAUSES[cause]}.`), ' ', text));
+
+const busiestKeys = ({busiest_keys: keys}) => keys.length > 0 &&
+  card('Busiest keys', muted('Of the recent arrivals'), table([
+    text('Key', ({key}) => h('code', key)),
+    number('Share', ({key, share}) => [`${count(100 * share)} %`, meter(key, share, 1)]),
+  ], keys, ({key}) => key));
 
 const purge = (url, queue) => openForm({
   title: 'Purge this queue?',
@@ -88,6 +111,8 @@ const tiles = (queue) => h('dl.tiles',
   tile('Unacknowledged', count(queue.messages_unacknowledged),
     queue.consumers != null && plural(queue.consumers, 'consumer')),
   tile('Oldest message', oldestAge(queue), 'at the head of the queue'),
+  tile('Redelivered', rate(rateOf(queue, 'redeliver')),
+    `${rate(rateOf(queue, 'reject'))} rejected, ${rate(rateOf(queue, 'discard'))} discarded`),
   tile('Message bodies', bytes(queue.message_bytes), 'in this queue'),
   tile('On disk', bytes(queue.disk_bytes),
     queue.memory != null && `${bytes(queue.memory)} in memory`));
@@ -95,7 +120,8 @@ const tiles = (queue) => h('dl.tiles',
 const settings = (queue) => card('Settings', null, h('div.body', facts(
   ['Durable', queue.durable ? 'yes' : 'no'],
   ...queue.stream ? [
-    ['Offsets', `oldest ${count(queue.stream.first_offset)}, next ${count(queue.stream.next_offset)}`],
+    ['Offsets',
+      `oldest ${count(queue.stream.first_offset)}, next ${count(queue.stream.next_offset)}`],
     ['Slowest consumer', `${plural(queue.stream.max_lag, 'message')} behind`],
     ['Stored positions', chips(queue.stream.readers)],
   ] : [],
@@ -116,12 +142,15 @@ const partitions = (queue) => card('Partitions', null, table([
 
 export function queuePage(scope, vhost, name) {
   const url = path`queues/${vhost}/${name}`;
-  const history = new History();
-  const poll = scope.poll(`${url}?allow_down=true`, 2, (queue) => history.add(queue));
-  const charts = trafficCharts(scope, history);
+  const live = new LiveSamples();
+  const poll = scope.poll(`${url}?allow_down=true`, 2, (queue) => live.add(queue));
+  const diagnosis = scope.poll(`${url}/diagnosis`, 5);
+  const charts = historyCharts(scope, `${url}/history`, live);
+  const publishers = publishersCard(scope, url);
   const segments = segmentsCard(scope, url);
   const messages = messagesCard(scope, url);
-  const consumers = consumerList(scope, {url: path`consumers/${vhost}`, parameters: {queue: name}});
+  const consumers = consumerList(scope,
+    {url: path`consumers/${vhost}`, parameters: {queue: name}, within: 'queue'});
   const bindings = bindingsCard(scope, 'Bindings', `${url}/bindings`,
     {vhost, destination: name, destination_type: 'queue'});
 
@@ -148,11 +177,14 @@ export function queuePage(scope, vhost, name) {
       loaded(poll, () => [
         down && banner('warn', 'The contents of this queue are unknown.',
           `They cannot be read until node ${queue.node} is running again.`),
+        !down && diagnosis.data && diagnosisNote(diagnosis.data),
         tiles(queue),
         charts(),
+        card('Consumers', null, consumers()),
+        publishers(),
+        diagnosis.data && busiestKeys(diagnosis.data),
         queue.partitions && partitions(queue),
-        !down && [!queue.partitions && segments(), messages()],
-        card('Consumers', muted('On this router'), consumers()),
+        !down && [messages(!queue.stream), !queue.partitions && segments()],
         h('div.columns', bindings(), settings(queue)),
       ]),
     ];

@@ -49,7 +49,7 @@ export function vhostsPage(scope) {
       text('Limits', ({limits}) => chips(limits)),
       number('Queues', ({name, queues}) =>
         h('a', {href: path`#/queues?vhost=${name}`}, count(queues)), 'queues'),
-      number('Connections', ({connections}) => count(connections), 'connections'),
+      number('Connections to this router', ({connections}) => count(connections), 'connections'),
       session.admin && buttons((vhost) => [
         rowButton('Edit', vhost.name, () => editVhost(vhost)),
         vhost.name !== '/' && rowButton('Delete', vhost.name, () => deleteVhost(vhost)),

@@ -77,6 +77,8 @@ export const exchangeName = (name) => name || 'amq.default';
 export const queueLink = (vhost, name) =>
   h('a.name', {href: path`#/queues/${vhost}/${name}`}, name);
 
+export const nodeLink = (name, text = name) => h('a', {href: path`#/cluster/${name}`}, text);
+
 export const exchangeLink = (vhost, name) =>
   h('a.name', {href: path`#/exchanges/${vhost}/${exchangeName(name)}`}, name || '(default)');
 

@@ -81,8 +81,9 @@ class Console:
         eventually(attempt)
 
     def fill(self, **values):
+        form = "dialog" if self.query("dialog") else "form"
         for name, value in values.items():
-            field = self.find(f"form [name='{name}']")
+            field = self.find(f"{form} [name='{name}']")
             # Typing each key would make the tests much slower.
             self.run("arguments[0].value = arguments[1]", field, value)
 

@@ -15,6 +15,7 @@ from cluster import eventually
 HOSTILE = "<img src=x onerror=window.hacked=1>\"'/%2F?#&</td><script>window.hacked=1</script>é"
 PAGES = {"Overview": "n2", "Cluster": "catalog leader", "Queues": "No queues",
          "Exchanges": "amq.topic", "Connections": "No connections", "Consumers": "No consumers",
+         "Events": "started", "Trace": "Message id", "Definitions": "Export",
          "Users": "No users", "Virtual hosts": "/", "Policies": "No policies"}
 
 
@@ -67,7 +68,7 @@ def test_every_page_loads_from_the_router_alone(console):
         console.find("h1", title)
         console.find("main .card", content)
         console.gone(".loading")
-        assert console.texts("[role=alert], .notice.warning, .notice.lock, form") == []
+        assert console.texts("[role=alert], .notice.warning, .notice.lock, .login") == []
         assert console.texts("[aria-current]") == [title]
     loaded = console.run("return performance.getEntriesByType('resource').map((e) => e.name)")
     assert loaded and all(url.startswith(console.url) for url in loaded)
