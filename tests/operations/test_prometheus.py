@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+from collections import Counter
 from urllib.parse import urlencode
 
 import pytest
@@ -14,6 +15,17 @@ from monitoring import MONITORING, Scrape, publish, request, wait_for
 AWKWARD_NAME = 'a "quoted" \\ {näme}'
 ALERTS = [rule for group in yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
           for rule in group["rules"]]
+DASHBOARD = json.loads((MONITORING / "dashboard.json").read_text())
+PANELS = [panel for panel in DASHBOARD["panels"] if panel["type"] != "row"]
+VARIABLES = {variable["name"]: variable for variable in DASHBOARD["templating"]["list"]}
+JOB = yaml.safe_load((MONITORING / "prometheus.yaml").read_text())["scrape_configs"][0]["job_name"]
+
+
+def expand(expression, **selected):
+    """Replaces the dashboard's variables as Grafana does. A variable that is not selected has the value All."""
+    values = {name: variable.get("allValue") for name, variable in VARIABLES.items()}
+    values |= {"job": JOB, "__rate_interval": "1m"} | selected
+    return re.sub(r"\$(\w+)", lambda match: values[match[1]], expression)
 
 
 def promtool(*arguments, stdin=""):
@@ -95,14 +107,51 @@ def test_prometheus_reads_the_values(prometheus):
 
 
 def test_every_dashboard_query_returns_data(prometheus):
-    dashboard = json.loads((MONITORING / "dashboard.json").read_text())
-    assert dashboard["templating"]["list"][-1]["query"] == "label_values(segue_info, job)"
-    [job] = prometheus.get("label/job/values", **{"match[]": "segue_info"})
-    for panel in dashboard["panels"]:
-        assert panel["type"] == "row" or panel["targets"]
-        for target in panel.get("targets", []):
-            expression = target["expr"].replace("$job", job).replace("$__rate_interval", "1m")
-            assert prometheus.query(expression), expression
+    assert VARIABLES["job"]["query"] == "label_values(segue_info, job)"
+    assert prometheus.get("label/job/values", **{"match[]": "segue_info"}) == [JOB]
+    for panel in PANELS:
+        assert panel["targets"]
+        for target in panel["targets"]:
+            assert prometheus.query(expand(target["expr"])), target["expr"]
+
+
+def test_every_panel_has_a_description():
+    assert [panel["title"] for panel in PANELS if not panel.get("description")] == []
+
+
+def test_the_queue_panels_obey_the_variables(prometheus):
+    def choices(name, **selected):
+        selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", VARIABLES[name]["query"]).groups()
+        return set(prometheus.get(f"label/{label}/values", **{"match[]": expand(selector, **selected)}))
+
+    assert choices("vhost") == {"/"}
+    assert choices("queue") == {AWKWARD_NAME, "lossy"}
+    assert choices("queue", vhost="other") == set()
+    queries = [target["expr"] for panel in PANELS for target in panel["targets"] if "segue_queue_" in target["expr"]]
+    assert any("segue_queue_consumers" in query for query in queries)
+    for query in queries:
+        assert len(prometheus.query(expand(query))) == 2, query
+        assert len(prometheus.query(expand(query, vhost="/", queue="lossy"))) == 1, query
+        assert not prometheus.query(expand(query, vhost="other")), query
+
+
+def test_the_dashboard_shows_the_alarms_of_the_console(make_cluster):
+    cluster = make_cluster(nodes=3, routers=2, replicas=2)
+    prometheus = Prometheus(cluster)
+    queries = {panel["title"]: expand(panel["targets"][0]["expr"]) for panel in PANELS}
+    eventually(lambda: prometheus.query(queries["Alarms"]) == [0])
+    assert prometheus.query(queries["Stalled consumers"]) == [0]
+    cluster.kill("n3")
+    # Both routers must report the alarm, or a query that counts it twice could pass.
+    eventually(lambda: prometheus.query('segue_router_cluster_alarms{alarm="node_down"}') == [1, 1])
+
+    def agrees():
+        alarms = Counter(alarm["resource"] for alarm in cluster.get("overview")["alarms"])
+        kinds = {series["metric"]["alarm"]: int(series["value"][1])
+                 for series in prometheus.get("query", query=queries["Alarms by kind"])["result"]}
+        return +Counter(kinds) == alarms and prometheus.query(queries["Alarms"]) == [alarms.total()]
+
+    eventually(agrees)
 
 
 @pytest.mark.parametrize("alert", ALERTS, ids=lambda alert: alert["alert"])
