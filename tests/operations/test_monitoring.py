@@ -117,10 +117,10 @@ def test_a_trace_that_is_not_collected_drops_events_and_says_so(cluster):
     declare(cluster, "q")
     terms = {"routing_key": "q"}
     terms["id"] = trace(cluster, terms)["id"]
-    publish(cluster, "q", [b"x"] * 5000)
+    publish(cluster, "q", [b"x"] * 1900)  # more than a process buffers, and fewer than a node follows
     answer = trace(cluster, terms | {"stop": True})
     assert 0 < len(answer["events"]) <= 2000
-    assert len(answer["events"]) + answer["dropped"] + answer["unexamined"] == 2 * 5000
+    assert len(answer["events"]) + answer["dropped"] + answer["unexamined"] == 2 * 1900
 
 
 @pytest.mark.parametrize("arguments, detail", [({"x-max-length": 0}, "maxlen"), ({"x-message-ttl": 0}, "expired")])

@@ -132,9 +132,13 @@ TEST(CatchUpScenario, ASnapshotIsSentIfItIsSmaller) {
   Scenario::play(kLittleMemory, [](Scenario& s) {
     SimulatedNode& away = s.follower(0);
     const std::uint64_t copy = away.copy_id(Scenario::kShard);
+    // The shard's random queue may keep its messages, which would make the snapshot as large.
+    const QueuePlan& consumed = s.add_queue({.name = s.name_on(Scenario::kShard)});
     s.stop(away);
-    // The other clients leave up to 600 KB in the shard, so the missed log must be well above that.
-    for (int i = 0; i < 1200; ++i) ASSERT_TRUE(s.confirms_within(5s));
+    for (int i = 0; i < 1200; ++i) {
+      const Ledger::MessageId sent = s.producer().publish(consumed);
+      ASSERT_TRUE(s.within(5s, [&] { return s.ledger().is_confirmed(sent); }));
+    }
     s.run_for(20s);  // for the consumers and the garbage collection
     const std::uint64_t missed = s.leader().log(Scenario::kShard)->oldest();
     s.heal();

@@ -118,13 +118,12 @@ TEST(Rebuild, DropsTheStaleCopyIfBothDoNotFit) {
   Scenario::play(kRebuildLayout, [](Scenario& s) {
     SimulatedNode& stale = s.follower(0);
     const QueuePlan& queue = s.add_queue({.name = s.name_on(kRebuilt), .backlog = true});
-    add_backlog(s, queue, 6000);
+    s.stop_traffic();  // Random messages could leave no room even for the new copy alone.
+    add_backlog(s, queue, 4000);
     require_snapshots(s);
     s.stop(stale);
     add_backlog(s, queue, 1000);
-    // Too little for the new copy of 4 MiB. Without the stale one, there is room for it and for
-    // what the other clients publish meanwhile.
-    stale.limit_disk(7 << 19);
+    stale.limit_disk(5 << 19);
     s.heal();
     run_until_left(s, stale, 15 * kCopyRate);
     EXPECT_FALSE(stale.stores(kRebuilt));
