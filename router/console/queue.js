@@ -113,9 +113,8 @@ const tiles = (queue) => h('dl.tiles',
   tile('Oldest message', oldestAge(queue), 'at the head of the queue'),
   tile('Redelivered', rate(rateOf(queue, 'redeliver')),
     `${rate(rateOf(queue, 'reject'))} rejected, ${rate(rateOf(queue, 'discard'))} discarded`),
-  tile('Message bodies', bytes(queue.message_bytes), 'in this queue'),
-  tile('On disk', bytes(queue.disk_bytes),
-    queue.memory != null && `${bytes(queue.memory)} in memory`));
+  tile('Message bodies', bytes(queue.message_bytes),
+    `${bytes(queue.disk_bytes)} on disk, ${bytes(queue.memory)} in memory`));
 
 const settings = (queue) => card('Settings', null, h('div.body', facts(
   ['Durable', queue.durable ? 'yes' : 'no'],
