@@ -1,5 +1,6 @@
 cmake_minimum_required(VERSION 3.23)
-project(segue VERSION 0.1.0 LANGUAGES CXX)
+# The only copy of the version number. The packages, the wheel and the chart take it from here.
+project(segue VERSION 1.0.0 LANGUAGES CXX)
 
 option(SEGUE_TESTS "Build the tests" ON)
 option(SEGUE_BENCH "Define the benchmark targets" ON)

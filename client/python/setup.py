@@ -1,5 +1,6 @@
 """Generates segue.v1 from the repository's .proto files while the package is built."""
 
+import re
 import shutil
 import subprocess
 import tempfile
@@ -8,13 +9,14 @@ from pathlib import Path
 from setuptools import setup
 from setuptools.command.build_py import build_py
 
-PROTO_DIR = Path(__file__).resolve().parent.parent.parent / "common" / "proto"
+REPOSITORY = Path(__file__).resolve().parent.parent.parent
+PROTO_DIR = REPOSITORY / "common" / "proto"
+if not PROTO_DIR.is_dir():
+    raise SystemExit(f"error: {PROTO_DIR} does not exist; build in a clone of the Segue repository")
 
 
 class BuildWithSchema(build_py):
     def run(self):
-        if not PROTO_DIR.is_dir():
-            raise SystemExit(f"error: {PROTO_DIR} does not exist; build in a clone of the Segue repository")
         if not shutil.which("protoc"):
             raise SystemExit("error: protoc is not installed; on Debian, install protobuf-compiler")
         super().run()
@@ -26,6 +28,7 @@ class BuildWithSchema(build_py):
 # Building outside the source tree leaves nothing behind that could go stale, and lets builds run concurrently.
 with tempfile.TemporaryDirectory() as scratch:
     setup(
+        version=re.search(r"project\(segue VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[1],
         cmdclass={"build_py": BuildWithSchema},
         options={"build": {"build_base": scratch}, "egg_info": {"egg_base": scratch}},
     )
