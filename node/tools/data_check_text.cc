@@ -73,7 +73,8 @@ std::string escape_unprintable(std::string_view text) {
 
 std::string data_check_amount(const storage::CheckTotals& totals) {
   return fmt::format("{}, {}, {}", counted(totals.files, "file"),
-                     counted(totals.messages, "message"), human_bytes(totals.bytes));
+                     counted(totals.messages + totals.log_messages, "message"),
+                     human_bytes(totals.bytes));
 }
 
 std::string data_check_text(const DataCheckResult& result) {
@@ -86,7 +87,7 @@ std::string data_check_text(const DataCheckResult& result) {
                             counted(totals.problems, "problem"), counted(totals.notes, "note"),
                             counted(totals.nodes, "node"), data_check_amount(totals),
                             counted(totals.log_records, "log record"),
-                            totals.log_records > 0 ? " (whose messages are not counted)" : "",
+                            totals.log_uncounted ? " (whose messages are not counted)" : "",
                             result.seconds);
 }
 
@@ -112,6 +113,7 @@ std::string data_check_json(const DataCheckResult& result) {
   json.begin_object().field("directory", result.directory);
   json.field("nodes", totals.nodes).field("files", totals.files);
   json.field("messages", totals.messages).field("log_records", totals.log_records);
+  json.field("log_messages", totals.log_messages);
   json.field("bytes", totals.bytes).field("problems", totals.problems);
   json.field("notes", totals.notes).field("lost_messages", totals.lost_messages);
   json.field("left_out", result.omitted).key("findings").begin_array();

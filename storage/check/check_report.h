@@ -37,6 +37,8 @@ struct CheckTotals {
   std::uint64_t problems = 0;
   std::uint64_t notes = 0;
   std::uint64_t lost_messages = 0;  // unsettled messages that can no longer be delivered
+  std::uint64_t log_messages = 0;   // messages that the WAL enqueues after the checkpoints
+  bool log_uncounted = false;       // true if `log_messages` omits some records
 };
 
 /// Counts findings and forwards them to a callback. Forwards at most kMaxPerFile findings per file,
@@ -75,6 +77,8 @@ class CheckReport {
   }
   void messages(std::uint64_t count) { totals_.messages += count; }
   void log_records(std::uint64_t count) { totals_.log_records += count; }
+  void log_messages(std::uint64_t count) { totals_.log_messages += count; }
+  void log_uncounted() { totals_.log_uncounted = true; }
   void lost_messages(std::uint64_t count) { totals_.lost_messages += count; }
   void bytes(std::uint64_t count);
   const CheckTotals& totals() const { return totals_; }

@@ -288,8 +288,17 @@ void NodeCheck::check_log() {
   } else {
     options.node_hash = node_hash_in_wal(files_, options.directory).value_or(0);
   }
-  log_ = check_wal(disk_, report_, options, [this](const ReplayedRecord& record) {
+  // The decoder understands only the records of a node.
+  const bool counts = options_.content && identity_ != Identity::of_embedded_queue();
+  log_ = check_wal(disk_, report_, options, [&](const ReplayedRecord& record) {
     if (record.shard == kCatalogLogId) return;
+    if (counts) {
+      LogContent single;  // of this record only, so that memory use stays bounded
+      options_.content(record, single);
+      for (const auto& [id, queue] : single.queues()) report_.log_messages(queue.enqueued.count());
+    } else {
+      report_.log_uncounted();
+    }
     if (options_.interpret && !losses_.empty()) options_.interpret(record, losses_);
     if (options_.content && !(unlisted_.empty() && damaged_.empty())) {
       options_.content(record, content_);

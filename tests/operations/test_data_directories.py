@@ -96,6 +96,15 @@ def test_a_restored_backup_starts_without_errors(single):
         assert " ERROR " not in single.log("n1")
 
 
+def test_the_check_of_a_backup_counts_the_messages_in_its_wal(single):
+    single.segue("publish", "--queue", "q", "--lines", stdin="message\n" * 499)
+    backup = single.directory / "backup"
+    single.segue("backup", "--online", backup)
+    assert ", 500 messages, " in single.segue("check", backup)
+    totals = json.loads(single.segue("check", backup, "--json"))
+    assert (totals["messages"], totals["log_messages"]) == (0, 500)
+
+
 @pytest.fixture
 def quarantined(make_cluster):
     """A cluster whose node n2 owns all shards, and has quarantined a message."""
