@@ -248,6 +248,7 @@ class EmbeddedQueue {
   TimePoint store_retry_at_{};
 
   // Checkpoints.
+  std::uint64_t wal_shrink_requests_ = 0;  // the requests that have led to a checkpoint
   bool checkpointing_ = false;
   std::uint64_t begun_checkpoints_ = 0;
   std::uint64_t ended_checkpoints_ = 0;

@@ -328,9 +328,13 @@ bool EmbeddedQueue::wants_checkpoint(TimePoint now) {
   if (checkpointing_) return false;
   if (wanted_checkpoint_ > begun_checkpoints_) return true;
   if (now < checkpoint_retry_at_) return false;
-  return !disk_->take_wanted_checkpoints().empty() || no_log_space_ ||
+  const DiskStats disk = disk_->stats();
+  // An idle WAL can delete its large files only after a checkpoint.
+  const bool shrinks = disk.wal_shrink_requests != wal_shrink_requests_;
+  wal_shrink_requests_ = disk.wal_shrink_requests;
+  return !disk_->take_wanted_checkpoints().empty() || no_log_space_ || shrinks ||
          stored_bytes_ >= options_.log_bytes ||
-         disk_->stats().wal_bytes_since_checkpoint >= options_.log_bytes;
+         disk.wal_bytes_since_checkpoint >= options_.log_bytes;
 }
 
 void EmbeddedQueue::begin_checkpoint() {

@@ -79,6 +79,7 @@ DiskOptions SegmentedQueue::Impl::disk_options() {
   disk.shard_count = identity.shard_count;
   disk.wal_file_bytes = parts_.wal_file_bytes;
   disk.wal_reserve_bytes = parts_.wal_reserve_bytes;
+  disk.reserves_on_demand = true;
   disk.segment_bytes = options_.segment_bytes;
   if (options_.durability == Durability::kInterval) {
     disk.sync_interval_ms = static_cast<std::uint32_t>(half_interval(options_).count());

@@ -328,6 +328,41 @@ TEST(SegmentedQueueOnDisk, LeavesAForeignDirectoryUnchanged) {
   expect_refused(nodes, "belongs to node 'n' of cluster 'c', not to an embedded queue");
 }
 
+TEST(SegmentedQueueWal, GrowsAndShrinksWithTheLoad) {
+  constexpr std::uint64_t kIdleBytes = 13 << 20;
+  FaultyFileSystem files;
+  RunningClock clock;
+  SegmentedQueueOptions options;
+  options.directory = "/data";
+  SegmentedQueueOpener::Parts parts;
+  parts.files = &files;
+  parts.executor = std::make_unique<InlineExecutor>();
+  parts.clock = &clock;
+  parts.manual = true;
+  const auto opened = SegmentedQueueOpener::open(options, std::move(parts));
+  ASSERT_TRUE(opened.is_ok()) << opened.status().to_string();
+  SegmentedQueue& queue = **opened;
+  const auto wal_bytes_after = [&](int seconds) {
+    for (int i = 0; i < seconds; ++i) {
+      clock.advance(std::chrono::seconds(1));
+      SegmentedQueueOpener::tick(queue);
+    }
+    const std::vector<std::string> names = files.list("/data/wal").value();
+    std::uint64_t bytes = 0;
+    for (const std::string& name : names) {
+      bytes += files.open("/data/wal/" + name, OpenMode::kRead).value()->size().value();
+    }
+    return bytes;
+  };
+
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(queue.offer("tiny").is_ok());
+  EXPECT_LT(wal_bytes_after(3), kIdleBytes);
+  for (int i = 0; i < 24; ++i) ASSERT_TRUE(queue.offer(std::string(1 << 20, 'x')).is_ok());
+  EXPECT_GT(wal_bytes_after(3), 64u << 20);
+  EXPECT_LT(wal_bytes_after(120), kIdleBytes);
+  EXPECT_EQ(queue.size(), 29u);
+}
+
 TEST(SegmentedQueueOnDisk, RefusesADirectoryThatIsOpen) {
   const TempDir directory;
   SegmentedQueueOptions options;
