@@ -148,6 +148,14 @@ class TreeBuilder final : public YAML::EventHandler {
   int documents_ = 0;
 };
 
+/// Returns advice if line `line` of `text`, counted from 0, has a tab in its indentation.
+const char* tab_hint(std::string_view text, int line) {
+  for (; line > 0; --line) text.remove_prefix(text.find('\n') + 1);
+  const std::size_t first = text.find_first_not_of(' ');
+  if (line < 0 || first == std::string_view::npos || text[first] != '\t') return "";
+  return "; this line is indented with a tab, so replace the tab with spaces";
+}
+
 /// Checks that `text` is UTF-8 without control characters.
 bool check_text(std::string_view text, ConfigProblems& problems) {
   ConfigPosition position;
@@ -187,7 +195,8 @@ std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblem
   } catch (const Refusal& refusal) {
     problems.add(refusal.position, refusal.text);
   } catch (const YAML::Exception& error) {
-    problems.add(position_of(error.mark), "YAML syntax: " + error.msg);
+    problems.add(position_of(error.mark),
+                 "YAML syntax: " + error.msg + tab_hint(text, error.mark.line));
   } catch (const std::exception& error) {
     problems.add({}, std::string("YAML cannot be read: ") + error.what());
   }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <bit>
 #include <map>
+#include <vector>
 
 #include "common/base/utf8.h"
 #include "common/catalog/catalog_state.h"
@@ -12,12 +13,25 @@
 #include "common/protocol/key_source.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/routing/exchange_router.h"
+#include "common/text/suggestion.h"
 
 namespace segue {
 namespace {
 
 Status unmet(std::string text) {
   return Status(Code::kPreconditionFailed, std::move(text));
+}
+
+Status unknown_queue_argument(const std::string& object, const std::string& name) {
+  const std::string valid = queue_argument_names();
+  std::vector<std::string_view> names;
+  for (std::size_t from = 0; from < valid.size(); from += names.back().size() + 2) {
+    names.push_back(std::string_view(valid).substr(from, valid.find(", ", from) - from));
+  }
+  const auto nearest = closest_match(name, names);
+  return unmet(fmt::format("{}: the argument {} is not known{}; valid arguments: {}", object,
+                           quoted_name(name),
+                           nearest ? fmt::format(" (did you mean '{}'?)", *nearest) : "", valid));
 }
 
 Status invalid_argument_value(const std::string& object, const std::string& name,
@@ -317,8 +331,7 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
         return unmet(
             fmt::format("{}: the argument {} {}; leave it out", object, quoted_name(name), why));
       }
-      return unmet(fmt::format("{}: the argument {} is not known; valid arguments: {}", object,
-                               quoted_name(name), queue_argument_names()));
+      return unknown_queue_argument(object, name);
     }
     if (const std::string wanted = unmet_requirement(*argument, value); !wanted.empty()) {
       return invalid_argument_value(object, name, value, wanted);

@@ -2,6 +2,8 @@
 
 import subprocess
 
+import pytest
+
 from cluster import TIMEOUT
 
 HINT = "check the name with `segue queue list` or `segue exchange list`"
@@ -15,6 +17,11 @@ def failure(cluster, *arguments):
     return errors
 
 
+@pytest.fixture
+def no_cluster(make_cluster):
+    return make_cluster(start=False)
+
+
 def test_only_a_missing_queue_or_exchange_gets_the_hint_to_check_its_name(cluster):
     assert HINT in failure(cluster, "queue", "show", "x")
     assert HINT in failure(cluster, "binding", "create", "amq.direct", "x")
@@ -24,3 +31,39 @@ def test_only_a_missing_queue_or_exchange_gets_the_hint_to_check_its_name(cluste
 
 def test_an_argument_that_is_not_utf8_is_refused(cluster):
     assert "UTF-8" in failure(cluster, "binding", "create", "amq.headers", "q", "--argument", "a=\udcff")
+
+
+@pytest.mark.parametrize("port, use", [(5672, "AMQP"), (5671, "AMQP"), (15672, "console"), (15671, "console")])
+def test_the_port_of_another_protocol_gets_the_right_port_while_waiting_and_at_the_end(no_cluster, port, use):
+    waiting, _, hint = failure(no_cluster, "status", "--router", f"127.0.0.1:{port}", "--timeout", "2s").splitlines()
+    assert waiting.startswith("segue: waiting: ")
+    for line in (waiting, hint):
+        assert use in line and "5680" in line
+
+
+@pytest.mark.parametrize("url", ["amqp://localhost", "amqps://localhost:5671/", "http://localhost:15672"])
+def test_the_url_of_another_protocol_gets_the_right_port(no_cluster, url):
+    assert "5680" in failure(no_cluster, "status", "--router", url)
+
+
+def test_a_misspelled_queue_argument_gets_a_suggestion(cluster):
+    assert "did you mean 'x-message-ttl'?" in failure(cluster, "queue", "declare", "q", "-a", "x-message-tll=5")
+    assert "did you mean" not in failure(cluster, "queue", "declare", "q", "-a", "colour=red")
+
+
+@pytest.mark.parametrize("arguments", [("status", "--password", "secret"), ("--password=secret", "status")])
+def test_the_password_option_gets_a_suggestion(no_cluster, arguments):
+    errors = failure(no_cluster, *arguments)
+    assert "did you mean --password-file?" in errors and "secret" not in errors
+
+
+@pytest.mark.parametrize("name, ours", [("list_queues", "queue list"), ("add_user", "user create")])
+def test_a_command_of_rabbitmqctl_gets_its_equivalent(no_cluster, name, ours):
+    assert f"did you mean: segue {ours}\n" in failure(no_cluster, name)
+
+
+@pytest.mark.parametrize("text", ["nodes:\n\t- id: a\n", "storage:\n\tdata_dir: a\n"])
+def test_a_tab_in_yaml_is_named(no_cluster, tmp_path, text):
+    (tmp_path / "a.yaml").write_text(text)
+    errors = failure(no_cluster, "up", "--config", tmp_path / "a.yaml", "--data-dir", tmp_path / "data")
+    assert "a.yaml:2:" in errors and "indented with a tab" in errors

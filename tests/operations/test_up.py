@@ -58,9 +58,15 @@ def test_default_ports(up):
     output = up(isolated(""))
     for expected in ("Console: http://127.0.0.1:15672/\n", ":15692/metrics", ":15693/metrics"):
         assert expected in output
+    assert "new cluster" not in output
 
 
 def test_a_port_in_use_is_replaced(up):
     output = up(isolated("15672 15693"))
     port = re.search(r"Console: http://127.0.0.1:(\d+)/ \(port 15672 is in use\)", output)[1]
     assert port not in ("0", "15672") and ":15693/" not in output
+
+
+def test_a_new_cluster_beside_another_one_is_announced(up, tmp_path):
+    output = up(isolated("5680"))
+    assert f"starting a new cluster in {tmp_path}/data" in output and "--data-dir" in output

@@ -137,6 +137,7 @@ int ChangeCommand::follow(Console& console, client::Admin& admin,
                           std::chrono::steady_clock::time_point deadline) {
   next_note_ = std::chrono::steady_clock::now() + std::chrono::seconds(1);
   std::uint64_t newest_index = 0;
+  bool progress_printed = false;
   for (; !console.stop_requested(); console.wait_readable(-1, kChangePollMs)) {
     if (std::chrono::steady_clock::now() >= deadline) {
       console.note("segue: note: the new node has not connected yet; check `segue node list`");
@@ -150,10 +151,11 @@ int ChangeCommand::follow(Console& console, client::Admin& admin,
     newest_index = cluster->catalog_index();
     const MoveProgress progress = progress_of(change_, moves_, *cluster);
     if (progress.running) {
-      show_progress(console, progress.text());
+      progress_printed |= show_progress(console, progress.text());
       continue;
     }
     console.end_progress();
+    if (progress_printed && progress.moves > 0) console.note(progress.text());
     // Use the latest counts, because a node can find damage while it drains.
     if (wait_) warn_of_quarantine(console, *cluster, change_.drain());
     for (const std::string& failure : progress.failures)
@@ -165,12 +167,16 @@ int ChangeCommand::follow(Console& console, client::Admin& admin,
   return kExitInterrupted;
 }
 
-void ChangeCommand::show_progress(Console& console, const std::string& line) {
-  if (console.error_is_terminal()) return console.progress(line);
+bool ChangeCommand::show_progress(Console& console, const std::string& line) {
+  if (console.error_is_terminal()) {
+    console.progress(line);
+    return false;
+  }
   const auto now = std::chrono::steady_clock::now();
-  if (now < next_note_) return;
+  if (now < next_note_) return false;
   next_note_ = now + kProgressNoteInterval;
   console.note(line);
+  return true;
 }
 
 }  // namespace segue::cli

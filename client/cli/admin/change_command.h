@@ -42,7 +42,8 @@ class ChangeCommand : public SessionCommand {
   /// restarts of any process.
   int follow(Console& console, client::Admin& admin,
              std::chrono::steady_clock::time_point deadline);
-  void show_progress(Console& console, const std::string& line);
+  /// Returns true if the line stays in the output. On a terminal, it is erased later.
+  bool show_progress(Console& console, const std::string& line);
   int wait_and_finish(Console& console, client::Admin& admin);
   const char* state(int exit_code) const;
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <system_error>
+#include <utility>
 
 #include "client/cli/args/help.h"
 #include "client/cli/args/parser.h"
@@ -38,6 +39,35 @@ constexpr std::string_view kGlobalHelp =
     "or ~/.config/segue/config.json), in that order. The default is tcp://127.0.0.1:5680.\n\n"
     "Exit codes: 0 success, 1 refused or failed, 3 no messages, 64 usage error, 69 router "
     "unreachable, 70 internal error, 74 I/O error, 75 timeout, 130 interrupted, 141 broken pipe.\n";
+
+// The common commands of rabbitmqctl, and their equivalents.
+constexpr std::pair<std::string_view, std::string_view> kRabbitmqctlCommands[] = {
+    {"add_user", "user create"},
+    {"add_vhost", "vhost create"},
+    {"change_password", "user change"},
+    {"clear_permissions", "permission delete"},
+    {"clear_policy", "policy delete"},
+    {"close_connection", "connection close"},
+    {"cluster_status", "status"},
+    {"delete_queue", "queue delete"},
+    {"delete_user", "user delete"},
+    {"delete_vhost", "vhost delete"},
+    {"export_definitions", "definitions export"},
+    {"import_definitions", "definitions import"},
+    {"list_bindings", "binding list"},
+    {"list_connections", "connection list"},
+    {"list_consumers", "consumer list"},
+    {"list_exchanges", "exchange list"},
+    {"list_permissions", "permission list"},
+    {"list_policies", "policy list"},
+    {"list_queues", "queue list"},
+    {"list_users", "user list"},
+    {"list_vhosts", "vhost list"},
+    {"purge_queue", "purge"},
+    {"set_permissions", "permission set"},
+    {"set_policy", "policy set"},
+    {"set_user_tags", "user change"},
+};
 
 bool is_help(const std::string& word) {
   return word == "--help" || word == "-h" || word == "help";
@@ -91,6 +121,10 @@ int print(Console& console, const std::string& text) {
 
 int unknown_command(Console& console, const std::vector<CommandEntry>& table,
                     const std::string& given) {
+  if (given == "--password" || given.starts_with("--password=")) {
+    return fail_usage(console, "unknown global option '--password'",
+                      "did you mean --password-file?");
+  }
   if (given.starts_with('-')) {
     return fail_usage(console, "unknown global option " + in_quotes(given),
                       "other options follow the command; `segue help` lists the global options");
@@ -100,7 +134,10 @@ int unknown_command(Console& console, const std::vector<CommandEntry>& table,
     names.push_back(entry.path);
     if (!group_of(entry).empty()) names.push_back(group_of(entry));
   }
-  const auto nearest = closest_match(given, names);
+  auto nearest = closest_match(given, names);
+  for (const auto& [theirs, ours] : kRabbitmqctlCommands) {
+    if (given == theirs) nearest = ours;
+  }
   return fail_usage(
       console, "unknown command " + in_quotes(given),
       nearest ? "did you mean: segue " + std::string(*nearest) : "`segue help` lists the commands");

@@ -30,7 +30,10 @@ Status unknown_option(const OptionTable& table, const std::string& argument) {
   std::vector<std::string_view> names;
   for (const auto& entry : table.options()) names.push_back(entry.name);
   std::string message = "unknown option " + in_quotes(name);
-  if (const auto nearest = closest_match(name.substr(2), names); nearest && name.size() > 2) {
+  auto nearest = closest_match(name.substr(2), names);
+  if (name == "--password" && std::ranges::count(names, "password-file") > 0)
+    nearest = "password-file";
+  if (nearest && name.size() > 2) {
     message += fmt::format("; did you mean --{}?", *nearest);
   }
   return usage_error(message);

@@ -47,7 +47,8 @@ constexpr const char* kUpDescription =
     "--endpoint is given, a free port replaces it.\n\n"
     "--config runs every router and node in the file. Data then goes to storage.data_dir or "
     "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
-    "Raising --nodes adds nodes, even while another `segue up` is running the cluster. With "
+    "Raising --nodes adds nodes to the cluster in the data directory, even while another "
+    "`segue up` is running it. With "
     "--config, new entries in the file are started. Nodes removed with `segue node remove` are not "
     "started again.\n\n"
     "--replicas keeps that many copies of each shard, so that the cluster survives the loss of a "
@@ -165,6 +166,7 @@ class UpCommand final : public Command {
                                data_dir_));
     } else {
       console.note("data and logs: " + data_dir_);
+      report_second_cluster(console, *config);
     }
     report_removed_nodes(console, *config);
     const Status started = cluster.start();
@@ -192,6 +194,18 @@ class UpCommand final : public Command {
     if (!config) return fail(console, config.status());
     const Status admitted = admit_nodes(console, *config, *added, ready_timeout_);
     return admitted ? kExitOk : fail(console, admitted);
+  }
+
+  // Warns a user who may have meant to add nodes to the cluster of another directory.
+  void report_second_cluster(Console& console, const ClusterConfig& config) const {
+    const bool port_taken = !endpoint_ && config.routers.front().endpoint != kDefaultRouter;
+    if (!port_taken || !nodes_with_data(data_dir_).empty()) return;
+    console.note(fmt::format(
+        "segue: note: starting a new cluster in {}, while another program, probably another "
+        "cluster, uses port 5680\n"
+        "  to add nodes to that cluster instead, press Ctrl-C and run `segue up --nodes N "
+        "--data-dir DIR` with its data directory",
+        data_dir_));
   }
 
   static void report_removed_nodes(Console& console, const ClusterConfig& config) {

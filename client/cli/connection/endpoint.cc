@@ -18,12 +18,19 @@ namespace segue::cli {
 namespace {
 
 constexpr std::size_t kMaxFileBytes = std::size_t{1} << 20;
+constexpr const char* kRightPort = "`segue` needs the router's own port, which is 5680 by default";
 
 Status invalid_setting(const std::string& source, const std::string& what) {
   return Status(Code::kInvalidConfig, fmt::format("{}: {}", source, what));
 }
 
 Status add_router(Endpoint& endpoint, std::string text) {
+  for (const char* scheme : {"amqp://", "amqps://", "http://", "https://"}) {
+    if (!text.starts_with(scheme)) continue;
+    return invalid_setting(
+        endpoint.source,
+        fmt::format("expected tcp://host:port, found an {} URL; {}", scheme, kRightPort));
+  }
   Result<std::string> full = full_endpoint(std::move(text));
   if (!full) return invalid_setting(endpoint.source, full.status().message());
   endpoint.routers.push_back(*std::move(full));
@@ -101,6 +108,17 @@ Result<std::string> full_endpoint(std::string text) {
   const Status status = check_endpoint(text, EndpointUse::kConnect);
   if (!status.is_ok()) return status;
   return text;
+}
+
+std::string wrong_port_hint(const std::vector<std::string>& routers) {
+  for (const std::string& router : routers) {
+    const std::string port = router.substr(router.rfind(':') + 1);
+    const bool amqp = port == "5672" || port == "5671";
+    if (!amqp && port != "15672" && port != "15671") continue;
+    return fmt::format("port {} is normally for {}; {}", port,
+                       amqp ? "AMQP clients" : "the web console", kRightPort);
+  }
+  return {};
 }
 
 EndpointLookup system_lookup() {

@@ -32,6 +32,10 @@ struct EndpointLookup {
 /// Validates an endpoint and expands "host:port" to "tcp://host:port".
 Result<std::string> full_endpoint(std::string text);
 
+/// Returns advice if one of `routers` has a usual port of AMQP or the console, or else "". Such an
+/// endpoint is not refused, because a router can be configured to use any port.
+std::string wrong_port_hint(const std::vector<std::string>& routers);
+
 /// Returns a lookup that uses the real environment and file system.
 EndpointLookup system_lookup();
 

@@ -241,6 +241,13 @@ std::optional<client::Connection> open_session(Console& console, const SessionOp
     exit_code = kExitUnavailable;
     return std::nullopt;
   }
+  const std::string hint = wrong_port_hint(endpoint->routers);
+  if (error.code == client::ErrorCode::kDisconnected && !hint.empty()) {
+    console.note(fmt::format("segue: cannot {}: {} ({})\n  {}", connecting_to(*endpoint),
+                             printable(error.text), error.name(), hint));
+    exit_code = kExitUnavailable;
+    return std::nullopt;
+  }
   exit_code = report(console, connecting_to(*endpoint), error);
   return std::nullopt;
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cli/connection/endpoint.h"
 #include "client/cli/terminal/table_output.h"
 
 namespace segue::cli {
@@ -41,9 +42,11 @@ void StallTracker::on_attempt_failed(const std::string& router, const std::strin
   if (failed_.size() < routers_.size()) return;
   // Report the outage once, even if the reason changes between attempts.
   if (router_.waiting.empty()) {
+    const std::string hint = wrong_port_hint(routers_);
     begin(router_,
           fmt::format("no router answers at {} ({}), trying again",
-                      printable(fmt::to_string(fmt::join(routers_, ", "))), printable(why)),
+                      printable(fmt::to_string(fmt::join(routers_, ", "))),
+                      hint.empty() ? printable(why) : hint),
           now);
   }
 }
