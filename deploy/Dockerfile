@@ -1,4 +1,4 @@
-# One image with all three programs: segue-router, segue-node, segue.
+# One image with all three programs: segue-router, segue-node, segue. By default it runs a complete broker.
 #   docker build -t segue -f deploy/Dockerfile .
 FROM debian:bookworm-slim AS build
 WORKDIR /src
@@ -21,7 +21,8 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue
 COPY --from=build /out/ /usr/local/bin/
-COPY deploy/make-secrets.sh /etc/segue/
+COPY deploy/make-secrets.sh deploy/standalone/cluster.yaml /etc/segue/
+COPY deploy/standalone/start.sh /usr/local/bin/segue-standalone
 # A new volume takes the owner of the directory that it is mounted on.
 RUN install -d -o segue -g segue -m 700 /etc/segue/secrets /backup
 USER segue
@@ -31,4 +32,6 @@ VOLUME /var/lib/segue
 EXPOSE 5672 5680 7101 15672 15692
 # Makes `auto` the default memory_limit.
 ENV SEGUE_CONTAINER=1
-CMD ["segue", "--help"]
+HEALTHCHECK --interval=5s --timeout=5s --start-period=1m \
+  CMD ["curl", "--silent", "--fail", "--noproxy", "*", "http://127.0.0.1:15692/readyz"]
+CMD ["segue-standalone"]

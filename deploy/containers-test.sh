@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds the image, starts deploy/compose.yaml, publishes and consumes from a client container, kills a
-# node's container under load, restarts it, and checks that nothing confirmed was lost. Adds a node
-# and drains another. Also checks the secrets, the networks, the memory limits, the health checks, the
-# console and a backup. Called by `./dev containers`.
+# Builds the image and tests it alone. Then starts deploy/compose.yaml, publishes and consumes from a client
+# container, kills a node's container under load, restarts it, and checks that nothing confirmed was lost.
+# Adds a node and drains another. Also checks the secrets, the networks, the memory limits, the health
+# checks, the console and a backup. Called by `./dev containers`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -30,6 +30,8 @@ build_image
 printf 'image: %s\n' "$(podman image inspect "$image" --format '{{.Size}}' | awk '{printf "%.0f MiB", $1/1048576}')"
 user=$(podman image inspect "$image" --format '{{.Config.User}}')
 [ "$user" = segue ] || fail "the image runs as '$user', not as segue"
+
+SEGUE_TEST_IMAGE=$image deploy/standalone-test.sh
 
 say "starting one router and three nodes"
 start_topology deploy/compose.yaml

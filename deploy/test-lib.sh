@@ -52,7 +52,7 @@ expect_amqp_round_trip() {
 
 # Installs podman and creates the base image, if they are missing.
 prepare_podman() {
-  [ "$(id -u)" -eq 0 ] || fail "this test runs containers as root; run it with sudo"
+  [ "$(id -u)" -eq 0 ] || fail "this command runs containers as root; run it with sudo"
   # These settings let podman run on hosts without systemd or journald.
   if [ -z "${CONTAINERS_CONF:-}" ]; then
     cat >"$work/containers.conf" <<'CONF'
@@ -83,13 +83,18 @@ CONF
   podman image exists "$base_image" && return
   say "creating the base image with debootstrap"
   quietly debootstrap --variant=minbase bookworm "$work/base"
-  # Use the host's APT download settings inside the image.
-  apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/base/etc/apt/apt.conf.d/90host" || true
+  rm -f "$work"/base/{etc/{hostname,resolv.conf},var/cache/apt/archives/*.deb,var/log/bootstrap.log}
   tar -C "$work/base" -c . | podman import - "$base_image" >/dev/null
   rm -rf "$work/base"
 }
 
-podman_build() { quietly podman build --isolation=chroot --network=host "$@"; }
+# Builds with the host's APT download settings, which stay out of the image. Only Docker's format keeps
+# the health check.
+podman_build() {
+  apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/apt.conf" || true
+  quietly podman build --isolation=chroot --network=host --format docker \
+    --volume "$work/apt.conf:/etc/apt/apt.conf.d/90host:ro" "$@"
+}
 
 # Builds deploy/Dockerfile as $image, with the host's compiler cache.
 build_image() {

@@ -1,0 +1,90 @@
+#!/usr/bin/env bash
+# Runs the image as a single container, and follows docs/how-to/run-in-a-container.md.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=deploy/test-lib.sh
+. deploy/test-lib.sh
+
+readonly name=segue-standalone-$$
+
+remove() {
+  podman rm --force --volumes --time 0 "$name" >/dev/null 2>&1 || true
+}
+cleanup() {
+  local code=$?
+  [ "$code" -eq 0 ] || podman logs --tail 20 "$name" >&2 || true
+  remove
+  podman volume rm "$name" >/dev/null 2>&1 || true
+  rm -rf "$work"
+  exit "$code"
+}
+trap cleanup EXIT
+
+log() { podman logs "$name" 2>&1; }
+has_started() { [[ $(log) == *'Server startup complete'* ]]; }
+segue() { podman exec -i "$name" segue "$@"; }
+port() { podman port "$name" "$1" | cut -d : -f 2; }
+
+# start OPTION...: replaces the container, and waits for the broker.
+start() {
+  remove
+  quietly podman run --detach --name "$name" -p 127.0.0.1::5672 -p 127.0.0.1::15672 "$@" "$image"
+  eventually has_started
+}
+
+# log_in USER PASSWORD [VHOST]: sends a message from the host.
+log_in() {
+  amqp=(--server 127.0.0.1 --port "$(port 5672)" --username "$1" --password "$2" --vhost "${3:-/}")
+  expect_amqp_round_trip command
+}
+
+prepare_podman
+build_image
+
+say "starting without settings"
+start -v "$name:/var/lib/segue"
+started=$(podman inspect "$name" --format '{{.State.StartedAt.UnixMilli}}')
+ready=$(podman logs --timestamps "$name" 2>&1 | awk '/Server startup complete/ { print $1 }')
+echo "ready $(($(date --date "$ready" +%s%3N) - started)) ms after the start"
+password=$(log | sed -n "s/^Log in as 'admin' with the password \([^.]*\)\..*/\1/p")
+log_in admin "$password"
+expect_refusal ACCESS_REFUSED amqp-get "${amqp[@]}" --username guest --password guest --queue q
+expect_output '"cluster_name"' curl --silent --fail --noproxy '*' --user "admin:$password" \
+  --header 'Host: rabbitmq:15672' "http://127.0.0.1:$(port 15672)/api/overview"
+quietly podman healthcheck run "$name"
+expect_output '^10001$' podman exec "$name" stat -c %u /proc/1
+
+say "stopping, and starting a new container on the same volume"
+quietly segue queue declare orders
+seq 1000 >"$work/sent"
+quietly segue publish --queue orders --lines <"$work/sent"
+quietly podman stop "$name"
+[ "$(podman wait "$name")" = 0 ] || fail "the broker did not stop cleanly"
+start -v "$name:/var/lib/segue"
+[[ $(log) != *"$password"* ]] || fail "the password was printed again"
+log_in admin "$password"
+segue consume orders --count 1000 </dev/null | cmp - "$work/sent" || fail "the messages differ after the restart"
+
+say "checking that the container exits when its node dies"
+# shellcheck disable=SC2016  # expanded in the container
+podman exec "$name" bash -c 'kill -KILL "$(grep -lx segue-node /proc/*/comm | cut -d / -f 3)"' || true
+[ "$(podman wait "$name")" = 137 ] || fail "the exit code does not report the node's death"
+
+say "starting with RabbitMQ's variables and a memory limit"
+start --memory 2000m -e RABBITMQ_DEFAULT_USER=guest -e 'RABBITMQ_DEFAULT_PASS=a "b\ c' -e RABBITMQ_DEFAULT_VHOST=shop
+[[ $(log) != *'Log in as'* ]] || fail "a password was generated"
+log_in guest 'a "b\ c' shop
+for mebibytes in 1100 500; do expect_output "\"memory_limit\":$((mebibytes << 20))" segue status --json; done
+
+say "starting with a definitions file"
+cat >"$work/definitions.json" <<'END'
+{"users": [{"name": "admin", "password": "from-the-file", "tags": "administrator"}],
+ "queues": [{"name": "defined", "vhost": "/", "durable": true}]}
+END
+chmod 644 "$work/definitions.json"
+start -v "$work/definitions.json:/etc/segue/definitions.json:ro"
+log_in admin from-the-file
+expect_output defined podman exec -e SEGUE_USER=admin -e SEGUE_PASSWORD=from-the-file "$name" segue queue list
+echo '{"queues": 7}' >"$work/definitions.json"
+expect_refusal definitions.json podman run --rm -v "$work/definitions.json:/etc/segue/definitions.json:ro" "$image"
+say "standalone: all checks passed"

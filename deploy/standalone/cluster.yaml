@@ -1,0 +1,36 @@
+# The broker that the container image runs by default: one router and one node. To change it, mount a copy
+# at /etc/segue/cluster.yaml. cluster.example.yaml documents every key.
+cluster: ${SEGUE_CLUSTER:-segue}
+
+routers:
+  - id: r1
+    endpoint: tcp://127.0.0.1:5680
+    listen: tcp://0.0.0.0:5680
+    amqp_listen: 0.0.0.0:5672
+    http_listen: 0.0.0.0:15672
+    metrics_listen: 0.0.0.0:15692
+
+nodes:
+  - id: n1
+    endpoint: ipc:///tmp/n1.sock
+    metrics_listen: 0.0.0.0:15693
+
+# Clients reach a container under any name, and every request needs a login.
+http:
+  allowed_hosts: ["*"]
+
+security:
+  require_login: true
+  router_key_file: /var/lib/segue/router.key
+  # The user guest exists only if you ask for it, and its clients are never inside the container.
+  allow_remote_guest: true
+
+storage:
+  data_dir: /var/lib/segue
+  backup_directory: /backup
+
+# If the container has a memory limit, segue-standalone sets this variable for each process.
+memory_limit: ${SEGUE_MEMORY_LIMIT:-512MiB}
+
+logging:
+  level: ${SEGUE_LOG_LEVEL:-info}
