@@ -78,9 +78,9 @@ start etcd --data-dir /dev/shm/etcd
 start kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address=$address \
   --service-cluster-ip-range=10.96.0.0/24 --token-auth-file=tokens.csv --service-account-issuer=test \
   --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key \
-  --kubelet-preferred-address-types=InternalIP
+  --kubelet-preferred-address-types=InternalIP --authorization-mode=RBAC
 until kubectl get --raw /readyz; do sleep 1; done
-start kube-controller-manager $login --leader-elect=false
+start kube-controller-manager $login --leader-elect=false --root-ca-file=/var/run/kubernetes/apiserver.crt
 start kube-scheduler $login --leader-elect=false
 start kubelet $login --config=kubelet.yaml --node-ip=$address
 start kube-proxy $login --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 \

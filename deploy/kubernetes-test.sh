@@ -88,10 +88,6 @@ metadata: {name: backup, namespace: messaging}
 spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
 END
 
-mkdir "$work/secrets"
-quietly podman run --rm --network none --user 0 -v "$work/secrets:/etc/segue/secrets" "$image" sh /etc/segue/make-secrets.sh
-password=$(cat "$work/secrets/admin-password")
-quietly kubectl create secret generic segue --from-file /test/secrets
 quietly in_machine openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=segue.messaging -keyout /test/tls.key -out /test/tls.crt
 quietly kubectl create secret tls console --cert /test/tls.crt --key /test/tls.key
 
@@ -111,9 +107,22 @@ expect_refusal replica render --set nodes.replica=4
 expect_refusal memory render --set routers.resources.limits.memory=null
 expect_refusal memory_limit render --set config.memory_limit=8GiB
 expect_refusal 'exceeds shards' render --set nodes.replicas=33
+expect_refusal ingress.host render --set ingress.enabled=true
+ingress=ingress.enabled=true,ingress.host=segue.example.com
+# expect_plain COUNT OPTIONS: requires that many AMQP and HTTP listeners without TLS on the pod's address.
+expect_plain() {
+  render --set "$2" >"$work/rendered.yaml"
+  [ "$(grep -cE '(amqp|http)_listen: 0' "$work/rendered.yaml")" -eq "$1" ] || fail "expected $1 plain ports with $2"
+}
+expect_plain 0 $ingress
+expect_plain 1 amqp.plain=true
+expect_plain 1 $ingress,ingress.plainBackend=true
+expect_plain 2 $ingress,console.tlsSecret=
+expect_output 'kind: ServiceMonitor' render --set serviceMonitor.enabled=true
+expect_refusal 'could not find template' render --set secret.name=mine --show-only templates/keys.yaml
 # Also validate the options that the installation below does not use.
 for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,networkPolicy.monitoring=null \
-  amqp.plain=false \
+  secret.name=mine "$ingress,ingress.className=web,ingress.tlsSecret=web" \
   'image.pullSecrets={registry},secret.clientKeys=clients.pub,nodes.storage.className=fast,service.type=LoadBalancer' \
   'service.type=NodePort,service.externalTrafficPolicy=Local,service.trustedProxies={10.0.9.0/24}' \
   'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a'; do
@@ -139,7 +148,20 @@ for options in etcd.storage.className=fast \
 done
 
 say "installing the chart"
-quietly helm install segue $chart --values /test/values.yaml --wait --timeout 10m
+install_chart() { quietly helm install segue $chart --values /test/values.yaml --wait --timeout 10m "$@"; }
+install_chart
+read_secret() { kubectl exec segue-node-0 -- cat "/etc/segue/secrets/$1"; }
+password=$(read_secret admin-password)
+secret_data() { kubectl get secret segue -o 'jsonpath={.data}'; }
+generated=$(secret_data)
+expect_same_secret() { [ "$(secret_data)" = "$generated" ] || fail "the keys or the password changed"; }
+expect_refusal 'refused' in_machine curl --verbose --max-time 10 \
+  "$(kubectl get pods --selector app.kubernetes.io/component=router -o 'jsonpath={.items[0].status.podIP}'):5672"
+
+say "uninstalling, and installing again with plain AMQP"
+quietly helm uninstall segue --cascade foreground --wait
+install_chart --set amqp.plain=true
+expect_same_secret
 eventually segue status
 segue status
 expect_output '"memory_limit":536870912' segue status --json
@@ -163,8 +185,8 @@ expect_output segue curl --user "admin:$password" "${overview[@]}"
 say "checking AMQP through the Service, with and without TLS"
 amqp=(--server segue.messaging --username admin --password "$password")
 expect_amqp_round_trip in_machine
-# amqp-tools supports TLS only with a URL, in which a slash must be escaped.
-amqp=(--url "amqps://admin:${password//\//%2F}@segue.messaging:5671" --cacert /test/tls.crt)
+# amqp-tools supports TLS only with a URL.
+amqp=(--url "amqps://admin:$password@segue.messaging:5671" --cacert /test/tls.crt)
 expect_amqp_round_trip in_machine
 
 say "starting a client that publishes through the Service"
@@ -174,7 +196,7 @@ for queue in "${queues[@]}"; do
 done
 quietly in_machine kubectl run client --image "$image" --image-pull-policy Never --env SEGUE_ROUTER=segue.messaging:5680 \
   --env SEGUE_USER=admin --env "SEGUE_PASSWORD=$password" --env SEGUE_ROUTER_KEY_FILE=/tmp/key.pub -- sleep infinity
-eventually client sh -c "echo '$(cat "$work/secrets/router.key.pub")' >/tmp/key.pub"
+eventually client sh -c "echo '$(read_secret router.key.pub)' >/tmp/key.pub"
 start_publisher() {
   client rm -f /tmp/stop
   # shellcheck disable=SC2016  # the pod's shell expands the variables
@@ -198,6 +220,7 @@ upgrade --set config.limits.max_sessions=5000
 quietly kubectl rollout status statefulset/segue-node deployment/segue-router
 replaced() { ! pod_ids | grep -F "${before// /$'\n'}"; }
 eventually replaced
+expect_same_secret
 eventually segue status
 
 say "checking that the disruption budget protects a second node"

@@ -2,6 +2,7 @@ apiVersion: v2
 name: segue
 description: A durable, sharded message broker
 type: application
-version: 0.1.0
-appVersion: 0.1.0
+# `./dev release` sets both of these to the version in CMakeLists.txt.
+version: 0.0.0
+appVersion: latest
 kubeVersion: ">=1.27.0-0"

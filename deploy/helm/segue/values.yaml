@@ -3,7 +3,7 @@
 image:
   # Required. Build deploy/Dockerfile and push it to your registry.
   repository: ""
-  # Defaults to the chart's appVersion.
+  # Defaults to the chart's appVersion, which is "latest" in a checkout.
   tag: ""
   pullPolicy: IfNotPresent
   # Names of Secrets with registry credentials.
@@ -12,15 +12,15 @@ image:
 # Number of shards, which is also the maximum number of nodes. `segue cluster apply` can raise it.
 shards: 32
 
-# The Secret that you create before installing, and the names of the files in it. It must also contain
-# admin-password, and the router's public key under the name of routerKey followed by ".pub".
+# The Secret with the keys, and the names of the files in it. It also contains admin-password, and the
+# router's public key under the name of routerKey followed by ".pub".
 secret:
-  # Defaults to the release name.
+  # An existing Secret. If empty, a Job generates a Secret named after the release, unless that exists.
   name: ""
   # The first key is used and all are accepted.
   clusterKeys: [cluster.key]
   routerKey: router.key
-  # Optional list of the only client keys that may connect.
+  # Optional list of the only client keys that may connect. This file is never generated.
   clientKeys: ""
 
 nodes:
@@ -97,14 +97,32 @@ service:
 
 amqp:
   # Serves AMQP without TLS on port 5672 of the Service. Passwords then cross the network in clear.
-  plain: true
+  # One of true, false and auto, which is true unless console.tlsSecret is set.
+  plain: auto
 
 # The console and the HTTP API are always available through `kubectl port-forward`.
 console:
   # Optional Secret of type kubernetes.io/tls. Adds HTTPS on port 15671 of the Service, and AMQPS on port 5671.
   tlsSecret: ""
-  # Host names of the console, besides the Service's own names.
+  # Host names of the console, besides the Service's own names and ingress.host.
   allowedHosts: []
+
+# An Ingress for the console and the HTTP API. Add its controller's pods to networkPolicy.clients.
+ingress:
+  enabled: false
+  host: ""
+  className: ""
+  annotations: {}
+  # The Secret with the controller's certificate for `host`.
+  tlsSecret: ""
+  # With console.tlsSecret, the controller must reach the routers over HTTPS, unless this is true.
+  plainBackend: false
+
+# A ServiceMonitor for the Prometheus Operator. Add Prometheus's pods to networkPolicy.monitoring.
+serviceMonitor:
+  enabled: false
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
 
 networkPolicy:
   enabled: true

@@ -19,6 +19,16 @@ labels:
   app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
 {{- end }}
 
+{{/* These two return "true" if the routers serve the protocol without TLS, and otherwise nothing. */}}
+{{- define "segue.plainAmqp" -}}
+{{- $plain := toString .Values.amqp.plain }}
+{{- if or (eq $plain "true") (and (eq $plain "auto") (not .Values.console.tlsSecret)) }}true{{ end }}
+{{- end }}
+
+{{- define "segue.plainHttp" -}}
+{{- if and .Values.ingress.enabled (or .Values.ingress.plainBackend (not .Values.console.tlsSecret)) }}true{{ end }}
+{{- end }}
+
 {{/* Everything in cluster.yaml except the nodes. Only a change to this part restarts the pods. */}}
 {{- define "segue.settings" -}}
 {{- mustMergeOverwrite (include "segue.baseSettings" . | fromYaml) .Values.config | toYaml }}
@@ -35,20 +45,22 @@ routers:
     endpoint: tcp://${SEGUE_ROUTER_ADDRESS:-{{ $name }}}:5680
     listen: tcp://0.0.0.0:5680
     metrics_listen: 0.0.0.0:15692
-    http_listen: 127.0.0.1:15672
-{{- if .Values.amqp.plain }}
+    http_listen: {{ if include "segue.plainHttp" . }}0.0.0.0{{ else }}127.0.0.1{{ end }}:15672
+{{- if include "segue.plainAmqp" . }}
     amqp_listen: 0.0.0.0:5672
 {{- end }}
 {{- if .Values.console.tlsSecret }}
     amqps_listen: 0.0.0.0:5671
     https_listen: 0.0.0.0:15671
+{{- end }}
 http:
+  {{- if .Values.console.tlsSecret }}
   certificate_file: /etc/segue/tls/tls.crt
   key_file: /etc/segue/tls/tls.key
+  {{- end }}
   {{- $service := printf "%s.%s" $name .Release.Namespace }}
   {{- $hosts := list $name $service (print $service ".svc") (print $service ".svc.cluster.local") }}
-  allowed_hosts: {{ concat $hosts .Values.console.allowedHosts | toJson }}
-{{- end }}
+  allowed_hosts: {{ concat $hosts .Values.console.allowedHosts (list .Values.ingress.host) | compact | toJson }}
 storage:
   data_dir: /var/lib/segue
   backup_directory: /backup
@@ -150,13 +162,17 @@ volumeClaimTemplates:
         requests: {storage: {{ .size }}}
 {{- end }}
 
+{{- define "segue.image" -}}
+{{- $image := .Values.image -}}
+{{- $repository := required "set image.repository to an image built from deploy/Dockerfile" $image.repository -}}
+image: "{{ $repository }}:{{ $image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ $image.pullPolicy }}
+{{- end }}
+
 {{/* The fields that node and router containers share. */}}
 {{- define "segue.container" -}}
-{{- $image := .root.Values.image -}}
-{{- $repository := required "set image.repository to an image built from deploy/Dockerfile" $image.repository -}}
 name: {{ .role }}
-image: "{{ $repository }}:{{ $image.tag | default .root.Chart.AppVersion }}"
-imagePullPolicy: {{ $image.pullPolicy }}
+{{ include "segue.image" .root }}
 resources: {{ toJson (get .root.Values (print .role "s")).resources }}
 {{ include "segue.containerSecurity" . }}
 # Allow an hour to start. Killing a node while it replays its WAL would only start the replay again.

@@ -14,7 +14,7 @@ spec:
     {{- include "segue.selector" $router | nindent 4 }}
   ports:
     - {name: segue, port: 5680, targetPort: segue}
-    {{- if .Values.amqp.plain }}
+    {{- if include "segue.plainAmqp" . }}
     - {name: amqp, port: 5672, targetPort: amqp}
     {{- end }}
     {{- if $tls }}
@@ -50,7 +50,7 @@ spec:
           ports:
             - {name: segue, containerPort: 5680}
             - {name: metrics, containerPort: 15692}
-            {{- if .Values.amqp.plain }}
+            {{- if include "segue.plainAmqp" . }}
             - {name: amqp, containerPort: 5672}
             {{- end }}
             {{- if $tls }}

@@ -1,0 +1,38 @@
+{{- $values := .Values.ingress }}
+{{- if $values.enabled }}
+{{- $console := dict "root" . "role" "console" }}
+{{- $host := required "set ingress.host to the console's host name" $values.host -}}
+# The clients' Service may be a load balancer, which must not expose plain HTTP.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "segue.metadata" $console | nindent 2 }}
+spec:
+  selector:
+    {{- include "segue.selector" (dict "root" . "role" "router") | nindent 4 }}
+  ports:
+    {{- $port := ternary "https" "http" (empty (include "segue.plainHttp" .)) }}
+    - {name: {{ $port }}, appProtocol: {{ $port }}, port: {{ ternary 15671 15672 (eq $port "https") }}}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  {{- include "segue.metadata" $console | nindent 2 }}
+  annotations: {{ toJson $values.annotations }}
+spec:
+  {{- with $values.className }}
+  ingressClassName: {{ quote . }}
+  {{- end }}
+  {{- with $values.tlsSecret }}
+  tls:
+    - {hosts: [{{ quote $host }}], secretName: {{ quote . }}}
+  {{- end }}
+  rules:
+    - host: {{ quote $host }}
+      http:
+        paths:
+          - path: /
+            pathType: Prefix
+            backend:
+              service: {name: {{ .Release.Name }}-console, port: {name: {{ $port }}}}
+{{- end }}
