@@ -1,0 +1,82 @@
+#!/usr/bin/python3
+"""Compares the instructions per message of this build and another one, in a cluster with 10,000 queues.
+
+Prints a Markdown table. The router and the node run under Callgrind, which slows them down many times over. Periodic
+work, such as sampling the history, therefore weighs that much more than it does at full speed.
+"""
+
+import argparse
+import contextlib
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+from cluster import BIN, SOURCE, Cluster  # noqa: E402
+
+QUEUES = 10_000
+# The number of messages, and the other settings of peer_load.
+WORKLOADS = {
+    "one message at a time": (4000, ["window=1"]),
+    "batches to one queue": (200_000, []),
+    "batches to 1,000 queues": (40_000, ["queues=1000"]),
+}
+
+
+class CountedCluster(Cluster):
+    def __init__(self, directory, programs):
+        super().__init__(directory, nodes=1, production_defaults=True, settings={"shards": 8})
+        self.programs = programs
+
+    def command(self, name):
+        program, *arguments = super().command(name)
+        return ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no",
+                f"--callgrind-out-file={self.directory / name}.counts", self.programs / program.name, *arguments]
+
+    def control(self, *arguments):
+        subprocess.run(["callgrind_control", *arguments, *(str(process.pid) for process in self.processes.values())],
+                       check=True, capture_output=True)
+
+    def count(self, messages, settings):
+        """Runs a workload, and returns the instructions per message of the router and the node together."""
+        self.control("--zero")
+        port = self.address(listener="amqp").split(":")[1]
+        subprocess.run([BIN / "peer_load", "classic", port, "both", f"messages={messages}", "seconds=600", *settings],
+                       check=True, stdout=subprocess.DEVNULL)
+        self.control("--dump")
+        total = 0
+        for dump in self.directory.glob("*.counts.*"):
+            total += int(re.search(r"^totals: (\d+)", dump.read_text(), re.M)[1])
+            dump.unlink()
+        return total / messages
+
+
+def measure(programs, rounds):
+    """Returns the result of each round, by workload."""
+    with tempfile.TemporaryDirectory(dir=SOURCE / "build") as directory, \
+            contextlib.closing(CountedCluster(Path(directory) / "cluster", programs)) as cluster:
+        cluster.start_all()
+        cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(QUEUES)]})
+        cluster.control("--instr=on")
+        return {name: [cluster.count(*workload) for _ in range(rounds)] for name, workload in WORKLOADS.items()}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("baseline", type=Path, help="the directory with the other build's programs")
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    with ThreadPoolExecutor() as pool:
+        ours, theirs = pool.map(measure, (BIN, options.baseline), [options.rounds] * 2)
+    print("| workload | this build | baseline | ratio of the medians |\n| --- | --- | --- | ---: |")
+    for name in WORKLOADS:
+        rounds = (" / ".join(f"{value:,.0f}" for value in counts[name]) for counts in (ours, theirs))
+        print(f"| {name} | {' | '.join(rounds)} | {statistics.median(ours[name]) / statistics.median(theirs[name]):.3f} |")
+
+
+if __name__ == "__main__":
+    main()
