@@ -39,8 +39,9 @@ for word in "$@"; do
     etcd) packages+=(etcd-server) ;;
     peers) packages+=("${group_peers[@]}") ;;
     compat) packages+=("${group_compat[@]}") ;;
-    package) packages+=(dpkg-dev) ;;
-    *) die "unknown package group '$word'" "one of: build test demo etcd peers compat package" ;;
+    package) packages+=(dpkg-dev help2man) ;;
+    release) packages+=(patchelf xz-utils python3-pip python3-setuptools python3-wheel) ;;
+    *) die "unknown package group '$word'" "one of: build test demo etcd peers compat package release" ;;
   esac
 done
 

@@ -26,18 +26,22 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   simulation  simulate 10,000 seeds, and check that planted bugs are found
   faults      inject 200 random faults into replicated clusters of real processes
   tenants     run expensive but legal topologies and traffic beside a second tenant
+  upgrade     upgrade a replicated cluster from a build before version 1.0, under load
+  endurance   run mixed traffic for two hours, and check that resource use and latency level off
   model-soak  check the Spin models of replication within larger bounds
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
   tidy        run clang-tidy
   package     install the Debian package in a container that runs systemd
+  artifacts   build a release, and install and run each of its files on a fresh Debian
   compose-ha  test the highly available compose topology
   kubernetes  install the Helm chart in a one-machine Kubernetes cluster
 
 Options:
   --only REGEX      run only the tests whose names match, for example 'storage/Wal'
   --fuzz-seconds N  time per fuzz target (default 5)
+  --minutes N       length of the endurance phase (default 120)
   --no-skips        fail if a release test is skipped, for example because it needs root
   --fail-fast       stop after the first failed phase
 
@@ -47,6 +51,7 @@ END
 
 only=
 fuzz_seconds=5
+minutes=120
 no_skips=false
 fail_fast=false
 summary=
@@ -138,6 +143,7 @@ phase_model() { step model scripts/check_model.sh; }
 phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
 phase_containers() { step containers deploy/containers-test.sh; }
+phase_artifacts() { step 'build artifacts' scripts/release.sh && step artifacts deploy/release-test.sh; }
 phase_compose-ha() { step compose-ha deploy/compose-ha-test.sh; }
 phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
 
@@ -171,6 +177,17 @@ phase_faults() {
 phase_tenants() {
   step 'build programs' build release segue segue-router segue-node &&
     step tenants /usr/bin/python3 -B tests/bench/tenants.py
+}
+
+phase_upgrade() {
+  step 'build programs' build release segue segue-router segue-node &&
+    step 'build 0e2bdcbc' scripts/build_commit.sh 0e2bdcbc &&
+    step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider tests/operations/upgrade_from_0e2bdcbc.py
+}
+
+phase_endurance() {
+  step 'build programs' build release segue segue-router segue-node &&
+    step endurance /usr/bin/python3 -B tests/bench/endurance.py --minutes "$minutes"
 }
 
 # The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
@@ -211,6 +228,11 @@ while [ $# -gt 0 ]; do
       fuzz_seconds=$2
       shift
       ;;
+    --minutes)
+      [[ ${2:-} =~ ^[1-9][0-9]{0,8}$ ]] || usage_error 'test: --minutes needs a positive integer'
+      minutes=$2
+      shift
+      ;;
     --no-skips) no_skips=true ;;
     --fail-fast) fail_fast=true ;;
     -h | --help)
@@ -218,7 +240,8 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy package compose-ha kubernetes)
+      phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy)
+      phases+=(package artifacts compose-ha kubernetes upgrade endurance)
       fuzz_seconds=60
       ;;
     *)

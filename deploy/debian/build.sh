@@ -11,6 +11,7 @@ trap 'rm -rf "$stage"' EXIT
 root=$stage/debian/segue
 
 install -D -t "$root/usr/bin" --strip "$bin"/segue{,-node,-router}
+../../scripts/manuals.sh "$bin" "$root/usr/share"
 install -D -t "$root/etc/segue" -m 644 cluster.yaml
 install -D -t "$root/lib/systemd/system" -m 644 segue.target
 for role in node router; do

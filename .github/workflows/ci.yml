@@ -1,0 +1,70 @@
+name: CI
+
+on: [push, pull_request]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      # The tests run Podman and create network namespaces. They also need a process 1 that reaps orphans.
+      options: --privileged --init --shm-size 2g
+      # Podman's overlay storage does not work on the container's own overlay file system.
+      volumes: [/var/lib/containers]
+    env:
+      CCACHE_DIR: /ccache
+      CCACHE_MAXSIZE: 3G
+      LANG: C.UTF-8
+    steps:
+      # Without Git, the checkout would be an archive with no history.
+      - name: Install Git
+        run: |
+          apt-get update -q
+          apt-get install -y -q --no-install-recommends ca-certificates git zstd
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+
+      - name: Check that the tag matches the version
+        if: startsWith(github.ref, 'refs/tags/v')
+        run: |
+          version=$(sed -n 's/^project(segue VERSION \([^ ]*\) .*/\1/p' CMakeLists.txt)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::the tag is $GITHUB_REF_NAME, but CMakeLists.txt has the version $version"
+            exit 1
+          fi
+
+      - uses: actions/cache@v4
+        with:
+          path: /ccache
+          key: ccache-${{ github.sha }}
+          restore-keys: ccache-
+
+      # Without this image, the scripts would make a larger one with debootstrap.
+      - name: Pull the base image
+        run: |
+          apt-get install -y -q --no-install-recommends podman runc
+          podman --events-backend file pull docker.io/library/debian:bookworm-slim
+
+      - run: .ci/run
+
+      - name: Build the release
+        if: startsWith(github.ref, 'refs/tags/v')
+        run: ./dev release
+
+      - uses: actions/upload-artifact@v4
+        if: startsWith(github.ref, 'refs/tags/v')
+        with:
+          name: segue-${{ github.ref_name }}
+          path: build/dist
+          if-no-files-found: error

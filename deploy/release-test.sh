@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Installs and runs each file in build/dist on a fresh Debian 12. Called by `./dev test artifacts`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=deploy/test-lib.sh
+. deploy/test-lib.sh
+trap 'rm -rf "$work"' EXIT
+
+readonly dist=$PWD/build/dist
+# Starts a broker, and sends one message with the CLI.
+readonly round_trip='segue up --nodes 1 --data-dir /tmp/data >/tmp/up.log 2>&1 &
+  segue queue declare q && segue publish --queue q --body from-the-cli && segue consume q --count 1'
+
+# on IMAGE SCRIPT: runs a script in a new container that has the files, and no network.
+on() { podman run --rm --network none -v "$dist:/dist:ro" "$1" bash -ec "$2"; }
+apt_install() { echo "RUN apt-get update && apt-get install -y --no-install-recommends $*"; }
+
+prepare_podman
+(cd "$dist" && quietly sha256sum --check SHA256SUMS)
+version=$(dpkg-deb --field "$dist"/segue_*.deb Version)
+unpack="tar -C /opt --strip-components=1 -xf /dist/segue-$version-linux-$(dpkg --print-architecture).tar.gz
+  PATH=/opt/bin:\$PATH"
+
+say "the tarball"
+expect_output from-the-cli on "$base_image" "$unpack; $round_trip"
+
+say "the Debian package, its manuals and the debug symbols"
+mkdir -p "$work/context"
+cp "$dist"/segue_*.deb "$work/context/segue.deb"
+derive_image localhost/segue-test-deb 'COPY segue.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
+  "$(apt_install /segue.deb man-db gdb xz-utils)"
+expect_output from-the-cli on localhost/segue-test-deb "$round_trip"
+expect_output '--password-file' on localhost/segue-test-deb 'man segue-queue-declare'
+expect_output 'complete .*segue' on localhost/segue-test-deb \
+  '. /usr/share/bash-completion/completions/segue; complete -p segue'
+find_main='gdb --batch -ex "info line main" /usr/bin/segue-node 2>&1'
+expect_output 'not defined\|No symbol' on localhost/segue-test-deb "$find_main || true"
+expect_output 'main' on localhost/segue-test-deb \
+  "mkdir -p /usr/lib/debug; tar -C /usr/lib/debug -xf /dist/*-debug.tar.xz; $find_main | grep -v 'not defined'"
+
+say "the wheel, without protoc"
+derive_image localhost/segue-test-python "$(apt_install python3-pip python3-zmq python3-protobuf)"
+expect_output from-python on localhost/segue-test-python "$unpack; $round_trip; ! command -v protoc
+  pip install --quiet --no-index --no-deps --break-system-packages /dist/*.whl
+  segue publish --queue q --body from-python
+  python3 -c 'import segue
+with segue.connect() as connection:
+    print(connection.get(\"q\").body)'"
+
+say "the image"
+quietly podman load --input "$dist"/*-image.tar.gz
+SEGUE_TEST_IMAGE=docker.io/library/segue:$version deploy/standalone-test.sh
+
+say "the Helm chart and the bill of materials"
+expect_output "^appVersion: $version$" tar -xOf "$dist/segue-$version.tgz" segue/Chart.yaml
+expect_output 'pkg:deb/debian/libzmq5@' /usr/bin/python3 -m json.tool "$dist"/*.cdx.json
+say "release: all checks passed"
