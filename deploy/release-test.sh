@@ -22,7 +22,7 @@ unpack="tar -C /opt --strip-components=1 -xf /dist/segue-$version-linux-$(dpkg -
   PATH=/opt/bin:\$PATH"
 
 say "the tarball"
-expect_output from-the-cli on "$base_image" "$unpack; $round_trip"
+expect_output from-the-cli on "$base_image" "$unpack; [ ! -e /opt/lib/libm.so.6 ]; $round_trip"
 
 say "the Debian package, its manuals and the debug symbols"
 mkdir -p "$work/context"

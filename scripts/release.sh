@@ -42,7 +42,8 @@ make_tarball() {
   scripts/manuals.sh $bin "$root/share"
   printf '%s\n' "${compiled_in[@]}" >"$work/bundled"
   ldd "$root"/bin/* | awk '$2 == "=>" { print $3 }' | sort -u | while read -r library; do
-    package=$(dpkg-query --search "*/$(basename "$(realpath "$library")")" | sed -n '1s/:.*//p')
+    # dpkg knows the file under either /lib or /usr/lib.
+    package=$(dpkg-query --search "*$(realpath "$library" | sed 's|^/usr||')" | sed -n '1s/:.*//p')
     [ "$package" != libc6 ] || continue
     install -D -t "$root/lib" -m 644 "$library"
     echo "$package" >>"$work/bundled"
@@ -62,7 +63,8 @@ make_image() {
     --label "org.opencontainers.image.revision=$commit" -t "localhost/segue:$version" -f deploy/Dockerfile .
   # Docker shows this name as just "segue".
   podman tag "localhost/segue:$version" "docker.io/library/segue:$version"
-  podman save --format docker-archive "docker.io/library/segue:$version" | gzip -n >"$dist/$name-image.tar.gz"
+  quietly podman save --output "$dist/$name-image.tar" "docker.io/library/segue:$version"
+  gzip -n "$dist/$name-image.tar"
   podman untag "localhost/segue:$version" "docker.io/library/segue:$version"
 }
 
