@@ -48,7 +48,7 @@ with segue.connect() as connection:
     print(connection.get(\"q\").body)'"
 
 say "the image"
-quietly podman load --input "$dist"/*-image.tar.gz
+gunzip --stdout "$dist"/*-image.tar.gz | quietly podman load
 SEGUE_TEST_IMAGE=docker.io/library/segue:$version deploy/standalone-test.sh
 
 say "the Helm chart and the bill of materials"

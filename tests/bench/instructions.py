@@ -2,7 +2,7 @@
 """Compares the instructions per message of this build and another one, in a cluster with 10,000 queues.
 
 Prints a Markdown table. The router and the node run under Callgrind, which slows them down many times over. Periodic
-work, such as sampling the history, therefore weighs that much more than it does at full speed.
+work, such as sampling the history, is therefore measured while they are idle, and subtracted from each workload.
 """
 
 import argparse
@@ -12,6 +12,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -19,11 +20,12 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
 from cluster import BIN, SOURCE, Cluster  # noqa: E402
 
 QUEUES = 10_000
+IDLE_SECONDS = 20
 # The number of messages, and the other settings of peer_load.
 WORKLOADS = {
-    "one message at a time": (4000, ["window=1"]),
-    "batches to one queue": (200_000, []),
-    "batches to 1,000 queues": (40_000, ["queues=1000"]),
+    "one message at a time": (3000, ["window=1"]),
+    "batches to one queue": (100_000, []),
+    "batches to 1,000 queues": (20_000, ["queues=1000"]),
 }
 
 
@@ -41,18 +43,27 @@ class CountedCluster(Cluster):
         subprocess.run(["callgrind_control", *arguments, *(str(process.pid) for process in self.processes.values())],
                        check=True, capture_output=True)
 
-    def count(self, messages, settings):
-        """Runs a workload, and returns the instructions per message of the router and the node together."""
+    def count(self, action):
+        """Returns the instructions of the router and the node during `action`, and its duration in seconds."""
         self.control("--zero")
-        port = self.address(listener="amqp").split(":")[1]
-        subprocess.run([BIN / "peer_load", "classic", port, "both", f"messages={messages}", "seconds=600", *settings],
-                       check=True, stdout=subprocess.DEVNULL)
+        start = time.monotonic()
+        action()
         self.control("--dump")
         total = 0
         for dump in self.directory.glob("*.counts.*"):
             total += int(re.search(r"^totals: (\d+)", dump.read_text(), re.M)[1])
             dump.unlink()
-        return total / messages
+        return total, time.monotonic() - start
+
+    def per_idle_second(self):
+        total, seconds = self.count(lambda: time.sleep(IDLE_SECONDS))
+        return total / seconds
+
+    def per_message(self, idle, messages, settings):
+        port = self.address(listener="amqp").split(":")[1]
+        command = [BIN / "peer_load", "classic", port, "both", f"messages={messages}", "seconds=600", *settings]
+        total, seconds = self.count(lambda: subprocess.run(command, check=True, stdout=subprocess.DEVNULL))
+        return (total - idle * seconds) / messages
 
 
 def measure(programs, rounds):
@@ -62,7 +73,9 @@ def measure(programs, rounds):
         cluster.start_all()
         cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(QUEUES)]})
         cluster.control("--instr=on")
-        return {name: [cluster.count(*workload) for _ in range(rounds)] for name, workload in WORKLOADS.items()}
+        idle = cluster.per_idle_second()
+        return {"idle, per second": [idle]} | {name: [cluster.per_message(idle, *workload) for _ in range(rounds)]
+                                               for name, workload in WORKLOADS.items()}
 
 
 def main():
@@ -73,9 +86,10 @@ def main():
     with ThreadPoolExecutor() as pool:
         ours, theirs = pool.map(measure, (BIN, options.baseline), [options.rounds] * 2)
     print("| workload | this build | baseline | ratio of the medians |\n| --- | --- | --- | ---: |")
-    for name in WORKLOADS:
+    for name in ours:
         rounds = (" / ".join(f"{value:,.0f}" for value in counts[name]) for counts in (ours, theirs))
-        print(f"| {name} | {' | '.join(rounds)} | {statistics.median(ours[name]) / statistics.median(theirs[name]):.3f} |")
+        ratio = statistics.median(ours[name]) / statistics.median(theirs[name])
+        print(f"| {name} | {' | '.join(rounds)} | {ratio:.3f} |")
 
 
 if __name__ == "__main__":
