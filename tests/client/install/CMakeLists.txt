@@ -2,7 +2,7 @@
 cmake_minimum_required(VERSION 3.23)
 project(segue_install_test LANGUAGES CXX)
 
-find_package(Segue 0.1 REQUIRED)
+find_package(Segue 1.0 REQUIRED)
 
 foreach(example publish consume rpc_server rpc_client)
   add_executable(${example} ${EXAMPLES_DIR}/${example}.cc)

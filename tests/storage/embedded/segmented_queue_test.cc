@@ -359,7 +359,8 @@ TEST(SegmentedQueueWal, GrowsAndShrinksWithTheLoad) {
   EXPECT_LT(wal_bytes_after(3), kIdleBytes);
   for (int i = 0; i < 24; ++i) ASSERT_TRUE(queue.offer(std::string(1 << 20, 'x')).is_ok());
   EXPECT_GT(wal_bytes_after(3), 64u << 20);
-  EXPECT_LT(wal_bytes_after(120), kIdleBytes);
+  // The WAL's own thread switches to a small file, and it does not keep pace with this clock.
+  EXPECT_TRUE(eventually([&] { return wal_bytes_after(10) < kIdleBytes; }));
   EXPECT_EQ(queue.size(), 29u);
 }
 
