@@ -357,7 +357,9 @@ TEST(SegmentedQueueWal, GrowsAndShrinksWithTheLoad) {
 
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(queue.offer("tiny").is_ok());
   EXPECT_LT(wal_bytes_after(3), kIdleBytes);
+  clock.set_paused(true);  // Otherwise the rate would depend on how often the threads read it.
   for (int i = 0; i < 24; ++i) ASSERT_TRUE(queue.offer(std::string(1 << 20, 'x')).is_ok());
+  clock.set_paused(false);
   EXPECT_GT(wal_bytes_after(3), 64u << 20);
   // The WAL's own thread switches to a small file, and it does not keep pace with this clock.
   EXPECT_TRUE(eventually([&] { return wal_bytes_after(10) < kIdleBytes; }));
