@@ -49,7 +49,7 @@ def test_lists_cover_all_routers_and_name_a_silent_one(make_cluster):
     code, output, errors = run(cluster, "connection", "list")
     assert ids[0] in output and ids[1] not in output and "r2" in errors
     cluster.resume("r2")
-    eventually(lambda: ids[1] in cluster.segue("connection", "list"))
+    eventually(lambda: ids[1] in run(cluster, "connection", "list")[1])  # fails while r2 is silent
     cluster.segue("connection", "close", ids[1])
     assert ids[1] not in cluster.segue("connection", "list")
 
