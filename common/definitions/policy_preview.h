@@ -12,7 +12,7 @@ namespace segue {
 struct PolicyPreview {
   struct Change {
     std::string queue;
-    /// For example "max-length: none -> 1000".
+    /// Each changed setting with its old and new value, such as "max-length: none -> 1000".
     std::vector<std::string> settings;
   };
 

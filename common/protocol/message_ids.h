@@ -22,7 +22,7 @@ std::string_view find_group_id(std::string_view header);
 /// an integer.
 std::string_view find_header(std::string_view header, std::string_view name);
 
-/// Returns a result of find_header() as text.
+/// Converts a value from find_header() to text. An integer becomes its decimal digits.
 std::string header_text(std::string_view value);
 
 /// Returns find_header() of kDeduplicationHeader. A republished dead letter has no id, because a

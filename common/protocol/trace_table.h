@@ -39,7 +39,8 @@ class TraceTable {
     /// Adds an event to `output`, or counts it as dropped.
     void add(const v1::TraceEvent& event);
   };
-  /// Receives a matching message's index among the examined ones, and an event that describes it.
+  /// Called for each message that matches `trace`. `index` counts from the first examined message.
+  /// `event` has the message's id, exchange and routing key, and the callback fills in the rest.
   using OnMatch = std::function<void(Entry& trace, std::uint32_t index, v1::TraceEvent& event)>;
 
   /// Callers check this first, so that tracing costs nothing while it is off.

@@ -142,7 +142,7 @@ class CompiledExchanges final : private CatalogState::Listener {
 
   /// Carries out the next step of the walk's current visit.
   void step(const RoutedMessage& message, RouteWalk& walk, RoutingBudget& budget);
-  /// Adds a hop from `exchange` to each of `targets_`.
+  /// Records in `walk` that `exchange` has routed the message to each entry of `targets_`.
   void record_hops(const Exchange& exchange, RouteWalk& walk);
   void visit_alternate(RouteWalk::Visit from, RouteWalk& walk, RoutingBudget& budget);
 

@@ -18,7 +18,7 @@ namespace segue::router {
 
 namespace {
 
-/// Equals the time over which nodes average their rates, so the samples miss no traffic.
+/// Nodes average their rates over 5 seconds. A longer interval would leave traffic unsampled.
 constexpr std::int64_t kSampleIntervalMs = 5000;
 constexpr std::uint32_t kMaxHistorySeconds = 24 * 3600;
 constexpr int kMaxHistoryReads = 32;

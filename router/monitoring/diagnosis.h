@@ -8,7 +8,7 @@ namespace segue::router {
 /// messages for the longest time, and has no session if the user may not see it.
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder);
 
-/// Reduces the keys that the queue's partitions have reported to the five busiest of all.
+/// Sums each key's messages over the partitions, and keeps the five largest in `busiest_keys`.
 void rank_keys(v1::QueueDescription& queue);
 
 }  // namespace segue::router

@@ -75,7 +75,8 @@ JsonWriter& write_publishers(JsonWriter& json, const v1::ListPublishersOk& list)
 /// Base class of the commands that list something of every router's clients.
 class ClientsCommand : public SessionCommand {
  protected:
-  /// Runs `fetch`, and then prints the result of `output`. Fails if that lacks a router.
+  /// Calls `fetch`, and prints the text that `output` returns. If a router did not answer, names it
+  /// and returns a failure code.
   int list(Console& console, client::Connection& connection, const std::string& what,
            const std::function<Status(RequestSender&)>& fetch,
            const std::function<std::string()>& output) {

@@ -31,7 +31,7 @@ std::string step_text(const v1::RouteStep& step) {
   return step.note().empty() ? text : text + ": " + printable(step.note());
 }
 
-/// Returns the lines of a step and of the steps that follow from it.
+/// Formats step `index` as one line, with the steps that it leads to indented below it.
 std::string route_text(const v1::ExplainRouteOk& route, int index, const std::string& indent) {
   std::string text = indent + step_text(route.steps(index)) + "\n";
   for (int next = index + 1; next < route.steps_size(); ++next) {
