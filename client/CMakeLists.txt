@@ -10,6 +10,6 @@ target_compile_features(segue_client PUBLIC cxx_std_20)
 set_target_properties(segue_client PROPERTIES EXPORT_NAME client)
 add_library(Segue::client ALIAS segue_client)
 
-segue_install(client segue_client)
+segue_install(client segue_client segue_common)
 
 add_subdirectory(cli)

@@ -26,10 +26,23 @@ if(SEGUE_SANITIZE MATCHES "thread")
   target_include_directories(segue_proto SYSTEM BEFORE PUBLIC $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/scripts/cmake/tsan>)
 endif()
 
+# The part that storage/ uses. It is a separate library, so that an embedded queue does not depend on the libraries
+# for networking, cryptography and configuration.
+set(base_sources
+  base/checksum.cc base/checksum_avx2.cc base/range_set.cc base/status.cc base/utf8.cc
+  text/json_output.cc text/number_format.cc text/time_text.cc
+  process/log_output.cc process/logging.cc process/logging_format.cc
+  protocol/expiry.cc protocol/message_batch.cc
+  catalog/catalog_epochs.cc catalog/catalog_memory.cc catalog/packed_entries.cc)
+add_library(segue_base STATIC ${base_sources})
+target_link_libraries(segue_base PUBLIC segue_proto PkgConfig::XXHASH fmt::fmt Threads::Threads
+                                 PRIVATE $<BUILD_INTERFACE:segue_options>)
+target_compile_options(segue_base PRIVATE ${SEGUE_HARDENING})
+
 segue_library(segue_common
-  LIBRARIES segue_proto PkgConfig::ZMQ PkgConfig::XXHASH PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp
-            fmt::fmt Threads::Threads
-  COLD text process config catalog rules definitions)
+  LIBRARIES segue_base PkgConfig::ZMQ PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp
+  COLD text process config catalog rules definitions
+  EXCEPT ${base_sources})
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON)
 endif()
@@ -37,7 +50,7 @@ endif()
 set_source_files_properties(process/server_options.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
   COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Og>)
 # Public headers shared by the client and storage libraries.
-target_include_directories(segue_common PUBLIC
+target_include_directories(segue_base PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 segue_install_common()
 

@@ -47,7 +47,7 @@ function(segue_tests name)
 endfunction()
 
 segue_tests(common LIBRARIES segue_http)
-segue_tests(storage LIBRARIES segue_embedded_queue OPTIMIZE)
+segue_tests(storage LIBRARIES segue_common segue_embedded_queue OPTIMIZE)
 segue_tests(node LIBRARIES segue_node_core)
 segue_tests(router LIBRARIES segue_router_core)
 segue_tests(simulation LIBRARIES segue_node_core segue_router_core OPTIMIZE)

@@ -17,9 +17,9 @@
 #include "common/text/json_output.h"
 #include "common/text/number_format.h"
 #include "node/base/exit_codes.h"
+#include "node/tools/cluster_backup.h"
 #include "node/tools/data_check_run.h"
 #include "node/tools/data_check_text.h"
-#include "storage/backup/cluster_backup.h"
 #include "storage/catalog/catalog_db.h"
 #include "storage/directory/data_directory.h"
 #include "storage/io/posix_file_system.h"
@@ -71,7 +71,7 @@ std::string text_of(const BackupManifest& manifest, const char* action, const st
 }
 
 /// Returns an object if `root` is one node's directory, and an array if it is their parent.
-std::string json_of(const std::vector<storage::CopiedNode>& nodes, const std::string& root) {
+std::string json_of(const std::vector<CopiedNode>& nodes, const std::string& root) {
   const bool is_parent = nodes.front().directory != root;
   JsonWriter json;
   if (is_parent) json.begin_array();
@@ -85,9 +85,8 @@ std::string json_of(const std::vector<storage::CopiedNode>& nodes, const std::st
   return json.take() + "\n";
 }
 
-int print_backup_result(const Result<std::vector<storage::CopiedNode>>& result,
-                        CopyProgress& progress, const char* action, const std::string& where,
-                        bool json) {
+int print_backup_result(const Result<std::vector<CopiedNode>>& result, CopyProgress& progress,
+                        const char* action, const std::string& where, bool json) {
   progress.clear();
   if (!result.is_ok()) {
     if (progress.stopped()) {
@@ -103,11 +102,10 @@ int print_backup_result(const Result<std::vector<storage::CopiedNode>>& result,
 }
 
 /// Returns the replication factor of restored nodes, or 0 if their shards have single copies.
-std::size_t restored_factor(storage::FileSystem& files,
-                            const std::vector<storage::CopiedNode>& nodes) {
+std::size_t restored_factor(storage::FileSystem& files, const std::vector<CopiedNode>& nodes) {
   constexpr std::size_t kUsualFactor = 3;
   PackedEntries newest;
-  for (const storage::CopiedNode& node : nodes) {
+  for (const CopiedNode& node : nodes) {
     auto catalog = storage::CatalogDb::peek(files, node.directory + "/catalog.db");
     if (catalog && catalog->last_index() > newest.last_index()) newest = std::move(*catalog);
   }
@@ -121,10 +119,10 @@ std::size_t restored_factor(storage::FileSystem& files,
 
 /// Writes the replication factor into the restore markers, because `segue up` has no configuration
 /// to take it from. Ignores a failure. At worst, that command then needs --replicas.
-void note_factor(storage::FileSystem& files, const std::vector<storage::CopiedNode>& nodes) {
+void note_factor(storage::FileSystem& files, const std::vector<CopiedNode>& nodes) {
   const std::size_t factor = restored_factor(files, nodes);
   if (factor == 0) return;
-  for (const storage::CopiedNode& node : nodes) {
+  for (const CopiedNode& node : nodes) {
     std::ofstream(node.directory + "/" + storage::kRestoredMarkerName) << factor << '\n';
   }
 }
@@ -135,14 +133,14 @@ int run_backup(const std::string& directory, const std::string& target, bool jso
   storage::PosixFileSystem files;
   const SystemClock clock;
   CopyProgress progress("copied");
-  const auto copied = storage::back_up_nodes(files, clock, directory, target, std::ref(progress));
+  const auto copied = back_up_nodes(files, clock, directory, target, std::ref(progress));
   return print_backup_result(copied, progress, "backup of", target, json);
 }
 
 int run_restore(const std::string& backup, const std::string& directory, bool json) {
   storage::PosixFileSystem files;
   CopyProgress progress("restored");
-  const auto copied = storage::restore_nodes(files, backup, directory, std::ref(progress));
+  const auto copied = restore_nodes(files, backup, directory, std::ref(progress));
   if (copied) note_factor(files, *copied);
   return print_backup_result(copied, progress, "restored", directory, json);
 }

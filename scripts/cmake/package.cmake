@@ -10,7 +10,7 @@ write_basic_package_version_file(${CMAKE_BINARY_DIR}/SegueConfigVersion.cmake
 
 # Defines the component "common", which every other component installs as a dependency.
 function(segue_install_common)
-  install(TARGETS segue_common segue_proto EXPORT SegueCommonTargets ARCHIVE DESTINATION lib
+  install(TARGETS segue_base segue_proto EXPORT SegueCommonTargets ARCHIVE DESTINATION lib
           COMPONENT common)
   install(EXPORT SegueCommonTargets NAMESPACE Segue:: DESTINATION ${SEGUE_PACKAGE_DIR}
           COMPONENT common)
