@@ -20,7 +20,6 @@ NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& 
   options.hello.set_kind(v1::PEER_KIND_ROUTER);
   options.hello.set_id(self.id);
   options.hello.set_endpoint(self.endpoint);
-  options.hello.set_accepts_relay(true);
   const MemoryShares shares{self.memory_limit};
   options.hello.set_total_delivery_bytes(shares.delivery_bytes());
   options.hello.set_incarnation(incarnation);

@@ -59,7 +59,6 @@ struct LinkServer::Peer {
   std::string route;
   Link link;
   PeerIdentity identity;
-  bool accepts_relay = false;
   PeerOutbox outbox;
   bool dirty = false;
   bool is_beside_light_publisher = false;  // to be reported in the next confirm
@@ -175,7 +174,6 @@ v1::NodeFrame LinkServer::hello_reply() const {
   ok->set_catalog_leader(state_.leads_catalog());
   ok->set_publish_window_bytes(options_.publish_window_bytes);
   ok->set_pid(options_.pid);
-  ok->set_monitors(true);
   ok->set_machine(options_.machine);
   *ok->mutable_state() = state_;
   ok->set_catalog_history(applied_.history);
@@ -216,7 +214,6 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.total_delivery_bytes(),
                    hello.endpoint()};
   peer.state_sent_at = now_;
-  peer.accepts_relay = hello.kind() == v1::PEER_KIND_ROUTER && hello.accepts_relay();
   peer.identity.link_id = options_.incarnation + id.value;
   reply.mutable_hello_ok()->set_link_id(peer.identity.link_id);
   peers_.emplace(id, std::move(created));
@@ -301,11 +298,13 @@ void LinkServer::hold(Peer& peer, WireMessage message) {
 }
 
 void LinkServer::relay(Peer& sender, v1::Relay& message) {
-  if (!sender.accepts_relay) return;
+  if (sender.identity.kind != v1::PEER_KIND_ROUTER) return;
   v1::NodeFrame frame;
   v1::Relay& passed = *frame.mutable_relay() = std::move(message);
   for (const auto& [id, peer] : peers_) {
-    if (!peer->accepts_relay || peer->failed || peer->identity.id != passed.router()) continue;
+    if (peer->identity.kind != v1::PEER_KIND_ROUTER || peer->failed ||
+        peer->identity.id != passed.router())
+      continue;
     passed.set_router(sender.identity.id);
     return transmit(*peer, frame, {});
   }

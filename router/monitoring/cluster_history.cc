@@ -91,9 +91,6 @@ bool ClusterHistory::is_recorder() const {
 }
 
 void ClusterHistory::on_tick() {
-  if (std::ranges::none_of(nodes_.all(),
-                           [](const auto& entry) { return entry.second->hello.monitors(); }))
-    return;
   if (time_.now >= next_look_ && catalog_.ready()) {
     next_look_ = time_.now + std::chrono::seconds(1);
     const v1::ClusterStatusOk status = report_();
@@ -144,7 +141,7 @@ void ClusterHistory::add_queues(NodeRequests::Replies& replies, v1::HistoryRecor
 bool ClusterHistory::store(const v1::HistoryRecord& record) {
   bool stored = false;
   for (const auto& [id, node] : nodes_.all()) {
-    if (!node->up || !node->hello.monitors()) continue;
+    if (!node->up) continue;
     v1::QueueRequest request;  // its id of 0 makes the router ignore the reply
     *request.mutable_record_history() = record;
     node->outbox.queue_request(std::move(request), {});

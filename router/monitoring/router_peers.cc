@@ -17,7 +17,7 @@ constexpr std::size_t kMaxRunningGathers = 8;
 std::map<std::string, Node*> RouterPeers::other_routers() const {
   std::map<std::string, Node*> routers;
   for (const auto& [id, node] : nodes_.all()) {
-    if (!node->up || !node->hello.monitors()) continue;
+    if (!node->up) continue;
     for (const std::string& router : node->state.routers()) {
       if (router == router_id_) continue;
       // The node that spoke last is the least likely to have failed.

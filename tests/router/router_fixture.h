@@ -64,6 +64,19 @@ class FakeNode final : public NodeChannel {
 
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override {
     if (fail_send) return fail_send();
+    if (frame.has_queue_requests()) {
+      // The history sends requests on a timer, which would appear among those of every test.
+      auto& queued = *frame.mutable_queue_requests()->mutable_requests();
+      for (const v1::QueueRequest& request : queued) {
+        if (request.has_sample_queues())
+          samples.add_replies()->set_request_id(request.request_id());
+      }
+      const auto is_for_history = [](const v1::QueueRequest& request) {
+        return request.has_record_history() || request.has_sample_queues();
+      };
+      queued.erase(std::remove_if(queued.begin(), queued.end(), is_for_history), queued.end());
+      if (queued.empty()) return;
+    }
     Sent sent{std::move(frame), {}};
     for (const SharedBytes& chunk : bodies) sent.bodies += chunk.view();
     frames.push_back(std::move(sent));
@@ -131,6 +144,7 @@ class FakeNode final : public NodeChannel {
     return result;
   }
 
+  v1::QueueReplies samples;  // the unsent replies to the history's requests
   /// If set, send() drops the frame and calls this function instead.
   std::function<void()> fail_send;
   std::function<void()> on_reset = [] { ADD_FAILURE() << "the link was reset"; };
@@ -326,6 +340,11 @@ class RouterFixture : public ::testing::Test {
     clock.advance(by);
     router->on_tick();
     router->end_iteration();
+    for (FakeNode* node : {&n1, &n2}) {
+      v1::NodeFrame frame;
+      *frame.mutable_queue_replies() = std::exchange(node->samples, {});
+      if (!frame.queue_replies().replies().empty()) from_node(node == &n1 ? "n1" : "n2", frame);
+    }
   }
 
   ManualClock clock;
