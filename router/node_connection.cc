@@ -42,6 +42,10 @@ void NodeConnection::on_down(const Status& /*reason*/) {
   router_.on_node_down(link_.node_id(), link_.why_down());
 }
 
+void NodeConnection::on_attempt_failed() {
+  router_.on_node_down(link_.node_id(), link_.why_down());
+}
+
 void NodeConnection::on_frame(v1::NodeFrame& frame, SharedBytes bodies) {
   while (!unacknowledged_.empty() && unacknowledged_.front().frame <= frame.link().acknowledged()) {
     acknowledged_at_ms_ = unacknowledged_.front().wall_ms;

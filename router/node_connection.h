@@ -43,6 +43,7 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   void note_send_time();
   void on_up(const v1::PeerHelloOk& hello) override;
   void on_down(const Status& reason) override;
+  void on_attempt_failed() override;
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
   Router& router_;

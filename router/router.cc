@@ -356,11 +356,11 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
 void Router::on_node_down(const std::string& id, const std::string& reason) {
   update_time();
   Node* node = components_->nodes.find(id);
-  if (node == nullptr || !node->up) return;
-  node->up = false;
+  if (node == nullptr) return;
+  node->down_reason = reason;
+  if (!std::exchange(node->up, false)) return;
   components_->catalog_leader.forget(*node);
   components_->node_went_down = true;
-  node->down_reason = reason;
   node->outbox.clear();
   components_->log.warn("node_down", {{"node", id}, {"reason", reason}});
   components_->node_requests.on_node_down(*node);

@@ -71,6 +71,7 @@ class Router {
   /// it also reads the clock.
   SessionCore& session_core();
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
+  /// For a node that is already down, only records the new reason.
   void on_node_down(const std::string& node, const std::string& reason);
   /// Handles a frame received from `node`. May move data out of `frame`. Returns an error if the
   /// frame is invalid. The caller must then reconnect to the node.

@@ -197,7 +197,11 @@ void NodeLink::go_down(const Status& reason, const std::string& why, TimePoint n
   }
   last_error_ = reason;
   why_down_ = why;
-  if (was_up) events_.on_down(reason);
+  if (was_up) {
+    events_.on_down(reason);
+  } else {
+    events_.on_attempt_failed();
+  }
 }
 
 Duration NodeLink::next_backoff() {

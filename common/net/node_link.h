@@ -61,9 +61,10 @@ class NodeLink {
     /// Called when the handshake completes. A changed `hello.incarnation()` means the node
     /// restarted.
     virtual void on_up(const v1::PeerHelloOk& hello) = 0;
-    /// Called when an established connection fails or is reset. Not called for a failed connection
-    /// attempt.
+    /// Called when an established connection fails or is reset.
     virtual void on_down(const Status& reason) = 0;
+    /// Called when a connection attempt fails. why_down() returns the cause.
+    virtual void on_attempt_failed() {}
     /// Called for every frame except hello, heartbeat and close. `frame` is valid only during the
     /// call and may be moved from. `bodies` may be retained.
     virtual void on_frame(v1::NodeFrame& frame, SharedBytes bodies) = 0;

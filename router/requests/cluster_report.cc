@@ -144,6 +144,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_id(id);
     description.set_endpoint(node->endpoint);
     description.set_connected(node->up);
+    description.set_down_reason(node->down_reason);
     description.set_silent_ms(milliseconds_since(node->last_frame_at));
     std::uint32_t shards = 0;
     for (std::uint32_t shard = 0; shard < catalog_.state().shard_count(); ++shard) {

@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 #include <optional>
+#include <regex>
 
 #include "common/net/zmq_socket.h"
 #include "tests/fakes/eventually.h"
@@ -536,6 +537,25 @@ TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   EXPECT_NE(down.out.find("n1    DOWN for "), std::string::npos) << down.out;
   EXPECT_NE(down.out.find(" on n1 are blocked: node n1 is not reachable"), std::string::npos)
       << down.out;
+}
+
+TEST_F(SegueTool, StatusShowsWhyANodeRefusesTheRouter) {
+  TestCluster cluster({.routers = 1, .nodes = 2, .shards = 8});
+  cluster.start_all();
+  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
+  cluster.kill("n2");
+  const std::string other_config = cluster.directory() + "/other.yaml";
+  std::ofstream(other_config) << fmt::format(
+      "cluster: other\nrouters: [{{id: r1, endpoint: 'ipc://{0}/unused'}}]\n"
+      "nodes: [{{id: n2, endpoint: '{1}'}}]\nstorage: {{data_dir: '{0}/other'}}\n",
+      cluster.directory(), cluster.endpoint("n2"));
+  const Process node("segue-node", {"--config", other_config, "--id", "n2"});
+  const std::regex reason("Node n2 is down: .*node n2 belongs to cluster 'other'");
+  CommandResult status;
+  EXPECT_TRUE(eventually([&] {
+    status = run({"status", "--router", cluster.endpoint("r1")});
+    return std::regex_search(status.out, reason);
+  })) << status.out;
 }
 
 TEST_F(SegueTool, ConsumeKeepsUnwrittenMessagesOnABrokenPipe) {

@@ -67,7 +67,8 @@ def test_a_rolling_upgrade_is_refused_and_can_be_finished_offline(load, majority
     cluster.wait_for_log("r2", "link_down node=n1 .*version 3, but node n1 uses version 1")
     wait_for_confirms(load)  # from the old processes
     assert re.search(r"^n3 +DOWN", cluster.segue("status", code=1), re.M)
-    assert re.search(r"^n1 +DOWN", cluster.segue("status", "--router", cluster.endpoint("r2"), code=1), re.M)
+    upgraded = cluster.segue("status", "--router", cluster.endpoint("r2"), code=1)
+    assert re.search(r"^Node n1 is down: .*version 3, but node n1 uses version 1", upgraded, re.M)
     if majority:
         cluster.restart("n2")
         cluster.wait_for_log("n2", "peer_refused .*version 1, but node n2 uses version 3")

@@ -324,6 +324,10 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
         printable(fmt::format("{}", fmt::join(router.unreachable_nodes(), ", "))));
   }
   for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (!node.down_reason().empty()) {
+      out +=
+          fmt::format("\nNode {} is down: {}", printable(node.id()), printable(node.down_reason()));
+    }
     if (!node.blocked_reason().empty()) {
       out += fmt::format("\n{} is blocking publishes: {}", printable(node.id()),
                          printable(node.blocked_reason()));
@@ -390,7 +394,7 @@ void write_nodes(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
     json.field("unacked", node.unacked());
     json.field("memory_bytes", node.memory_bytes()).field("memory_limit", node.memory_limit());
     json.field("disk_free_bytes", node.disk_free_bytes()).field("wal_bytes", node.wal_bytes());
-    json.field("blocked_reason", node.blocked_reason());
+    json.field("blocked_reason", node.blocked_reason()).field("down_reason", node.down_reason());
     json.field("state", membership_state(cluster, node));
     json.field("catalog_leader", node.id() == cluster.catalog_leader());
     if (const auto bytes = shard_bytes_on(cluster, node.id())) json.field("bytes", *bytes);
