@@ -60,11 +60,10 @@ Status each_session(RequestSender& session, v1::ListSessions filter,
                      visit, [&](const auto& last) { next.set_after(last.id()); });
 }
 
-Status each_consumer(RequestSender& session, const std::string& queue,
+Status each_consumer(RequestSender& session, v1::ListConsumers filter,
                      const Visit<v1::ConsumerDescription>& visit) {
   v1::Request request;
-  v1::ListConsumers& next = *request.mutable_list_consumers();
-  next.set_queue(queue);
+  v1::ListConsumers& next = *request.mutable_list_consumers() = std::move(filter);
   next.set_all_routers(true);
   return visit_pages(session, request, &v1::Reply::list_consumers_ok,
                      &v1::ListConsumersOk::consumers, visit,

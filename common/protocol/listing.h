@@ -31,7 +31,7 @@ Status each_user(RequestSender& session, const OnlyName& name,
 /// These two cover all routers.
 Status each_session(RequestSender& session, v1::ListSessions filter,
                     const Visit<v1::SessionDescription>& visit);
-Status each_consumer(RequestSender& session, const std::string& queue,
+Status each_consumer(RequestSender& session, v1::ListConsumers filter,
                      const Visit<v1::ConsumerDescription>& visit);
 
 // These cover the session's current virtual host.

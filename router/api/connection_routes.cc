@@ -181,12 +181,19 @@ Result<std::uint64_t> connection_in_path(const Call& call) {
 }
 
 Status add_consumers(Call& call, const std::string& queue, const AddRow& add) {
-  const Result<std::uint64_t> id = connection_in_path(call);
-  return each_consumer(call.session, queue, [&](const v1::ConsumerDescription& consumer) -> Status {
-    if (call.has("vhost") && consumer.session().vhost() != call["vhost"]) return {};
-    if (call.has("name") && (!id || consumer.session().id() != *id)) return {};
-    return add(consumer.queue(), consumer_json(consumer));
-  });
+  v1::ListConsumers filter;
+  filter.set_queue(queue);
+  if (call.has("name")) {
+    const Result<std::uint64_t> id = connection_in_path(call);
+    if (!id || *id == 0) return {};
+    filter.set_session(*id);
+  }
+  return each_consumer(call.session, filter,
+                       [&](const v1::ConsumerDescription& consumer) -> Status {
+                         if (call.has("vhost") && consumer.session().vhost() != call["vhost"])
+                           return {};
+                         return add(consumer.queue(), consumer_json(consumer));
+                       });
 }
 
 Routes connection_routes() {

@@ -190,6 +190,7 @@ v1::ListConsumersOk LocalClients::list_consumers(const v1::RouterQuery& query) c
   std::vector<const Consumer*> found = consumers_of(query.vhost(), request.queue());
   std::erase_if(found, [&](const Consumer* consumer) {
     return consumer_base_ + consumer->id.value <= request.after() ||
+           (request.session() != 0 && consumer->session.value != request.session()) ||
            catalog_.state().find_queue(consumer->queue) == nullptr ||
            !shows(query, sessions_.find(consumer->session));
   });

@@ -54,6 +54,19 @@ def test_lists_cover_all_routers_and_name_a_silent_one(make_cluster):
     assert ids[1] not in cluster.segue("connection", "list")
 
 
+def test_show_lists_only_the_consumers_of_one_connection(cluster):
+    for queue in "ab":
+        cluster.segue("queue", "declare", queue)
+        cluster.spawn("consume", queue)
+    eventually(lambda: len(listed(cluster, "consumer")) == 2)
+    for consumer in listed(cluster, "consumer"):
+        shown = json.loads(cluster.segue("connection", "show", consumer["connection"], "--json"))
+        assert shown["id"] == consumer["connection"]
+        assert shown["consumers"] == [{"queue": consumer["queue"], "unacked": 0, "held_ms": 0}]
+        over_http = cluster.get(f"connections/{consumer['connection'].split('/')[1]}/consumers")
+        assert [found["queue"]["name"] for found in over_http] == [consumer["queue"]]
+
+
 def test_close_ends_one_connection(cluster):
     cluster.segue("queue", "declare", "q")
     for _ in range(2):

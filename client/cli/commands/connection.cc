@@ -165,10 +165,13 @@ class ConnectionShow final : public ClientsCommand {
             session_ = session;
             return Status();
           }));
-      SEGUE_RETURN_IF_ERROR(each_consumer(sender, "", [&](const v1::ConsumerDescription& consumer) {
-        if (consumer.session().id() == id) consumers_.push_back(consumer);
-        return Status();
-      }));
+      v1::ListConsumers own;
+      own.set_session(id);
+      SEGUE_RETURN_IF_ERROR(
+          each_consumer(sender, own, [&](const v1::ConsumerDescription& consumer) {
+            consumers_.push_back(consumer);
+            return Status();
+          }));
       v1::ListPublishers wanted;
       wanted.set_session(id);
       return list_publishers(sender, wanted, destinations_);
@@ -315,9 +318,11 @@ class ConsumerList final : public ClientsCommand {
       json_ ? add_object(consumer) : add_row(consumer);
       return Status();
     };
+    v1::ListConsumers filter;
+    filter.set_queue(queue_);
     return list(
         console, connection, "list the consumers",
-        [&](RequestSender& sender) { return each_consumer(sender, queue_, add); },
+        [&](RequestSender& sender) { return each_consumer(sender, filter, add); },
         [&] { return json_ ? array_.end_array().take() + "\n" : table_.text(); });
   }
 
