@@ -164,15 +164,16 @@ int report_start_failure(const Status& reason, ExitCode failure, const ClusterCo
 Result<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
                                                           const StartupPolicy& policy,
                                                           const Arguments& arguments) {
-  // Only a node that may start as the catalog leader reads the definitions files.
-  if (!arguments.id.empty() && !policy.may_lead_catalog(arguments.id)) {
-    return std::vector<DefinitionsDocument>();
-  }
   std::vector<std::string> paths = config.definitions;
   paths.insert(paths.end(), arguments.definitions.begin(), arguments.definitions.end());
   auto documents = first_administrator(process_environment());
-  if (!documents) return documents;
-  return load_definitions_documents(paths, *documents);
+  if (documents) documents = load_definitions_documents(paths, *documents);
+  // Any node can take over the catalog in a drain, but missing files must not keep it from
+  // starting.
+  if (!documents && !arguments.id.empty() && !policy.needs_definitions(arguments.id)) {
+    return std::vector<DefinitionsDocument>();
+  }
+  return documents;
 }
 
 int run(ClusterConfig& config, const StartupPolicy& policy,

@@ -66,7 +66,7 @@ class StandaloneStartup final : public StartupPolicy {
  public:
   explicit StandaloneStartup(const ClusterConfig& config) : config_(config) {}
 
-  bool may_lead_catalog(const std::string& node) const override {
+  bool needs_definitions(const std::string& node) const override {
     return node == config_.catalog_leader;
   }
   bool has_missed_replication(const NodeConfig&, storage::FileSystem&, Logger&,
@@ -89,7 +89,7 @@ class ReplicatedStartup final : public StartupPolicy {
  public:
   explicit ReplicatedStartup(const ClusterConfig& config) : config_(config) {}
 
-  bool may_lead_catalog(const std::string& /*node*/) const override { return true; }
+  bool needs_definitions(const std::string& /*node*/) const override { return true; }
 
   bool has_missed_replication(const NodeConfig& node, storage::FileSystem& files, Logger& log,
                               const Pause& pause) const override {

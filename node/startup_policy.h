@@ -22,8 +22,8 @@ class StartupPolicy {
   static std::unique_ptr<StartupPolicy> create(const ClusterConfig& config);
   virtual ~StartupPolicy() = default;
 
-  /// Returns true if `node` may start as the catalog leader.
-  virtual bool may_lead_catalog(const std::string& node) const = 0;
+  /// Returns true if `node` must not start without the configured definitions files.
+  virtual bool needs_definitions(const std::string& node) const = 0;
   /// Returns true if etcd has records of this cluster, but the node's catalog is empty or predates
   /// them. May block until etcd answers.
   virtual bool has_missed_replication(const NodeConfig& node, storage::FileSystem& files,

@@ -140,9 +140,24 @@ TEST_F(DefinitionsAtStart, InvalidFileFailsLeaderStartupAndConfigCheck) {
   EXPECT_NE(gone.stderr_text().find("cannot read the definitions '"), std::string::npos)
       << gone.stderr_text();
   EXPECT_FALSE(std::filesystem::exists(cluster_.data_dir("n1")));
-  // Followers do not read the definitions.
+  // The other nodes do not need the files.
   Process other("segue-node", {"--config", cluster_.config(), "--id", "n2", "--check"});
   EXPECT_EQ(other.wait(), 0) << other.stderr_text();
+}
+
+TEST_F(DefinitionsAtStart, AreAppliedByANodeThatHasTakenOverTheCatalog) {
+  write("a.yaml", queues(1));
+  cluster_.start_all();
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  ASSERT_TRUE(cluster_.succeeds({"node", "drain", "n1", "--wait"}));
+  write("a.yaml", queues(2));
+  for (const char* node : {"n2", "n3"}) {
+    cluster_.kill(node);
+    cluster_.start(node);
+  }
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  EXPECT_TRUE(eventually([&] { return cluster_.connect().admin().queue_status("q1").is_ok(); }))
+      << cluster_.logs();
 }
 
 }  // namespace
