@@ -33,8 +33,12 @@ Status check_backup_target(const storage::BackupOptions& options) {
   std::error_code error;
   const auto directory = std::filesystem::weakly_canonical(options.allowed_below, error);
   const auto target = std::filesystem::weakly_canonical(options.target, error);
+  if (error) {
+    return Status(Code::kPreconditionFailed, fmt::format("cannot access backup target {}: {}",
+                                                         options.target, error.message()));
+  }
   const auto between = target.lexically_relative(directory);
-  if (!error && !between.empty() && *between.begin() != ".." && *between.begin() != ".") return {};
+  if (!between.empty() && *between.begin() != ".." && *between.begin() != ".") return {};
   return Status(Code::kPreconditionFailed,
                 fmt::format("backup target {} is not inside {}; choose a path under this node's "
                             "storage.backup_directory",
