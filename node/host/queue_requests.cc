@@ -323,23 +323,21 @@ void QueueRequests::remove_message(PeerId peer, const v1::QueueRequest& request,
   const v1::RemoveMessage& wanted = request.remove_message();
   const Sequence sequence = QueueBrowse::sequence_of(wanted.position());
   Lane* const lane = queues_.find(QueueId{wanted.lane()});
-  const char* const obstacle =
-      queue.settings.stream ? "it is a stream"
-      : wanted.generation() != shards_.of(queue).transient_id
-          ? "its shard has restarted; browse it again"
-      : lane == nullptr || lane->parent != &queue || lane->schedule ||
-              !lane->messages.is_ready(sequence, disk_)
-          ? "the message is with a consumer, waits for a retry, or has left"
-          : nullptr;
-  if (obstacle != nullptr) {
+  const auto refuse = [&](std::string_view obstacle) {
     *answer.reply.mutable_error() = status_error(
         Code::kNotFound, queue.display_name(),
         fmt::format("cannot remove the message from queue {}: {}", queue.display_name(), obstacle));
-  }
-  if (obstacle != nullptr || wanted.dry_run())
-    return output_.queue_reply(peer, std::move(answer.reply), {});
+    output_.queue_reply(peer, std::move(answer.reply), {});
+  };
+  if (queue.settings.stream) return refuse("it is a stream");
+  if (wanted.generation() != shards_.of(queue).transient_id)
+    return refuse("its shard has restarted; browse it again");
+  if (lane == nullptr || lane->parent != &queue || lane->schedule ||
+      !lane->messages.is_ready(sequence, disk_))
+    return refuse("the message is with a consumer, waits for a retry, or has left");
+  if (wanted.dry_run()) return output_.queue_reply(peer, std::move(answer.reply), {});
   const NumberRange range{sequence.value, sequence.value};
-  const std::vector<NumberRange> taken = lane->messages.take_expired({range});
+  const std::vector<NumberRange> taken = lane->messages.withdraw({range});
   SEGUE_CHECK(taken.size() == 1);
   ++lane->messages.stats().settled;
   ShardSettler& settler = shards_.of(queue).settler;

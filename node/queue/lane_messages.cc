@@ -565,7 +565,7 @@ std::optional<NumberRange> LaneMessages::take_head(std::uint64_t max_count,
   return head;
 }
 
-std::vector<NumberRange> LaneMessages::take_expired(const std::vector<NumberRange>& found) {
+std::vector<NumberRange> LaneMessages::withdraw(const std::vector<NumberRange>& found) {
   std::vector<NumberRange> taken;
   if (found.empty()) return taken;
   std::uint64_t count = 0;

@@ -211,10 +211,9 @@ class LaneMessages {
   /// if no message is ready.
   std::optional<NumberRange> take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
                                        const storage::MessageStore& disk);
-  /// Withdraws expired messages from delivery and returns their ranges. `found` must list only
-  /// expired, unsettled messages. Those that are not ready, such as unacknowledged ones, are
-  /// skipped.
-  std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
+  /// Withdraws messages from delivery and returns their ranges. `found` must list only unsettled
+  /// messages. Those that are not ready, such as unacknowledged ones, are skipped.
+  std::vector<NumberRange> withdraw(const std::vector<NumberRange>& found);
   void take_expired(const MessageRun& run) { take_ready(run); }
   /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
   /// on the sub-queue that holds delayed messages.

@@ -146,7 +146,7 @@ LaneMessages::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uin
 
 void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   if (found.empty()) return;
-  for (const NumberRange& range : lane.messages.take_expired(found)) {
+  for (const NumberRange& range : lane.messages.withdraw(found)) {
     remove(lane, range, RemovalReason::kExpired);
   }
   context_.queues.note_memory(lane);
