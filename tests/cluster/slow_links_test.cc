@@ -121,6 +121,21 @@ TEST_F(SlowLinks, ANodeLinkCarriesAMessageThatOutlastsEveryTimeout) {
   EXPECT_EQ(relay.connections(), connections) << cluster_.logs();
 }
 
+TEST_F(SlowLinks, AnIdleConsumeWaitsForAMessageThatIsStillArriving) {
+  cluster_.start_all();
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  const std::string body(2 * SlowRelay::kBytesPerSecond, 'x');
+  client::Connection connection = cluster_.connect();
+  ASSERT_TRUE(connection.admin().declare_queue("q"));
+  ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), body));
+  ASSERT_TRUE(connection.publisher().wait_for_confirms());
+  const SlowRelay relay(cluster_.endpoint("r1"));
+  Process consume("segue", {"consume", "q", "--no-ack", "--idle", "200ms", "--raw", "--router",
+                            relay.endpoint()});
+  EXPECT_EQ(consume.wait(), 0) << consume.stderr_text();
+  EXPECT_EQ(consume.stdout_text().size(), body.size());
+}
+
 TEST_F(SlowLinks, APausedNodeDeletesNothing) {
   expect_nothing_lost_in_pause_of("n1");
 }

@@ -177,8 +177,11 @@ class ConsumeCommand final : public SessionCommand {
       poll_queue_status(connection);
       if (until_empty_ && is_drained(connection, consumer, queue_))
         return finish_early(console, plan);
-      if (idle_given_ && steady_clock::now() - last_message >= idle_ && !connection.congested())
-        return finish_early(console, plan);
+      if (!idle_given_ || steady_clock::now() - last_message < idle_) continue;
+      // A message may still be crossing a slow link. It arrives before the reply to a new request.
+      if (connection.state() == client::ConnectionState::kConnected)
+        (void)connection.admin().queue_status(queue_);
+      if (consumer.buffered() == 0) return finish_early(console, plan);
     }
     return kExitOk;
   }
