@@ -266,8 +266,8 @@ void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches
                        v1::QueueDescription& to) {
   const auto by_policy = applicable_settings(queue, matches);
   const v1::QueueDefinition effective = with_policies(queue, matches);
-  std::map<std::string, v1::FieldValue> all(effective.arguments().begin(),
-                                            effective.arguments().end());
+  const Arguments arguments = effective_arguments(effective);
+  std::map<std::string, v1::FieldValue> all(arguments.begin(), arguments.end());
   if (const auto limit = delivery_limit_of(effective)) {
     all[std::string(kDeliveryLimit.name)].set_int_value(*limit);
   }

@@ -50,6 +50,12 @@ def deliveries(channel, queue):
     return 5
 
 
+def test_an_ignored_argument_is_not_shown_as_effective(cluster, channel):
+    channel.declare("k", arguments={"x-message-tll": 5, "x-max-length": 7})
+    shown = json.loads(cluster.segue("queue", "show", "k", "--json"))
+    assert [setting["name"] for setting in shown["effective"]] == ["x-max-length"]
+
+
 def test_a_higher_policy_exempts_a_queue_unless_it_inherits(cluster, channel):
     put(cluster, "all", "", {"message-ttl": 0})
     put(cluster, "keep", "^q", {"max-length": 9}, priority=1)
