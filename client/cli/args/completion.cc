@@ -51,8 +51,7 @@ std::string bash_offer(OptionTable::Names names, const std::vector<std::string>&
   if (names == OptionTable::Names::kQueues) return "_segue_queues \"$current\"";
   if (names == OptionTable::Names::kExchanges) return "_segue_exchanges \"$current\"";
   if (words.empty()) return {};
-  return fmt::format("mapfile -t COMPREPLY < <(compgen -W '{}' -- \"$current\")",
-                     fmt::join(words, " "));
+  return fmt::format("_segue_words '{}' \"$current\"", fmt::join(words, " "));
 }
 
 // Returns the suggestions for a value, in the form that fish's `complete -a` expects.
@@ -100,6 +99,11 @@ _segue_names() {
     COMPREPLY+=("$name")
   done < <("$@" --names --timeout 1s 2>/dev/null)
 }
+# _segue_words WORDS WORD completes WORD from a list. This script also runs in zsh, which has no mapfile.
+_segue_words() {
+  local word
+  for word in $(compgen -W "$1" -- "$2"); do COMPREPLY+=("$word"); done
+}
 _segue_queues() { _segue_names "$1" segue queue list; }
 _segue_exchanges() { _segue_names "$1" segue exchange list; }
 _segue() {
@@ -123,7 +127,7 @@ constexpr const char* kBashCount = R"(
 
 constexpr const char* kBashTail = R"(
   # Without a match the shell completes file names.
-  mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
+  _segue_words "$words" "$current"
 }
 complete -o default -F _segue segue
 )";
@@ -186,7 +190,7 @@ std::string bash_completion(const std::vector<CommandEntry>& table) {
   std::string out = kBashHead;
   out += fmt::format(
       "  if [[ $COMP_CWORD -eq 1 ]]; then\n"
-      "    mapfile -t COMPREPLY < <(compgen -W 'help --help --version{}' -- \"$current\")\n"
+      "    _segue_words 'help --help --version{}' \"$current\"\n"
       "    return\n"
       "  fi\n",
       first);
@@ -196,7 +200,7 @@ std::string bash_completion(const std::vector<CommandEntry>& table) {
       "    case $first in\n"
       "{}    esac\n"
       "    if [[ -n $words ]]; then\n"
-      "      mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$current\")\n"
+      "      _segue_words \"$words\" \"$current\"\n"
       "      return\n"
       "    fi\n"
       "  fi\n",
@@ -240,10 +244,13 @@ std::string bash_completion(const std::vector<CommandEntry>& table) {
 }
 
 std::string zsh_completion(const std::vector<CommandEntry>& table) {
-  return "# Completion of `segue` for zsh. Load it with:  source <(segue completion zsh)\n"
-         "autoload -U +X compinit && compinit -u\n"
+  // From a directory in $fpath, zsh runs the script as the function _segue at the first Tab.
+  return "#compdef segue\n"
+         "# Completion of `segue` for zsh. Load it with:  source <(segue completion zsh)\n"
+         "(( $+functions[compdef] )) || { autoload -U +X compinit && compinit -u; }\n"
          "autoload -U +X bashcompinit && bashcompinit\n" +
-         bash_completion(table);
+         bash_completion(table) +
+         "if [[ $funcstack[1] == _segue ]]; then _bash_complete -o default -F _segue; fi\n";
 }
 
 std::string fish_completion(const std::vector<CommandEntry>& table) {
