@@ -21,11 +21,14 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue
 COPY --from=build /out/ /usr/local/bin/
+COPY --from=build /licenses/ /usr/share/licenses/segue/
 COPY deploy/make-secrets.sh deploy/standalone/cluster.yaml /etc/segue/
 COPY deploy/standalone/start.sh /usr/local/bin/segue-standalone
-# A new volume takes the owner of the directory that it is mounted on.
-RUN install -d -o segue -g segue -m 700 /etc/segue/secrets /backup
-USER segue
+# A new volume takes the owner and mode of the directory that it is mounted on. Mode 1777 allows any --user.
+RUN install -d -o segue -g segue -m 700 /etc/segue/secrets \
+    && install -d -o segue -g segue -m 1777 /var/lib/segue /backup
+USER 10001
+ENV HOME=/var/lib/segue
 VOLUME /var/lib/segue
 # By convention, routers listen on 5680 and nodes on 7101. AMQP is on 5672, the console on 15672, and
 # metrics on 15692.

@@ -65,26 +65,49 @@ start -v "$name:/var/lib/segue"
 log_in admin "$password"
 segue consume orders --count 1000 </dev/null | cmp - "$work/sent" || fail "the messages differ after the restart"
 
+say "ignoring a password for a volume that has users"
+start -v "$name:/var/lib/segue" -e SEGUE_ADMIN_PASSWORD=another-password
+expect_output 'the login in the environment is ignored' log
+quietly podman exec --user 0 "$name" segue status
+
+say "starting on restored data"
+quietly podman stop "$name"
+quietly podman run --rm -v "$name:/var/lib/segue" "$image" bash -ec 'cd; segue backup n1 /backup/n1
+  find . -mindepth 1 -delete; segue restore /backup/n1 n1'
+start -v "$name:/var/lib/segue"
+[[ $(log) != *'Log in as'* ]] || fail "a password was generated for a broker that has users"
+log_in admin "$password"
+
 say "checking that the container exits when its node dies"
 # shellcheck disable=SC2016  # expanded in the container
 podman exec "$name" bash -c 'kill -KILL "$(grep -lx segue-node /proc/*/comm | cut -d / -f 3)"' || true
 [ "$(podman wait "$name")" = 137 ] || fail "the exit code does not report the node's death"
 
-say "starting with RabbitMQ's variables and a memory limit"
-start --memory 2000m -e RABBITMQ_DEFAULT_USER=guest -e 'RABBITMQ_DEFAULT_PASS=a "b\ c' -e RABBITMQ_DEFAULT_VHOST=shop
+say "starting with RabbitMQ's variables, a memory limit and another user"
+start --memory 2000m --user 12345 \
+  -e RABBITMQ_DEFAULT_USER=guest -e 'RABBITMQ_DEFAULT_PASS=a "b\ c' -e RABBITMQ_DEFAULT_VHOST=shop
 [[ $(log) != *'Log in as'* ]] || fail "a password was generated"
 log_in guest 'a "b\ c' shop
 for mebibytes in 1100 500; do expect_output "\"memory_limit\":$((mebibytes << 20))" segue status --json; done
 
 say "starting with a definitions file"
 cat >"$work/definitions.json" <<'END'
-{"users": [{"name": "admin", "password": "from-the-file", "tags": "administrator"}],
+{"users": [{"name": "admin", "password": "from-the-file", "tags": "administrator"},
+           {"name": "guest", "password": "guest", "tags": "administrator"}],
  "queues": [{"name": "defined", "vhost": "/", "durable": true}]}
 END
 chmod 644 "$work/definitions.json"
 start -v "$work/definitions.json:/etc/segue/definitions.json:ro"
 log_in admin from-the-file
-expect_output defined podman exec -e SEGUE_USER=admin -e SEGUE_PASSWORD=from-the-file "$name" segue queue list
+expect_refusal ACCESS_REFUSED amqp-get "${amqp[@]}" --username guest --password guest --queue defined
+expect_output defined segue queue list
 echo '{"queues": 7}' >"$work/definitions.json"
 expect_refusal definitions.json podman run --rm -v "$work/definitions.json:/etc/segue/definitions.json:ro" "$image"
+
+say "checking the exit code of a router that cannot start"
+sed 's|/router.key|/missing.key|' deploy/standalone/cluster.yaml >"$work/cluster.yaml"
+chmod 644 "$work/cluster.yaml"
+code=0
+podman run --rm -v "$work/cluster.yaml:/etc/segue/cluster.yaml:ro" "$image" >/dev/null 2>&1 || code=$?
+[ $code = 78 ] || fail "the exit code is $code"
 say "standalone: all checks passed"

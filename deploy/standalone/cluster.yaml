@@ -22,8 +22,8 @@ http:
 security:
   require_login: true
   router_key_file: /var/lib/segue/router.key
-  # The user guest exists only if you ask for it, and its clients are never inside the container.
-  allow_remote_guest: true
+  # segue-standalone sets this variable if the first user is guest.
+  allow_remote_guest: ${SEGUE_ALLOW_REMOTE_GUEST:-false}
 
 storage:
   data_dir: /var/lib/segue

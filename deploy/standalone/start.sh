@@ -7,24 +7,38 @@ umask 077
 readonly config=/etc/segue/cluster.yaml
 readonly data=/var/lib/segue
 readonly generated_password=$data/admin-password
+readonly login_file=$data/.config/segue/config.json
 
 json_string() {
   local text=${1//\\/\\\\}
+  text=${text//$'\t'/\\t}
+  text=${text//$'\n'/\\n}
   printf '"%s"' "${text//\"/\\\"}"
 }
 
 if [ ! -w $data ]; then
-  echo "segue: user $(id -u) cannot write to $data; use a named volume, or make that user its owner" >&2
+  echo "segue: user $(id -u) cannot write to $data; make that user the owner of the mounted directory" >&2
   exit 73
 fi
-[ -e $data/router.key ] || segue keygen $data/router.key >/dev/null
+if [ -n "${RABBITMQ_DEFAULT_USER_FILE:-}${RABBITMQ_DEFAULT_PASS_FILE:-}" ]; then
+  echo "segue: RABBITMQ_DEFAULT_*_FILE is not supported; set SEGUE_ADMIN_USER and SEGUE_ADMIN_PASSWORD_FILE" >&2
+  exit 78
+fi
+if [ -e /var/lib/rabbitmq ]; then
+  echo "segue: warning: /var/lib/rabbitmq is not used; to keep the messages, mount a new volume at $data" >&2
+fi
+# An interrupted first start can leave half of a key pair.
+if [ ! -s $data/router.key ] || [[ ! -s $data/router.key.pub && ! -e $data/n1 ]]; then
+  rm -f $data/router.key{,.pub}
+  segue keygen $data/router.key >/dev/null
+fi
 
 definitions=()
-has_administrator=false
+default_user='admin'
 for file in /etc/segue/definitions.{json,yaml} /etc/rabbitmq/definitions.json; do
   [ -e "$file" ] || continue
   definitions+=(--definitions "$file")
-  if grep -qw administrator "$file"; then has_administrator=true; fi
+  default_user='segue-admin' # the first user would take the place of the file's user of the same name
 done
 if [ -n "${RABBITMQ_DEFAULT_VHOST:-}" ]; then
   echo "{\"vhosts\": [{\"name\": $(json_string "$RABBITMQ_DEFAULT_VHOST")}]}" >/tmp/vhost.json
@@ -34,19 +48,30 @@ fi
 # RabbitMQ's first user is called guest unless its variable says otherwise.
 user=${SEGUE_ADMIN_USER:-${RABBITMQ_DEFAULT_USER:-${RABBITMQ_DEFAULT_PASS:+guest}}}
 password=${SEGUE_ADMIN_PASSWORD:-${RABBITMQ_DEFAULT_PASS:-}}
-[ -z "${SEGUE_ADMIN_PASSWORD_FILE:-}" ] || password=$(head -n 1 "$SEGUE_ADMIN_PASSWORD_FILE")
-if [ -z "$password" ] && { [ -n "$user" ] || ! $has_administrator; }; then
+[ -z "${SEGUE_ADMIN_PASSWORD_FILE:-}" ] || password=$(head -n 1 "$SEGUE_ADMIN_PASSWORD_FILE" | tr -d '\r')
+is_generated=false
+if [ -z "$password" ]; then
   # The file outlives a first start that fails before the password is printed.
-  [ -s $generated_password ] || [ -e $data/announced ] ||
-    head -c 15 /dev/urandom | base32 >$generated_password
-  [ ! -s $generated_password ] || password=$(<$generated_password)
+  [ -s $generated_password ] || [ -e $data/n1 ] || head -c 15 /dev/urandom | base32 >$generated_password
+  if [ -s $generated_password ]; then
+    password=$(<$generated_password)
+    is_generated=true
+    user=${user:-$default_user}
+  fi
 fi
 user=${user:-admin}
+# Nobody connects from inside the container. A guest from a definitions file is not exposed by accident.
+[ "$user" != guest ] || export SEGUE_ALLOW_REMOTE_GUEST=${SEGUE_ALLOW_REMOTE_GUEST:-true}
 
-# This lets `docker exec CONTAINER segue` log in. The data directory is the home directory.
-mkdir -p $data/.config/segue
+# This lets `docker exec CONTAINER segue` log in. Later starts create no user, so they keep the first login.
 login=${password:+", \"user\": $(json_string "$user"), \"password\": $(json_string "$password")"}
-echo "{\"router_key_file\": \"$data/router.key.pub\"$login}" >$data/.config/segue/config.json
+login="{\"router_key_file\": \"$data/router.key.pub\"$login}"
+if [ ! -e $data/n1 ] || [ ! -s $login_file ]; then
+  mkdir -p "${login_file%/*}"
+  echo "$login" >$login_file
+elif [ -n "$password" ] && [ "$login" != "$(<$login_file)" ]; then
+  echo "segue: warning: the volume has users, so the login in the environment is ignored; see \`segue user --help\`" >&2
+fi
 
 # run PERCENT PROGRAM ARGUMENT...: runs a server with that share of the container's memory limit.
 run() {
@@ -65,10 +90,10 @@ announce() {
     sleep "${pause:=0.02}"
     [ $SECONDS -lt 3 ] || pause=0.5
   done
-  if [ ! -e $data/announced ] && [ -s $generated_password ] && [ "$password" = "$(<$generated_password)" ]; then
+  if $is_generated; then
     echo "Log in as '$user' with the password $password. It is not shown again."
+    rm $generated_password
   fi
-  touch $data/announced
   # Testcontainers waits for these first three words.
   echo 'Server startup complete. AMQP is on port 5672, and the console on port 15672.'
 }
@@ -82,13 +107,16 @@ router=$!
 announce &
 trap 'kill -HUP $node $router' HUP
 
-code=0
 while ! $stopping && kill -0 $node && kill -0 $router; do
   wait -n $node $router || true
 done 2>/dev/null
-# The router stops first, so that the node can still confirm its last publishes.
+# The router stops first, so that the node can still confirm its last publishes. The exit code of a server that
+# has ended by itself takes precedence.
 for server in $router $node; do
-  kill "$server" 2>/dev/null || true
-  wait "$server" || code=$?
+  if kill "$server" 2>/dev/null; then
+    wait "$server" || code=${code:-$?}
+  else
+    wait "$server" || code=$?
+  fi
 done
-exit $code
+exit "${code:-0}"
