@@ -50,10 +50,18 @@ jobs:
           key: ccache-${{ github.sha }}
           restore-keys: ccache-
 
+      # With cgroup v2, a group that has processes cannot give Podman's containers a memory limit.
+      - name: Delegate the cgroup controllers
+        run: |
+          cd /sys/fs/cgroup
+          mkdir job
+          xargs -r -n 1 <cgroup.procs >job/cgroup.procs || true
+          sed 's/[^ ]\+/+&/g' cgroup.controllers >cgroup.subtree_control
+
       # Without this image, the scripts would make a larger one with debootstrap.
       - name: Pull the base image
         run: |
-          apt-get install -y -q --no-install-recommends podman runc
+          apt-get install -y -q --no-install-recommends podman runc netavark aardvark-dns iptables
           podman --events-backend file pull docker.io/library/debian:bookworm-slim
 
       - run: .ci/run
