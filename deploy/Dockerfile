@@ -12,6 +12,7 @@ RUN cmake -S . -B build/release -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DSEG
     && cmake --build build/release --target segue-router segue-node segue \
     && mkdir -p /out && cd build/release/bin && cp segue segue-node segue-router /out/ \
     && strip /out/*
+RUN bash -ec '. scripts/lib.sh; copy_licenses /licenses'
 
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends \

@@ -46,6 +46,7 @@ expect_output from-python on localhost/segue-test-python "$unpack; $round_trip; 
   python3 -c 'import segue
 with segue.connect() as connection:
     print(connection.get(\"q\").body)'"
+expect_output 'dist-info/LICENSE' /usr/bin/python3 -m zipfile --list "$dist"/*.whl
 
 say "the image"
 gunzip --stdout "$dist"/*-image.tar.gz | quietly podman load

@@ -27,6 +27,18 @@ shell_files() {
   git ls-files -z --cached --others --exclude-standard -- '*.sh'
 }
 
+# These packages are compiled into the programs, so the dynamic linker does not list them.
+compiled_in=(cppzmq-dev libboost1.81-dev libcli11-dev libcpp-jwt-dev libjs-chart.js nlohmann-json3-dev)
+
+# copy_licenses DIRECTORY [PACKAGE...]: copies the licenses of Segue, of the compiled-in packages and of each PACKAGE.
+copy_licenses() {
+  local package
+  install -D -m 644 LICENSE "$1/segue"
+  for package in "${compiled_in[@]}" "${@:2}"; do
+    install -m 644 "/usr/share/doc/$package/copyright" "$1/$package" || return
+  done
+}
+
 # Runs ninja. Without a terminal, prints only a progress line every 20 seconds and any errors, and
 # writes the full output to build/<preset>/build.log.
 run_ninja() {

@@ -11,8 +11,6 @@ umask 022
 
 readonly bin=build/release/bin dist=$PWD/build/dist
 readonly programs=(segue segue-node segue-router)
-# These are compiled into the programs, so the dynamic linker does not list them.
-readonly compiled_in=(cppzmq-dev libboost1.81-dev libcli11-dev libcpp-jwt-dev libjs-chart.js nlohmann-json3-dev)
 # shellcheck disable=SC2016  # these are fields of dpkg-query
 readonly package_fields='${Package} ${Version} ${Architecture}\n'
 
@@ -36,7 +34,7 @@ split_programs() {
 
 # Bundles every library except the C library, with its license.
 make_tarball() {
-  local root=$work/$name library package
+  local root=$work/$name library package bundled
   install -D -t "$root/bin" "$work/stripped/out"/*
   install -D -t "$root" -m 644 LICENSE deploy/cluster.example.yaml
   scripts/manuals.sh $bin "$root/share"
@@ -48,9 +46,10 @@ make_tarball() {
     install -D -t "$root/lib" -m 644 "$library"
     echo "$package" >>"$work/bundled"
   done
-  while read -r package; do
-    install -D -m 644 "/usr/share/doc/$package/copyright" "$root/share/licenses/$package"
-  done <"$work/bundled"
+  mapfile -t bundled <"$work/bundled"
+  copy_licenses "$root/share/licenses" "${bundled[@]}"
+  # The packages' files refer to these texts.
+  cp -r /usr/share/common-licenses "$root/share/licenses"
   # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies.
   # shellcheck disable=SC2016  # the dynamic linker expands this
   patchelf --force-rpath --set-rpath '$ORIGIN/../lib' "$root"/bin/*
@@ -58,6 +57,7 @@ make_tarball() {
 }
 
 make_image() {
+  copy_licenses "$work/stripped/licenses"
   # The context replaces the Dockerfile's first stage, so that the image has the same programs.
   podman_build --build-context "build=$work/stripped" --label "org.opencontainers.image.version=$version" \
     --label "org.opencontainers.image.revision=$commit" -t "localhost/segue:$version" -f deploy/Dockerfile .

@@ -5,11 +5,15 @@ set -euo pipefail
 umask 022
 bin=$(realpath "$1")
 output=$(realpath "$2")
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/../.."
+# shellcheck source=scripts/lib.sh
+. scripts/lib.sh
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 root=$stage/debian/segue
 
+copy_licenses "$root/usr/share/doc/segue/licenses"
+cd deploy/debian
 install -D -t "$root/usr/bin" --strip "$bin"/segue{,-node,-router}
 ../../scripts/manuals.sh "$bin" "$root/usr/share"
 install -D -t "$root/etc/segue" -m 644 cluster.yaml
