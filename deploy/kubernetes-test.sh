@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Starts a one-machine Kubernetes cluster in a privileged container, installs the Helm chart, and follows
 # docs/how-to/run-on-kubernetes.md while a client publishes. Called by `./dev test kubernetes`.
+# Set SEGUE_TEST_CHART to test a chart archive instead of the checkout's chart.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=deploy/test-lib.sh
 . deploy/test-lib.sh
 
 readonly machine=segue-kubernetes-$$
-readonly chart=/deploy/helm/segue
+readonly chart=/chart
 readonly programs=(etcd coredns helm kubectl kubelet kube-{apiserver,controller-manager,scheduler,proxy})
 readonly conda_packages=(etcd coredns kubernetes-{server,client,helm})
 readonly queues=(q{1..8})
@@ -33,15 +34,7 @@ cleanup() {
 }
 trap cleanup EXIT
 
-have_programs() { for program in "${programs[@]}"; do type -P "$program" >/dev/null || return 1; done; }
-PATH=$PWD/build/kubernetes/bin:$PATH
-if ! have_programs; then
-  command -v micromamba >/dev/null ||
-    fail "this test needs ${programs[*]}. Put them on PATH, or install micromamba so that the test can install them"
-  say "installing ${conda_packages[*]} in build/kubernetes"
-  quietly micromamba create --yes --prefix "$PWD/build/kubernetes" --channel conda-forge "${conda_packages[@]}"
-fi
-
+require_conda_programs kubernetes "${programs[*]}" "${conda_packages[@]}"
 prepare_podman
 build_image
 build_etcd_image
@@ -51,6 +44,7 @@ derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get inst
 
 say "starting Kubernetes"
 mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/deploy:ro" -v "$work:/test")
+mounts+=(-v "${SEGUE_TEST_CHART:-$PWD/deploy/helm/segue}:$chart:ro")
 for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
 quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
   --pids-limit -1 --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
@@ -135,7 +129,7 @@ etcd: {image: {repository: ${etcd_image%:*}, tag: latest}}
 nodes: {replicas: 3, zones: [a, b, c]}
 routers: {replicas: 2}
 END
-ha=(--values "$chart/values-ha.yaml" --values /test/ha.yaml)
+ha=(--values /deploy/helm/segue/values-ha.yaml --values /test/ha.yaml)
 expect_refusal 'needs etcd' render --set replication.factor=3
 expect_refusal 'exceeds nodes.replicas' render "${ha[@]}" --set nodes.replicas=2
 expect_refusal nodes.zones render "${ha[@]}" --set nodes.replicas=4

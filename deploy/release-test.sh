@@ -21,6 +21,10 @@ version=$(dpkg-deb --field "$dist"/segue_*.deb Version)
 unpack="tar -C /opt --strip-components=1 -xf /dist/segue-$version-linux-$(dpkg --print-architecture).tar.gz
   PATH=/opt/bin:\$PATH"
 
+say "the workflow that builds a tagged release"
+require_conda_programs actionlint actionlint actionlint
+quietly actionlint .github/workflows/*.yml
+
 say "the tarball"
 expect_output from-the-cli on "$base_image" "$unpack; [ ! -e /opt/lib/libm.so.6 ]; $round_trip"
 
@@ -50,9 +54,13 @@ expect_output 'dist-info/LICENSE' /usr/bin/python3 -m zipfile --list "$dist"/*.w
 
 say "the image"
 gunzip --stdout "$dist"/*-image.tar.gz | quietly podman load
-SEGUE_TEST_IMAGE=docker.io/library/segue:$version deploy/standalone-test.sh
+export SEGUE_TEST_IMAGE=docker.io/library/segue:$version
+deploy/standalone-test.sh
 
-say "the Helm chart and the bill of materials"
+say "the Helm chart"
 expect_output "^appVersion: $version$" tar -xOf "$dist/segue-$version.tgz" segue/Chart.yaml
+SEGUE_TEST_CHART=$dist/segue-$version.tgz deploy/kubernetes-test.sh
+
+say "the bill of materials"
 expect_output 'pkg:deb/debian/libzmq5@' /usr/bin/python3 -m json.tool "$dist"/*.cdx.json
 say "release: all checks passed"

@@ -50,6 +50,19 @@ expect_amqp_round_trip() {
   quietly "$@" amqp-delete-queue "${amqp[@]}" --queue over-amqp
 }
 
+# require_conda_programs NAME PROGRAMS PACKAGE...: installs the packages from conda-forge in build/NAME, unless all
+# of the space-separated PROGRAMS are on PATH.
+require_conda_programs() {
+  local wanted
+  read -ra wanted <<<"$2"
+  PATH=$PWD/build/$1/bin:$PATH
+  type -P "${wanted[@]}" >/dev/null && return
+  command -v micromamba >/dev/null ||
+    fail "this test needs $2. Put them on PATH, or install micromamba so that the test can install them"
+  say "installing ${*:3} in build/$1"
+  quietly micromamba create --yes --prefix "$PWD/build/$1" --channel conda-forge "${@:3}"
+}
+
 # Installs podman and creates the base image, if they are missing.
 prepare_podman() {
   [ "$(id -u)" -eq 0 ] || fail "this command runs containers as root; run it with sudo"

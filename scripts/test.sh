@@ -36,7 +36,9 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   package     install the Debian package in a container that runs systemd
   artifacts   build a release, and install and run each of its files on a fresh Debian
   compose-ha  test the highly available compose topology
-  kubernetes  install the Helm chart in a one-machine Kubernetes cluster
+
+Other phases:
+  kubernetes  install the Helm chart in a one-machine Kubernetes cluster; `artifacts` does so with the release's chart
 
 Options:
   --only REGEX      run only the tests whose names match, for example 'storage/Wal'
@@ -241,7 +243,7 @@ while [ $# -gt 0 ]; do
       ;;
     soak)
       phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy)
-      phases+=(package artifacts compose-ha kubernetes upgrade endurance)
+      phases+=(package artifacts compose-ha upgrade endurance)
       fuzz_seconds=60
       ;;
     *)
