@@ -260,6 +260,8 @@ Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply)
 
 Status CatalogLeader::execute(const v1::CatalogOperation& operation, Reply reply) {
   work_ += work_of(operation);
+  // Even a short pattern can take milliseconds to compile, whether or not the operation succeeds.
+  if (operation.has_set_policy() || operation.has_set_permission()) work_ += kWorkPerIteration / 8;
   CatalogDecision decision = rules_.decide(proposed_state_, operation);
   if (operation.kind_case() == v1::CatalogOperation::kDeleteVhost && decision.status.is_ok() &&
       proposed_state_.find_vhost(operation.delete_vhost()) != nullptr) {

@@ -80,6 +80,20 @@ class CatalogLeaderTest : public testing::Test {
   std::vector<v1::CatalogOutcome> outcomes_;
 };
 
+TEST_F(CatalogLeaderTest, CompilesOnlyAFewPatternsPerIteration) {
+  v1::CatalogOperation operation;
+  v1::PolicyDefinition& policy = *operation.mutable_set_policy();
+  policy.set_vhost("/");
+  policy.set_pattern("(.?){250}x");
+  (*policy.mutable_definition())["max-length"].set_int_value(1);
+  for (int i = 0; i < 40; ++i) {
+    policy.set_name("p" + std::to_string(i));
+    submit(operation);
+  }
+  EXPECT_GE(iterate_until_idle(), 4);
+  EXPECT_EQ(outcomes_.size(), 40u);
+}
+
 TEST_F(CatalogLeaderTest, TheFirstEntryCreatesTheClusterAndPlacesItsShards) {
   ASSERT_EQ(log_.proposals.size(), 1u);
   commit_all();
