@@ -15,7 +15,7 @@ END
 }
 
 # Files that cannot share a translation unit with the rest of their folder.
-standalone='/examples/|^tests/bench/[^/]*$|_avx2'
+standalone='/examples/|^tests/bench/[^/]*$|_avx2|/borrowed_socket'
 style_only=false
 files=()
 for word in "$@"; do

@@ -67,8 +67,8 @@ struct Entrance {
 
   /// If the peer is a trusted proxy, passes the outcome of reading its header to `proxied`. Calls
   /// `done` last, possibly inline. Both are callbacks of `socket`.
-  void open(ClientSocket& socket, Options options, std::function<void(const Status&)> proxied,
-            HandshakeQueue::Done done) {
+  void open(ClientSocket& socket, Options options,
+            const std::function<void(const Status&)>& proxied, const HandshakeQueue::Done& done) {
     const auto secure = [=, this, &socket] {
       if (options.transport == Server::Transport::kPlain) return done(std::nullopt);
       handshakes.add(socket, options.client_certificate, done);
@@ -524,7 +524,8 @@ void Server::set_certificate(Certificate certificate, std::size_t handshake_byte
 
 void Server::set_trusted_proxies(TrustedProxies proxies) {
   Loop& running = loop();
-  asio::post(running.io, [&running, proxies] { running.entrance.proxies = proxies; });
+  asio::post(running.io,
+             [&running, trusted = std::move(proxies)] { running.entrance.proxies = trusted; });
 }
 
 }  // namespace segue::http

@@ -196,7 +196,7 @@ StreamSet::Connection* StreamSet::find(std::uint64_t id) {
 }
 
 void StreamSet::add(std::uint64_t id, std::string address, std::function<void()> cancel) {
-  mailbox_.post([=, this] {
+  mailbox_.post([this, id, address = std::move(address), cancel = std::move(cancel)] {
     const auto connection = connections_[id] = std::make_shared<Connection>(*this, id, cancel);
     StreamEvent event{Type::kOpened, id, address, 0, connection};
     handler_(event);

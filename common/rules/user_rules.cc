@@ -80,10 +80,9 @@ Status check_topic_permission(const CatalogState& state, const std::string& user
 
 Status apply_topic_permissions(const CatalogState& state, const v1::UserChange& wanted,
                                v1::UserDefinition& user) {
-  const Status too_many(
-      Code::kResourceError,
-      fmt::format("user {} can have at most {} topic permissions; use several users",
-                  quoted_name(user.name()), kMaxTopicPermissions));
+  Status too_many(Code::kResourceError,
+                  fmt::format("user {} can have at most {} topic permissions; use several users",
+                              quoted_name(user.name()), kMaxTopicPermissions));
   if (std::cmp_greater(wanted.set_topic_permissions_size() + wanted.delete_topic_permissions_size(),
                        kMaxTopicPermissions)) {
     return too_many;

@@ -24,7 +24,7 @@ struct Resolution {
 constexpr std::array kResolutions = {Resolution{5'000, 120}, Resolution{60'000, 120},
                                      Resolution{300'000, 288}};
 constexpr int kQueueValues = v1::HISTORY_MEMORY_BYTES;
-constexpr std::uint64_t kQueueSeriesBytes = (120 + 120 + 288) * (1 + kQueueValues) * sizeof(float);
+constexpr std::uint64_t kQueueSeriesBytes = sizeof(float) * (120 + 120 + 288) * (1 + kQueueValues);
 constexpr std::size_t kMaxMemberSeries = 256;
 /// A queue that was busy in the night still outranks a quiet one in the morning.
 constexpr double kScoreHalfLifeMs = 4 * 3'600'000.0;

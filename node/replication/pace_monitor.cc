@@ -121,6 +121,7 @@ std::string PaceMonitor::judge_links(Duration threshold) {
   };
   if (std::ranges::none_of(slow, gives_way)) return {};
   std::vector<std::string> links;
+  links.reserve(slow.size());
   for (const PeerPace* peer : slow) {
     links.push_back(fmt::format("{} to {}", in_milliseconds(judged_round_trip(*peer)), peer->node));
   }

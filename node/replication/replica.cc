@@ -75,7 +75,7 @@ void Replica::follow_record() {
   }
   if (follower_) follower_->check_complete(*current);
 
-  if (!has_won() || !follower_->may_support(*current)) return;
+  if (log == nullptr || !has_won() || !follower_->may_support(*current)) return;
   const bool handed_over = current->token() == follower_->handover_token();
   if (!handed_over && log->is_active()) {
     ++context_.counted.failovers;
@@ -527,7 +527,7 @@ std::optional<v1::ReplicaReport> Replica::report() const {
   described.set_stale(log != nullptr && stale_.exists());
   described.set_set_aside(stale_.is_set_aside());
   if (usable_log() != nullptr) described.set_role(v1::ReplicaReport::ROLE_FOLLOWER);
-  if (usable_log() != nullptr || described.stale()) {
+  if (log != nullptr && (usable_log() != nullptr || described.stale())) {
     described.set_last_epoch(log->last().epoch);
     described.set_last_index(log->last().index);
     described.set_committed(log->applied());

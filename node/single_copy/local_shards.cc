@@ -44,7 +44,7 @@ std::optional<storage::ShardCopy> LocalShards::arriving_copy(ShardId shard) cons
   return storage::ShardCopy{record.move().copy(), record.version()};
 }
 
-void LocalShards::keep_handover(ShardId shard, v1::ShardHandover handover) {
+void LocalShards::keep_handover(ShardId shard, v1::ShardHandover&& handover) {
   handovers_[shard] = std::move(handover);
 }
 

@@ -28,7 +28,7 @@ class LocalShards final : public TransferOwner {
     return context_.host.append(entry);
   }
   /// Keeps the unlogged state of a sealed shard until this node serves or deletes the shard.
-  void keep_handover(ShardId shard, v1::ShardHandover handover) override;
+  void keep_handover(ShardId shard, v1::ShardHandover&& handover) override;
   void on_transfer_ended(ShardId shard) override { review(shard); }
 
   /// Returns why this node must not serve a shard that is placed on it, or OK. SHARD_UNAVAILABLE

@@ -21,7 +21,7 @@ class TransferOwner {
   /// Logs an entry that follows the snapshot of the arriving copy. Fails like ShardHost::append().
   virtual Status append(const storage::ReplayedRecord& entry) = 0;
   /// Keeps the source's unlogged state, so that consumers can continue once this node serves.
-  virtual void keep_handover(ShardId /*shard*/, v1::ShardHandover /*handover*/) {}
+  virtual void keep_handover(ShardId /*shard*/, v1::ShardHandover&& /*handover*/) {}
   /// Reports that a transfer to this node has ended. Its copy may now have to be served or deleted.
   virtual void on_transfer_ended(ShardId /*shard*/) {}
 };

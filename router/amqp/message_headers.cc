@@ -95,7 +95,7 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
     return account != nullptr && has_role(*account, kImpersonatorTag);
   };
   if (!user.empty() && user != sender.login && !may_impersonate()) {
-    const Status refusal =
+    Status refusal =
         refused_publish(fmt::format("user_id property set to {} but authenticated user was {}",
                                     in_quotes(user), in_quotes(sender.login)));
     core_.audit().on_refused(sender.session, "publish", header_.exchange(), refusal);

@@ -150,7 +150,7 @@ Reply get_queue(Call& call) {
   row.pop_back();  // reopens the object
   JsonWriter consumers;
   SEGUE_RETURN_IF_ERROR(
-      add_consumers(call, entry.name, [&](std::string_view, std::string consumer) {
+      add_consumers(call, entry.name, [&](std::string_view, const std::string& consumer) {
         consumers.raw(consumer);
         return call.memory.add(3 * consumer.size());
       }));

@@ -218,7 +218,7 @@ Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& ses
 
 Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
   SEGUE_CHECK(session.identity().management);
-  const Status allowed =
+  Status allowed =
       check_vhost_access(catalog_.state().users(), session.principal(), vhost, /*management=*/true);
   if (!allowed) {
     paths_.audit.on_refused(session, "open_vhost", vhost, allowed);

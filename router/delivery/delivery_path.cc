@@ -46,7 +46,7 @@ std::size_t metadata_bytes_of(const Consumer& consumer) {
   if (consumer.is_part()) return sizeof(Consumer);
   std::size_t bytes = consumer.tag.size() + consumer.arguments.size();
   for (const std::string& filter : consumer.subscribe.stream().filters())
-    bytes += sizeof(filter) + filter.size();
+    bytes += sizeof(std::string) + filter.size();
   return bytes;
 }
 

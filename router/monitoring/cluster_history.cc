@@ -132,6 +132,7 @@ void ClusterHistory::add_queues(NodeRequests::Replies& replies, v1::HistoryRecor
     }
   }
   std::vector<std::pair<double, std::uint64_t>> ranked;
+  ranked.reserve(by_queue.size());
   for (const auto& [id, sum] : by_queue) ranked.emplace_back(-queue_activity(sum), id);
   std::ranges::sort(ranked);
   ranked.resize(std::min<std::size_t>(ranked.size(), kMaxHistoryQueues));

@@ -41,8 +41,9 @@ Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& 
 Status copy_with_progress(FileSystem& files, const std::string& directory, const std::string& path,
                           BackupTarget& target, const BackupProgress& progress,
                           std::uint64_t total_bytes) {
+  const std::string source = directory + "/" + path;
   while (true) {
-    SEGUE_ASSIGN_OR_RETURN(ended, target.copy_chunk(files, {directory + "/" + path, path}));
+    SEGUE_ASSIGN_OR_RETURN(ended, target.copy_chunk(files, {source, path}));
     if (progress && !progress(target.copied_bytes(), total_bytes)) {
       return Status(Code::kConnectionForced, "the copy was interrupted");
     }

@@ -34,7 +34,7 @@ struct WalMarks {
 /// second behind the WAL, so losing only the newest records can go undetected.
 class WalHighWaterMarks {
  public:
-  WalHighWaterMarks(FileSystem& files, std::string directory)
+  WalHighWaterMarks(FileSystem& files, const std::string& directory)
       : WalHighWaterMarks(files, directory, directory + "/log_ends") {}
   /// Uses the file `file` instead of `log_ends`.
   WalHighWaterMarks(FileSystem& files, std::string directory, std::string file)

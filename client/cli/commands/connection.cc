@@ -39,8 +39,7 @@ void write_client(JsonWriter& json, const v1::SessionDescription& session) {
 /// Returns the session id in a connection's id, which may start with its router.
 Result<std::uint64_t> session_of(const std::string& id) {
   const std::size_t slash = id.rfind('/');
-  const auto session =
-      parse_number(id.substr(slash + 1), 1, std::numeric_limits<std::uint64_t>::max());
+  auto session = parse_number(id.substr(slash + 1), 1, std::numeric_limits<std::uint64_t>::max());
   if (slash != 0 && session) return session;
   return usage_error(
       fmt::format("{} is not an id from `segue connection list`, such as r1/17", in_quotes(id)));

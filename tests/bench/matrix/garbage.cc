@@ -80,7 +80,7 @@ Status measure_period(const BenchmarkOptions& options, const TestBed& bed, std::
 
 void record_quantile(Results& results, const char* name, double quantile,
                      const cli::LatencyHistogram& quiet, const cli::LatencyHistogram& busy,
-                     Target target) {
+                     const Target& target) {
   const double without = static_cast<double>(quiet.quantile(quantile)) / 1000;
   const double with = static_cast<double>(busy.quantile(quantile)) / 1000;
   results.record(fmt::format("confirm {} without GC, us", name), without);
