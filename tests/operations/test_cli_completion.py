@@ -10,7 +10,8 @@ import pytest
 from cluster import BIN, TIMEOUT
 
 
-@pytest.mark.parametrize("load", ["source <(segue completion zsh)", "fpath=($HOME $fpath); autoload compinit; compinit -u"])
+@pytest.mark.parametrize("load", ["source <(segue completion zsh)",
+                                  "fpath=($HOME $fpath); autoload compinit; compinit -u"])
 def test_zsh_completes_commands_and_options(tmp_path, load):
     (tmp_path / "_segue").write_bytes(subprocess.check_output([BIN / "segue", "completion", "zsh"]))
     # The function prints the completed line instead of running it.
