@@ -8,7 +8,8 @@ cd "$(dirname "$0")/.."
 . deploy/test-lib.sh
 
 readonly machine=segue-kubernetes-$$
-readonly chart=/chart
+readonly chart_source=${SEGUE_TEST_CHART:-$PWD/deploy/helm/segue}
+readonly chart=/charts/${chart_source##*/} # Helm recognizes an archive by its name
 readonly programs=(etcd coredns helm kubectl kubelet kube-{apiserver,controller-manager,scheduler,proxy})
 readonly conda_packages=(etcd coredns kubernetes-{server,client,helm})
 readonly queues=(q{1..8})
@@ -44,7 +45,7 @@ derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get inst
 
 say "starting Kubernetes"
 mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/deploy:ro" -v "$work:/test")
-mounts+=(-v "${SEGUE_TEST_CHART:-$PWD/deploy/helm/segue}:$chart:ro")
+mounts+=(-v "$chart_source:$chart:ro")
 for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
 quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
   --pids-limit -1 --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
