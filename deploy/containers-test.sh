@@ -29,7 +29,7 @@ prepare_podman
 build_image
 printf 'image: %s\n' "$(podman image inspect "$image" --format '{{.Size}}' | awk '{printf "%.0f MiB", $1/1048576}')"
 user=$(podman image inspect "$image" --format '{{.Config.User}}')
-[ "$user" = segue ] || fail "the image runs as '$user', not as segue"
+[ "$user" = 10001 ] || fail "the image runs as '$user', not as 10001"
 
 SEGUE_TEST_IMAGE=$image deploy/standalone-test.sh
 

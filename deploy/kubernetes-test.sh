@@ -17,7 +17,7 @@ readonly queues=(q{1..8})
 in_machine() { podman exec "$machine" "$@"; }
 kubectl() { in_machine kubectl --namespace messaging "$@"; }
 helm() { in_machine helm --namespace messaging "$@"; }
-upgrade() { quietly helm upgrade segue $chart --reuse-values --wait --timeout 10m "$@"; }
+upgrade() { quietly helm upgrade segue "$chart" --reuse-values --wait --timeout 10m "$@"; }
 segue_in() { kubectl exec "$1" -- segue --user admin --password-file /etc/segue/secrets/admin-password "${@:2}"; }
 segue() { segue_in segue-node-0 "$@"; }
 client() { in_machine kubectl exec client -- "$@"; }
@@ -95,9 +95,9 @@ config: {timeouts: {shard_unavailable_timeout: 5m}}
 END
 
 say "validating the chart"
-quietly helm lint --strict $chart --values /test/values.yaml
-render() { helm template segue $chart --values /test/values.yaml "$@"; }
-expect_refusal image.repository helm template segue $chart
+quietly helm lint --strict "$chart" --values /test/values.yaml
+render() { helm template segue "$chart" --values /test/values.yaml "$@"; }
+expect_refusal image.repository helm template segue "$chart"
 expect_refusal replica render --set nodes.replica=4
 expect_refusal memory render --set routers.resources.limits.memory=null
 expect_refusal memory_limit render --set config.memory_limit=8GiB
@@ -143,7 +143,7 @@ for options in etcd.storage.className=fast \
 done
 
 say "installing the chart"
-install_chart() { quietly helm install segue $chart --values /test/values.yaml --wait --timeout 10m "$@"; }
+install_chart() { quietly helm install segue "$chart" --values /test/values.yaml --wait --timeout 10m "$@"; }
 install_chart
 read_secret() { kubectl exec segue-node-0 -- cat "/etc/segue/secrets/$1"; }
 password=$(read_secret admin-password)
