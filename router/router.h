@@ -71,7 +71,8 @@ class Router {
   /// it also reads the clock.
   SessionCore& session_core();
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
-  /// For a node that is already down, only records the new reason.
+  /// Reports a lost connection or a failed connection attempt. `reason` appears in the cluster's
+  /// status and in errors for clients. If the node is already down, only the reason is updated.
   void on_node_down(const std::string& node, const std::string& reason);
   /// Handles a frame received from `node`. May move data out of `frame`. Returns an error if the
   /// frame is invalid. The caller must then reconnect to the node.

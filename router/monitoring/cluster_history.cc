@@ -18,7 +18,8 @@ namespace segue::router {
 
 namespace {
 
-/// Nodes average their rates over 5 seconds. A longer interval would leave traffic unsampled.
+/// The time between two samples of the history. A node's rates cover only the last 5 seconds, so a
+/// longer interval would miss the traffic in between.
 constexpr std::int64_t kSampleIntervalMs = 5000;
 constexpr std::uint32_t kMaxHistorySeconds = 24 * 3600;
 constexpr int kMaxHistoryReads = 32;

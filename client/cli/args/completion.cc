@@ -244,7 +244,8 @@ std::string bash_completion(const std::vector<CommandEntry>& table) {
 }
 
 std::string zsh_completion(const std::vector<CommandEntry>& table) {
-  // From a directory in $fpath, zsh runs the script as the function _segue at the first Tab.
+  // If the script is installed as a file, zsh loads it only when the user first presses Tab. The
+  // last line completes that first word, which would otherwise need a second Tab.
   return "#compdef segue\n"
          "# Completion of `segue` for zsh. Load it with:  source <(segue completion zsh)\n"
          "(( $+functions[compdef] )) || { autoload -U +X compinit && compinit -u; }\n"

@@ -178,7 +178,8 @@ class ConsumeCommand final : public SessionCommand {
       if (until_empty_ && is_drained(connection, consumer, queue_))
         return finish_early(console, plan);
       if (!idle_given_ || steady_clock::now() - last_message < idle_) continue;
-      // A message may still be crossing a slow link. It arrives before the reply to a new request.
+      // A message may still be crossing a slow link. The router sends frames in order, so that
+      // message is buffered once a new request has been answered. The answer itself is not needed.
       if (connection.state() == client::ConnectionState::kConnected)
         (void)connection.admin().queue_status(queue_);
       if (consumer.buffered() == 0) return finish_early(console, plan);
