@@ -37,6 +37,7 @@ hidden int ERRORS;       /* the set of planted errors, as a bit mask */
 #define KEEP_POSITION         18 /* the shutdown position remains valid in the next epoch */
 #define LEAD_AFTER_SHUTDOWN   19 /* a leader continues after it has recorded its shutdown */
 #define POSITION_AT_COMMIT    20 /* a new leader records its commit index, which may lack earlier leaders' commits */
+#define SUCCESSOR_SKIPS_READ  21 /* like ANSWER_BEFORE_READ, but only for the target of a handover */
 
 /* ---- Sets of nodes and logs are bit masks. ---- */
 
@@ -128,7 +129,8 @@ hidden Record no_record;
 /* A member may have taken over with the replicas outside the in-sync set, and its old disk image would not show it. */
 #define answers(n, f) \
   (accepts(f, node[n].view.epoch) && \
-   (!node[f].unread || !has(node[n].view.members, f) || node[n].view.members == ALL || planted(ANSWER_BEFORE_READ)))
+   (!node[f].unread || !has(node[n].view.members, f) || node[n].view.members == ALL || planted(ANSWER_BEFORE_READ) || \
+    (has(node[n].successor, f) && planted(SUCCESSOR_SKIPS_READ))))
 #define contacts(n)     (leads(n) && (covers(node[n].disk, node[n].first) || planted(SEND_BEFORE_SYNC)))
 
 inline assign(to, from) {
