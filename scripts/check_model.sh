@@ -20,7 +20,7 @@ models=$PWD/tests/models
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 hash_bits=22
-storage=()
+options=(-O1)
 failed=0
 
 # compile MODEL: builds the verifier, unless it exists.
@@ -28,7 +28,7 @@ compile() {
   [ ! -d "$work/$1" ] || return 0
   mkdir "$work/$1"
   (cd "$work/$1" && spin -a "$models/$1.pml" &&
-    gcc -O1 -w -DSAFETY -DNOREDUCE "${storage[@]}" -DMEMLIM=3900 -o pan pan.c) ||
+    gcc "${options[@]}" -w -DSAFETY -DNOREDUCE -DMEMLIM=3900 -o pan pan.c) ||
     die "cannot compile tests/models/$1.pml" "./dev deps installs Spin"
 }
 
@@ -102,7 +102,7 @@ check_small_bounds() {
 check_large_bounds() {
   hash_bits=26
   # The largest search does not fit into memory, so compile again to store only a hash of each state.
-  storage=(-DHC4)
+  options=(-O2 -DHC4)
   rm -r "$work/replication" "$work/lease"
   # Each of these two errors is masked by the other rule.
   expect safe replication 2 2 2 1 SUCCESSOR_SKIPS_READ
@@ -110,6 +110,7 @@ check_large_bounds() {
   expect unsafe replication 2 3 2 1 LEAD_AFTER_GRANT
   expect unsafe replication 2 2 2 1 POSITION_AT_COMMIT
   expect unsafe replication 2 3 2 1 ANSWER_BEFORE_READ
+  expect unsafe replication 2 3 2 1 KEEP_ACKS_AT_REMOVAL
   expect safe replication 2 3 2 1
   expect safe replication 2 1 3 1
   expect safe replication 2 1 2 2

@@ -46,6 +46,13 @@ void FollowerSet::follow_record() {
       follower->catalog_goal.reset();
     }
   }
+  // While all replicas are in sync, a restarted member answers without having read etcd, because
+  // the others shut out a replaced leader. Such an answer must not commit without those others.
+  if (std::ranges::any_of(previous_.replicas(), [this](const auto& replica) {
+        return replica.in_sync() && !is_in_sync(record_, replica.node());
+      })) {
+    for (FollowerStream& follower : streams_) follower.start_round();
+  }
   previous_ = record_;
 }
 

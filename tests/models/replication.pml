@@ -38,6 +38,7 @@ hidden int ERRORS;       /* the set of planted errors, as a bit mask */
 #define LEAD_AFTER_SHUTDOWN   19 /* a leader continues after it has recorded its shutdown */
 #define POSITION_AT_COMMIT    20 /* a new leader records its commit index, which may lack earlier leaders' commits */
 #define SUCCESSOR_SKIPS_READ  21 /* like ANSWER_BEFORE_READ, but only for the target of a handover */
+#define KEEP_ACKS_AT_REMOVAL  22 /* a leader keeps the acknowledgements when it hears that a member is removed */
 
 /* ---- Sets of nodes and logs are bit masks. ---- */
 
@@ -240,7 +241,10 @@ inline store(reply_arrives) {
   fi
 }
 
-/* The leader hears that its change of the replicas has succeeded. Another node may have claimed the shard since. */
+/*
+ * The leader hears that its change of the replicas has succeeded. Another node may have claimed the shard since. After
+ * a removal, the leader asks all followers again, because they may have answered without reading etcd.
+ */
 #define can_learn(n) (leads(n) && me.reply.epoch == me.view.epoch)
 inline learn(n) {
   printf("node %d learns version %d\n", n, me.reply.version);
@@ -250,6 +254,10 @@ inline learn(n) {
     :: else
     fi
   }
+  if
+  :: !covers(me.reply.members, me.view.members) && !planted(KEEP_ACKS_AT_REMOVAL) -> forget_acks(n)
+  :: else
+  fi;
   assign(me.view, me.reply);
   assign(me.reply, no_record);
   me.joining = NONE
