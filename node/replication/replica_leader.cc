@@ -24,7 +24,8 @@ ReplicaLeader::ReplicaLeader(ReplicationContext& context, ReplicaLog& log,
       epoch_(record.epoch()),
       began_(context.now()),
       handover_(std::move(handover)),
-      commit_progress_at_(began_) {
+      commit_progress_at_(began_),
+      had_most_routers_at_(began_) {
   // A shard that is being converted is still served from its single copy. Pause it, so that its
   // next command goes to the replicated log.
   if (is_serving()) handover_ = context_.host.pause(shard_);
@@ -129,6 +130,11 @@ bool ReplicaLeader::has_unsent() const {
 // ---- Timers
 
 void ReplicaLeader::on_tick() {
+  if (!followers_ || std::ranges::none_of(followers_->all(), [&](const auto& follower) {
+        return follower.is_healthy() && compare_routers(follower) > 0;
+      })) {
+    had_most_routers_at_ = context_.now();
+  }
   if (!followers_) {
     resigned_ |= count_in_sync(record_) > record_.min_in_sync() &&
                  context_.now() - began_ >=
@@ -201,6 +207,17 @@ bool ReplicaLeader::wants_to_hand_over() const {
          context_.pace.is_slow(context_.self());
 }
 
+int ReplicaLeader::compare_routers(const FollowerStream& follower) const {
+  const ReplicaLink* link = context_.link(follower.node());
+  return (link != nullptr ? link->state().routers_size() : 0) -
+         static_cast<int>(context_.server.count_links(v1::PEER_KIND_ROUTER));
+}
+
+bool ReplicaLeader::is_cut_off_from_routers() const {
+  // Wait, because a router that starts or fails does not reach or leave all nodes at once.
+  return context_.now() - had_most_routers_at_ >= context_.timeouts.stall();
+}
+
 std::string ReplicaLeader::choose_successor() const {
   if (!followers_ || !is_serving()) return {};
   const v1::ShardPlacement& placement = context_.placement(shard_);
@@ -216,10 +233,7 @@ std::string ReplicaLeader::choose_successor() const {
   const bool unwanted = !awaits_home && std::ranges::count(wanted, context_.self()) == 0;
   const FollowerStream* best = nullptr;
   const auto rank = [&](const FollowerStream& follower) {
-    const bool has_routers =
-        static_cast<std::size_t>(context_.link(follower.node())->state().routers_size()) >=
-        context_.server.count_links(v1::PEER_KIND_ROUTER);
-    return std::pair(!has_routers || context_.pace.is_slow(follower.node()),
+    return std::pair(compare_routers(follower) < 0 || context_.pace.is_slow(follower.node()),
                      replica_rank(shard_, follower.node(), preferred_leader(placement)));
   };
   for (const FollowerStream& follower : followers_->all()) {
@@ -236,8 +250,9 @@ std::string ReplicaLeader::choose_successor() const {
     const bool is_home =
         follower.node() == preferred_leader(placement) &&
         (placement.has_move() || context_.now() - follower.changed_at >= context_.timeouts.stall());
-    const bool suits = urgent || (std::ranges::count(wanted, follower.node()) > 0 &&
-                                  (is_home || unwanted) && !rank(follower).first);
+    const bool suits = urgent || (is_cut_off_from_routers() && compare_routers(follower) > 0) ||
+                       (std::ranges::count(wanted, follower.node()) > 0 && (is_home || unwanted) &&
+                        !rank(follower).first);
     if (suits && (best == nullptr || rank(follower) < rank(*best))) best = &follower;
   }
   return best != nullptr ? best->node() : std::string();
@@ -245,7 +260,7 @@ std::string ReplicaLeader::choose_successor() const {
 
 void ReplicaLeader::start_handover() {
   const bool at_home = preferred_leader(context_.placement(shard_)) == context_.self();
-  const bool urgent = wants_to_hand_over();
+  const bool urgent = wants_to_hand_over() || is_cut_off_from_routers();
   // Unless it is urgent, a handover waits for a running rebuild, which it would restart.
   if (context_.now() < next_handover_ || (!urgent && (at_home || rebuilding_ != 0))) return;
   successor_ = choose_successor();

@@ -72,6 +72,11 @@ class ReplicaLeader {
   std::string choose_successor() const;
   /// Returns true if any healthy member would be a better leader.
   bool wants_to_hand_over() const;
+  /// Returns how many more routers are connected to `follower` than to this node, or a negative
+  /// number if it has fewer.
+  int compare_routers(const FollowerStream& follower) const;
+  /// Returns true if a healthy follower has had more routers than this node for some time.
+  bool is_cut_off_from_routers() const;
   void start_handover();
   void continue_handover();
 
@@ -87,6 +92,7 @@ class ReplicaLeader {
   std::uint64_t rebuilding_ = 0;
   bool holds_publishers_ = false;
   TimePoint commit_progress_at_;
+  TimePoint had_most_routers_at_;
   std::uint64_t committed_at_last_tick_ = 0;
   std::string successor_;  // set during a handover
   TimePoint handover_deadline_{};

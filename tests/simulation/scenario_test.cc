@@ -200,6 +200,20 @@ TEST(Scenario, 08_CutOffLeaderIsFenced) {
   });
 }
 
+TEST(Scenario, 08_LeaderWithoutRoutersHandsOverOnce) {
+  Scenario::play(kThree, [](Scenario& s) {
+    s.run_for(4s);  // the shards return to their homes
+    SimulatedNode& old = s.leader();
+    const std::uint64_t epoch = s.record().epoch();
+    s.cut_off_from_routers(old);
+    EXPECT_TRUE(s.confirms_within(15s));
+    s.run_for(10s);
+    EXPECT_EQ(s.record().epoch(), epoch + 1);
+    s.heal();
+    EXPECT_TRUE(s.within(15s, [&] { return &s.leader() == &old; }));
+  });
+}
+
 TEST(Scenario, 09_LeadershipSettlesAfterAOneWayPartition) {
   for (const bool outgoing : {true, false}) {
     Scenario::play(kThree, [&](Scenario& s) {
