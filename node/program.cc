@@ -162,22 +162,15 @@ int report_start_failure(const Status& reason, ExitCode failure, const ClusterCo
 
 /// Returns the definitions to apply at startup.
 Result<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
-                                                          const StartupPolicy& policy,
                                                           const Arguments& arguments) {
   std::vector<std::string> paths = config.definitions;
   paths.insert(paths.end(), arguments.definitions.begin(), arguments.definitions.end());
-  auto documents = first_administrator(process_environment());
-  if (documents) documents = load_definitions_documents(paths, *documents);
-  // Any node can take over the catalog in a drain, but missing files must not keep it from
-  // starting.
-  if (!documents && !arguments.id.empty() && !policy.needs_definitions(arguments.id)) {
-    return std::vector<DefinitionsDocument>();
-  }
-  return documents;
+  SEGUE_ASSIGN_OR_RETURN(administrator, first_administrator(process_environment()));
+  return load_definitions_documents(paths, std::move(administrator));
 }
 
 int run(ClusterConfig& config, const StartupPolicy& policy,
-        std::vector<DefinitionsDocument> definitions, const Arguments& arguments) {
+        Result<std::vector<DefinitionsDocument>> loaded, const Arguments& arguments) {
   configure_allocator(config.find_node(arguments.id)->memory_limit);
   // With fewer descriptors, the node could not even create its sockets and open its log.
   constexpr std::uint64_t kMinDescriptors = 64;
@@ -192,6 +185,8 @@ int run(ClusterConfig& config, const StartupPolicy& policy,
   storage::PosixFileSystem files;
   const NodeConfig& self = *config.find_node(arguments.id);
   const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
+  std::vector<DefinitionsDocument> definitions;
+  if (loaded) definitions.swap(*loaded);
   std::optional<NodeProcess> node;
   ExitCode failure{};
   const auto start = [&] {
@@ -217,6 +212,8 @@ int run(ClusterConfig& config, const StartupPolicy& policy,
   if (!started.is_ok())
     return report_start_failure(started, failure, config, policy, arguments.id, log);
   definitions.clear();
+  if (!loaded && node->leads_catalog())
+    log.warn("definitions_ignored", {{"reason", loaded.status()}});
   ConfigReloader reloader(ServerRole::kNode, arguments, config, log);
   node->run(reloader);
   log.info("node_stopped", {{"node", arguments.id}});
@@ -247,13 +244,16 @@ int run_program(int argc, char** argv) {
   auto config = load_server_config(ServerRole::kNode, arguments);
   if (!config) return fail(kExitConfig, config.status().message());
   const std::unique_ptr<StartupPolicy> policy = StartupPolicy::create(*config);
-  auto definitions = load_definitions(*config, *policy, arguments);
-  if (!definitions) return fail(kExitConfig, definitions.status().message());
+  auto definitions = load_definitions(*config, arguments);
+  // Any node can take over the catalog in a drain, but missing files must not keep it from
+  // starting.
+  if (!definitions && (arguments.id.empty() || policy->needs_definitions(arguments.id)))
+    return fail(kExitConfig, definitions.status().message());
   if (arguments.check) {
     std::printf("%s is valid: %s\n", arguments.config.c_str(), config->summary().c_str());
     return kExitOk;
   }
-  return run(*config, *policy, std::move(*definitions), arguments);
+  return run(*config, *policy, std::move(definitions), arguments);
 }
 
 }  // namespace segue::node

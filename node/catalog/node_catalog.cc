@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {
 namespace {
 
-// The definitions from the command line are applied only by a node that leads within this time
-// after catching up. A restarted node gets its shards back sooner, unless it has to be rebuilt.
+// Except for the home of shard 0, a node applies its definitions only if it leads within this time
+// after catching up.
 constexpr Duration kDefinitionsWindow = std::chrono::seconds(30);
 
 }  // namespace
@@ -308,7 +309,8 @@ void NodeCatalog::on_tick(TimePoint now) {
   if (stopping_) return;
   role_outdated_ = true;
   // Drop the definitions, or a later failover to this node would bring back deleted objects.
-  if (now >= definitions_due_) options_.definitions.clear();
+  if (now >= definitions_due_ && preferred_leader(state().placement(ShardId(0))) != self())
+    options_.definitions.clear();
   search_for_leader(now);
   if (is_current()) partitions_.on_tick(now);
   if (!leads()) return;

@@ -1,5 +1,6 @@
 // Tests the `definitions` configuration key with real processes.
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -158,6 +159,20 @@ TEST_F(DefinitionsAtStart, AreAppliedByANodeThatHasTakenOverTheCatalog) {
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   EXPECT_TRUE(eventually([&] { return cluster_.connect().admin().queue_status("q1").is_ok(); }))
       << cluster_.logs();
+}
+
+TEST_F(DefinitionsAtStart, InvalidFileIsReportedByANodeThatHasTakenOverTheCatalog) {
+  write("a.yaml", queues(1));
+  cluster_.start_all();
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  ASSERT_TRUE(cluster_.succeeds({"node", "drain", "n1", "--wait"}));
+  write("a.yaml", "queues: [");
+  for (const char* node : {"n2", "n3"}) {
+    cluster_.kill(node);
+    cluster_.start(node);
+  }
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  EXPECT_THAT(cluster_.logs(), testing::ContainsRegex("event=definitions_ignored [^\n]*a.yaml"));
 }
 
 }  // namespace

@@ -1,5 +1,9 @@
-"""A router that may have missed a declare must not confirm the messages that it cannot route."""
+"""Routers that cannot reach some nodes.
 
+A router that may have missed a declare must not confirm the messages that it cannot route.
+"""
+
+import json
 import socket
 import threading
 import time
@@ -191,3 +195,50 @@ def test_status_through_another_router_names_the_cut(make_cluster):
     assert "router_cut_off" in cluster.api("GET", "overview").body.decode()
     relay.passing.set()
     wait_until_healthy(cluster)
+
+
+def wait_until_at_home(cluster):
+    return cluster.wait_for_shards(lambda shard: shard["available"] and shard["node"] == shard["home"])
+
+
+def start_replicated(make_cluster, relayed, **settings):
+    """Starts three nodes that replicate all shards. The home of shard 0 is n2. Returns the cluster and the relays."""
+    cluster = make_cluster(start=False, nodes=3, routers=2, replicas=3,
+                           settings={"shards": 3, "replication": {"failure_timeout": "750ms"}} | settings)
+    relays = start_behind_relays(cluster, relayed)
+    cluster.wait_until_in_sync()
+    assert wait_until_at_home(cluster)[0]["node"] == "n2"
+    return cluster, relays
+
+
+@pytest.mark.parametrize("routers", [["r2"], ["r1", "r2"]], ids=["one router", "all routers"])
+def test_a_leader_that_routers_cannot_reach_hands_over_until_they_can(make_cluster, routers):
+    cluster, relays = start_replicated(make_cluster, {router: ["n2"] for router in routers})
+    channel = open_channel(cluster, "r2")
+    queue = queue_on(cluster, channel, "n2")
+    channel.publish(queue, b"1")
+    assert await_confirms(channel, 1) == 1
+    for relay in relays:
+        relay.passing.clear()
+
+    channel.publish(queue, b"2")
+    assert not channel.await_confirms([2])
+    channel.declare("another")
+    assert [channel.get(queue).body for _ in range(2)] == [b"1", b"2"]
+
+    for relay in relays:
+        relay.passing.set()
+    wait_until_at_home(cluster)
+
+
+def test_the_home_of_the_catalog_applies_its_definitions_however_late_it_leads(make_cluster, tmp_path):
+    path = tmp_path / "definitions.json"
+    path.write_text(json.dumps({"queues": []}))
+    cluster, [relay] = start_replicated(make_cluster, {"r2": ["n2"]}, definitions=[str(path)])
+    path.write_text(json.dumps({"queues": [{"name": "added", "vhost": "/", "durable": True}]}))
+    relay.passing.clear()
+    cluster.restart("n2")
+    cluster.wait_for_log("n2", "event=node_ready ")
+    time.sleep(31)  # other nodes drop their definitions after 30 s
+    relay.passing.set()
+    eventually(lambda: outcome(cluster, "queue", "show", "added")[0] == 0)
