@@ -165,7 +165,7 @@ class NodeCatalog {
   Options options_;
   Parts parts_;
   CatalogCopy copy_;
-  PartitionKeeper partitions_{copy_, parts_.memory,
+  PartitionKeeper partitions_{copy_, parts_.memory, parts_.log,
                               [this](const auto& operation) { request(operation); }};
   CatalogRoles roles_;
   std::optional<LocalQueues> queues_;

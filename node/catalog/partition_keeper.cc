@@ -13,6 +13,7 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kRepeatInterval = std::chrono::seconds(1);
+constexpr Duration kUsualResizeTime = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -58,6 +59,8 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
   const v1::Partition* const own = queue == nullptr ? nullptr : find_partition(*queue, id.value);
   const auto remainder = own == nullptr ? kUnknown : memory_.remainder_of(id, sealed.sync);
   if (remainder == kUnknown) return false;
+  if (remainder == kBacklog && own->state() == v1::Partition::STATE_DRAINING)
+    warn_if_delayed(*queue, sealed, now);
   // After a restart with an older catalog, the partition would accept messages again.
   if (remainder == kBacklog || catalog_.saved_index() < sealed.seen_at) return true;
   if (remainder == kDelayedOrDead && own->state() == v1::Partition::STATE_DRAINED) return true;
@@ -66,6 +69,25 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
   remainder == kNothing ? report.set_emptied(id.value) : report.set_drained(id.value);
   if (now >= sealed.due) send(report, now, sealed.due);
   return true;
+}
+
+void PartitionKeeper::warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed,
+                                      TimePoint now) {
+  if (!sealed.warn_at) sealed.warn_at = now + kUsualResizeTime;
+  if (now < *sealed.warn_at) return;
+  sealed.warn_at = TimePoint::max();
+  const auto counts = memory_.statistics(QueueId(partition.id()));
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(
+      QueueId(partition.partition_of() != 0 ? partition.partition_of() : partition.id()));
+  if (!counts || queue == nullptr) return;
+  log_.warn("resize_delayed",
+            {{"queue", queue->name()},
+             {"vhost", queue->vhost()},
+             {"ready", counts->ready},
+             {"unacknowledged", counts->unacked},
+             {"detail",
+              "newer messages may wait until consumers have acknowledged the messages of an old "
+              "partition"}});
 }
 
 void PartitionKeeper::send(const v1::PartitionOp& request, TimePoint now, TimePoint& due) {

@@ -3,8 +3,10 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 
+#include "common/process/logging.h"
 #include "node/catalog/catalog_copy.h"
 #include "node/host/memory_data_center.h"
 
@@ -19,8 +21,8 @@ class PartitionKeeper {
   using Submit = std::function<void(const v1::CatalogOperation&)>;
 
   /// The references must outlive this object.
-  PartitionKeeper(const CatalogCopy& catalog, MemoryDataCenter& memory, Submit submit)
-      : catalog_(catalog), memory_(memory), submit_(std::move(submit)) {}
+  PartitionKeeper(const CatalogCopy& catalog, MemoryDataCenter& memory, Logger& log, Submit submit)
+      : catalog_(catalog), memory_(memory), log_(log), submit_(std::move(submit)) {}
 
   /// Call with the effective settings whenever a queue or partition is defined.
   void on_defined(const v1::QueueDefinition& queue);
@@ -35,15 +37,19 @@ class PartitionKeeper {
     CatalogIndex seen_at;  // an index that includes the seal
     LogIndex sync{};
     TimePoint due{};
+    std::optional<TimePoint> warn_at = {};  // set at the first tick
   };
 
   /// These return false once nothing is left to do.
   bool advance(QueueId id, Resize& resize, TimePoint now);
   bool advance(QueueId id, Sealed& sealed, TimePoint now);
+  /// Logs one warning if the partition's backlog holds up a resize for long.
+  void warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed, TimePoint now);
   void send(const v1::PartitionOp& request, TimePoint now, TimePoint& due);
 
   const CatalogCopy& catalog_;
   MemoryDataCenter& memory_;
+  Logger& log_;
   const Submit submit_;
   std::map<QueueId, Resize> resizes_;
   std::map<QueueId, Sealed> sealed_;

@@ -174,6 +174,20 @@ def test_new_partitions_wait_for_the_backlog_of_their_keys_across_a_restart(clus
     eventually(lambda: states(cluster) == [(2, "open")] * 2)
 
 
+def test_a_stalled_resize_is_logged(make_cluster):
+    cluster = make_cluster(nodes=1)
+    channel = open_channel(cluster)
+    channel.declare("k", arguments=BY_ID)
+    send(cluster, KEYS[:1], range(1))
+    taker = consumer(cluster, 1)
+    take(taker, 1, ack=False)
+    resize(cluster, 2)
+    cluster.wait_for_log("n1", "event=resize_delayed queue=k vhost=/ ready=0 unacknowledged=1 ")
+    taker.ack(1)
+    eventually(lambda: states(cluster) == [(2, "open")] * 2)
+    assert cluster.log("n1").count("event=resize_delayed ") == 1
+
+
 def test_withheld_messages_do_not_count_as_delivered(cluster, channel):
     channel.declare("k", arguments=BY_ID | {"x-partitions": 8, "x-delivery-limit": 0})
     sent = send(cluster, KEYS, range(5))
