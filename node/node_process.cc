@@ -67,6 +67,19 @@ Status make_socket_directory(const std::string& endpoint) {
                                             parent.string(), endpoint, error.message()));
 }
 
+/// Warns if `directory` cannot have hard links. Ignores other failures, such as a full disk.
+void check_hard_links(storage::FileSystem& files, const std::string& directory, Logger& log) {
+  const std::string probe = directory + "/link_probe";
+  if (files.make_directories(probe) && files.open(probe + "/file", storage::OpenMode::kReadWrite) &&
+      files.link(probe + "/file", probe + "/link").code() == Code::kNotImplemented) {
+    log.warn("no_hard_links",
+             {{"directory", directory},
+              {"effect", "shard moves, online backups and the rebuilding of replicas will fail"},
+              {"advice", "use a file system with hard links, such as ext4 or XFS"}});
+  }
+  (void)storage::remove_tree(files, probe);
+}
+
 ExitCode failure_of(const Status& status) {
   if (status.code() == Code::kCatalogUnavailable) return kExitUnavailable;
   return status.code() == Code::kInvalidConfig ? kExitDataDirectory : kExitStorage;
@@ -169,6 +182,7 @@ Status NodeProcess::open_data(const StartupPolicy& policy) {
   }
   exporter_.on_starting("recovering the data directory");
   SEGUE_RETURN_IF_ERROR(node_.start(std::move(first_catalog).value()));
+  check_hard_links(files_, self_.data_dir, log_);
   if (const Status marked = write_start_marker(files_, self_); !marked) {
     log_.warn("start_marker_not_written",
               {{"reason", marked},

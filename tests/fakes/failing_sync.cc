@@ -1,4 +1,4 @@
-// An LD_PRELOAD library that injects faults into fsync() and fdatasync().
+// An LD_PRELOAD library that injects faults into fsync(), fdatasync() and link().
 //
 // Each environment variable below names a control file. A fault affects the files whose path
 // contains the control file's text.
@@ -7,6 +7,7 @@
 //  - SEGUE_TEST_SYNC_WAITS: syncs block while another process holds an flock() on the control file.
 //
 // SEGUE_TEST_SYNC_DELAY names a file that holds the microseconds to add to every sync.
+// If SEGUE_TEST_NO_LINKS is set, link() fails as on a file system without hard links.
 
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -27,11 +28,11 @@ bool is_targeted(const char* variable, int descriptor, bool waits = false) {
   if (file < 0) return false;
   char text[256] = {};
   const ssize_t length = read(file, text, sizeof text - 1);
-  char link[64];
+  char entry[64];
   char path[4096] = {};
-  std::snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-  const bool targeted =
-      length > 0 && readlink(link, path, sizeof path - 1) > 0 && std::strstr(path, text) != nullptr;
+  std::snprintf(entry, sizeof entry, "/proc/self/fd/%d", descriptor);
+  const bool targeted = length > 0 && readlink(entry, path, sizeof path - 1) > 0 &&
+                        std::strstr(path, text) != nullptr;
   while (targeted && waits && flock(file, LOCK_SH) != 0 && errno == EINTR) {
   }
   close(file);
@@ -68,5 +69,10 @@ int fsync(int descriptor) {
 }
 int fdatasync(int descriptor) {
   return faulty_sync("fdatasync", descriptor);
+}
+int link(const char* from, const char* to) noexcept {
+  if (std::getenv("SEGUE_TEST_NO_LINKS") == nullptr) return linkat(AT_FDCWD, from, AT_FDCWD, to, 0);
+  errno = EPERM;
+  return -1;
 }
 }

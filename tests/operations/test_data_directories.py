@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster import TIMEOUT, eventually
+from cluster import BIN, TIMEOUT, eventually
 
 
 def ready(cluster):
@@ -151,3 +151,15 @@ def test_removing_a_stopped_node_says_to_look_for_a_quarantine_file(cluster):
     assert cluster.stop("n2") == 0
     cluster.wait_for_log("r1", "event=node_down node=n2 ")
     assert "n2 is down and may have damaged messages" in notes(cluster, "node", "remove", "n2")
+
+
+def test_a_file_system_without_hard_links_is_reported_at_startup(make_cluster, monkeypatch):
+    cluster = make_cluster(nodes=1)
+    assert "event=no_hard_links " not in cluster.log("n1")
+    cluster.stop("n1")
+    monkeypatch.setenv("LD_PRELOAD", str(BIN.parent / "tests/libsegue_failing_sync.so"))
+    monkeypatch.setenv("ASAN_OPTIONS", "verify_asan_link_order=0", prepend=":")
+    monkeypatch.setenv("SEGUE_TEST_NO_LINKS", "1")
+    start(cluster)
+    assert "event=no_hard_links " in cluster.log("n1")
+    assert not list(cluster.data_dir("n1").glob("*probe*"))
