@@ -104,10 +104,10 @@ check_large_bounds() {
   # The largest search does not fit into memory, so compile again to store only a hash of each state.
   options=(-O2 -DHC4)
   rm -r "$work/replication" "$work/lease"
-  # Each of these two errors is masked by the other rule.
-  expect safe replication 2 2 2 1 SUCCESSOR_SKIPS_READ
-  expect unsafe replication 2 2 2 1 SUCCESSOR_SKIPS_READ RESUME_WITH_ANYONE
-  expect unsafe replication 2 3 2 1 LEAD_AFTER_GRANT
+  # The rules for survivors mask two errors.
+  expect safe replication 2 3 2 1 NO_SURVIVORS
+  expect unsafe replication 2 2 2 1 NO_SURVIVORS RESUME_WITH_ANYONE
+  expect unsafe replication 2 3 2 1 NO_SURVIVORS LEAD_AFTER_GRANT
   expect unsafe replication 2 2 2 1 POSITION_AT_COMMIT
   expect unsafe replication 2 3 2 1 ANSWER_BEFORE_READ
   expect unsafe replication 2 3 2 1 KEEP_ACKS_AT_REMOVAL

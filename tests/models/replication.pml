@@ -37,7 +37,7 @@ hidden int ERRORS;       /* the set of planted errors, as a bit mask */
 #define KEEP_POSITION         18 /* the shutdown position remains valid in the next epoch */
 #define LEAD_AFTER_SHUTDOWN   19 /* a leader continues after it has recorded its shutdown */
 #define POSITION_AT_COMMIT    20 /* a new leader records its commit index, which may lack earlier leaders' commits */
-#define SUCCESSOR_SKIPS_READ  21 /* like ANSWER_BEFORE_READ, but only for the target of a handover */
+#define NO_SURVIVORS          21 /* harmless: no member takes over alone, and none reads etcd before it answers */
 #define KEEP_ACKS_AT_REMOVAL  22 /* a leader keeps the acknowledgements when it hears that a member is removed */
 
 /* ---- Sets of nodes and logs are bit masks. ---- */
@@ -131,7 +131,7 @@ hidden Record no_record;
 #define answers(n, f) \
   (accepts(f, node[n].view.epoch) && \
    (!node[f].unread || !has(node[n].view.members, f) || node[n].view.members == ALL || planted(ANSWER_BEFORE_READ) || \
-    (has(node[n].successor, f) && planted(SUCCESSOR_SKIPS_READ))))
+    planted(NO_SURVIVORS)))
 #define contacts(n)     (leads(n) && (covers(node[n].disk, node[n].first) || planted(SEND_BEFORE_SYNC)))
 
 inline assign(to, from) {
@@ -354,7 +354,7 @@ inline claim(n, new_members) {
 #define reaches_shutdown(n) \
   (shutdown_log != 0 && (height(node[n].log) >= height(shutdown_log) || planted(IGNORE_POSITION)))
 #define has_proof(n) (!node[n].unproven || reaches_shutdown(n) || planted(RESTARTED_TAKES_OVER))
-#define can_take_over(n) (can_poll(n) && candidate == NONE && has_proof(n))
+#define can_take_over(n) (can_poll(n) && candidate == NONE && has_proof(n) && !planted(NO_SURVIVORS))
 
 inline read_etcd(n) {
   printf("node %d reads etcd\n", n);
