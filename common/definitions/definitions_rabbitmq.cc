@@ -158,8 +158,12 @@ class RabbitReader {
   }
   Status parameter(const JsonValue& item, const std::string& path) {
     const JsonValue* value = find_member(item, "value");
+    if (value == nullptr) {
+      ++other_parameters_;
+      return {};
+    }
     Members members(item, path);
-    const std::string component = value == nullptr ? "" : members.text("component", "");
+    const std::string component = members.text("component", "");
     if (component == "operator_policy") {
       return take_policy(members, Members(*value, path + ".value"), true);
     }

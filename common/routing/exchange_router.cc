@@ -61,6 +61,7 @@ Status no_such_type(std::string_view name) {
 
 std::vector<std::string_view> exchange_types() {
   std::vector<std::string_view> names;
+  names.reserve(std::size(kTypes) + 1);
   for (const ExchangeType& type : kTypes) names.push_back(type.name);
   names.push_back(kDelayedExchangeType);
   return names;

@@ -73,6 +73,7 @@ void add_partitions(const CatalogState& state, std::uint32_t count, v1::QueueDef
     by_node[placement.home().empty() ? placement.node() : placement.home()].push_back(shard);
   }
   std::vector<std::vector<std::uint32_t>> nodes;
+  nodes.reserve(by_node.size());
   for (auto& [node, shards] : by_node) nodes.push_back(std::move(shards));
   const auto earlier = std::exchange(*queue.mutable_partitions(), {});
   for (std::uint32_t index = 0; index < count; ++index) {
