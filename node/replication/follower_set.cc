@@ -46,8 +46,8 @@ void FollowerSet::follow_record() {
       follower->catalog_goal.reset();
     }
   }
-  // While all replicas are in sync, a restarted member answers without having read etcd, because
-  // the others shut out a replaced leader. Such an answer must not commit without those others.
+  // While all replicas are in sync, a member on an old disk image may answer without reading etcd.
+  // That is safe only if commits need every replica, so discard the answers when a member leaves.
   if (std::ranges::any_of(previous_.replicas(), [this](const auto& replica) {
         return replica.in_sync() && !is_in_sync(record_, replica.node());
       })) {

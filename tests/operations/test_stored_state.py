@@ -9,7 +9,9 @@ import pytest
 from pika import spec
 
 from amqp_client import Closed, Connection
+from build_settings import SANITIZED
 from cluster import eventually
+from monitoring import request
 
 MIB = 1 << 20
 
@@ -20,7 +22,7 @@ def open_channel(cluster, vhost="/"):
 
 def assert_peak_memory_below(cluster, name, limit):
     process = Path(f"/proc/{cluster.processes[name].pid}")
-    if re.search(r"lib[at]san", (process / "maps").read_text()):
+    if SANITIZED:
         return  # a sanitizer's memory says nothing about the program's
     assert int(re.search(r"VmHWM:\s*(\d+)", (process / "status").read_text())[1]) << 10 < limit
 
@@ -47,6 +49,7 @@ def test_one_virtual_host_cannot_fill_the_catalog(make_cluster):
     for name in ("n1", "r1"):
         cluster.kill(name)
     cluster.start_all()
+    eventually(lambda: request(cluster, "r1", "/readyz")[0] == 200)  # loading a full catalog can outlast a login
     open_channel(cluster, "modest").declare("after")
     for name in ("n1", "r1"):
         assert_peak_memory_below(cluster, name, 128 * MIB)
