@@ -268,11 +268,15 @@ def test_dead_letters_use_the_name_and_follow_their_key(cluster, channel):
 def test_dead_letters_keep_their_order_while_their_target_is_resized(cluster, channel):
     channel.declare("k", arguments=BY_ID)
     channel.declare("source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "k"})
-    sent, done = [], threading.Event()
+    sent, received, done = [], [], threading.Event()
+    max_backlog = 2000
 
     def produce():
         producer = open_channel(cluster)
         while not done.wait(0.001):
+            # Without a limit, a consumer that is slower than the producer would never finish the resizes.
+            if len(sent) - len(received) >= max_backlog:
+                continue
             batch = [f"{key}:{len(sent)}".encode() for key in KEYS[:8]]
             for body in batch:
                 producer.publish("source", body, encoded=properties(correlation_id=key_of(body)))
@@ -281,8 +285,9 @@ def test_dead_letters_keep_their_order_while_their_target_is_resized(cluster, ch
 
     thread = threading.Thread(target=produce, daemon=True)
     thread.start()
-    taker, received = consumer(cluster, 1000), []
+    taker = consumer(cluster, 1000)
     for count in 2, 8, 4, 16, 2, 8:
+        max_backlog += 1000  # keeps dead letters in flight when the resize begins
         resize(cluster, count)
         while len(states(cluster)) > count:
             received += take(taker, 100)
