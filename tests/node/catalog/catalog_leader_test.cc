@@ -411,6 +411,24 @@ TEST_F(CatalogLeaderTest, UndoesAnUnloggedPlacementAndRetriesInTheReserve) {
   EXPECT_EQ(committed_.placement(ShardId(3)).version(), 1u);
 }
 
+TEST_F(CatalogLeaderTest, FullLogRollsBackAddedShards) {
+  std::vector<v1::CatalogChange> member(1);
+  member[0].mutable_node_set()->set_id("n1");
+  leader_->record(member);
+  leader_->end_iteration();
+  commit_all();
+  v1::CatalogOperation operation;
+  operation.mutable_change_cluster()->mutable_change()->set_shard_count(10);
+  (*operation.mutable_change_cluster()->mutable_reports())["n1"].set_available_bytes(1 << 30);
+  log_.full = true;
+  ASSERT_EQ(run(operation).error().code(), static_cast<std::uint32_t>(Code::kResourceError));
+  ASSERT_EQ(leader_->proposed_state().shard_count(), 8u);
+  for (std::uint16_t shard = 0; shard < 8; ++shard) {
+    EXPECT_EQ(leader_->proposed_state().placement(ShardId(shard)).DebugString(),
+              committed_.placement(ShardId(shard)).DebugString());
+  }
+}
+
 TEST_F(CatalogLeaderTest, DeletesVirtualHostWhenLogIsFull) {
   commit_all();
   run(declare_vhost("v"));
