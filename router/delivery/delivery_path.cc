@@ -352,9 +352,10 @@ void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   Consumer* consumer = find(id);
   if (consumer == nullptr) return;
   if (consumer->is_part() && reason.code() == static_cast<std::uint32_t>(Code::kNotFound)) {
-    // The partition was deleted, but the others continue.
+    // The partition was deleted, but the others continue. Its node has reported it as durably
+    // empty, so confirm the settles whose replies the deletion has overtaken.
     Consumer& head = *consumer->head;
-    confirms_.on_consumer_gone(id);
+    confirms_.on_consumer_gone(id, nullptr);
     remove(id);
     if (head.is_ending()) finish_cancel(head);
     return;
@@ -368,7 +369,8 @@ void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   v1::RouterFrame frame;
   frame.mutable_consumer_cancelled()->set_consumer(consumer->number);
   *frame.mutable_consumer_cancelled()->mutable_reason() = reason;
-  for (const Consumer* member : members_of(*consumer)) confirms_.on_consumer_gone(member->id);
+  for (const Consumer* member : members_of(*consumer))
+    confirms_.on_consumer_gone(member->id, &reason);
   remove(consumer->id);
   if (consume_request) {
     consume_request->fail(reason);

@@ -62,11 +62,10 @@ void SettleConfirms::on_lost(const RouteFilter& lost) {
   }
 }
 
-void SettleConfirms::on_consumer_gone(ConsumerId consumer) {
-  const v1::Error error = make_error(Code::kNotFound, "", "the queue was deleted");
+void SettleConfirms::on_consumer_gone(ConsumerId consumer, const v1::Error* error) {
   for (auto part = pending_.begin(); part != pending_.end();) {
     const auto current = part++;
-    if (current->second.consumer == consumer) close_part(current, &error);
+    if (current->second.consumer == consumer) close_part(current, error);
   }
 }
 

@@ -37,8 +37,8 @@ class SettleConfirms {
   void on_settle_ok(const Node& node, const v1::SettleOk& settle_ok);
   /// Fails the unconfirmed settles of the selected routes, because they may not be durable.
   void on_lost(const RouteFilter& lost);
-  /// Fails the consumer's pending settles after its queue was deleted.
-  void on_consumer_gone(ConsumerId consumer);
+  /// Fails the consumer's pending settles with `error`, or confirms them if it is null.
+  void on_consumer_gone(ConsumerId consumer, const v1::Error* error);
   void end_session(SessionId session);
 
   std::size_t pending_count(SessionId session) const;

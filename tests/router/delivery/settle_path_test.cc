@@ -32,6 +32,41 @@ TEST_F(DeliveryPathTest, ConfirmsASettleWhenTheNodeDoes) {
   EXPECT_FALSE(ok.settle_ok().has_error());
 }
 
+TEST_F(DeliveryPathTest, ConfirmsTheSettleThatEmptiedADeletedPartition) {
+  v1::QueueDefinition queue = queues["a"];
+  for (const std::uint64_t id : {100, 101}) {
+    v1::Partition& partition = *queue.add_partitions();
+    partition.set_id(id);
+    partition.set_count(1);
+    partition.set_shard(2);
+  }
+  queue.mutable_partitions(1)->set_state(v1::Partition::STATE_DRAINING);
+  const auto update = [&] {
+    *next_entry().add_changes()->mutable_queue_updated() = queue;
+    feed();
+  };
+  update();
+  consume(7);
+  subscribed("n1", n1.commands().at(0).consumer());
+  std::uint64_t old = 0;
+  for (const v1::ConsumerCommand& command : n2.commands()) {
+    if (!command.has_subscribe()) continue;
+    subscribed("n2", command.consumer());
+    if (command.subscribe().queue_id() == 101) old = command.consumer();
+  }
+  ASSERT_TRUE(client->next_reply().has_consume_ok());
+  from_node("n2", delivery(old, 1, 1, "x"), "x");
+  ASSERT_TRUE(client->next().has_deliver());
+  settle(7, 1, 1, 99);
+
+  // The deletion comes from the catalog leader, so it can overtake the reply of n2.
+  queue.mutable_partitions()->RemoveLast();
+  update();
+  const v1::SettleOk result = client->next().settle_ok();
+  EXPECT_EQ(result.confirm_id(), 99u);
+  EXPECT_EQ(result.error().text(), "");
+}
+
 TEST_F(DeliveryPathTest, ReportsTagsThatWereNeverDelivered) {
   const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 2);
