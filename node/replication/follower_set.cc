@@ -46,8 +46,8 @@ void FollowerSet::follow_record() {
       follower->catalog_goal.reset();
     }
   }
-  // While all replicas are in sync, a member on an old disk image may answer without reading etcd.
-  // That is safe only if commits need every replica, so discard the answers when a member leaves.
+  // A member restored from an old disk image may not know that this leader was replaced. Only the
+  // other members would reject the leader then, so ask again when one of them is removed.
   if (std::ranges::any_of(previous_.replicas(), [this](const auto& replica) {
         return replica.in_sync() && !is_in_sync(record_, replica.node());
       })) {

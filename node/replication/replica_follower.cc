@@ -49,12 +49,15 @@ void ReplicaFollower::check_complete(const v1::ReplicaSet& record) {
 
 // A node on an old disk image could support a leader that has been replaced, so it first tries to
 // read etcd. If that fails, the other members shut such a leader out. They cannot if this member
-// has taken over with replicas outside the in-sync set, so then it must wait for etcd.
+// has taken over with nodes outside the in-sync set, so it must wait for etcd if there are any.
 bool ReplicaFollower::trusts(const v1::ReplicaSet& record) const {
   if (context_.records.has_read()) return true;
+  // The catalog is as old as the image, so also count the nodes in the record and the
+  // configuration.
+  const std::size_t nodes = std::max({context_.catalog.members().size(), context_.zones.size(),
+                                      static_cast<std::size_t>(record.replicas_size())});
   return context_.records.has_tried() &&
-         (!is_in_sync(record, context_.self()) ||
-          std::cmp_equal(count_in_sync(record), record.replicas_size()));
+         (!is_in_sync(record, context_.self()) || count_in_sync(record) == nodes);
 }
 
 bool ReplicaFollower::may_answer(const v1::ReplicaSet& record) {

@@ -288,6 +288,15 @@ TEST(Scenario, 12_EtcdIsDownAndThenAReplicaFails) {
   });
 }
 
+TEST(Scenario, 12_AFollowerRestartsWhileEtcdIsDown) {
+  Scenario::play(kThree, [](Scenario& s) {
+    s.run_for(4s);  // the shards return to their homes
+    s.etcd().stop(Scenario::kUntilHealed);
+    s.follower(0).crash(/*power_loss=*/true);
+    EXPECT_TRUE(s.confirms_within(15s));
+  });
+}
+
 TEST(Scenario, 13_EtcdLosesItsData) {
   for (const bool emptied : {true, false}) {
     Scenario::play(kThree, [&](Scenario& s) {

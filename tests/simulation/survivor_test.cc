@@ -180,7 +180,8 @@ TEST(Survivor, AnImageFromBeforeTheShutdownDoesNotTakeOver) {
   });
 }
 
-// The member that remains could be an old disk image, which answers only while all are in sync.
+// A member restored from an old disk image may not know that the leader was replaced. Only the
+// other members would reject that leader, so it must ask again when it removes one of them.
 TEST(Survivor, AcknowledgementsFromBeforeARemovalCommitNothing) {
   Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
     s.run_for(4s);  // the shards return to their homes
@@ -209,6 +210,33 @@ TEST(Survivor, AnImageFromBeforeItsTakeoverDoesNotHelpTheOldLeader) {
     nodes.member.replace_disk(image);
     s.cut_off_from_nodes(nodes.leader, 0s);
     EXPECT_FALSE(s.within(10s, [&] { return nodes.leader.serves(Scenario::kShard); }));
+  });
+}
+
+TEST(Survivor, AnImageFromBeforeItsTakeoverWithOtherNodesDoesNotHelpTheOldLeader) {
+  Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
+    s.run_for(4s);  // the shards return to their homes
+    SimulatedNode& leader = s.leader();
+    SimulatedNode& survivor = s.follower(0);
+    SimulatedNode& follower = s.follower(1);
+    const auto connect = [&](const SimulatedNode& one, const SimulatedNode& other) {
+      s.network().partition(one, other, 0s);
+      s.network().partition(other, one, 0s);
+    };
+    for (SimulatedNode* node : {&leader, &follower}) {
+      s.cut_off_from_nodes(*node);
+      s.etcd().partition(*node, Scenario::kUntilHealed);
+    }
+    connect(leader, follower);
+    s.run_for(500ms);
+    const SimulatedNode::DiskImage image = survivor.disk_image();
+    EXPECT_TRUE(s.confirms_within(20s));
+
+    s.cut_off_from_nodes(survivor);
+    s.etcd().partition(survivor, Scenario::kUntilHealed);
+    survivor.replace_disk(image);
+    connect(survivor, leader);
+    EXPECT_FALSE(s.within(10s, [&] { return leader.serves(Scenario::kShard); }));
   });
 }
 
