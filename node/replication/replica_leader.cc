@@ -130,18 +130,18 @@ bool ReplicaLeader::has_unsent() const {
 // ---- Timers
 
 void ReplicaLeader::on_tick() {
-  if (!followers_ || std::ranges::none_of(followers_->all(), [&](const auto& follower) {
-        return follower.is_healthy() && compare_routers(follower) > 0;
-      })) {
-    had_most_routers_at_ = context_.now();
-  }
   if (!followers_) {
+    had_most_routers_at_ = context_.now();
     resigned_ |= count_in_sync(record_) > record_.min_in_sync() &&
                  context_.now() - began_ >=
                      context_.timeouts.failure + context_.pace.patience_with(context_.self());
     return;
   }
   const TimePoint now = context_.now();
+  const auto has_more_routers = [this](const FollowerStream& follower) {
+    return follower.is_healthy() && compare_routers(follower) > 0;
+  };
+  if (std::ranges::none_of(followers_->all(), has_more_routers)) had_most_routers_at_ = now;
   for (FollowerStream& follower : followers_->all()) follower.on_tick();
   if (std::exchange(committed_at_last_tick_, log_.applied()) != log_.applied() ||
       log_.applied() == log_.last().index) {
@@ -214,7 +214,8 @@ int ReplicaLeader::compare_routers(const FollowerStream& follower) const {
 }
 
 bool ReplicaLeader::is_cut_off_from_routers() const {
-  // Wait, because a router that starts or fails does not reach or leave all nodes at once.
+  // The delay avoids a needless handover while a router starts or fails, because it does not reach
+  // or leave all nodes at once.
   return context_.now() - had_most_routers_at_ >= context_.timeouts.stall();
 }
 
@@ -250,9 +251,10 @@ std::string ReplicaLeader::choose_successor() const {
     const bool is_home =
         follower.node() == preferred_leader(placement) &&
         (placement.has_move() || context_.now() - follower.changed_at >= context_.timeouts.stall());
-    const bool suits = urgent || (is_cut_off_from_routers() && compare_routers(follower) > 0) ||
-                       (std::ranges::count(wanted, follower.node()) > 0 && (is_home || unwanted) &&
-                        !rank(follower).first);
+    const bool serves_more_clients = is_cut_off_from_routers() && compare_routers(follower) > 0;
+    const bool is_preferred = (is_home || unwanted) && !rank(follower).first;
+    const bool is_wanted = std::ranges::count(wanted, follower.node()) > 0;
+    const bool suits = urgent || (is_wanted && (serves_more_clients || is_preferred));
     if (suits && (best == nullptr || rank(follower) < rank(*best))) best = &follower;
   }
   return best != nullptr ? best->node() : std::string();
