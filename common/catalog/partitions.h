@@ -18,6 +18,11 @@ inline constexpr int kMaxListedPartitions = 127;
 inline bool is_partitioned(const v1::QueueDefinition& queue) {
   return !queue.partitions().empty() && queue.partition_of() == 0;
 }
+/// Returns the id of the queue that clients know: the owner of a hidden partition, or `queue`
+/// itself.
+inline std::uint64_t public_id(const v1::QueueDefinition& queue) {
+  return queue.partition_of() != 0 ? queue.partition_of() : queue.id();
+}
 /// Returns the number of open partitions, which is 1 for an ordinary queue.
 inline std::uint32_t partition_count(const v1::QueueDefinition& queue) {
   return queue.partitions().empty() ? 1 : queue.partitions(0).count();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 #include "common/catalog/partitions.h"
 #include "common/rules/queue_arguments.h"
@@ -65,7 +66,7 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
   if (remainder == kBacklog || catalog_.saved_index() < sealed.seen_at) return true;
   if (remainder == kDelayedOrDead && own->state() == v1::Partition::STATE_DRAINED) return true;
   v1::PartitionOp report;
-  report.set_queue_id(queue->partition_of() != 0 ? queue->partition_of() : id.value);
+  report.set_queue_id(public_id(*queue));
   remainder == kNothing ? report.set_emptied(id.value) : report.set_drained(id.value);
   if (now >= sealed.due) send(report, now, sealed.due);
   return true;
@@ -74,11 +75,10 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
 void PartitionKeeper::warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed,
                                       TimePoint now) {
   if (!sealed.warn_at) sealed.warn_at = now + kUsualResizeTime;
-  if (now < *sealed.warn_at) return;
-  sealed.warn_at = TimePoint::max();
+  if (now < *sealed.warn_at || std::exchange(sealed.warned, true)) return;
   const auto counts = memory_.statistics(QueueId(partition.id()));
-  const v1::QueueDefinition* const queue = catalog_.state().find_queue(
-      QueueId(partition.partition_of() != 0 ? partition.partition_of() : partition.id()));
+  const v1::QueueDefinition* const queue =
+      catalog_.state().find_queue(QueueId(public_id(partition)));
   if (!counts || queue == nullptr) return;
   log_.warn("resize_delayed",
             {{"queue", queue->name()},

@@ -38,12 +38,13 @@ class PartitionKeeper {
     LogIndex sync{};
     TimePoint due{};
     std::optional<TimePoint> warn_at = {};  // set at the first tick
+    bool warned = false;
   };
 
   /// These return false once nothing is left to do.
   bool advance(QueueId id, Resize& resize, TimePoint now);
   bool advance(QueueId id, Sealed& sealed, TimePoint now);
-  /// Logs one warning if the partition's backlog holds up a resize for long.
+  /// Logs one warning if the partition's backlog holds up a resize for 10 s.
   void warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed, TimePoint now);
   void send(const v1::PartitionOp& request, TimePoint now, TimePoint& due);
 

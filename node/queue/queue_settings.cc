@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "common/catalog/partitions.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 
@@ -112,8 +113,7 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
     settings.max_priority = 1;
   }
   settings.sealed = !is_open(definition, definition.id());
-  settings.public_id =
-      QueueId{definition.partition_of() != 0 ? definition.partition_of() : definition.id()};
+  settings.public_id = QueueId{public_id(definition)};
   if (const v1::Partition* partition = find_partition(definition, definition.id())) {
     // A single partition promises the order of all messages. Old and new partitions that deliver
     // together would each use the entire rate limit.

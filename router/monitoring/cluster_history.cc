@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/utf8.h"
+#include "common/catalog/partitions.h"
 #include "common/catalog/user_tags.h"
 #include "common/protocol/history_values.h"
 #include "common/rules/catalog_checks.h"
@@ -121,8 +122,7 @@ void ClusterHistory::add_queues(NodeRequests::Replies& replies, v1::HistoryRecor
       const v1::QueueDefinition* const queue =
           catalog_.state().find_queue(QueueId(part.queue_id()));
       if (queue == nullptr || part.values_size() <= v1::HISTORY_DISCARD_RATE) continue;
-      v1::HistorySample& sum =
-          by_queue[queue->partition_of() != 0 ? queue->partition_of() : queue->id()];
+      v1::HistorySample& sum = by_queue[public_id(*queue)];
       sum.mutable_subject()->set_vhost(queue->vhost());
       sum.mutable_subject()->set_queue(queue->name());
       // Each partition counts all consumers of its queue.
