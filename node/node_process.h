@@ -36,7 +36,7 @@ class NodeProcess final : private NodePlatform {
   /// second signal skips its checkpoints, which loses nothing because the next start replays the
   /// WAL. After recover(), only saves the result.
   void run(ConfigReloader& reloader);
-  /// Requires a successful start() or recover().
+  /// Returns true if this node is the catalog leader. Requires a successful start() or recover().
   bool leads_catalog() { return node_.catalog().leads(); }
 
  private:

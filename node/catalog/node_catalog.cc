@@ -309,7 +309,7 @@ void NodeCatalog::on_tick(TimePoint now) {
   if (stopping_) return;
   role_outdated_ = true;
   // Drop the definitions, or a later failover to this node would bring back deleted objects.
-  if (now >= definitions_due_ && preferred_leader(state().placement(ShardId(0))) != self())
+  if (now >= definitions_due_ && preferred_leader(state().placement(kCatalogCarrier)) != self())
     options_.definitions.clear();
   search_for_leader(now);
   if (is_current()) partitions_.on_tick(now);
