@@ -44,6 +44,8 @@ std::optional<std::string> find_unready_member(const ReplicationContext& context
 // Converts only when every node is ready and no move is running. A node without the replication
 // settings could not follow, and only the single-copy protocol can finish a move that it began.
 bool can_convert(const ReplicationContext& context, const CatalogState& catalog) {
+  // The nodes cannot have prepared the shards whose addition has not committed yet.
+  if (catalog.shard_count() != context.catalog.state().shard_count()) return false;
   return awaits_conversion(context) && !find_unready_member(context) &&
          std::ranges::none_of(catalog.placements(), [](const v1::ShardPlacement& placement) {
            return placement.has_move() || !placement.previous_node().empty();

@@ -532,6 +532,22 @@ TEST(Scenario, 21_ReplicationWaitsForTheLastNode) {
   });
 }
 
+TEST(Scenario, 21_ShardsAreAddedJustBeforeTheConversion) {
+  Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
+    // The catalog leader cannot commit the addition until all nodes are ready to replicate.
+    s.cluster().node("n1").stall_wal(2s);
+    v1::ClusterChange change;
+    change.set_shard_count(Cluster::kShards + 2);
+    s.admin().change(change);
+    s.run_for(500ms);
+    s.cluster().configure_replication();
+    for (SimulatedNode& node : s.cluster().nodes()) node.reload();
+    EXPECT_TRUE(s.within(20s, [&] {
+      return s.record(ShardId(Cluster::kShards + 1)).version() > 0 && s.cluster().is_settled();
+    }));
+  });
+}
+
 TEST(Scenario, 21_DeadLettersOfTransientQueuesAreInFlightDuringTheConversion) {
   Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
     std::vector<const QueuePlan*> queues;
