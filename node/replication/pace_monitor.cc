@@ -18,6 +18,8 @@ constexpr std::uint32_t kProbationPeriods = 1200;
 // A larger write counts as several. Of several saturated disks, the one that is furthest behind
 // makes the largest writes, which would otherwise make it seem much slower.
 constexpr std::uint64_t kBytesPerWrite = 4 << 20;
+// From this round trip on, a link's connection in one direction may time out for good.
+constexpr Duration kVerySlowRoundTrip = std::chrono::seconds(1);
 // Beyond this, a disk is hung rather than slow.
 constexpr Duration kMaxPatience = std::chrono::seconds(15);
 
@@ -37,6 +39,22 @@ std::string in_milliseconds(Duration time) {
   return fmt::format("{:.1f} ms", std::chrono::duration<double, std::milli>(time).count());
 }
 
+/// Assigns the blame for the very slow links on which only this node's connection has survived. The
+/// peer cannot measure such a link, so its own verdict ignores it.
+void blame_one_sided_links(std::vector<PeerPace>& peers) {
+  const bool has_fast_link = std::ranges::any_of(peers, [](const PeerPace& peer) {
+    return peer.round_trip > Duration::zero() && kSlowFactor * peer.round_trip < kVerySlowRoundTrip;
+  });
+  for (PeerPace& peer : peers) {
+    if (peer.round_trip > Duration::zero() || peer.longer_round_trip < kVerySlowRoundTrip) continue;
+    if (has_fast_link) {
+      peer.pace.set_verdict(v1::NodePace::VERDICT_SLOW);
+    } else {
+      peer.round_trip = peer.longer_round_trip;
+    }
+  }
+}
+
 }  // namespace
 
 std::uint32_t to_pace_us(Duration time) {
@@ -50,6 +68,7 @@ void PaceMonitor::update(const storage::LogTimings& disk, std::vector<PeerPace> 
   if (disk.writes != disk_.writes) sync_time_ = std::max(sync_time_, disk_.unfinished);
   disk_ = disk;
   peers_ = std::move(peers);
+  blame_one_sided_links(peers_);
   pace_.set_sync_us(to_pace_us(std::max(sync_time_, disk.unfinished)));
 }
 

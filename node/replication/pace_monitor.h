@@ -20,7 +20,7 @@ struct PeerPace {
   std::string node;
   v1::NodePace pace;
   /// The shorter of the round trips that the two nodes measure on their links to each other. A link
-  /// that is merely busy with log entries delays only one of them.
+  /// that is merely busy with log entries delays only one of them. Zero unless both have a measure.
   Duration round_trip{};
   /// The longer of those two.
   Duration longer_round_trip{};

@@ -27,9 +27,11 @@ void Scenario::play_seed(std::uint64_t seed, const Layout& layout,
   EXPECT_EQ(scenario.world().failure(), "");
 }
 
-void Scenario::play(const Layout& layout, const std::function<void(Scenario&)>& script) {
+void Scenario::play(const Layout& layout, const std::function<void(Scenario&)>& script,
+                    std::uint64_t seeds) {
   const std::uint64_t first = number_from_environment("SEGUE_SIMULATION_SEED", 1);
-  const std::uint64_t count = number_from_environment("SEGUE_SCENARIO_SEEDS", is_soak() ? 50 : 1);
+  const std::uint64_t count =
+      number_from_environment("SEGUE_SCENARIO_SEEDS", is_soak() ? 50 : seeds);
   for (std::uint64_t seed = first; seed < first + count; ++seed) play_seed(seed, layout, script);
 }
 

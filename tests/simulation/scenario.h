@@ -18,9 +18,10 @@ class Scenario : public Simulation {
   /// The duration of a fault that lasts until heal().
   static constexpr Duration kUntilHealed = 10min;
 
-  /// Runs `script` on a settled cluster, and then heal() and finish(). Repeats that for a few
-  /// seeds, and reports any failure to GoogleTest.
-  static void play(const Layout& layout, const std::function<void(Scenario&)>& script);
+  /// Runs `script` on a settled cluster, and then heal() and finish(). Repeats that for `seeds`
+  /// seeds, or for 50 in a soak, and reports any failure to GoogleTest.
+  static void play(const Layout& layout, const std::function<void(Scenario&)>& script,
+                   std::uint64_t seeds = 1);
   /// Like play(), but repeats one seed with `step` = 0, `stride` and so on, until `script` returns
   /// false. A soak takes every step.
   static void sweep(const Layout& layout, std::uint64_t stride,

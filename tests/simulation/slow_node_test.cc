@@ -140,6 +140,15 @@ TEST(SlowNodes, ALeaderWithSlowLinksKeepsItsFollowersEligible) {
   });
 }
 
+// At this delay, no connection can be opened. The seed decides which open ones survive.
+TEST(SlowNodes, ALeaderGivesWayWhicheverOfItsConnectionsTimeOut) {
+  const auto script = [](Scenario& s) {
+    SimulatedNode& slow = s.leader();
+    expect_avoided(s, slow, [&] { s.slow_down_links(slow, 900ms); });
+  };
+  Scenario::play(Scenario::kThreeNodes, script, /*seeds=*/8);
+}
+
 TEST(SlowNodes, OneOfFiveIsAvoided) {
   Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
     SimulatedNode& slow = s.leader();

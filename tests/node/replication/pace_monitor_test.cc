@@ -103,6 +103,21 @@ TEST_F(PaceMonitorTest, RecoversAtOnceIfTheOtherEndOfTheLinkIsToBlame) {
   EXPECT_FALSE(monitor_.is_slow("n3"));
 }
 
+TEST_F(PaceMonitorTest, BlamesThePeerThatCannotMeasureALinkOnlyIfAnotherLinkIsFast) {
+  peer_.set_round_trip_us(200);
+  const auto becomes_slow = [&](const PeerPace& other) {
+    for (int period = 0; period < 6; ++period) {
+      monitor_.update(disk_, {other, {"n2", peer_, 0s, 2s}});
+      monitor_.end_period(15ms);
+    }
+    return monitor_.is_slow("n3");
+  };
+  EXPECT_FALSE(becomes_slow({"n1", peer_, 200us, 200us}));
+  EXPECT_TRUE(monitor_.is_slow("n2"));
+  EXPECT_TRUE(becomes_slow({"n1", peer_, 0s, 2s}));
+  EXPECT_FALSE(monitor_.is_slow("n2"));
+}
+
 TEST_F(PaceMonitorTest, DemandsALongerRecoveryAfterEachRelapse) {
   for (const int recovery : {20, 40, 80, 160, 320, 600, 600}) {
     EXPECT_EQ(periods_until_change(20ms, 1ms), 6);
