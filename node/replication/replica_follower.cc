@@ -56,8 +56,9 @@ bool ReplicaFollower::trusts(const v1::ReplicaSet& record) const {
   // configuration.
   const std::size_t nodes = std::max({context_.catalog.members().size(), context_.zones.size(),
                                       static_cast<std::size_t>(record.replicas_size())});
-  return context_.records.has_tried() &&
-         (!is_in_sync(record, context_.self()) || count_in_sync(record) == nodes);
+  // A replica outside the set obeys the same rule, or it would join and then stall the commits.
+  const std::size_t members = count_in_sync(record) + (is_in_sync(record, context_.self()) ? 0 : 1);
+  return context_.records.has_tried() && members == nodes;
 }
 
 bool ReplicaFollower::may_answer(const v1::ReplicaSet& record) {

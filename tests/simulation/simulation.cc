@@ -238,6 +238,8 @@ void Simulation::compare_replicas() {
             [this] { return operator_.sees_expected_queues(); });
   operator_.watch_queues(nullptr);
   settle();
+  // A delayed message that is due becomes visible only when its release has committed.
+  run_until("all logs are equal", [this] { return cluster_.logs_are_equal(); });
 
   std::vector<std::vector<std::string>> followers(cluster_.shard_count());
   for (std::uint16_t shard = 0; shard < cluster_.shard_count(); ++shard) {
@@ -253,8 +255,10 @@ void Simulation::compare_replicas() {
       move(ShardId(shard), followers[shard].at(i));
     settle();
     for (const QueuePlan& queue : queues_) {
-      if (browse(queue.consumed_name()) != expected[queue.name])
-        world_.fail("replicas differ: in queue " + queue.consumed_name());
+      const std::string found = browse(queue.consumed_name());
+      if (found == expected[queue.name]) continue;
+      world_.fail(fmt::format("replicas differ: in queue {}, {} bytes against {} before",
+                              queue.consumed_name(), found.size(), expected[queue.name].size()));
     }
   }
 }

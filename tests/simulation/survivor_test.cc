@@ -213,6 +213,18 @@ TEST(Survivor, AnImageFromBeforeItsTakeoverDoesNotHelpTheOldLeader) {
   });
 }
 
+TEST(Survivor, ARestartedNodeWithoutEtcdDoesNotStallCommits) {
+  Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
+    s.run_for(4s);  // the shards return to their homes
+    SimulatedNode& restarted = s.follower(0);
+    s.etcd().partition(restarted, Scenario::kUntilHealed);
+    restarted.crash(/*power_loss=*/true);
+    s.run_for(5s);
+    EXPECT_FALSE(s.within(10s, [&] { return s.is_member(restarted); }));
+    EXPECT_TRUE(s.confirms_within(200ms));
+  });
+}
+
 TEST(Survivor, AnImageFromBeforeItsTakeoverWithOtherNodesDoesNotHelpTheOldLeader) {
   Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
     s.run_for(4s);  // the shards return to their homes
