@@ -27,6 +27,7 @@ void PlacementController::add_shards() {
     if (!saved) return context_.log.error("shard_count_not_saved", {{"reason", saved}});
     context_.log.info("shards_added", {{"shards", count}});
     assign_shards();
+    seen_ = {};  // read the records again, because a new shard may already have a move
   });
 }
 

@@ -105,7 +105,11 @@ void SimulatedNode::trace_state() {
                                  node_->memory().state().blocked_reason());
   for (const ShardId shard : disk_->pinning_log()) text += fmt::format(" pins={}", shard.value);
   world_.trace(id(), text);
-  for (std::uint16_t shard = 0; shard < config_.shards; ++shard) {
+  for (const v1::ShardPlacement& placement : node_->catalog().state().placements()) {
+    if (placement.node() == id() && (placement.has_move() || !placement.previous_node().empty()))
+      world_.trace(id(), "moves " + placement.ShortDebugString());
+  }
+  for (std::uint16_t shard = 0; shard < disk_->copies().shard_count(); ++shard) {
     v1::ReplicaReport replica = report(ShardId(shard));
     const std::uint64_t version = replica.replica_set().version();
     if (version == 0 && !stores(ShardId(shard))) continue;

@@ -94,6 +94,24 @@ v1::ClusterChange move_of(ShardId shard, const std::string& target) {
   return change;
 }
 
+TEST(Simulation, AMoveStartsThatWasQueuedBeforeItsNodeHadAddedTheShard) {
+  Simulation simulation(1);
+  Cluster& cluster = simulation.cluster();
+  simulation.run_for(1s);
+  simulation.world().record("fault");
+  for (SimulatedNode& node : cluster.nodes()) node.stall_background(2s);
+  v1::ClusterChange growth;
+  growth.set_shard_count(Cluster::kShards + 1);
+  simulation.admin().change(growth);
+  simulation.run_for(500ms);
+  const ShardId added(Cluster::kShards);
+  const CatalogState& catalog = cluster.node("n1").process().catalog().state();
+  const std::string target = catalog.node_of(added) == "n1" ? "n2" : "n1";
+  simulation.move(added, target);
+  simulation.run_until("the move ends", [&] { return cluster.node(target).serves(added); });
+  EXPECT_EQ(simulation.world().failure(), "");
+}
+
 /// Repeats one history, each time crashing the node given as the parameter one step later. A step
 /// is a loop iteration of any node.
 class CrashAtEachStep : public ::testing::TestWithParam<const char*> {
