@@ -21,6 +21,8 @@ ClusterConfig small_config(World& world, const Layout& layout) {
   config.storage.wal_reserve_bytes = 128 << 10;
   config.storage.segment_bytes = std::uint64_t{8 << 10} << world.below(3);
   config.storage.checkpoint_wal_bytes = std::uint64_t{256 << 10} << world.below(4);
+  if (layout.checkpoint_wal_bytes > 0)
+    config.storage.checkpoint_wal_bytes = layout.checkpoint_wal_bytes;
   config.storage.checkpoint_interval = world.one_in(2) ? 1s : 60s;
   config.storage.free_disk_limit = layout.free_disk_limit;
   config.gc.min_messages = 2;

@@ -21,7 +21,8 @@ struct Layout {
   bool zones = false;
   std::chrono::milliseconds failure_timeout = ReplicationConfig().failure_timeout;
   std::chrono::milliseconds replace_after = ReplicationConfig().replace_after;
-  std::uint64_t memory_limit = 0;  // 0 selects a random one for each node
+  std::uint64_t memory_limit = 0;          // 0 selects a random one for each node
+  std::uint64_t checkpoint_wal_bytes = 0;  // 0 selects a small random one
   std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;
   std::uint64_t free_disk_limit = 16 << 10;
 

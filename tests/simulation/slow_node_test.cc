@@ -87,7 +87,10 @@ TEST_P(SlowNode, WithSlowLinksIsAvoided) {
 }
 
 TEST_P(SlowNode, IsNotBlamedIfAllDisksAreSlow) {
-  Scenario::play(Scenario::kThreeNodes, [&](Scenario& s) {
+  // With a small WAL, the slow checkpoints would rightly block the publishers.
+  Layout layout = Scenario::kThreeNodes;
+  layout.checkpoint_wal_bytes = 64 << 20;
+  Scenario::play(layout, [&](Scenario& s) {
     s.run_for(4s);  // the shards return to their homes
     const std::size_t revision = s.etcd().revision();
     for (SimulatedNode& node : s.cluster().nodes()) node.slow_down_disk(delay_, kLasting);
