@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/config/config.h"
@@ -64,6 +65,8 @@ struct ReplicationParts {
   PlacementRecords& records;
   /// Ends any transfer of a shard from or to this node. Call before replacing or dropping a copy.
   std::function<void(ShardId)> end_transfers;
+  /// Returns the unlogged state of a shard that was converted while a cancelled move had it sealed.
+  std::function<std::optional<v1::ShardHandover>(ShardId)> take_sealed_state;
   ReplicaHost& host;
   storage::HeldLog& held_log;
   NodeCatalog& catalog;

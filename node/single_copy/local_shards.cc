@@ -48,6 +48,13 @@ void LocalShards::keep_handover(ShardId shard, v1::ShardHandover&& handover) {
   handovers_[shard] = std::move(handover);
 }
 
+std::optional<v1::ShardHandover> LocalShards::take_handover(ShardId shard) {
+  auto kept = handovers_.extract(shard);
+  const auto status = context_.host.status(shard);
+  if (!kept || !status || status->last_index.value != kept.mapped().seal_index()) return {};
+  return std::move(kept.mapped());
+}
+
 Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
   const ShardId shard = placed_shard(record);
   const auto stored = context_.copies.copy(shard);

@@ -29,6 +29,8 @@ class LocalShards final : public TransferOwner {
   }
   /// Keeps the unlogged state of a sealed shard until this node serves or deletes the shard.
   void keep_handover(ShardId shard, v1::ShardHandover&& handover) override;
+  /// Removes and returns that state, unless the shard's log has grown since its seal.
+  std::optional<v1::ShardHandover> take_handover(ShardId shard);
   void on_transfer_ended(ShardId shard) override { review(shard); }
 
   /// Returns why this node must not serve a shard that is placed on it, or OK. SHARD_UNAVAILABLE

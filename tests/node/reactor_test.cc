@@ -77,6 +77,7 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   Replicator replicator({placement_->context(),
                          etcd_records_,
                          {},
+                         {},
                          center->replicas(),
                          held_log_,
                          *catalog,
@@ -106,6 +107,7 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   const auto catalog = load_follower(stored, links);
   Replicator replicator({placement_->context(),
                          etcd_records_,
+                         {},
                          {},
                          center->replicas(),
                          held_log_,

@@ -548,6 +548,32 @@ TEST(Scenario, 21_ShardsAreAddedJustBeforeTheConversion) {
   });
 }
 
+TEST(Scenario, 21_AShardIsStillSealedForACancelledMoveAtTheConversion) {
+  Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
+    SimulatedNode& source = s.cluster().node("n2");
+    ShardId shard(0);
+    while (!source.serves(shard)) ++shard.value;
+    const QueuePlan& queue = s.add_queue({.name = s.name_on(shard), .durable = false});
+    s.run_for(1s);
+    // The consumer keeps this message, which must not be delivered again as a new one.
+    s.stop_traffic();
+    s.producer().publish(queue);
+    s.run_for(1s);
+
+    s.cluster().node("n3").stall_background(1s);
+    s.move(shard, "n3");
+    s.run_for(200ms);
+    s.cluster().configure_replication();
+    for (SimulatedNode& node : s.cluster().nodes()) node.reload();
+    s.run_until("the seal", [&] { return s.world().happened("shard_sealed"); });
+    s.cut_off_from_nodes(source, 400ms);
+    v1::ClusterChange change;
+    change.add_cancel_move(shard.value);
+    s.admin().change(change);
+    EXPECT_TRUE(s.within(400ms, [&] { return s.world().happened("replication_started"); }));
+  });
+}
+
 TEST(Scenario, 21_DeadLettersOfTransientQueuesAreInFlightDuringTheConversion) {
   Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
     std::vector<const QueuePlan*> queues;
