@@ -52,11 +52,10 @@ void ReplicaFollower::check_complete(const v1::ReplicaSet& record) {
 // has taken over with nodes outside the in-sync set, so it must wait for etcd if there are any.
 bool ReplicaFollower::trusts(const v1::ReplicaSet& record) const {
   if (context_.records.has_read()) return true;
-  // The catalog is as old as the image, so also count the nodes in the record and the
-  // configuration.
+  // The catalog is as old as the image, so also count the configured nodes and the replicas.
   const std::size_t nodes = std::max({context_.catalog.members().size(), context_.zones.size(),
                                       static_cast<std::size_t>(record.replicas_size())});
-  // A replica outside the set obeys the same rule, or it would join and then stall the commits.
+  // A replica outside the set counts as a member. Otherwise it could join, and then stall commits.
   const std::size_t members = count_in_sync(record) + (is_in_sync(record, context_.self()) ? 0 : 1);
   return context_.records.has_tried() && members == nodes;
 }
