@@ -203,8 +203,12 @@ TEST(IdleCluster, DoesLittleWorkAndStillFailsOver) {
     const std::uint64_t steps = s.cluster().steps();
     const std::uint64_t requests = s.etcd().requests();
     s.run_for(20s);
+    // The seed's queues decide how many links carry dead letters, and each link has heartbeats.
+    std::uint64_t forwarders = 0;
+    for (SimulatedNode& node : s.cluster().nodes())
+      forwarders += node.process().links().count_links(v1::PEER_KIND_DEAD_LETTERS);
     // These limits are per node and second.
-    EXPECT_LE((s.cluster().steps() - steps) / 3 / 20, 75u);
+    EXPECT_LE((s.cluster().steps() - steps) / 3 / 20, 69 + 4 * forwarders);
     EXPECT_LE(static_cast<double>(s.etcd().requests() - requests) / 3 / 20, 0.3);
     SimulatedNode& old = s.leader();
     s.stop(old);
