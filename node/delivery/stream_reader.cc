@@ -37,8 +37,10 @@ StreamCursor open_cursor(const Queue& stream, const v1::StreamTerms& terms) {
 
 StreamRead read_stream(StreamCache& cache, const Queue& stream, StreamCursor& cursor,
                        std::uint32_t limit) {
-  // Retention moves the lane's own cursor, which nothing else uses.
-  cursor.next = std::max(cursor.next, stream.messages.cursor());
+  // Retention moves the lane's own cursor to the oldest message, if one remains.
+  const LaneMessages& messages = stream.messages;
+  cursor.next =
+      std::max(cursor.next, messages.ready() > 0 ? messages.cursor() : messages.window().end());
   if (cursor.search_end && !find_start(cache, stream, cursor)) return {};
   std::optional<MessageRun> run = cache.find(stream, cursor.next, StreamCache::Access::kSequential);
   if (!run || run->count == 0) return {};

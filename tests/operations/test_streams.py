@@ -101,7 +101,7 @@ def test_retention_by_size_frees_the_disk_and_moves_a_slow_reader_on(cluster):
     assert offsets(take(reader(cluster, 7), 1)) == [4900]
 
 
-@pytest.mark.parametrize("fault", [None, "kill", "failover"])
+@pytest.mark.parametrize("fault", [None, "restart", "kill", "failover"])
 def test_a_new_age_limit_applies_to_the_stored_messages_and_their_own_ttl_does_not(make_cluster, fault):
     cluster = cluster_for(fault, make_cluster)
     declare(cluster, {"x-max-age": "1D"})
@@ -115,6 +115,21 @@ def test_a_new_age_limit_applies_to_the_stored_messages_and_their_own_ttl_does_n
     channel = reader(cluster, "first")
     publish(cluster, "s", [b"new"])
     assert offsets(take(channel, 1)) == [3000]
+
+
+def test_a_reader_gets_no_expired_message_from_the_cache(cluster):
+    declare(cluster)
+    publish(cluster, "s", numbered(range(3000), 1000))
+    began = next_second()
+    eventually(lambda: time.time() >= began.timestamp() + 4)
+    publish(cluster, "s", numbered(range(3000, 3010), 1000))
+    interrupt(cluster, "s", "restart")
+    assert offsets(take(reader(cluster, "first"), 3010)) == list(range(3010))
+    set_policy(cluster, "s", {"max-age": "4s"})
+    eventually(lambda: status(cluster, "s")["messages"] <= 10)
+    channel = reader(cluster, "first")
+    publish(cluster, "s", [b"new"])
+    assert offsets(take(channel, 1))[0] >= 3000
 
 
 @pytest.mark.parametrize("fault", FAULTS)
