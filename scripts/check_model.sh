@@ -79,12 +79,11 @@ check_small_bounds() {
   expect unsafe replication 2 2 2 0 JOIN_AT_COMMIT_INDEX
   expect unsafe replication 2 1 2 1 KEEP_OLD_ACKS
   expect unsafe replication 2 1 2 1 INHERIT_AFTER_START
-  expect unsafe replication 2 1 2 1 SEND_WITHOUT_SESSION
   expect unsafe replication 2 0 1 1 RESTARTED_TAKES_OVER
   expect unsafe replication 2 1 0 1 SURVIVOR_DROPS_OTHERS
   expect unsafe replication 2 1 1 1 IGNORE_POSITION
   expect unsafe replication 2 1 1 1 LEAD_AFTER_SHUTDOWN
-  expect unsafe replication 2 1 1 1 TRUST_STALE_LEADER
+  expect unsafe replication 2 1 1 1 ANSWER_BEFORE_READ
   expect unsafe replication 2 2 1 1 KEEP_POSITION
   # Sessions mask SEND_BEFORE_SYNC, so it is planted together with an error that is harmless without a disk loss.
   expect safe replication 2 1 2 0 KEEP_OLD_ACKS
@@ -104,13 +103,12 @@ check_large_bounds() {
   # The largest search does not fit into memory, so compile again to store only a hash of each state.
   options=(-O2 -DHC4)
   rm -r "$work/replication" "$work/lease"
-  # The rules for survivors mask two errors.
+  # The rules for survivors mask three errors.
   expect safe replication 2 3 2 1 NO_SURVIVORS
+  expect unsafe replication 2 1 2 1 NO_SURVIVORS SEND_WITHOUT_SESSION
   expect unsafe replication 2 2 2 1 NO_SURVIVORS RESUME_WITH_ANYONE
   expect unsafe replication 2 3 2 1 NO_SURVIVORS LEAD_AFTER_GRANT
   expect unsafe replication 2 2 2 1 POSITION_AT_COMMIT
-  expect unsafe replication 2 3 2 1 ANSWER_BEFORE_READ
-  expect unsafe replication 2 3 2 1 KEEP_ACKS_AT_REMOVAL
   expect safe replication 2 3 2 1
   expect safe replication 2 1 3 1
   expect safe replication 2 1 2 2

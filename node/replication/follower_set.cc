@@ -46,13 +46,6 @@ void FollowerSet::follow_record() {
       follower->catalog_goal.reset();
     }
   }
-  // A member restored from an old disk image may not know that this leader was replaced. Only the
-  // other members would reject the leader then, so ask again when one of them is removed.
-  if (std::ranges::any_of(previous_.replicas(), [this](const auto& replica) {
-        return replica.in_sync() && !is_in_sync(record_, replica.node());
-      })) {
-    for (FollowerStream& follower : streams_) follower.start_round();
-  }
   previous_ = record_;
 }
 

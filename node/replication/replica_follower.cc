@@ -47,19 +47,6 @@ void ReplicaFollower::check_complete(const v1::ReplicaSet& record) {
   complete_ = context_.records.can_swap(shard_of(record));
 }
 
-// A node on an old disk image could support a leader that has been replaced, so it first tries to
-// read etcd. If that fails, the other members shut such a leader out. They cannot if this member
-// has taken over with nodes outside the in-sync set, so it must wait for etcd if there are any.
-bool ReplicaFollower::trusts(const v1::ReplicaSet& record) const {
-  if (context_.records.has_read()) return true;
-  // The catalog is as old as the image, so also count the configured nodes and the replicas.
-  const std::size_t nodes = std::max({context_.catalog.members().size(), context_.zones.size(),
-                                      static_cast<std::size_t>(record.replicas_size())});
-  // A replica outside the set counts as a member. Otherwise it could join, and then stall commits.
-  const std::size_t members = count_in_sync(record) + (is_in_sync(record, context_.self()) ? 0 : 1);
-  return context_.records.has_tried() && members == nodes;
-}
-
 bool ReplicaFollower::may_answer(const v1::ReplicaSet& record) {
   const bool same_leader = record.epoch() == answered_epoch_;
   if (same_leader ? context_.now() < quiet_until_ : !may_support(record)) return false;
@@ -73,7 +60,10 @@ std::optional<v1::AppendReply> ReplicaFollower::on_append(const v1::ReplicaSet& 
                                                           const v1::Append& append,
                                                           std::span<const SharedBytes> parts) {
   SEGUE_CHECK(append.epoch() == record.epoch() && log_.leading_epoch() == 0);
-  const bool usable = append.session() == session_ && trusts(record) && may_answer(record);
+  // Answer no leader before reading etcd. A node that starts from an old disk image may once have
+  // replaced this leader, and its acknowledgements would let that leader commit again.
+  const bool usable =
+      append.session() == session_ && context_.records.has_read() && may_answer(record);
   const bool same_round = reply_.epoch() == append.epoch() && reply_.round() == append.round();
   reply_ = reply_to(
       append, usable ? accept(record.leader(), append, parts) : v1::AppendReply::RESULT_RETRY);

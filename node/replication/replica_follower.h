@@ -53,7 +53,6 @@ class ReplicaFollower {
   std::optional<v1::ShardHandover> take_handover();
 
  private:
-  bool trusts(const v1::ReplicaSet& record) const;
   bool may_answer(const v1::ReplicaSet& record);
   v1::AppendReply::Result accept(const std::string& leader, const v1::Append& append,
                                  std::span<const SharedBytes> parts);

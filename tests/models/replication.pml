@@ -30,15 +30,13 @@ hidden int ERRORS;       /* the set of planted errors, as a bit mask */
 #define SEND_WITHOUT_SESSION  11 /* a follower accepts entries that do not name its session */
 #define LEAD_AFTER_GRANT      12 /* a node that has won an epoch grants a poll, and still leads that epoch */
 #define RESTARTED_TAKES_OVER  13 /* a member takes over alone although it may be an old disk image */
-#define TRUST_STALE_LEADER    14 /* a restarted member counts as complete without having read etcd */
-#define ANSWER_BEFORE_READ    15 /* a restarted member of a reduced in-sync set answers without having read etcd */
-#define SURVIVOR_DROPS_OTHERS 16 /* a member that takes over alone removes the other members */
-#define IGNORE_POSITION       17 /* after a shutdown, a member takes over however short its log is */
-#define KEEP_POSITION         18 /* the shutdown position remains valid in the next epoch */
-#define LEAD_AFTER_SHUTDOWN   19 /* a leader continues after it has recorded its shutdown */
-#define POSITION_AT_COMMIT    20 /* a new leader records its commit index, which may lack earlier leaders' commits */
-#define NO_SURVIVORS          21 /* harmless: no member takes over alone, and none reads etcd before it answers */
-#define KEEP_ACKS_AT_REMOVAL  22 /* a leader keeps the acknowledgements when it hears that a member is removed */
+#define ANSWER_BEFORE_READ    14 /* a restarted replica answers a leader without having read etcd */
+#define SURVIVOR_DROPS_OTHERS 15 /* a member that takes over alone removes the other members */
+#define IGNORE_POSITION       16 /* after a shutdown, a member takes over however short its log is */
+#define KEEP_POSITION         17 /* the shutdown position remains valid in the next epoch */
+#define LEAD_AFTER_SHUTDOWN   18 /* a leader continues after it has recorded its shutdown */
+#define POSITION_AT_COMMIT    19 /* a new leader records its commit index, which may lack earlier leaders' commits */
+#define NO_SURVIVORS          20 /* harmless: no member takes over alone, and none reads etcd before it answers */
 
 /* ---- Sets of nodes and logs are bit masks. ---- */
 
@@ -127,11 +125,9 @@ hidden Record no_record;
 #define leads(n)        (node[n].view.version != 0)
 #define has_copy(n)     (node[n].copy == etcd.copy[n])
 #define accepts(n, e)   (!leads(n) && (e >= node[n].promised || planted(IGNORE_EPOCHS)))
-/* A member may have taken over with the replicas outside the in-sync set, and its old disk image would not show it. */
+/* A member may have taken over alone, and its old disk image would not show it. */
 #define answers(n, f) \
-  (accepts(f, node[n].view.epoch) && \
-   (!node[f].unread || !has(node[n].view.members, f) || node[n].view.members == ALL || planted(ANSWER_BEFORE_READ) || \
-    planted(NO_SURVIVORS)))
+  (accepts(f, node[n].view.epoch) && (!node[f].unread || planted(ANSWER_BEFORE_READ) || planted(NO_SURVIVORS)))
 #define contacts(n)     (leads(n) && (covers(node[n].disk, node[n].first) || planted(SEND_BEFORE_SYNC)))
 
 inline assign(to, from) {
@@ -254,10 +250,6 @@ inline learn(n) {
     :: else
     fi
   }
-  if
-  :: !covers(me.reply.members, me.view.members) && !planted(KEEP_ACKS_AT_REMOVAL) -> forget_acks(n)
-  :: else
-  fi;
   assign(me.view, me.reply);
   assign(me.reply, no_record);
   me.joining = NONE
@@ -364,8 +356,7 @@ inline read_etcd(n) {
 
 /* Follower f sees that it has the first entry and all committed entries of a leader that etcd has not replaced. */
 #define can_prove(n, f) \
-  (node[f].unproven && can_ack(n, f) && has(me.sessions, f) && covers(node[f].log, me.first | me.commit) && \
-   (!node[f].unread || planted(TRUST_STALE_LEADER)))
+  (node[f].unproven && can_ack(n, f) && has(me.sessions, f) && covers(node[f].log, me.first | me.commit))
 inline prove(n, f) {
   printf("node %d has caught up with node %d\n", f, n);
   node[f].unproven = false

@@ -288,11 +288,14 @@ TEST(Scenario, 12_EtcdIsDownAndThenAReplicaFails) {
   });
 }
 
-TEST(Scenario, 12_AFollowerRestartsWhileEtcdIsDown) {
+// The follower cannot know whether it has started from an old disk image, or how many nodes the
+// cluster has had since that image was taken.
+TEST(Scenario, 12_AFollowerThatRestartsWhileEtcdIsDownWaitsForIt) {
   Scenario::play(kThree, [](Scenario& s) {
     s.run_for(4s);  // the shards return to their homes
-    s.etcd().stop(Scenario::kUntilHealed);
+    s.etcd().stop(16s);
     s.follower(0).crash(/*power_loss=*/true);
+    EXPECT_FALSE(s.confirms_within(15s));
     EXPECT_TRUE(s.confirms_within(15s));
   });
 }
@@ -534,7 +537,8 @@ TEST(Scenario, 21_ReplicationWaitsForTheLastNode) {
 
 TEST(Scenario, 21_ShardsAreAddedJustBeforeTheConversion) {
   Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
-    // The catalog leader cannot commit the addition until all nodes are ready to replicate.
+    // Stall the catalog leader's WAL, so that the new shards are still uncommitted when replication
+    // is enabled.
     s.cluster().node("n1").stall_wal(2s);
     v1::ClusterChange change;
     change.set_shard_count(Cluster::kShards + 2);
@@ -555,7 +559,8 @@ TEST(Scenario, 21_AShardIsStillSealedForACancelledMoveAtTheConversion) {
     while (!source.serves(shard)) ++shard.value;
     const QueuePlan& queue = s.add_queue({.name = s.name_on(shard), .durable = false});
     s.run_for(1s);
-    // The consumer keeps this message, which must not be delivered again as a new one.
+    // The consumer leaves this message unacknowledged. A second delivery must have the redelivered
+    // flag.
     s.stop_traffic();
     s.producer().publish(queue);
     s.run_for(1s);

@@ -180,21 +180,6 @@ TEST(Survivor, AnImageFromBeforeTheShutdownDoesNotTakeOver) {
   });
 }
 
-// A member restored from an old disk image may not know that the leader was replaced. Only the
-// other members would reject that leader, so it must ask again when it removes one of them.
-TEST(Survivor, AcknowledgementsFromBeforeARemovalCommitNothing) {
-  Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
-    s.run_for(4s);  // the shards return to their homes
-    SimulatedNode& member = s.follower(0);
-    SimulatedNode& removed = s.follower(1);
-    s.stop(removed);
-    const Ledger::MessageId message = s.publish();
-    s.run_until("the removal", [&] { return !s.is_member(removed); });
-    s.cut_off_from_nodes(member);
-    EXPECT_FALSE(s.within(1s, [&] { return s.ledger().is_confirmed(message); }));
-  });
-}
-
 TEST(Survivor, AnImageFromBeforeItsTakeoverDoesNotHelpTheOldLeader) {
   Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
     const Degraded nodes(s);
