@@ -19,6 +19,7 @@ struct Layout {
   std::uint32_t min_in_sync = 2;
   bool converts = false;  // if true, the nodes start without the replication settings
   bool zones = false;
+  bool plain_queues = false;  // otherwise, the seed selects the kinds of the initial queues
   std::chrono::milliseconds failure_timeout = ReplicationConfig().failure_timeout;
   std::chrono::milliseconds replace_after = ReplicationConfig().replace_after;
   std::uint64_t memory_limit = 0;          // 0 selects a random one for each node

@@ -15,7 +15,8 @@ namespace segue::simulation {
 Simulation::Simulation(std::uint64_t seed, const Layout& layout)
     : world_(seed, number_from_environment("SEGUE_SIMULATION_TRACE", 0) != 0),
       cluster_(world_, network_, layout) {
-  for (int i = 0; i <= Cluster::kShards; ++i) add_random_queue();
+  for (int i = 0; i <= Cluster::kShards; ++i)
+    add_random_queue(layout.plain_queues ? std::optional(QueuePlan::kPlain) : std::nullopt);
   run_until("the cluster starts", [this] { return operator_.sees_stable_cluster(); });
   for (const char* name : {"p1", "p2"})
     producers_.emplace_back(world_, network_, ledger_, name, queues_);

@@ -77,17 +77,20 @@ TEST_P(SlowNode, WithASlowDiskIsAvoided) {
 }
 
 TEST_P(SlowNode, WithSlowLinksIsAvoided) {
-  Scenario::play(Scenario::kThreeNodes, [&](Scenario& s) {
+  // With a long delay, handshakes time out. Which existing connections survive depends on the seed.
+  const bool times_out = delay_ > 500ms;
+  const auto script = [&](Scenario& s) {
     SimulatedNode& slow = s.leader();
     expect_avoided(s, slow, [&] { s.slow_down_links(slow, delay_); });
-    if (delay_ > 500ms) return;  // the links may time out, and the node then counts as cut off
+    if (times_out) return;  // the node may count as cut off rather than as slow
     EXPECT_THAT(slow_alarms(s),
                 ::testing::ElementsAre(::testing::StartsWith(slow.id() + ": its network is slow")));
-  });
+  };
+  Scenario::play(Scenario::kThreeNodes, script, /*seeds=*/times_out ? 8 : 1);
 }
 
 TEST_P(SlowNode, IsNotBlamedIfAllDisksAreSlow) {
-  // With a small WAL, the slow checkpoints would rightly block the publishers.
+  // Allow a large WAL, so that slow checkpoints do not block the publishers.
   Layout layout = Scenario::kThreeNodes;
   layout.checkpoint_wal_bytes = 64 << 20;
   Scenario::play(layout, [&](Scenario& s) {
@@ -143,15 +146,6 @@ TEST(SlowNodes, ALeaderWithSlowLinksKeepsItsFollowersEligible) {
   });
 }
 
-// At this delay, no connection can be opened. The seed decides which open ones survive.
-TEST(SlowNodes, ALeaderGivesWayWhicheverOfItsConnectionsTimeOut) {
-  const auto script = [](Scenario& s) {
-    SimulatedNode& slow = s.leader();
-    expect_avoided(s, slow, [&] { s.slow_down_links(slow, 900ms); });
-  };
-  Scenario::play(Scenario::kThreeNodes, script, /*seeds=*/8);
-}
-
 TEST(SlowNodes, OneOfFiveIsAvoided) {
   Scenario::play(Scenario::kFiveNodes, [](Scenario& s) {
     SimulatedNode& slow = s.leader();
@@ -197,18 +191,20 @@ TEST(SlowNodes, ReturnWhileMinInSyncNeedsThem) {
 }
 
 TEST(IdleCluster, DoesLittleWorkAndStillFailsOver) {
-  Scenario::play(Scenario::kThreeNodes, [](Scenario& s) {
+  // Each link that carries dead letters has its own heartbeats. Give every seed the same queues, of
+  // which only one has a dead-letter queue.
+  Layout layout = Scenario::kThreeNodes;
+  layout.plain_queues = true;
+  Scenario::play(layout, [](Scenario& s) {
+    s.add_queue({s.name_on(Scenario::kShard), QueuePlan::kExpiring});
+    s.run_for(1s);
     s.stop_traffic();
     s.run_for(10s);
     const std::uint64_t steps = s.cluster().steps();
     const std::uint64_t requests = s.etcd().requests();
     s.run_for(20s);
-    // The seed's queues decide how many links carry dead letters, and each link has heartbeats.
-    std::uint64_t forwarders = 0;
-    for (SimulatedNode& node : s.cluster().nodes())
-      forwarders += node.process().links().count_links(v1::PEER_KIND_DEAD_LETTERS);
     // These limits are per node and second.
-    EXPECT_LE((s.cluster().steps() - steps) / 3 / 20, 69 + 4 * forwarders);
+    EXPECT_LE((s.cluster().steps() - steps) / 3 / 20, 75u);
     EXPECT_LE(static_cast<double>(s.etcd().requests() - requests) / 3 / 20, 0.3);
     SimulatedNode& old = s.leader();
     s.stop(old);
