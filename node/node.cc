@@ -242,11 +242,11 @@ void Node::assemble() {
     placement_->end_transfers(shard);
     replicator_->abandon_rebuild(shard);
   };
-  const auto take_sealed_state = [this](ShardId shard) {
+  const auto take_handover = [this](ShardId shard) {
     return placement_->local().take_handover(shard);
   };
   replicator_ = std::make_unique<Replicator>(ReplicationParts{
-      placement_->context(), etcd_records_, end_transfers, take_sealed_state, memory_.replicas(),
+      placement_->context(), etcd_records_, end_transfers, take_handover, memory_.replicas(),
       *opened_.disk->held_log(), *catalog_, links_, environment_.clock, *opened_.disk});
   placement_->incoming().add_owner(*replicator_);
   history_ = std::make_unique<NodeHistory>(

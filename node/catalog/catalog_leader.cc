@@ -103,7 +103,8 @@ v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& ch
       break;
     case Change::kShardAssigned:
       *back.mutable_shard_assigned() = state.placement(placed_shard(change.shard_assigned()));
-      // A shard that is being added has an empty record, which would replace that of shard 0.
+      // For a new shard, placement() returns a default record whose shard number is 0. Set the
+      // number, or the rollback would erase the placement of shard 0.
       back.mutable_shard_assigned()->set_shard(change.shard_assigned().shard());
       break;
     case Change::kNodeSet:

@@ -18,7 +18,8 @@ constexpr std::uint32_t kProbationPeriods = 1200;
 // A larger write counts as several. Of several saturated disks, the one that is furthest behind
 // makes the largest writes, which would otherwise make it seem much slower.
 constexpr std::uint64_t kBytesPerWrite = 4 << 20;
-// From this round trip on, a link's connection in one direction may time out and not reopen.
+// With a round trip this long, one of the two connections between two nodes can time out and fail
+// to reconnect.
 constexpr Duration kVerySlowRoundTrip = std::chrono::seconds(1);
 // Beyond this, a disk is hung rather than slow.
 constexpr Duration kMaxPatience = std::chrono::seconds(15);

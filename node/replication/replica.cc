@@ -87,7 +87,7 @@ void Replica::follow_record() {
   follower_->set_complete();
   follower_->start_session();
   leader_.emplace(context_, *log, *current,
-                  handed_over ? follower_->take_handover() : context_.take_sealed_state(shard_));
+                  handed_over ? follower_->take_handover() : context_.take_handover(shard_));
   context_.host.logs().changed.insert(shard_);
 }
 

@@ -65,8 +65,9 @@ struct ReplicationParts {
   PlacementRecords& records;
   /// Ends any transfer of a shard from or to this node. Call before replacing or dropping a copy.
   std::function<void(ShardId)> end_transfers;
-  /// Returns the unlogged state of a shard that was converted while a cancelled move had it sealed.
-  std::function<std::optional<v1::ShardHandover>(ShardId)> take_sealed_state;
+  /// Removes and returns the consumers and deliveries that were saved when a move sealed the shard.
+  /// They are needed if replication starts before a cancelled move has lifted the seal.
+  std::function<std::optional<v1::ShardHandover>(ShardId)> take_handover;
   ReplicaHost& host;
   storage::HeldLog& held_log;
   NodeCatalog& catalog;
