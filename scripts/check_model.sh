@@ -83,7 +83,6 @@ check_small_bounds() {
   expect unsafe replication 2 1 0 1 SURVIVOR_DROPS_OTHERS
   expect unsafe replication 2 1 1 1 IGNORE_POSITION
   expect unsafe replication 2 1 1 1 LEAD_AFTER_SHUTDOWN
-  expect unsafe replication 2 1 1 1 ANSWER_BEFORE_READ
   expect unsafe replication 2 2 1 1 KEEP_POSITION
   # Sessions mask SEND_BEFORE_SYNC, so it is planted together with an error that is harmless without a disk loss.
   expect safe replication 2 1 2 0 KEEP_OLD_ACKS
@@ -109,6 +108,7 @@ check_large_bounds() {
   expect unsafe replication 2 2 2 1 NO_SURVIVORS RESUME_WITH_ANYONE
   expect unsafe replication 2 3 2 1 NO_SURVIVORS LEAD_AFTER_GRANT
   expect unsafe replication 2 2 2 1 POSITION_AT_COMMIT
+  expect unsafe replication 2 3 2 1 ANSWER_BEFORE_READ
   expect safe replication 2 3 2 1
   expect safe replication 2 1 3 1
   expect safe replication 2 1 2 2

@@ -356,7 +356,8 @@ inline read_etcd(n) {
 
 /* Follower f sees that it has the first entry and all committed entries of a leader that etcd has not replaced. */
 #define can_prove(n, f) \
-  (node[f].unproven && can_ack(n, f) && has(me.sessions, f) && covers(node[f].log, me.first | me.commit))
+  (node[f].unproven && !node[f].unread && can_ack(n, f) && has(me.sessions, f) && \
+   covers(node[f].log, me.first | me.commit))
 inline prove(n, f) {
   printf("node %d has caught up with node %d\n", f, n);
   node[f].unproven = false
