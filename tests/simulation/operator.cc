@@ -87,12 +87,15 @@ Duration Operator::act() {
 }
 
 void Operator::send_next_request() {
-  call(requests_.front(), [this](const v1::Reply& reply) {
+  const int pauses = requests_.front().queue_declare().paused() ? 1 : 0;
+  unconfirmed_pauses_ += pauses;
+  call(requests_.front(), [this, pauses](const v1::Reply& reply) {
     stable_ = false;
     if (reply.has_error()) {
       world_.trace(id(), "refused: " + reply.error().text());
       return poll_status();  // the remedy may be up to the operator
     }
+    unconfirmed_pauses_ -= pauses;
     reply_ = reply;
     requests_.pop_front();
   });
@@ -179,6 +182,12 @@ void Operator::on_queues(const v1::Reply& reply) {
   for (const v1::QueueDescription& queue : reply.list_queues_ok().queues()) {
     if (queue.available() && expected_(queue)) continue;
     good = false;
+    // A request whose reply was lost can take effect late, for example when a suspended router
+    // continues. It may then undo a later resume. Any other paused queue fails the test.
+    if (queue.paused() && unconfirmed_pauses_ > 0) {
+      --unconfirmed_pauses_;
+      pause({.name = queue.name()}, /*paused=*/false);
+    }
     world_.trace(
         id(), fmt::format("{} has {} ready, {} unacked, {} delayed, {} dead", queue.name(),
                           queue.ready(), queue.unacked(), queue.delayed(), queue.dead_lettering()));

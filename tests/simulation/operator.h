@@ -60,6 +60,7 @@ class Operator final : public Client {
 
   Cluster& cluster_;
   std::deque<v1::Request> requests_;
+  int unconfirmed_pauses_ = 0;  // requests to pause a queue that failed or were not answered
   bool restless_ = false;
   bool stable_ = false;
   bool recovers_ = false;
