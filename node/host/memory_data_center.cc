@@ -88,7 +88,7 @@ struct DiskBackedParts {
         length(disk, queues, shards),
         traffic(queues, shards, subscriptions, output),
         roles({context, shards, damage, tasks, checkpointer, auto_delete, delays, dead_letters,
-               traffic, refusing},
+               subscriptions, traffic, refusing},
               options.incarnation) {}
 
   storage::DiskDataCenter& disk;

@@ -157,7 +157,12 @@ void ShardRoles::reconcile(Shard& shard) {
   }
   for (const QueueId id : orphans) {
     parts_.context.log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
-    if (Lane* lane = shard.state.find_lane(id)) shard.leader.delete_lane(*lane);
+    Lane* lane = shard.state.find_lane(id);
+    if (lane == nullptr) continue;
+    // If the shard was handed over before this node's catalog was current, the queue can still have
+    // the consumers that came with it.
+    if (Queue* queue = lane->as_queue()) parts_.subscriptions.end_consumers_of(*queue);
+    shard.leader.delete_lane(*lane);
   }
 }
 

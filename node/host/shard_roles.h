@@ -8,6 +8,7 @@
 #include "node/base/incremental_task_queue.h"
 #include "node/dead_letter/dead_letter_forwarder.h"
 #include "node/delivery/shard_gate.h"
+#include "node/delivery/subscriptions.h"
 #include "node/host/replica_host.h"
 #include "node/host/shard_host.h"
 #include "node/paging/checkpointer.h"
@@ -36,6 +37,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
     AutoDelete& auto_delete;
     DelayScheduler& delays;
     DeadLetterForwarder& dead_letters;
+    Subscriptions& subscriptions;
     ShardGate& traffic;
     RefusedRoutes& refusing;
   };

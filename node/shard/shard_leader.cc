@@ -146,6 +146,7 @@ void ShardLeader::propose_mark(Lane& lane) {
 void ShardLeader::delete_lane(Lane& lane) {
   bool logged = lane.logged();
   if (Queue* queue = lane.as_queue()) {
+    SEGUE_CHECK(!queue->readers);
     while (!queue->lanes.empty()) delete_lane(*queue->lanes.front());
     if (queue->delay_lane != nullptr) delete_lane(*queue->delay_lane);
     logged = logged || queue->had_consumer || queue->had_consumer_proposed;

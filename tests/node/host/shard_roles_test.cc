@@ -118,6 +118,28 @@ TEST_F(ShardRolesTest, ANewLeaderReconcilesWithTheCatalog) {
   EXPECT_TRUE(target.status(2).available());
 }
 
+TEST_F(ShardRolesTest, DroppingAnUnknownQueueCancelsTheConsumersThatCameWithTheShard) {
+  const PeerIdentity router{.kind = v1::PEER_KIND_ROUTER, .id = "r1", .incarnation = 1};
+  source.center->on_peer_up(kRouter, router);
+  source.declare(1);
+  source.center->on_consumers_resumed(kRouter);
+  source.send(1, {1});
+  source.subscribe(7, 1);
+  source.run();
+  ASSERT_EQ(source.take(7).size(), 1u);
+
+  // The target has just restarted, so it cannot know yet that the queue has been deleted.
+  target.follow(source, /*catalog_is_current=*/false);
+  target.definitions.clear();
+  target.center->on_peer_up(kRouter, router);
+  target.take_over(source);
+  target.output->events.clear();
+  target.center->end_of_catalog_load();
+  ASSERT_EQ(target.output->events.size(), 1u);
+  EXPECT_EQ(target.output->events[0].second.consumer(), 7u);
+  EXPECT_TRUE(target.output->events[0].second.has_cancelled());
+}
+
 TEST_F(ShardRolesTest, ClosingAbandonsACheckpointAndKeepsTheData) {
   source.declare(1);
   source.publish(numbered(2), {1});
