@@ -88,7 +88,7 @@ struct DiskBackedParts {
         length(disk, queues, shards),
         traffic(queues, shards, subscriptions, output),
         roles({context, shards, damage, tasks, checkpointer, auto_delete, delays, dead_letters,
-               subscriptions, traffic, refusing},
+               subscriptions, gets, traffic, refusing},
               options.incarnation) {}
 
   storage::DiskDataCenter& disk;
@@ -317,10 +317,8 @@ void MemoryDataCenter::remove_queue(QueueId id) {
       parts.queues.tracer().on_discarded(part, {0, UINT64_MAX}, DiscardReason::kQueueDeleted,
                                          parts.clock.wall_ms);
     });
-    parts.open().gets.end_gets_of(*queue);
-    parts.open().subscriptions.end_consumers_of(*queue);
   }
-  parts.open().shards.of(*lane).leader.delete_lane(*lane);
+  parts.open().roles.delete_lane(*lane);
 }
 
 bool MemoryDataCenter::has_queue(QueueId queue) const {

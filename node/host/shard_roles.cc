@@ -157,13 +157,16 @@ void ShardRoles::reconcile(Shard& shard) {
   }
   for (const QueueId id : orphans) {
     parts_.context.log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
-    Lane* lane = shard.state.find_lane(id);
-    if (lane == nullptr) continue;
-    // If the shard was handed over before this node's catalog was current, the queue can still have
-    // the consumers that came with it.
-    if (Queue* queue = lane->as_queue()) parts_.subscriptions.end_consumers_of(*queue);
-    shard.leader.delete_lane(*lane);
+    if (Lane* lane = shard.state.find_lane(id)) delete_lane(*lane);
   }
+}
+
+void ShardRoles::delete_lane(Lane& lane) {
+  if (Queue* queue = lane.as_queue()) {
+    parts_.gets.end_gets_of(*queue);
+    parts_.subscriptions.end_consumers_of(*queue);
+  }
+  parts_.shards.of(lane).leader.delete_lane(lane);
 }
 
 void ShardRoles::report_lost_messages(ShardId id) {

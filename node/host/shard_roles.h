@@ -7,6 +7,7 @@
 
 #include "node/base/incremental_task_queue.h"
 #include "node/dead_letter/dead_letter_forwarder.h"
+#include "node/delivery/queue_gets.h"
 #include "node/delivery/shard_gate.h"
 #include "node/delivery/subscriptions.h"
 #include "node/host/replica_host.h"
@@ -38,6 +39,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
     DelayScheduler& delays;
     DeadLetterForwarder& dead_letters;
     Subscriptions& subscriptions;
+    QueueGets& gets;
     ShardGate& traffic;
     RefusedRoutes& refusing;
   };
@@ -70,6 +72,9 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   /// Reconciles the serving shards with the catalog, and later shards when they start serving.
   void on_catalog_loaded();
   void on_committed(ShardId id, LogIndex up_to);
+  /// Deletes a queue or sub-queue, after failing its pending gets and cancelling its consumers.
+  /// Requires that this node serves the shard.
+  void delete_lane(Lane& lane);
 
  private:
   void start_serving(Shard& shard, const v1::ShardHandover* handover,

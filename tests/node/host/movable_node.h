@@ -51,9 +51,8 @@ class MovableNode final : public MemoryDataCenterTest, public PolicySource {
     run();
   }
 
-  /// Replaces this node's data with a copy of `source`, and follows its log. If
-  /// `catalog_is_current` is false, the test must call end_of_catalog_load() itself.
-  void follow(MovableNode& source, bool catalog_is_current = true) {
+  /// Replaces this node's data with a copy of `source`, and follows its log.
+  void follow(MovableNode& source) {
     source.host().begin_export(
         kId, [this](storage::ReplayedRecord entry) { entries.push_back(std::move(entry)); });
     source.run();
@@ -63,7 +62,7 @@ class MovableNode final : public MemoryDataCenterTest, public PolicySource {
     definitions = source.definitions;
     options.incarnation = source.options.incarnation + 1000;
     recover();
-    if (catalog_is_current) center->end_of_catalog_load();
+    if (knows_catalog) center->end_of_catalog_load();
   }
   void catch_up() {
     for (; !entries.empty(); entries.pop_front()) {

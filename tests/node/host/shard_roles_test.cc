@@ -128,8 +128,10 @@ TEST_F(ShardRolesTest, DroppingAnUnknownQueueCancelsTheConsumersThatCameWithTheS
   source.run();
   ASSERT_EQ(source.take(7).size(), 1u);
 
-  // The target has just restarted, so it cannot know yet that the queue has been deleted.
-  target.follow(source, /*catalog_is_current=*/false);
+  // The queue has been deleted. The target has just restarted, and drops unknown queues only once
+  // its catalog is current.
+  target.knows_catalog = false;
+  target.follow(source);
   target.definitions.clear();
   target.center->on_peer_up(kRouter, router);
   target.take_over(source);
