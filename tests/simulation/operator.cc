@@ -87,15 +87,17 @@ Duration Operator::act() {
 }
 
 void Operator::send_next_request() {
-  const int pauses = requests_.front().queue_declare().paused() ? 1 : 0;
-  unconfirmed_pauses_ += pauses;
-  call(requests_.front(), [this, pauses](const v1::Reply& reply) {
+  const v1::QueueDeclare declared = requests_.front().queue_declare();
+  if (declared.paused()) ++unanswered_pauses_[declared.name()];
+  call(requests_.front(), [this, declared](const v1::Reply& reply) {
     stable_ = false;
+    // Only CATALOG_UNAVAILABLE leaves the outcome of a catalog change unknown.
+    const bool unknown = static_cast<Code>(reply.error().code()) == Code::kCatalogUnavailable;
+    if (declared.paused() && !unknown) --unanswered_pauses_[declared.name()];
     if (reply.has_error()) {
       world_.trace(id(), "refused: " + reply.error().text());
       return poll_status();  // the remedy may be up to the operator
     }
-    unconfirmed_pauses_ -= pauses;
     reply_ = reply;
     requests_.pop_front();
   });
@@ -182,10 +184,11 @@ void Operator::on_queues(const v1::Reply& reply) {
   for (const v1::QueueDescription& queue : reply.list_queues_ok().queues()) {
     if (queue.available() && expected_(queue)) continue;
     good = false;
-    // A request whose reply was lost can take effect late, for example when a suspended router
-    // continues. It may then undo a later resume. Any other paused queue fails the test.
-    if (queue.paused() && unconfirmed_pauses_ > 0) {
-      --unconfirmed_pauses_;
+    // A pause request with an unknown outcome can take effect late, for example when a suspended
+    // router continues, and undo a later resume. Resume the queue once for each such request. A
+    // queue that is paused for any other reason stays paused, which fails the test.
+    if (queue.paused() && unanswered_pauses_[queue.name()] > 0) {
+      --unanswered_pauses_[queue.name()];
       pause({.name = queue.name()}, /*paused=*/false);
     }
     world_.trace(

@@ -2,6 +2,7 @@
 
 #include <deque>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -60,7 +61,8 @@ class Operator final : public Client {
 
   Cluster& cluster_;
   std::deque<v1::Request> requests_;
-  int unconfirmed_pauses_ = 0;  // requests to pause a queue that failed or were not answered
+  // For each queue name, the number of pause requests whose outcome is unknown.
+  std::map<std::string, int> unanswered_pauses_;
   bool restless_ = false;
   bool stable_ = false;
   bool recovers_ = false;
