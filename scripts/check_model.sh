@@ -87,6 +87,9 @@ check_small_bounds() {
   # Sessions mask SEND_BEFORE_SYNC, so it is planted together with an error that is harmless without a disk loss.
   expect safe replication 2 1 2 0 KEEP_OLD_ACKS
   expect unsafe replication 2 1 2 0 KEEP_OLD_ACKS SEND_BEFORE_SYNC
+  # The read of etcd after a restart masks SEND_WITHOUT_SESSION. NO_SURVIVORS removes that read, and is safe alone.
+  expect safe replication 2 1 2 1 NO_SURVIVORS
+  expect unsafe replication 2 1 2 1 NO_SURVIVORS SEND_WITHOUT_SESSION
 
   expect safe lease 2 2 0 0
   expect safe lease 1 2 0 0
@@ -102,9 +105,8 @@ check_large_bounds() {
   # The largest search does not fit into memory, so compile again to store only a hash of each state.
   options=(-O2 -DHC4)
   rm -r "$work/replication" "$work/lease"
-  # The rules for survivors mask three errors.
+  # The read of etcd after a restart also masks the next two errors.
   expect safe replication 2 3 2 1 NO_SURVIVORS
-  expect unsafe replication 2 1 2 1 NO_SURVIVORS SEND_WITHOUT_SESSION
   expect unsafe replication 2 2 2 1 NO_SURVIVORS RESUME_WITH_ANYONE
   expect unsafe replication 2 3 2 1 NO_SURVIVORS LEAD_AFTER_GRANT
   expect unsafe replication 2 2 2 1 POSITION_AT_COMMIT
