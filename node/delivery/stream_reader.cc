@@ -37,7 +37,8 @@ StreamCursor open_cursor(const Queue& stream, const v1::StreamTerms& terms) {
 
 StreamRead read_stream(StreamCache& cache, const Queue& stream, StreamCursor& cursor,
                        std::uint32_t limit) {
-  // Retention moves the lane's own cursor to the oldest message, if one remains.
+  // Skip the messages that retention has removed. The lane's cursor marks the oldest remaining
+  // message, but is not advanced once the stream is empty.
   const LaneMessages& messages = stream.messages;
   cursor.next =
       std::max(cursor.next, messages.ready() > 0 ? messages.cursor() : messages.window().end());

@@ -66,7 +66,8 @@ struct ReplicationParts {
   /// Ends any transfer of a shard from or to this node. Call before replacing or dropping a copy.
   std::function<void(ShardId)> end_transfers;
   /// Removes and returns the consumers and deliveries that were saved when a move sealed the shard.
-  /// They are needed if replication starts before a cancelled move has lifted the seal.
+  /// If the move is cancelled and replication starts while the shard is still sealed, the new
+  /// leader restores them.
   std::function<std::optional<v1::ShardHandover>(ShardId)> take_handover;
   ReplicaHost& host;
   storage::HeldLog& held_log;

@@ -149,7 +149,8 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   for (const NumberRange& range : lane.messages.withdraw(found)) {
     remove(lane, range, RemovalReason::kExpired);
   }
-  // Readers start at the lane's cursor, and could still find the expired messages in their cache.
+  // Move the lane's cursor past the expired messages. Otherwise, a reader could still get them from
+  // the stream cache.
   if (lane.queue_settings().stream) (void)lane.messages.seek_head(context_.disk);
   context_.queues.note_memory(lane);
 }

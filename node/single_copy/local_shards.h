@@ -29,7 +29,8 @@ class LocalShards final : public TransferOwner {
   }
   /// Keeps the unlogged state of a sealed shard until this node serves or deletes the shard.
   void keep_handover(ShardId shard, v1::ShardHandover&& handover) override;
-  /// Removes and returns that state, unless the shard's log has grown since its seal.
+  /// Removes and returns the state saved by keep_handover(). Returns nullopt if there is none, or
+  /// if entries were logged after the seal, which makes the state outdated.
   std::optional<v1::ShardHandover> take_handover(ShardId shard);
   void on_transfer_ended(ShardId shard) override { review(shard); }
 
