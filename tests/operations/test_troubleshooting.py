@@ -61,14 +61,14 @@ def ready(cluster, queue):
     return cluster.get(f"queues/%2F/{queue}")["messages_ready"]
 
 
-def diagnosis(cluster, console, queue, title, meanwhile=lambda: None):
-    """Calls `meanwhile` until the queue's page names the cause `title`. Returns the page's sentence."""
+def diagnosis(cluster, console, queue, pattern, meanwhile=lambda: None):
+    """Calls `meanwhile` until the start of a diagnosis on the queue's page matches `pattern`. Returns its text."""
     console.open("queues", "/", queue)
 
     def shown():
         meanwhile()
         console.refresh()
-        return [text for text in console.texts(".diagnosis") if text.startswith(title)]
+        return [text for text in console.texts(".diagnosis") if re.match(pattern, text)]
 
     return eventually(shown, timeout=120)[0]
 
@@ -143,8 +143,9 @@ def test_why_is_this_queue_growing(cluster, console):
     deliveries = worker.consume("slow")
     ack_one = lambda: worker.basic_ack(next(deliveries)[0].delivery_tag)
     send(shop, "slow", 1000)
-    growing = diagnosis(cluster, console, "slow", "Consumers are behind", lambda: (send(shop, "slow", 5), ack_one()))
-    assert re.search(r"grows by \S+/s; without new arrivals it would drain in about", growing)
+    # The page estimates the time to drain only once the node has counted an ack, so wait for the entire sentence.
+    growing = r"Consumers are behind.* grows by \S+/s; without new arrivals it would drain in about"
+    diagnosis(cluster, console, "slow", growing, lambda: (send(shop, "slow", 5), ack_one()))
     assert "will be empty in about" in diagnosis(cluster, console, "slow", "Catching up", ack_one)
     worker.connection.close()
 
