@@ -105,7 +105,7 @@ check_large_bounds() {
   # The largest search does not fit into memory, so compile again to store only a hash of each state.
   options=(-O2 -DHC4)
   rm -r "$work/replication" "$work/lease"
-  # The read of etcd after a restart also masks the next two errors.
+  # The read of etcd after a restart also masks RESUME_WITH_ANYONE and LEAD_AFTER_GRANT.
   expect safe replication 2 3 2 1 NO_SURVIVORS
   expect unsafe replication 2 2 2 1 NO_SURVIVORS RESUME_WITH_ANYONE
   expect unsafe replication 2 3 2 1 NO_SURVIVORS LEAD_AFTER_GRANT

@@ -18,7 +18,7 @@ inline constexpr int kMaxListedPartitions = 127;
 inline bool is_partitioned(const v1::QueueDefinition& queue) {
   return !queue.partitions().empty() && queue.partition_of() == 0;
 }
-/// Returns the id of the queue that `queue` is a partition of, or its own id if it is not one.
+/// Returns the id of the partitioned queue if `queue` is a partition, and otherwise its own id.
 inline std::uint64_t public_id(const v1::QueueDefinition& queue) {
   return queue.partition_of() != 0 ? queue.partition_of() : queue.id();
 }
