@@ -77,8 +77,8 @@ TEST_P(SlowNode, WithASlowDiskIsAvoided) {
 }
 
 TEST_P(SlowNode, WithSlowLinksIsAvoided) {
-  // With a delay above 500 ms, new connections cannot be opened, and some open ones time out. At
-  // 900 ms, the seed decides which ones do, so try several seeds.
+  // With a delay above 500 ms, new connections cannot be opened, and some open ones time out. The
+  // seed decides which, so try several seeds.
   const bool times_out = delay_ > 500ms;
   const auto script = [&](Scenario& s) {
     SimulatedNode& slow = s.leader();
@@ -87,7 +87,7 @@ TEST_P(SlowNode, WithSlowLinksIsAvoided) {
     EXPECT_THAT(slow_alarms(s),
                 ::testing::ElementsAre(::testing::StartsWith(slow.id() + ": its network is slow")));
   };
-  Scenario::play(Scenario::kThreeNodes, script, /*seeds=*/delay_ == 900ms ? 8 : 1);
+  Scenario::play(Scenario::kThreeNodes, script, /*seeds=*/times_out ? 8 : 1);
 }
 
 TEST_P(SlowNode, IsNotBlamedIfAllDisksAreSlow) {
