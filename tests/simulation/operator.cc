@@ -87,13 +87,15 @@ Duration Operator::act() {
 }
 
 void Operator::send_next_request() {
-  const v1::QueueDeclare declared = requests_.front().queue_declare();
-  if (declared.paused()) ++unanswered_pauses_[declared.name()];
-  call(requests_.front(), [this, declared](const v1::Reply& reply) {
+  const v1::QueueDeclare& declare = requests_.front().queue_declare();
+  const bool pauses = declare.paused();
+  if (pauses) ++pauses_in_doubt_[declare.name()];
+  call(requests_.front(), [this, pauses, name = declare.name()](const v1::Reply& reply) {
     stable_ = false;
-    // Only CATALOG_UNAVAILABLE leaves the outcome of a catalog change unknown.
-    const bool unknown = static_cast<Code>(reply.error().code()) == Code::kCatalogUnavailable;
-    if (declared.paused() && !unknown) --unanswered_pauses_[declared.name()];
+    // After CATALOG_UNAVAILABLE, a pause may still take effect. Any other reply means that it was
+    // applied or refused.
+    const bool in_doubt = static_cast<Code>(reply.error().code()) == Code::kCatalogUnavailable;
+    if (pauses && !in_doubt) --pauses_in_doubt_[name];
     if (reply.has_error()) {
       world_.trace(id(), "refused: " + reply.error().text());
       return poll_status();  // the remedy may be up to the operator
@@ -187,8 +189,8 @@ void Operator::on_queues(const v1::Reply& reply) {
     // A pause request with an unknown outcome can take effect late, for example when a suspended
     // router continues, and undo a later resume. Resume the queue once for each such request. A
     // queue that is paused for any other reason stays paused, which fails the test.
-    if (queue.paused() && unanswered_pauses_[queue.name()] > 0) {
-      --unanswered_pauses_[queue.name()];
+    if (queue.paused() && pauses_in_doubt_[queue.name()] > 0) {
+      --pauses_in_doubt_[queue.name()];
       pause({.name = queue.name()}, /*paused=*/false);
     }
     world_.trace(

@@ -61,8 +61,9 @@ class Operator final : public Client {
 
   Cluster& cluster_;
   std::deque<v1::Request> requests_;
-  // For each queue name, the number of pause requests whose outcome is unknown.
-  std::map<std::string, int> unanswered_pauses_;
+  // For each queue name, the number of pause requests that may still take effect, because they got
+  // no reply or failed with CATALOG_UNAVAILABLE.
+  std::map<std::string, int> pauses_in_doubt_;
   bool restless_ = false;
   bool stable_ = false;
   bool recovers_ = false;
