@@ -72,8 +72,9 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   /// Reconciles the serving shards with the catalog, and later shards when they start serving.
   void on_catalog_loaded();
   void on_committed(ShardId id, LogIndex up_to);
-  /// Deletes a queue or sub-queue, after failing its pending gets and cancelling its consumers.
-  /// Requires that this node serves the shard.
+  /// Deletes a queue, or one of its priority or delay sub-queues. For an entire queue, first fails
+  /// its waiting Get requests and cancels its consumers. Requires that this node is the serving
+  /// leader of the queue's shard.
   void delete_lane(Lane& lane);
 
  private:
