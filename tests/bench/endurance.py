@@ -29,8 +29,13 @@ from queue_helpers import open_channel  # noqa: E402
 
 MEMBERS = ["r1", "r2", "n1", "n2", "n3"]
 SAMPLES = 240
-# Disk use, memory and descriptors rise and fall with each checkpoint, so a quarter of the run must have many of them.
-SETTINGS = {"storage": {"checkpoint_wal_bytes": "16MiB"}}
+SETTINGS = {
+    # Disk use, memory and descriptors rise and fall with each checkpoint, so each quarter of the run needs many.
+    "storage": {"checkpoint_wal_bytes": "16MiB"},
+    # A node remembers each publishing connection for this long, and forgets none for this long after a restart. With
+    # the default of one hour, its memory would grow until minute 100.
+    "timeouts": {"producer_deduplication": "1m"},
+}
 QUEUES = {"single": {}, "batches": {"x-queue-type": "quorum"}, "requests": {}, "dead": {},
           "rejected": {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"},
           "backlog": {"x-gc-min-bytes": 65536, "x-gc-min-messages": 16}}
@@ -115,6 +120,22 @@ def sample(cluster, traffic):
         yield "latency", f"p{percent}", 1000 * latencies[len(latencies) * percent // 100]
 
 
+def fill_caches(cluster):
+    """Fills two caches of each node: the history of 400 queues, and the last 4 MiB of catalog changes.
+
+    The traffic alone takes more than an hour to fill them, and their growth would look like a leak.
+    """
+    channel = open_channel(cluster)
+    queues = [f"filler-{number}" for number in range(400)]
+    for queue in queues:
+        channel.declare(queue, arguments={"padding": "x" * 12_000})
+        channel.publish(queue, b"x")  # the history omits queues without activity
+    time.sleep(15)  # the history is sampled every 5 seconds
+    for queue in queues:
+        channel.call(spec.Queue.Delete(queue=queue))
+    channel.connection.close()
+
+
 def restart_in_turn(cluster, traffic, console, start, seconds):
     order = MEMBERS * max(1, round(seconds / 600))
     for number, name in enumerate(order):
@@ -126,6 +147,7 @@ def restart_in_turn(cluster, traffic, console, start, seconds):
         if name == "r1":
             open_console(cluster, console.driver)
         print(f"restarted {name}", flush=True)
+    fill_caches(cluster)  # only now, because a restart empties the cache of catalog changes
 
 
 def open_console(cluster, driver):
