@@ -46,6 +46,9 @@ void QueueRequests::status(const RequestContext& context, const Session& session
   send(**queue, std::move(query), {},
        [this, context, request, description = lookup_.describe(**queue)](v1::QueueReply& answer,
                                                                          const SharedBytes&) {
+         // The queue has just been deleted. Any other error means that its node is unavailable.
+         if (static_cast<Code>(answer.error().code()) == Code::kNotFound)
+           return context.fail(answer.error());
          v1::Reply reply;
          v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue() =
              description;

@@ -1,9 +1,13 @@
 """The management API's objects: their statuses, and that what is written reads back equal."""
 
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
-from cluster import eventually
+from pika import spec
+
+from cluster import eventually, fetch
+from queue_helpers import open_channel
 
 
 def subset(actual, expected):
@@ -217,3 +221,21 @@ def test_shards_moves_and_garbage_collection(cluster):
     cluster.api("POST", "queues/%2F/q/gc", {"action": "pause"})
     assert cluster.get("queues/%2F/q/segments")["paused"]
     assert sum(node["paused_queues"] for node in cluster.get("gc")) == 1
+
+
+def test_a_queue_that_is_deleted_during_a_request_is_not_reported_as_down(cluster):
+    def churn(name):
+        channel = open_channel(cluster)
+        for _ in range(150):
+            channel.declare(name, durable=False)
+            channel.call(spec.Queue.Delete(queue=name))
+        channel.connection.close()
+
+    with ThreadPoolExecutor() as pool:
+        clients = [pool.submit(churn, f"brief-{number}") for number in range(4)]
+        while not all(client.done() for client in clients):
+            cluster.get("queues")
+            response = fetch(cluster.address(), "GET", "/api/queues/%2F/brief-0", login=cluster.login)
+            assert response.status in (200, 404), response
+        for client in clients:
+            client.result()
