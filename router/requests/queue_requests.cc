@@ -47,7 +47,7 @@ void QueueRequests::status(const RequestContext& context, const Session& session
        [this, context, request, description = lookup_.describe(**queue)](v1::QueueReply& answer,
                                                                          const SharedBytes&) {
          // The queue has just been deleted. Any other error means that its node is unavailable.
-         if (static_cast<Code>(answer.error().code()) == Code::kNotFound)
+         if (code_from_number(answer.error().code()) == Code::kNotFound)
            return context.fail(answer.error());
          v1::Reply reply;
          v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue() =
