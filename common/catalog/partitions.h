@@ -18,7 +18,8 @@ inline constexpr int kMaxListedPartitions = 127;
 inline bool is_partitioned(const v1::QueueDefinition& queue) {
   return !queue.partitions().empty() && queue.partition_of() == 0;
 }
-/// Returns the queue id that clients see. A partition has the id of the queue that it belongs to.
+/// Returns the queue id that clients see: the id of the partitioned queue if `queue` is one of its
+/// partitions, and otherwise `queue.id()`.
 inline std::uint64_t public_id(const v1::QueueDefinition& queue) {
   return queue.partition_of() != 0 ? queue.partition_of() : queue.id();
 }

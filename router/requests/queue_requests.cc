@@ -46,7 +46,8 @@ void QueueRequests::status(const RequestContext& context, const Session& session
   send(**queue, std::move(query), {},
        [this, context, request, description = lookup_.describe(**queue)](v1::QueueReply& answer,
                                                                          const SharedBytes&) {
-         // The queue has just been deleted. Any other error means that its node is unavailable.
+         // NOT_FOUND means that the queue was deleted after the lookup above, so fail the request.
+         // After any other error, describe the queue as unavailable, without message counts.
          if (code_from_number(answer.error().code()) == Code::kNotFound)
            return context.fail(answer.error());
          v1::Reply reply;
