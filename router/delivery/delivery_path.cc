@@ -270,7 +270,7 @@ void DeliveryPath::on_unsubscribed(ConsumerId id, const v1::QueueReply& status) 
   Consumer* consumer = find(id);
   if (consumer == nullptr) return;
   const v1::QueueDefinition* queue = catalog_.state().find_queue(consumer->queue);
-  const bool deleted = status.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
+  const bool deleted = is_not_found(status.error());
   if (queue == nullptr || !queue->auto_delete() || !(status.deleting() || deleted)) {
     return cancelled(id);
   }
@@ -351,7 +351,7 @@ void DeliveryPath::remove(ConsumerId id) {
 void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   Consumer* consumer = find(id);
   if (consumer == nullptr) return;
-  if (consumer->is_part() && reason.code() == static_cast<std::uint32_t>(Code::kNotFound)) {
+  if (consumer->is_part() && is_not_found(reason)) {
     // The partition was deleted, but the others continue. Its node has reported it as durably
     // empty, so confirm the settles whose replies the deletion has overtaken.
     Consumer& head = *consumer->head;

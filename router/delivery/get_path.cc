@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/catalog/partitions.h"
+#include "router/base/errors.h"
 
 namespace segue::router {
 
@@ -75,14 +76,13 @@ void GetPath::send(Get get) {
   options.wait_for_node = true;
   options.no_timeout = true;
   options.idempotent = !get.no_ack;
-  const std::uint64_t number = requests_.send(
-      route, std::move(request), catalog_.required_index_for(id), options,
-      [this, get, id, is_partition = queue->partition_of() != 0](v1::QueueReply& reply,
-                                                                 const SharedBytes& body) {
-        if (is_partition && reply.error().code() == static_cast<std::uint32_t>(Code::kNotFound))
-          reply.clear_error();
-        on_reply(get, id, reply, body);
-      });
+  const std::uint64_t number =
+      requests_.send(route, std::move(request), catalog_.required_index_for(id), options,
+                     [this, get, id, is_partition = queue->partition_of() != 0](
+                         v1::QueueReply& reply, const SharedBytes& body) {
+                       if (is_partition && is_not_found(reply.error())) reply.clear_error();
+                       on_reply(get, id, reply, body);
+                     });
   // send() returns 0 if the request failed immediately.
   if (number != 0) gets.pending_requests.insert(number);
 }

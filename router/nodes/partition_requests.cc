@@ -27,10 +27,6 @@ std::vector<v1::Partition> members_of(const v1::QueueDefinition& queue) {
   return members;
 }
 
-bool is_not_found(const v1::QueueReply& reply) {
-  return reply.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
-}
-
 /// Adds every 64-bit count and every rate of `part` to `sum`.
 void add_numbers(const google::protobuf::Message& part, google::protobuf::Message& sum) {
   const google::protobuf::Reflection& access = *part.GetReflection();
@@ -66,11 +62,12 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
 v1::QueueReply combine(std::vector<v1::QueueReply>& replies,
                        const std::vector<v1::Partition>& members, bool is_status) {
   const auto answered = std::ranges::find(replies, false, &v1::QueueReply::has_error);
-  if (answered == replies.end() || is_not_found(replies.front())) return replies.front();
+  if (answered == replies.end() || is_not_found(replies.front().error())) return replies.front();
   v1::QueueReply sum = *answered;
   for (std::size_t i = 0; i < replies.size(); ++i) {
     const v1::QueueReply& reply = replies[i];
-    if (is_not_found(reply)) continue;  // the partition was empty, and has just been deleted
+    // The partition was empty, and has just been deleted.
+    if (is_not_found(reply.error())) continue;
     if (reply.has_error() && !is_status) return reply;
     if (reply.has_error()) {
       sum.mutable_queue()->set_available(false);
@@ -91,7 +88,7 @@ v1::QueueReply combine(std::vector<v1::QueueReply>& replies,
 /// Makes a partition's positions those of the queue, and lets the cursor continue with the next
 /// one.
 void translate_page(std::uint64_t member, bool is_last, v1::QueueReply& reply) {
-  if (member > 0 && is_not_found(reply)) reply.clear_error();
+  if (member > 0 && is_not_found(reply.error())) reply.clear_error();
   const std::uint64_t prefix = member << kPartitionShift;
   v1::BrowseOk& page = *reply.mutable_browse();
   for (v1::Range& places : *page.mutable_places()) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/catalog/catalog_memory.h"
+#include "router/base/errors.h"
 
 namespace segue::router {
 
@@ -193,7 +194,7 @@ void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
                   if (!node_reply.has_error()) {
                     QueueLookup::add_counts(*node_reply.mutable_queue(),
                                             *page->list.mutable_queues(i));
-                  } else if (code_from_number(node_reply.error().code()) == Code::kNotFound) {
+                  } else if (is_not_found(node_reply.error())) {
                     // The queue has just been deleted. List it as empty rather than as down. It
                     // stays on the page, because the last name of a page is the client's cursor.
                     page->list.mutable_queues(i)->set_available(true);

@@ -1,5 +1,6 @@
 #include "router/requests/queue_requests.h"
 
+#include "router/base/errors.h"
 #include "router/catalog/access.h"
 #include "router/monitoring/diagnosis.h"
 
@@ -48,8 +49,7 @@ void QueueRequests::status(const RequestContext& context, const Session& session
                                                                          const SharedBytes&) {
          // NOT_FOUND means that the queue was deleted after the lookup above, so fail the request.
          // After any other error, describe the queue as unavailable, without message counts.
-         if (code_from_number(answer.error().code()) == Code::kNotFound)
-           return context.fail(answer.error());
+         if (is_not_found(answer.error())) return context.fail(answer.error());
          v1::Reply reply;
          v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue() =
              description;

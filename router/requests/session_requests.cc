@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/rules/catalog_checks.h"
+#include "router/base/errors.h"
 #include "router/catalog/access.h"
 #include "router/requests/local_clients.h"
 
@@ -94,8 +95,7 @@ void SessionRequests::close_session(const RequestContext& context, const v1::Req
   const auto merge = [context, is_own](RouterPeers::Replies& replies, const v1::Reply& result) {
     if (is_own) return;
     for (auto& [router, reply] : replies) {
-      if (code_from_number(reply.error().code()) != Code::kNotFound)
-        return context.reply(std::move(reply));
+      if (!is_not_found(reply.error())) return context.reply(std::move(reply));
     }
     if (result.missing_routers().empty()) return context.fail(replies.begin()->second.error());
     context.fail(Code::kShardUnavailable, "",

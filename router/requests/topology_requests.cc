@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/rules/queue_arguments.h"
+#include "router/base/errors.h"
 
 namespace segue::router {
 
@@ -133,8 +134,7 @@ void TopologyRequests::reply_declared(const RequestContext& context,
   nodes_.send(queue, std::move(request), needed, options,
               [this, context, reply, deletion = deletion_of(queue),
                again = std::move(declare_again)](v1::QueueReply& counts, const SharedBytes&) {
-                const bool deleted =
-                    counts.error().code() == static_cast<std::uint32_t>(Code::kNotFound);
+                const bool deleted = is_not_found(counts.error());
                 if (again && deleted) return again();
                 if (again && counts.deleting()) {
                   return change(context, deletion, [again](const v1::CatalogOutcome&) { again(); });

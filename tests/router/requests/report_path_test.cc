@@ -49,6 +49,31 @@ TEST_F(RequestPathTest, ListsQueuesInPagesWithAvailableCounts) {
   EXPECT_TRUE(n1.requests().empty());
 }
 
+TEST_F(RequestPathTest, DoesNotReportAQueueAsDownThatItsNodeHasJustDeleted) {
+  const auto reply_from_n1 = [this](Code code) {
+    v1::QueueReply reply;
+    reply.set_request_id(n1.requests().at(0).request_id());
+    reply.mutable_error()->set_code(number(code));
+    queue_reply("n1", reply);
+    return client->next_reply();
+  };
+  v1::Request status;
+  status.mutable_queue_status()->set_name("a");
+  client->request(1, status);
+  EXPECT_EQ(reply_from_n1(Code::kNotFound).error().code(), number(Code::kNotFound));
+
+  v1::Request list;
+  list.mutable_list_queues()->set_limit(1);
+  client->request(2, list);
+  const v1::ListQueuesOk page = reply_from_n1(Code::kNotFound).list_queues_ok();
+  ASSERT_EQ(page.queues_size(), 1);
+  EXPECT_TRUE(page.queues(0).available());
+
+  // Any other error from the node still means that the queue is down.
+  client->request(3, list);
+  EXPECT_FALSE(reply_from_n1(Code::kShardUnavailable).list_queues_ok().queues().at(0).available());
+}
+
 TEST_F(RequestPathTest, LimitsConcurrentQueueListings) {
   v1::Request request;
   request.mutable_list_queues();
