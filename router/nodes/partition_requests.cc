@@ -66,7 +66,7 @@ v1::QueueReply combine(std::vector<v1::QueueReply>& replies,
   v1::QueueReply sum = *answered;
   for (std::size_t i = 0; i < replies.size(); ++i) {
     const v1::QueueReply& reply = replies[i];
-    // The partition was empty, and has just been deleted.
+    // Skip a partition that has just been deleted. It was empty, so it adds nothing to the sum.
     if (is_not_found(reply.error())) continue;
     if (reply.has_error() && !is_status) return reply;
     if (reply.has_error()) {
