@@ -15,7 +15,7 @@ v1::Error make_error(const Status& status, std::string_view entity);
 
 /// Returns true if `error` is NOT_FOUND. Returns false for the unset error of a successful reply.
 inline bool is_not_found(const v1::Error& error) {
-  return error.code() == static_cast<std::uint32_t>(Code::kNotFound);
+  return code_from_number(error.code()) == Code::kNotFound;
 }
 
 /// Returns NOT_FOUND for an object of a `kind` such as "queue".
