@@ -78,6 +78,7 @@ void NodeLink::connect(TimePoint now) {
   }
   v1::PeerFrame frame;
   *frame.mutable_hello() = options_.hello;
+  frame.mutable_hello()->set_sent_at_ns(now.time_since_epoch().count());
   transmit(frame, {}, now);
 }
 

@@ -60,6 +60,7 @@ struct LinkServer::Peer {
   Link link;
   PeerIdentity identity;
   PeerOutbox outbox;
+  std::int64_t hello_sent_at_ns = 0;  // see PeerHello.sent_at_ns
   bool dirty = false;
   bool is_beside_light_publisher = false;  // to be reported in the next confirm
   bool failed = false;
@@ -195,10 +196,15 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
     return;
   }
   for (const auto& [id, peer] : peers_) {
-    if (peer->identity.kind == hello.kind() && peer->identity.id == hello.id()) {
-      fail(*peer, Status(Code::kStaleEpoch, "replaced by a new link with the same peer id"),
-           Notify::kPeer);
+    if (peer->identity.kind != hello.kind() || peer->identity.id != hello.id()) continue;
+    // A socket that the peer has abandoned can deliver its hello after the next socket did. Ignore
+    // that hello, or it would replace the link that the peer is using.
+    if (peer->identity.incarnation == hello.incarnation() &&
+        hello.sent_at_ns() < peer->hello_sent_at_ns) {
+      return;
     }
+    fail(*peer, Status(Code::kStaleEpoch, "replaced by a new link with the same peer id"),
+         Notify::kPeer);
   }
   reap();
 
@@ -213,6 +219,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   Peer& peer = *created;
   peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.total_delivery_bytes(),
                    hello.endpoint()};
+  peer.hello_sent_at_ns = hello.sent_at_ns();
   peer.state_sent_at = now_;
   peer.identity.link_id = options_.incarnation + id.value;
   reply.mutable_hello_ok()->set_link_id(peer.identity.link_id);

@@ -239,6 +239,32 @@ TEST_F(LinkServerTest, AcceptsSeparateDeadLetterLinksIncludingFromItself) {
   EXPECT_TRUE(of_other.link.is_up());
 }
 
+TEST_F(LinkServerTest, ALateHelloOfAnAbandonedSocketDoesNotReplaceTheLink) {
+  Router current(network_, hello(), 1);
+  bring_up(current);
+  Router abandoned(network_, hello(), 2);
+  abandoned.link.poll(clock_.now() - seconds(2));
+  run(current);
+  EXPECT_TRUE(current.link.is_up());
+  EXPECT_EQ(handler_.events, std::vector<std::string>{"up r1"});
+
+  clock_.advance(milliseconds(1));
+  Router next(network_, hello(), 3);
+  bring_up(next);
+  EXPECT_EQ(handler_.events, (std::vector<std::string>{"up r1", "lost r1", "up r1"}));
+}
+
+TEST_F(LinkServerTest, ARestartedPeerReplacesItsLinkEvenIfItsClockIsEarlier) {
+  Router before(network_, hello(), 1);
+  bring_up(before);
+  v1::PeerHello restarted = hello();
+  restarted.set_incarnation(78);
+  Router after(network_, restarted, 2);
+  after.link.poll(clock_.now() - seconds(2));
+  run(before);
+  EXPECT_EQ(handler_.events, (std::vector<std::string>{"up r1", "lost r1", "up r1"}));
+}
+
 TEST_F(LinkServerTest, LostFrameResetsLink) {
   Router router(network_, hello(), 1);
   bring_up(router);
