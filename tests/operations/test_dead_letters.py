@@ -5,6 +5,7 @@ import json
 from pika import spec
 
 from amqp_client import Connection, properties
+from build_settings import SANITIZED
 from cluster import eventually
 from monitoring import wait_for
 
@@ -175,7 +176,10 @@ def test_counts_discards_by_queue_and_reason(cluster, channel):
 
 
 def test_a_tenant_with_many_routes_neither_stalls_nor_repeats_the_letters_of_others(make_cluster):
-    cluster = make_cluster(nodes=1, settings={"memory_limit": "128MiB"})
+    # Each pair of queues is a route, and the routes overflow their share of memory by the same factor in both sizes.
+    # A sanitized node needs several times the CPU time for each route.
+    memory_limit, queues = ("64MiB", 160) if SANITIZED else ("128MiB", 300)
+    cluster = make_cluster(nodes=1, settings={"memory_limit": memory_limit})
     cluster.api("PUT", "vhosts/greedy")
     modest, greedy = (Connection(cluster.address(listener="amqp"), vhost=name).channel() for name in ("/", "greedy"))
     declare(modest, "full", max_length=0, overflow="reject-publish")
@@ -183,7 +187,7 @@ def test_a_tenant_with_many_routes_neither_stalls_nor_repeats_the_letters_of_oth
     bind(modest, "free", "amq.fanout", "")
     declare(modest, "source", message_ttl=0, dead_letter_exchange="amq.fanout")
     modest.publish("source")
-    for number in range(300):
+    for number in range(queues):
         declare(greedy, f"target{number}", max_length=0)
         greedy.call(spec.Queue.Bind(queue=f"target{number}", exchange="amq.fanout"))
         declare(greedy, f"source{number}", message_ttl=0, dead_letter_exchange="amq.fanout")

@@ -7,6 +7,7 @@ import pytest
 from pika import spec
 
 from amqp_client import Closed, Connection, method_frame, properties
+from build_settings import SANITIZED
 from cluster import eventually
 
 # Lookahead selects the backtracking matcher, which cannot decide whether this name matches.
@@ -228,7 +229,8 @@ def test_publishes_keep_their_order_although_permission_checks_are_expensive(clu
 
 
 def test_a_queue_loses_nothing_before_its_expensive_policies_are_matched(cluster, connect):
-    names = [f"{'a' * 14}!{number}" for number in range(300)]
+    # Matching must take seconds. Under AddressSanitizer, it needs four times the CPU time for each name.
+    names = [f"{'a' * 14}!{number}" for number in range(75 if SANITIZED else 300)]
     channel = connect().channel()
     channel.declare("dead")
     channel.call(spec.Queue.Bind(queue="dead", exchange="amq.direct", routing_key="dead"))
