@@ -117,7 +117,7 @@ def test_why_is_this_queue_growing(cluster, console):
     for queue in "stuck", "idle", "looping", "slow":
         shop.queue_declare(queue, durable=True)
     shop.queue_declare("limited", durable=True, arguments={"x-max-delivery-rate": 2})
-    for queue in "stuck", "idle", "limited":
+    for queue in "stuck", "idle":
         send(shop, queue, 50)
     stuck = client(cluster, "mailer", prefetch=5)
     stuck.basic_consume("stuck", lambda *delivery: None)
@@ -136,8 +136,10 @@ def test_why_is_this_queue_growing(cluster, console):
     console.find(".legend li", "Redeliver")
     worker.basic_cancel(tag)
 
-    tag = worker.basic_consume("limited", lambda channel, method, *_: channel.basic_ack(method.delivery_tag))
-    assert "rate limit of 2" in diagnosis(cluster, console, "limited", "Rate limit", work)
+    # A consumer that acknowledged between polls of a slow browser would not reach the limit.
+    send(shop, "limited", 250)
+    tag = worker.basic_consume("limited", lambda *delivery: None, auto_ack=True)
+    assert "rate limit of 2" in diagnosis(cluster, console, "limited", "Rate limit")
     worker.basic_cancel(tag)
 
     deliveries = worker.consume("slow")
@@ -150,7 +152,7 @@ def test_why_is_this_queue_growing(cluster, console):
     worker.connection.close()
 
     # By now, most of the minute after which a consumer counts as stalled has passed.
-    assert re.search("mailer.* has held 5 messages for 1", diagnosis(cluster, console, "stuck", "Stalled consumer"))
+    assert re.search(r"mailer.* has held 5 messages for \d+m", diagnosis(cluster, console, "stuck", "Stalled consumer"))
     assert "mailer" in cluster.segue("queue", "show", "stuck")
     console.click("Overview")
     console.after_refresh(".page-header .badge", "1 stalled consumer").click()
