@@ -152,7 +152,7 @@ def test_why_is_this_queue_growing(cluster, console):
     worker.connection.close()
 
     # By now, most of the minute after which a consumer counts as stalled has passed.
-    assert re.search(r"mailer.* has held 5 messages for \d+m", diagnosis(cluster, console, "stuck", "Stalled consumer"))
+    assert re.search("mailer.* has held 5 messages for 1", diagnosis(cluster, console, "stuck", "Stalled consumer"))
     assert "mailer" in cluster.segue("queue", "show", "stuck")
     console.click("Overview")
     console.after_refresh(".page-header .badge", "1 stalled consumer").click()
