@@ -176,7 +176,7 @@ def test_counts_discards_by_queue_and_reason(cluster, channel):
 
 
 def test_a_tenant_with_many_routes_neither_stalls_nor_repeats_the_letters_of_others(make_cluster):
-    # Each pair of queues is a route, and the routes overflow their share of memory by the same factor in both sizes.
+    # Each pair of queues is a route. In both sizes, the routes must exceed their share of the memory limit.
     # A sanitized node needs several times the CPU time for each route.
     memory_limit, queues = ("64MiB", 160) if SANITIZED else ("128MiB", 300)
     cluster = make_cluster(nodes=1, settings={"memory_limit": memory_limit})
