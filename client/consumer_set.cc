@@ -339,7 +339,8 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
   if (const Done done = may_flush ? std::exchange(flush_, nullptr) : nullptr) {
     flushing = std::shared_ptr<void>(nullptr, [done](void*) { done->set_value({}); });
   }
-  const bool all = flushing != nullptr || requests_.has_waiting();
+  // A request or a confirmed ack must not overtake the settlements that are waiting to be batched.
+  const bool all = flushing != nullptr || requests_.has_waiting() || !unsent_.empty();
   std::erase_if(dirty_, [&](const std::shared_ptr<ConsumerCore>& core) {
     ConsumerCore::Outgoing out;
     const std::optional<TimePoint> later =

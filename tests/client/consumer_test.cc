@@ -206,6 +206,18 @@ TEST_F(Consuming, AConfirmedAckReportsTheBrokersReply) {
   EXPECT_EQ(await(last->ack_confirmed()).error().code, ErrorCode::kDisconnected);
 }
 
+TEST_F(Consuming, AConfirmedAckDoesNotOvertakeBatchedSettlements) {
+  Connection connection = open();
+  Consumer consumer = subscribe(connection);
+  // The third message stays in the buffer, so the requeue waits to be batched with others.
+  one_.deliver(1, 1, {"a", "b", "c"});
+  const Result<Deliveries> taken = consumer.next_batch(2, kLong);
+  ASSERT_TRUE(taken);
+  (*taken)[0].requeue();
+  ASSERT_TRUE(await((*taken)[1].ack_confirmed()));
+  EXPECT_EQ(settled(), (std::vector<std::string>{"requeue 1-1", "ack 2-2"}));
+}
+
 TEST_F(Consuming, SubscribesAgainAndForgetsTagsOfTheFormerSession) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
