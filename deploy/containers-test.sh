@@ -3,13 +3,14 @@
 # container, kills a node's container under load, restarts it, and checks that nothing confirmed was lost.
 # Adds a node and drains another. Also checks the secrets, the networks, the memory limits, the health
 # checks, the console and a backup. Called by `./dev containers`.
+# If SEGUE_BIN names a directory of built programs, the image uses them instead of compiling its own.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 case ${1:-} in
   '') ;;
   -h | --help)
-    sed -n '2,5s/^# \{0,1\}//p' "$0"
+    sed -n '2,6s/^# \{0,1\}//p' "$0"
     exit 0
     ;;
   *)
@@ -18,6 +19,8 @@ case ${1:-} in
     ;;
 esac
 
+# shellcheck source=scripts/lib.sh
+. scripts/lib.sh
 # shellcheck source=deploy/compose-test-lib.sh
 . deploy/compose-test-lib.sh
 
@@ -26,7 +29,11 @@ readonly config=/etc/segue/config/cluster.yaml
 services=(r1 n1 n2 n3)
 
 prepare_podman
-build_image
+if [ -n "${SEGUE_BIN:-}" ] && [ -z "${SEGUE_TEST_IMAGE:-}" ]; then
+  assemble_image "$SEGUE_BIN" -t "$image"
+else
+  build_image
+fi
 printf 'image: %s\n' "$(podman image inspect "$image" --format '{{.Size}}' | awk '{printf "%.0f MiB", $1/1048576}')"
 user=$(podman image inspect "$image" --format '{{.Config.User}}')
 [ "$user" = 10001 ] || fail "the image runs as '$user', not as 10001"

@@ -123,6 +123,14 @@ build_image() {
   podman_build "${cache[@]}" -t "$image" -f deploy/Dockerfile .
 }
 
+# assemble_image DIRECTORY OPTION...: builds deploy/Dockerfile with the programs in DIRECTORY, which replace the
+# stage that compiles them. Passes the options to `podman build`. Requires scripts/lib.sh.
+assemble_image() {
+  install -D -t "$work/stage/out" --strip "$1"/{segue,segue-node,segue-router}
+  copy_licenses "$work/stage/licenses"
+  podman_build --build-context "build=$work/stage" "${@:2}" -f deploy/Dockerfile .
+}
+
 build_etcd_image() { podman_build -t "$etcd_image" -f deploy/etcd.Dockerfile .; }
 
 # derive_image NAME INSTRUCTION...: builds an image from the base image and some Dockerfile instructions.

@@ -57,10 +57,8 @@ make_tarball() {
 }
 
 make_image() {
-  copy_licenses "$work/stripped/licenses"
-  # The context replaces the Dockerfile's first stage, so that the image has the same programs.
-  podman_build --build-context "build=$work/stripped" --label "org.opencontainers.image.version=$version" \
-    --label "org.opencontainers.image.revision=$commit" -t "localhost/segue:$version" -f deploy/Dockerfile .
+  assemble_image $bin --label "org.opencontainers.image.version=$version" \
+    --label "org.opencontainers.image.revision=$commit" -t "localhost/segue:$version"
   # Docker shows this name as just "segue".
   podman tag "localhost/segue:$version" "docker.io/library/segue:$version"
   quietly podman save --output "$dist/$name-image.tar" "docker.io/library/segue:$version"

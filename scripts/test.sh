@@ -19,7 +19,7 @@ Additional phases of .ci/run:
   asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer
   fuzz        run each fuzz target on its corpus, then on new inputs
   tsan-smoke  run selected tests under ThreadSanitizer
-  containers  build the container image and test the compose topology
+  containers  put the release build into the container image, and test it alone and in the compose topology
 
 Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   crash       run the crash tests with many more rounds
@@ -35,7 +35,7 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   tidy        run clang-tidy
   package     install the Debian package in a container that runs systemd
   artifacts   build a release, and install and run each of its files on a fresh Debian
-  compose-ha  test the highly available compose topology
+  compose-ha  build the container image from source, and test the highly available compose topology
 
 Other phases:
   kubernetes  install the Helm chart in a one-machine Kubernetes cluster; `artifacts` does so with the release's chart
@@ -144,10 +144,15 @@ phase_style() { step style scripts/lint.sh --style-only && step patches scripts/
 phase_model() { step model scripts/check_model.sh; }
 phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
-phase_containers() { step containers deploy/containers-test.sh; }
 phase_artifacts() { step 'build artifacts' scripts/release.sh && step artifacts deploy/release-test.sh; }
 phase_compose-ha() { step compose-ha deploy/compose-ha-test.sh; }
 phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
+
+# Compiling inside the image is slow, so this phase reuses the release build. The compose-ha phase does compile there.
+phase_containers() {
+  step 'build programs' build release segue segue-router segue-node &&
+    SEGUE_BIN=build/release/bin step containers deploy/containers-test.sh
+}
 
 phase_package() {
   step 'build programs' build release segue segue-router segue-node &&
