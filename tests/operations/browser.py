@@ -17,6 +17,19 @@ FIND = """
       (exact ? element.textContent === text : element.textContent.includes(text)));
 """
 
+# Clicks an element and returns true, unless another element covers it. WebDriver's own click takes several steps,
+# and silently misses if a poll moves the element between them. The page cannot change during this script.
+CLICK = """
+    const [element] = arguments;
+    element.scrollIntoView({block: 'center', inline: 'center'});
+    const box = element.getClientRects()[0];
+    const hit = box && document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
+    if (!element.contains(hit)) return false;
+    element.focus();
+    element.click();
+    return true;
+"""
+
 
 def start_chromium():
     options = webdriver.ChromeOptions()
@@ -71,10 +84,12 @@ class Console:
         return self.find(f"section[aria-label='{title}']")
 
     def click(self, label, scope=None):
+        self.click_element("button, a", label, scope, exact=True)
+
+    def click_element(self, selector, text="", scope=None, exact=False):
         def attempt():
             try:
-                self.find("button, a", label, scope, exact=True).click()
-                return True
+                return self.run(CLICK, self.find(selector, text, scope, exact))
             except StaleElementReferenceException:
                 return False
 
@@ -90,7 +105,7 @@ class Console:
     def submit(self, error=None, **values):
         """Fills in and submits the open dialog. Expects it to close, or else to show `error`."""
         self.fill(**values)
-        self.find("dialog footer button:last-child").click()
+        self.click_element("dialog footer button:last-child")
         if error:
             self.find("dialog [role=alert]", error)
         else:

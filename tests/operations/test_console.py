@@ -114,7 +114,7 @@ def test_queues_are_searched_sorted_and_paged(cluster, console):
     shows(queues[50:])
     console.find("[type=search]").send_keys("[12]")
     console.find(".notice", "No queues match")
-    console.find(".toolbar [type=checkbox]").click()
+    console.click_element(".toolbar [type=checkbox]")
     shows(["q51", "q52"])
 
 
@@ -128,7 +128,7 @@ def test_queue_actions(cluster, console):
     console.click("jobs")
     console.click("Publish")
     console.submit(payload="first", headers="attempt=3", properties="message_id=7")
-    console.find(".message summary", "first").click()
+    console.click_element(".message summary", "first")
     console.find(".message code", "attempt=3")
     console.find(".message code", 'message_id="7"')
     publish(cluster, "jobs", [f"line {i}" for i in range(12)])
@@ -292,7 +292,7 @@ def test_users_and_login(cluster, console):
     console.find("aside", "Signed in as root")
     console.click("Add user")
     console.submit(name="app", password="password-2", repeated="other", error="differ")
-    console.find("form [name=management]").click()
+    console.click_element("form [name=management]")
     console.submit(repeated="password-2")
     console.click("Edit", console.find("tr", "app"))
     console.submit()  # keeps the password
@@ -355,7 +355,7 @@ def test_hostile_names_and_bodies_stay_text(cluster, console):
         console.find("h1", page)
         check("td")
     console.click(HOSTILE)
-    console.find(".message summary").click()
+    console.click_element(".message summary")
     check("pre")
     console.click(HOSTILE, console.card("Bindings"))
     console.click("Delete", console.find("tr", HOSTILE, console.card("Outgoing bindings")))
@@ -380,7 +380,7 @@ def test_a_shard_move_shows_its_progress(cluster, console):
     target = {"n1": "n2", "n2": "n1"}[queue["node"]]
 
     def move(limit):
-        console.find(".shards .shard", str(queue["shard"]), exact=True).click()
+        console.click_element(".shards .shard", str(queue["shard"]), exact=True)
         console.submit(target=target, limit=limit)
 
     console.open("cluster")

@@ -155,7 +155,8 @@ def test_why_is_this_queue_growing(cluster, console):
     assert re.search("mailer.* has held 5 messages for 1", diagnosis(cluster, console, "stuck", "Stalled consumer"))
     assert "mailer" in cluster.segue("queue", "show", "stuck")
     console.click("Overview")
-    console.after_refresh(".page-header .badge", "1 stalled consumer").click()
+    console.after_refresh(".page-header .badge", "1 stalled consumer")
+    console.click_element(".page-header .badge", "1 stalled consumer")
     assert console.query(".badge", "No alarms") is None
     assert "stalled" in console.find("tbody tr:first-child", "mailer").text
 
@@ -292,7 +293,7 @@ def test_dead_letters_are_filtered_and_redriven_one_by_one(cluster, console):
     Select(console.find("[name=reason]")).select_by_value("rejected")
     console.find("[name=search]").send_keys("sec\n")
     eventually(lambda: console.texts(".message summary code") == ["second"])
-    console.find(".message summary").click()
+    console.click_element(".message summary")
     assert re.search(rf"{time.strftime('%Y')}-\d\d-\d\d \d\d:\d\d:\d\d: rejected in queue jobs",
                      console.find(".message .facts").text)
     console.click("Redrive this message")
