@@ -17,11 +17,11 @@ Default phases:
 
 Additional phases of .ci/run:
   asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer
-  fuzz        run each fuzz target on its corpus, then on new inputs
+  fuzz-smoke  run each fuzz target on its corpus, then on new inputs for 5 seconds
   tsan-smoke  run selected tests under ThreadSanitizer
   containers  put the release build into the container image, and test it alone and in the compose topology
 
-Phases of ./dev soak, which also fuzzes for 60 seconds per target:
+Phases of ./dev soak:
   crash       run the crash tests with many more rounds
   simulation  simulate 10,000 seeds, and check that planted bugs are found
   faults      inject 200 random faults into replicated clusters of real processes
@@ -30,6 +30,7 @@ Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   endurance   run mixed traffic for two hours, and check that resource use and latency level off
   model-soak  check the Spin models of replication within larger bounds
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
+  fuzz        run each fuzz target for longer, in an optimized build
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
   tidy        run clang-tidy
@@ -42,7 +43,7 @@ Other phases:
 
 Options:
   --only REGEX      run only the tests whose names match, for example 'storage/Wal'
-  --fuzz-seconds N  time per fuzz target (default 5)
+  --fuzz-seconds N  time per target in the fuzz phase (default 60)
   --minutes N       length of the endurance phase (default 120)
   --no-skips        fail if a release test is skipped, for example because it needs root
   --fail-fast       stop after the first failed phase
@@ -52,7 +53,7 @@ END
 }
 
 only=
-fuzz_seconds=5
+fuzz_seconds=60
 minutes=120
 no_skips=false
 fail_fast=false
@@ -123,11 +124,11 @@ run_release() {
     }' build/release/Testing/Temporary/LastTest.log
 }
 
-# fuzz_target NAME SECONDS: inputs that reach new code are kept in build/asan/corpus for the next run.
+# fuzz_target NAME PRESET SECONDS: inputs that reach new code are kept in build/<preset>/corpus for the next run.
 fuzz_target() {
-  local name=$1 dir=build/asan
+  local name=$1 dir=build/$2
   mkdir -p "$dir/corpus/$name" "$dir/artifacts"
-  "$dir/bin/${name}_fuzz" -max_total_time="$2" -timeout=10 -rss_limit_mb=2048 -verbosity=0 \
+  "$dir/bin/${name}_fuzz" -max_total_time="$3" -timeout=10 -rss_limit_mb=2048 -verbosity=0 \
     -artifact_prefix="$dir/artifacts/$name-" "$dir/corpus/$name" "tests/fuzz/corpus/$name" \
     >"$dir/${name}_fuzz.log" 2>&1 && return
   tail -n 60 "$dir/${name}_fuzz.log" >&2
@@ -135,9 +136,10 @@ fuzz_target() {
   return 1
 }
 
+# run_fuzzers PRESET SECONDS
 run_fuzzers() {
   export -f fuzz_target
-  basename -s _fuzz.cc tests/fuzz/*_fuzz.cc | xargs -P "$jobs" -I{} bash -c "fuzz_target {} $fuzz_seconds"
+  basename -s _fuzz.cc tests/fuzz/*_fuzz.cc | xargs -P "$jobs" -I{} bash -c "fuzz_target {} $1 $2"
 }
 
 phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
@@ -197,15 +199,20 @@ phase_endurance() {
     step endurance /usr/bin/python3 -B tests/bench/endurance.py --minutes "$minutes"
 }
 
+# smoke_tests PHASE PRESET
 # The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
 smoke_tests() {
-  step "build $1-smoke" build "$1" segue_smoke_tests &&
-    step "$1-smoke tests" run_sanitized "$1" -R '^smoke/' -E AtAnyCall
+  step "build $1" build "$2" segue_smoke_tests &&
+    step "$1 tests" run_sanitized "$2" -R '^smoke/' -E AtAnyCall
 }
-phase_asan-smoke() { smoke_tests asan; }
-phase_tsan-smoke() { smoke_tests tsan; }
+phase_asan-smoke() { smoke_tests asan-smoke asan-smoke; }
+phase_tsan-smoke() { smoke_tests tsan-smoke tsan; }
 
-phase_fuzz() { step 'build fuzzers' build asan segue_fuzz && step fuzzing run_fuzzers; }
+# fuzz PRESET SECONDS
+fuzz() { step 'build fuzzers' build "$1" segue_fuzz && step fuzzing run_fuzzers "$@"; }
+phase_fuzz-smoke() { fuzz asan-smoke 5; }
+phase_fuzz() { fuzz asan "$fuzz_seconds"; }
+
 phase_asan() { step 'build asan' build asan && step 'asan tests' run_sanitized asan -E '^smoke/'; }
 
 phase_tsan() {
@@ -249,7 +256,6 @@ while [ $# -gt 0 ]; do
     soak)
       phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy)
       phases+=(package artifacts compose-ha upgrade endurance)
-      fuzz_seconds=60
       ;;
     *)
       declare -F "phase_$1" >/dev/null || usage_error "test: unknown phase or option '$1'"
