@@ -79,7 +79,7 @@ run_ctest() {
     "$@" ${only:+-R "$only"} 2>&1 | tee "$dir/ctest.log" |
     sed -uE '/^ *Start +[0-9]+:/d; /^ *[0-9]+00\//b; / Test .* Passed /d' || status=$?
   echo 'Slowest tests:'
-  awk '$2 == "Test" && $NF == "sec" { printf "%8.1f s  %s\n", $(NF - 1), $4 }' "$dir/ctest.log" |
+  awk '$3 ~ /^#/ && $NF == "sec" { printf "%8.1f s  %s\n", $(NF - 1), $4 }' "$dir/ctest.log" |
     sort -rn | sed -n 1,15p
   return "$status"
 }
