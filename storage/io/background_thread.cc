@@ -87,11 +87,12 @@ BackgroundJob* BackgroundThread::take(Current& current) {
     if (next_of(urgent_, current.urgent)) return &current.urgent;
     if (current.bulk.step) return &current.bulk;
     const bool has_idle_job = next_of(idle_jobs_, current.idle);
-    const TimePoint idle_at = bulk_.empty() ? budget_.allowed_at() : budget_.due_at();
-    if (has_idle_job && clock_.now() >= idle_at) return &current.idle;
+    const TimePoint now = clock_.now();
+    const TimePoint idle_at = bulk_.empty() ? budget_.allowed_at(now) : budget_.due_at();
+    if (has_idle_job && now >= idle_at) return &current.idle;
     if (next_of(bulk_, current.bulk)) return &current.bulk;
     if (has_idle_job) {
-      work_.wait_for(lock, idle_at - clock_.now());
+      work_.wait_for(lock, idle_at - now);
       continue;
     }
     busy_ = false;

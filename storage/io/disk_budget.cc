@@ -28,7 +28,12 @@ Duration period_of(Duration took, double share) {
 
 }  // namespace
 
-void DiskBudget::on_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended) {
+void DiskBudget::begin_log_write() {
+  const std::lock_guard lock(mutex_);
+  writing_log_ = true;
+}
+
+void DiskBudget::end_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended) {
   const std::lock_guard lock(mutex_);
   log_write_bytes_ += (static_cast<double>(bytes) - log_write_bytes_) / kAveragedSizes;
   const Duration took = ended - began;
@@ -36,6 +41,7 @@ void DiskBudget::on_log_write(std::uint64_t bytes, TimePoint began, TimePoint en
     undisturbed_ +=
         (took - undisturbed_) / (undisturbed_ == Duration::zero() ? 1 : kAveragedWrites);
   }
+  writing_log_ = false;
   last_log_write_ = ended;
   log_time_ += took;
   ++log_writes_;
@@ -58,7 +64,7 @@ void DiskBudget::begin_step(bool deferrable, TimePoint now) {
   deferring_ = deferrable;
   step_began_ = now;
   // No client is waiting, so set the average high enough to allow the largest steps.
-  if (now >= last_log_write_ + kIdleAfter) log_write_bytes_ = 2 * kMaxStepBytes;
+  if (now >= idle_at(now)) log_write_bytes_ = 2 * kMaxStepBytes;
 }
 
 void DiskBudget::end_step(TimePoint now) {
@@ -83,12 +89,12 @@ void DiskBudget::charge(bool deferrable, TimePoint began, TimePoint ended) {
 
 bool DiskBudget::clients_are_idle(TimePoint now) const {
   const std::lock_guard lock(mutex_);
-  return now >= last_log_write_ + kIdleAfter;
+  return now >= idle_at(now);
 }
 
-TimePoint DiskBudget::allowed_at() const {
+TimePoint DiskBudget::allowed_at(TimePoint now) const {
   const std::lock_guard lock(mutex_);
-  return std::min({allowed_at_, due_at_, last_log_write_ + kIdleAfter});
+  return std::min({allowed_at_, due_at_, idle_at(now)});
 }
 
 TimePoint DiskBudget::due_at() const {
@@ -100,6 +106,10 @@ std::uint64_t DiskBudget::step_bytes() const {
   const std::lock_guard lock(mutex_);
   return std::clamp(static_cast<std::uint64_t>(log_write_bytes_ * kStepPerLogWrite), kMinStepBytes,
                     kMaxStepBytes);
+}
+
+TimePoint DiskBudget::idle_at(TimePoint now) const {
+  return (writing_log_ ? now : last_log_write_) + kIdleAfter;
 }
 
 double DiskBudget::floor() const {

@@ -29,8 +29,11 @@ class DiskBudget {
   static constexpr std::uint64_t kMinStepBytes = 128 << 10;
   static constexpr std::uint64_t kMaxStepBytes = 1 << 20;
 
-  /// Records a write and sync of the log that a client waited for.
-  void on_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended);
+  /// Records that a client waits for a write and sync of the log. Clients are not idle until
+  /// end_log_write(), however long the disk takes. Requires that log writes do not overlap.
+  void begin_log_write();
+  /// Records the size and duration of that write. Call it also if the write failed.
+  void end_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended);
   /// Call before and after each step of the background thread.
   void begin_step(bool deferrable, TimePoint now);
   void end_step(TimePoint now);
@@ -42,8 +45,9 @@ class DiskBudget {
 
   /// Returns true if no client has waited for the log for kIdleAfter.
   bool clients_are_idle(TimePoint now) const;
-  /// Returns when the next deferrable step may begin, if no other work is waiting.
-  TimePoint allowed_at() const;
+  /// Returns when the next deferrable step may begin, if no other work is waiting. Ask again at
+  /// that time, because clients that still wait for the log postpone it.
+  TimePoint allowed_at(TimePoint now) const;
   /// Returns when the floor entitles deferrable work to a step, even ahead of other work.
   TimePoint due_at() const;
   /// Returns how many bytes a step should transfer. A log write and its sync can each wait for a
@@ -52,6 +56,8 @@ class DiskBudget {
 
  private:
   double floor() const;
+  /// Returns the earliest time at which clients can count as idle.
+  TimePoint idle_at(TimePoint now) const;
   void charge(bool deferrable, TimePoint began, TimePoint ended);
   void adjust(TimePoint now);
 
@@ -63,6 +69,7 @@ class DiskBudget {
   TimePoint step_began_{};
   bool deferring_ = false;      // a deferrable step is running
   TimePoint deferred_until_{};  // when the last one ended
+  bool writing_log_ = false;
   TimePoint last_log_write_{};
   double log_write_bytes_ = 0;  // a moving average
   /// The moving average of the log writes that did not overlap deferrable work. 0 if unknown.

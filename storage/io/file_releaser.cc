@@ -110,7 +110,7 @@ bool FileReleaser::pause(TimePoint began) {
   if (budget_ != nullptr) {
     budget_->add_deferrable_step(began, now);
     time = budget_->clients_are_idle(now) ? kIdlePauseFactor * (now - began)
-                                          : budget_->allowed_at() - now;
+                                          : budget_->allowed_at(now) - now;
   }
   const auto halvings = waiting_.size() / kFilesPerHalving;
   return !work_.wait_for(lock, time / (std::int64_t{1} << halvings), [this] { return stopping_; });

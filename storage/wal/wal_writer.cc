@@ -190,15 +190,18 @@ bool WalWriter::write_inline() {
   }
   Report report;
   const TimePoint began = clock_.now();
+  DiskBudget* const budget = options_.budget;
+  if (budget != nullptr) budget->begin_log_write();
   Status status = appender_.write_small(queued_, report.progress);
-  if (status.code() == Code::kNoSpace) {
-    disown();
-    return false;
-  }
+  const bool disk_is_full = status.code() == Code::kNoSpace;
   const bool sync = std::any_of(queued_.begin(), queued_.end(),
                                 [](const LogRecord& record) { return record.sync; });
   if (status && sync) status = sync_log();
-  if (options_.budget != nullptr) options_.budget->on_log_write(queued_bytes_, began, clock_.now());
+  if (budget != nullptr) budget->end_log_write(queued_bytes_, began, clock_.now());
+  if (disk_is_full) {
+    disown();
+    return false;
+  }
   if (status && !sync && !unsynced_since_) {
     note_unsynced();
     signal_.notify();  // wake the WAL thread so that it schedules an fsync for these records
@@ -481,15 +484,15 @@ void WalWriter::write_handovers(const std::vector<Handover>& taken) {
   if (failed_.load() || !stop_status_) return;
   Report report;
   note_writing();
+  const auto is_awaited = [](const Handover& one) { return !has_only_acks(one.records); };
+  DiskBudget* const budget = std::ranges::any_of(taken, is_awaited) ? options_.budget : nullptr;
+  if (budget != nullptr) budget->begin_log_write();
   const Status status = write_records(taken, report);
   const TimePoint began = writing_since_.exchange(TimePoint::max(), std::memory_order_relaxed);
   report.took = clock_.now() - began;
   report.handovers = taken.size();
   for (const Handover& handover : taken) report.bytes += handover.bytes;
-  const auto is_awaited = [](const Handover& one) { return !has_only_acks(one.records); };
-  if (options_.budget != nullptr && std::ranges::any_of(taken, is_awaited)) {
-    options_.budget->on_log_write(report.bytes, began, began + report.took);
-  }
+  if (budget != nullptr) budget->end_log_write(report.bytes, began, began + report.took);
   if (status.code() == Code::kNoSpace) {
     stop_status_ = status;
     return;

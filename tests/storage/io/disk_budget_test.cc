@@ -15,11 +15,12 @@ class DiskBudgetTest : public ::testing::Test {
   double run(Duration time, Duration disturbance, bool busy = false) {
     Duration deferred{};
     for (const TimePoint end = now_ + time; now_ < end;) {
-      const bool defers = now_ >= (busy ? budget_.due_at() : budget_.allowed_at());
+      const bool defers = now_ >= (busy ? budget_.due_at() : budget_.allowed_at(now_));
       if (defers || busy) budget_.begin_step(defers, now_);
       for (int i = 0; i < 2; ++i, now_ += 1ms) {
         if (!has_clients_) continue;
-        budget_.on_log_write(log_write_bytes_, now_, now_ + 200us + (defers ? disturbance : 0us));
+        budget_.begin_log_write();
+        budget_.end_log_write(log_write_bytes_, now_, now_ + 200us + (defers ? disturbance : 0us));
       }
       if (defers || busy) budget_.end_step(now_);
       if (defers) deferred += 2ms;
@@ -38,6 +39,14 @@ TEST_F(DiskBudgetTest, AnIdleNodeIsNotPaced) {
   has_clients_ = false;
   run(DiskBudget::kIdleAfter, 0us);
   EXPECT_EQ(run(1s, 0us), 1.0);
+}
+
+TEST_F(DiskBudgetTest, WorkIsPacedWhileALogWriteStalls) {
+  run(1s, 700us);
+  has_clients_ = false;
+  budget_.begin_log_write();
+  EXPECT_NEAR(run(1s, 0us), DiskBudget::kMinShare, 0.02);
+  EXPECT_EQ(budget_.step_bytes(), DiskBudget::kMinStepBytes);
 }
 
 TEST_F(DiskBudgetTest, StepsAreSmallButKeepUpWithTheLog) {
@@ -61,9 +70,10 @@ TEST_F(DiskBudgetTest, GrowsSlowlyAndBacksOffQuickly) {
 }
 
 TEST_F(DiskBudgetTest, StepsOfAnotherThreadDelayTheNextStep) {
-  budget_.on_log_write(log_write_bytes_, now_, now_);
+  budget_.begin_log_write();
+  budget_.end_log_write(log_write_bytes_, now_, now_);
   budget_.add_deferrable_step(now_, now_ + 12ms);
-  EXPECT_GE(budget_.allowed_at(), now_ + 40ms);
+  EXPECT_GE(budget_.allowed_at(now_), now_ + 40ms);
 }
 
 TEST_F(DiskBudgetTest, OtherWorkGoesFirstButLeavesTheFloor) {

@@ -5,6 +5,7 @@
 
 #include <thread>
 
+#include "storage/io/disk_budget.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/manual_clock.h"
 #include "tests/storage/wal/wal_harness.h"
@@ -140,6 +141,25 @@ TEST(WalWriter, SyncsOnlyOnItsThreadOnceInlineWritesAreStopped) {
   ASSERT_TRUE(wal.write(WalHarness::record(1, 2)));
   EXPECT_EQ(inline_syncs, 1);
   EXPECT_EQ(wal.wal->timings().writes, 1u);
+}
+
+TEST(WalWriter, ClientsThatWaitForASlowSyncAreNotIdle) {
+  for (const bool writes_inline : {true, false}) {
+    SCOPED_TRACE(writes_inline ? "inline" : "on the WAL thread");
+    DiskBudget budget;
+    const auto idle_soon = [&] {
+      return budget.clients_are_idle(std::chrono::steady_clock::now() + DiskBudget::kIdleAfter);
+    };
+    std::atomic<bool> idle_during_sync{true};
+    WalHarness wal;
+    wal.options.inline_bytes = writes_inline ? 65536 : 0;
+    wal.options.budget = &budget;
+    wal.options.synced = [&](Duration) { idle_during_sync = idle_soon(); };
+    ASSERT_TRUE(wal.open());
+    ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
+    EXPECT_FALSE(idle_during_sync);
+    EXPECT_TRUE(idle_soon());
+  }
 }
 
 TEST(WalWriter, AProbeSyncsButLeavesTheLogUnchanged) {
