@@ -32,7 +32,8 @@ class DiskBudget {
   /// Records that a client waits for a write and sync of the log. Clients are not idle until
   /// end_log_write(), however long the disk takes. Requires that log writes do not overlap.
   void begin_log_write();
-  /// Records the size and duration of that write. Call it also if the write failed.
+  /// Records the size and duration of a finished log write. Must follow every begin_log_write(),
+  /// even if the write failed, or background work stays paced on an idle node.
   void end_log_write(std::uint64_t bytes, TimePoint began, TimePoint ended);
   /// Call before and after each step of the background thread.
   void begin_step(bool deferrable, TimePoint now);
@@ -45,8 +46,8 @@ class DiskBudget {
 
   /// Returns true if no client has waited for the log for kIdleAfter.
   bool clients_are_idle(TimePoint now) const;
-  /// Returns when the next deferrable step may begin, if no other work is waiting. Ask again at
-  /// that time, because clients that still wait for the log postpone it.
+  /// Returns when the next deferrable step may begin, if no other work is waiting. Call again at
+  /// that time, because a new or unfinished log write can postpone the step.
   TimePoint allowed_at(TimePoint now) const;
   /// Returns when the floor entitles deferrable work to a step, even ahead of other work.
   TimePoint due_at() const;
@@ -56,7 +57,8 @@ class DiskBudget {
 
  private:
   double floor() const;
-  /// Returns the earliest time at which clients can count as idle.
+  /// Returns when pacing ends if no further log write begins: kIdleAfter after the last write.
+  /// A write in progress is treated as ending at `now`. Requires `mutex_`.
   TimePoint idle_at(TimePoint now) const;
   void charge(bool deferrable, TimePoint began, TimePoint ended);
   void adjust(TimePoint now);
