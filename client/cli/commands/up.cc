@@ -332,7 +332,7 @@ class UpCommand final : public Command {
 
   Status generate_config() {
     const std::vector<std::string> present = nodes_with_data(data_dir_);
-    ClusterPlan plan{data_dir_, wanted_nodes(), endpoint_.value_or(free_router_endpoint())};
+    ClusterPlan plan{data_dir_, wanted_nodes(), endpoint_ ? *endpoint_ : free_router_endpoint()};
     plan.replicas = static_cast<std::uint32_t>(*replicas_);
     if (etcd_) plan.etcd_url = etcd_->url;
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.

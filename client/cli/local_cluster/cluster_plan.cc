@@ -12,6 +12,7 @@
 #include <fstream>
 #include <set>
 
+#include "client/cli/local_cluster/listen_check.h"
 #include "common/catalog/cluster_health.h"
 #include "common/process/key_file.h"
 #include "common/process/regular_file.h"
@@ -35,29 +36,28 @@ bool fits_sockets(const std::string& data_dir) {
   return (data_dir + "/n1.sock").size() <= kLongestSocketPath;
 }
 
-// Briefly binds a loopback port (0 picks any). Returns the port, or 0 if it is in use.
-std::uint16_t try_port(std::uint16_t port) {
+std::string tcp_endpoint(std::uint16_t port) {
+  return fmt::format("tcp://127.0.0.1:{}", port);
+}
+
+// Returns a free loopback port, or 0 if there is none. Its socket stays bound until this process
+// exits, so the kernel does not assign the port again, even while a router or node restarts.
+// SO_REUSEADDR lets that router or node listen on it.
+std::uint16_t reserve_port() {
   const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return 0;
   const int on = 1;
-  ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  address.sin_port = htons(port);
   socklen_t size = sizeof address;
-  std::uint16_t bound = 0;
-  if (::bind(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 &&
-      ::listen(fd, 1) == 0 &&
+  if (::bind(fd, reinterpret_cast<sockaddr*>(&address), size) == 0 &&
+      ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
       ::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0) {
-    bound = ntohs(address.sin_port);
+    return ntohs(address.sin_port);
   }
   ::close(fd);
-  return bound;
-}
-
-std::string tcp_endpoint(std::uint16_t port) {
-  return fmt::format("tcp://127.0.0.1:{}", port);
+  return 0;
 }
 
 // Quotes `text` as a JSON string, which is valid YAML. Doubles `$` to prevent variable expansion.
@@ -108,7 +108,7 @@ Result<std::string> node_entries(const std::string& data_dir, const std::vector<
     const std::string socket = fmt::format("{}/{}.sock", data_dir, id);
     std::string endpoint = "ipc://" + socket;
     if (!fits_sockets(data_dir)) {
-      const std::uint16_t port = try_port(0);
+      const std::uint16_t port = reserve_port();
       if (port == 0) return Status(Code::kIoError, "no free port on 127.0.0.1 for node " + id);
       endpoint = tcp_endpoint(port);
     }
@@ -131,12 +131,11 @@ std::optional<std::uint32_t> restored_replicas(const std::string& data_dir) {
 }  // namespace
 
 std::string free_router_endpoint() {
-  const std::uint16_t port = try_port(kDefaultPort);
-  return tcp_endpoint(port != 0 ? port : try_port(0));
+  return tcp_endpoint(can_listen(tcp_endpoint(kDefaultPort)) ? kDefaultPort : reserve_port());
 }
 
 std::string free_listen_address(std::uint16_t port) {
-  return fmt::format("127.0.0.1:{}", port == 0 ? 0 : try_port(port));
+  return fmt::format("127.0.0.1:{}", can_listen(tcp_endpoint(port)) ? port : 0);
 }
 
 Result<std::string> cluster_yaml(const ClusterPlan& plan) {

@@ -29,7 +29,7 @@ struct ClusterPlan {
 /// Generates cluster.yaml for the nodes that have data, plus new nodes up to `plan.nodes`.
 ///
 /// Nodes listen on IPC sockets in the data directory. If that path is too long, they use free
-/// loopback ports, which another process could take before the nodes bind them, and a cluster key.
+/// loopback ports, which stay reserved until this process exits, and a cluster key.
 Result<std::string> cluster_yaml(const ClusterPlan& plan);
 
 /// Creates the key that cluster_yaml() names for `data_dir`, unless it exists or is not needed.
@@ -44,7 +44,8 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
 /// backup that was just restored there. Returns nullopt if neither is replicated.
 std::optional<std::uint32_t> configured_replicas(const std::string& data_dir);
 
-/// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use.
+/// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use. That free port
+/// stays reserved until this process exits.
 std::string free_router_endpoint();
 
 /// Returns 127.0.0.1:`port`, or 127.0.0.1:0 (any free port) if `port` is in use.

@@ -297,6 +297,21 @@ TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   EXPECT_FALSE(config->security.cluster_key_files.empty());
 }
 
+// The kernel picks at random from about 7,000 ports, so it would repeat some that are not reserved.
+TEST(ClusterPlan, NeverAssignsAPortTwice) {
+  const std::string deep = "/" + std::string(120, 'x');
+  std::set<std::string> endpoints;
+  for (int cluster = 0; cluster < 16; ++cluster) {
+    const Result<ClusterConfig> config = parse_cluster_config(
+        *cluster_yaml({deep, 32, "tcp://127.0.0.1:5680"}), "cluster.yaml", process_environment());
+    ASSERT_TRUE(config.is_ok()) << config.status().message();
+    for (const NodeConfig& node : config->nodes) {
+      ASSERT_TRUE(endpoints.insert(node.endpoint).second) << node.endpoint;
+      ASSERT_TRUE(can_listen(node.endpoint).is_ok()) << node.endpoint;
+    }
+  }
+}
+
 TEST(ClusterPlan, FindsTheNodesThatHaveRunAndWereNotRemoved) {
   const TempDir directory;
   EXPECT_TRUE(nodes_with_data(directory.path()).empty());
