@@ -67,3 +67,8 @@ def test_a_tab_in_yaml_is_named(no_cluster, tmp_path, text):
     (tmp_path / "a.yaml").write_text(text)
     errors = failure(no_cluster, "up", "--config", tmp_path / "a.yaml", "--data-dir", tmp_path / "data")
     assert "a.yaml:2:" in errors and "indented with a tab" in errors
+
+
+def test_up_refuses_more_nodes_than_its_cluster_has_shards(no_cluster, tmp_path):
+    errors = failure(no_cluster, "up", "--nodes", 33, "--data-dir", tmp_path / "data")
+    assert "option --nodes" in errors and "1 to 32" in errors

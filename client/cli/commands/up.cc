@@ -98,8 +98,8 @@ class UpCommand final : public Command {
                  {"config", 'c', "FILE", "run all routers and nodes of this configuration"});
     options.number(
         nodes_,
-        {"nodes", 'n', "N", "number of nodes, 1 to 64 (default: as in the existing data, or 3)"}, 1,
-        64);
+        {"nodes", 'n', "N", "number of nodes, 1 to 32 (default: as in the existing data, or 3)"}, 1,
+        32);  // each node needs one of the default 32 shards
     options.number(replicas_,
                    {"replicas", 0, "N",
                     "copies of each shard, 1 to 7 (default: as in the existing data, or 1)"},
