@@ -15,7 +15,8 @@ from pika import spec  # noqa: E402
 
 import servers  # noqa: E402
 from amqp_client import Connection, properties  # noqa: E402
-from cluster import fetch, free_ports, running_cluster  # noqa: E402
+from cluster import fetch, running_cluster  # noqa: E402
+from ports import reserve_port  # noqa: E402
 
 GUEST = ("guest", "guest")
 BATCH = 1000
@@ -63,7 +64,7 @@ def main():
     parser.add_argument("--thousands", type=int, default=100, help="the backlog, in thousands of 1 KiB messages")
     options = parser.parse_args()
     count = options.thousands * BATCH
-    [management_port] = free_ports(1)
+    management_port = reserve_port()
     print("| source queue | `segue migrate`, messages/s | RabbitMQ's shovel, messages/s | median ratio | target |")
     print("| --- | --- | --- | ---: | --- |")
     with tempfile.TemporaryDirectory(dir=SOURCE / "build") as directory, servers.rabbitmq(

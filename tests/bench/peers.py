@@ -19,7 +19,8 @@ import peers_report
 from costs import Costs
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
-from cluster import BIN, SOURCE, free_ports, running_cluster  # noqa: E402
+from cluster import BIN, SOURCE, running_cluster  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from servers import make_certificate, rabbitmq, rabbitmq_version, server  # noqa: E402
 
 # The seconds that a run may spend on creating queues, connecting and cleaning up.
@@ -90,7 +91,7 @@ def run_segue(options, directory, amqp=False):
     certificate, key = make_certificate(directory)
     # Clients use TCP. The router reaches the node over a Unix socket, as with `segue up` and the Debian package.
     with running_cluster(directory, nodes=1, production_defaults=True,
-                         router={"endpoint": f"tcp://127.0.0.1:{free_ports(1)[0]}", "amqps_listen": "127.0.0.1:0"},
+                         router={"endpoint": f"tcp://127.0.0.1:{reserve_port()}", "amqps_listen": "127.0.0.1:0"},
                          settings={"http": {"certificate_file": certificate, "key_file": key}}) as cluster:
         addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
         port, tls_port = (int(address.rpartition(":")[2]) for address in addresses)
@@ -103,14 +104,14 @@ def run_segue_amqp(options, directory):
 
 @contextlib.contextmanager
 def run_rabbitmq(options, directory):
-    (tls_port,) = free_ports(1)
+    tls_port = reserve_port()
     with rabbitmq(options.rabbitmq_server, directory, tls=(tls_port, *make_certificate(directory))) as port:
         yield Server(port, rabbitmq_version(port), tls_port, listening_pids(port))
 
 
 @contextlib.contextmanager
 def run_nats(options, directory):
-    (port,) = free_ports(1)
+    port = reserve_port()
     settings = ["--addr", "127.0.0.1", "--port", str(port), "--jetstream", "--store_dir", directory]
     with server([options.nats_server, *settings], port, directory):
         yield Server(port, version_of(options.nats_server))
@@ -118,7 +119,7 @@ def run_nats(options, directory):
 
 @contextlib.contextmanager
 def run_redis(options, directory):
-    (port,) = free_ports(1)
+    port = reserve_port()
     settings = ["--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "",
                 "--appendonly", "yes", "--appendfsync", "always"]
     with server([options.redis_server, *settings], port, directory):

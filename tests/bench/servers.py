@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pika
 
-from cluster import free_ports
+from ports import reserve_port
 
 START_TIMEOUT = 180
 
@@ -55,7 +55,7 @@ def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=N
     `tls` is the port, the certificate file and the key file of a TLS listener. `management_port` enables the
     management and shovel plugins. Both require a single node.
     """
-    epmd_port, *ports = free_ports(1 + 2 * nodes)
+    epmd_port, *ports = (reserve_port() for _ in range(1 + 2 * nodes))
     ports[0] = port or ports[0]
     names = [f"bench{number}@localhost" for number in range(nodes)]
     plugins = "rabbitmq_management, rabbitmq_shovel" if management_port else ""

@@ -12,7 +12,8 @@ from pika import spec
 
 import servers
 from amqp_client import Connection
-from cluster import SOURCE, eventually, fetch, free_ports, running_cluster
+from cluster import SOURCE, eventually, fetch, running_cluster
+from ports import reserve_port
 
 GUEST = ("guest", "guest")
 DIFFERENCES = yaml.safe_load(Path(__file__).with_name("management_api_differences.yaml").read_text())
@@ -96,7 +97,7 @@ def differences(route, reference, segue):
 @pytest.fixture(scope="module")
 def brokers(tmp_path_factory):
     directory = tmp_path_factory.mktemp("brokers")
-    [management_port] = free_ports(1)
+    management_port = reserve_port()
     with servers.rabbitmq(SOURCE / "build/rabbitmq/bin/rabbitmq-server", directory, management_port=management_port) as port, \
             running_cluster(directory, nodes=1) as cluster:
         cluster.api("PUT", "users/guest", {"password": "guest", "tags": "administrator"})

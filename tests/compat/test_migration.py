@@ -10,8 +10,9 @@ from pika import spec
 
 import servers
 from amqp_client import Closed, Connection, properties
-from cluster import SOURCE, TIMEOUT, eventually, fetch, free_ports, running_cluster
+from cluster import SOURCE, TIMEOUT, eventually, fetch, running_cluster
 from migration import fill
+from ports import reserve_port
 from queue_helpers import open_channel, pending, take
 from stream_scenarios import OFFSET, Stream, numbers_of
 
@@ -47,7 +48,7 @@ class Publisher(threading.Thread):
 
 
 def test_one_run_moves_the_whole_backlog_of_a_quorum_queue(rabbitmq, segue):
-    [management_port] = free_ports(1)
+    management_port = reserve_port()
     with rabbitmq(management_port=management_port) as address, segue() as cluster:
         fill(address, "quorum", BACKLOG)
         report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update")
@@ -55,7 +56,7 @@ def test_one_run_moves_the_whole_backlog_of_a_quorum_queue(rabbitmq, segue):
 
 
 def test_a_stream_is_copied_in_order_and_a_second_run_copies_only_new_messages(rabbitmq, segue):
-    [management_port] = free_ports(1)
+    management_port = reserve_port()
     with rabbitmq(management_port=management_port) as address, segue() as cluster:
         source = Stream(address, "s")
         # RabbitMQ skips an offset in each new segment, so a count of the copied messages is not an offset.
@@ -92,7 +93,7 @@ def test_a_shovel_chooses_a_method_that_keeps_the_source_queue(rabbitmq, segue, 
 
 @pytest.mark.parametrize("victim", ["rabbitmq", "migrate", "segue"])
 def test_a_kill_loses_nothing_and_duplicates_at_most_one_window(tmp_path, victim):
-    port, management_port, segue_port = free_ports(3)
+    port, management_port, segue_port = (reserve_port() for _ in range(3))
     address, api = f"127.0.0.1:{port}", f"127.0.0.1:{management_port}"
 
     def rabbitmq():

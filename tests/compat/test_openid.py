@@ -9,12 +9,13 @@ from pika import spec
 
 from amqp_client import Closed, Connection
 from browser import Console, start_chromium
-from cluster import SOURCE, eventually, fetch, free_ports, running_cluster
+from cluster import SOURCE, eventually, fetch, running_cluster
+from ports import reserve_port
 
 
 @pytest.fixture
 def issuer():
-    return f"127.0.0.1:{free_ports(1)[0]}"
+    return f"127.0.0.1:{reserve_port()}"
 
 
 @pytest.fixture

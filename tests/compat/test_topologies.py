@@ -11,7 +11,8 @@ import time
 from pika import spec
 
 from amqp_client import Connection, properties
-from cluster import eventually, fetch, free_ports
+from cluster import eventually, fetch
+from ports import reserve_port
 
 TOPOLOGIES = int(os.environ.get("SEGUE_TOPOLOGIES", 60))
 STEPS = 20
@@ -195,7 +196,7 @@ def compare_topology(seed, addresses):
 def test_random_topologies(rabbitmq, segue):
     first = int(os.environ.get("SEGUE_SEED", random.randrange(1 << 30)))
     print(f"SEGUE_SEED={first}")
-    [management_port] = free_ports(1)
+    management_port = reserve_port()
     with rabbitmq(management_port=management_port) as reference, segue() as cluster:
         addresses = [(reference, f"127.0.0.1:{management_port}"), (cluster.address(listener="amqp"), cluster.address())]
         for seed in range(first, first + TOPOLOGIES):

@@ -8,6 +8,7 @@ from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.chrome.service import Service
 
 from cluster import eventually
+from ports import reserve_port
 
 # Returns the first displayed element under `scope` that matches a selector and contains a text.
 FIND = """
@@ -38,7 +39,7 @@ def start_chromium():
                  "--no-proxy-server", "--force-prefers-reduced-motion", "--window-size=1200,900"):
         options.add_argument(flag)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-    return webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+    return webdriver.Chrome(service=Service(shutil.which("chromedriver"), port=reserve_port()), options=options)
 
 
 class Console:

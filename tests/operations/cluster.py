@@ -8,7 +8,6 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -18,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from etcd import Etcd
+from ports import reserve_port
 from processes import pause_process
 
 SOURCE = Path(__file__).resolve().parents[2]
@@ -33,12 +33,6 @@ def eventually(probe, timeout=TIMEOUT):
         time.sleep(pause)
         pause = min(2 * pause, 0.25)
     return result
-
-
-def free_ports(count, host="127.0.0.1"):
-    """Returns ports that are free now. Another process may take them before the caller does."""
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server((host, 0))).getsockname()[1] for _ in range(count)]
 
 
 @dataclass
@@ -99,10 +93,9 @@ class Cluster:
         self.etcd = None
         self.login = None  # the (user, password) with which api() and segue() log in
         prefix = f"ipc://@segue-{uuid.uuid4().hex}"
-        ports = free_ports(routers + nodes, host) if host else None
 
         def entry(name):
-            endpoint = f"tcp://{host}:{ports.pop()}" if host else f"{prefix}-{name}"
+            endpoint = f"tcp://{host}:{reserve_port(host)}" if host else f"{prefix}-{name}"
             return {"id": name, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"}
 
         listeners = {"http_listen": "127.0.0.1:0", "amqp_listen": "127.0.0.1:0"}
@@ -280,7 +273,7 @@ class Cluster:
             process.kill()
             process.wait()
         if self.etcd:
-            self.etcd.close()
+            self.etcd.kill()
         assert not crashed, self.log(crashed[0])
 
 

@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 
+from ports import reserve_port
 from processes import pause_process
 
 
@@ -19,12 +20,7 @@ class Etcd:
         self.directory = directory
         self.process = None
         directory.mkdir()
-        # A bound socket that does not listen keeps other tests from getting the port, but lets etcd bind it.
-        self._reserved = [socket.socket(), socket.socket()]
-        for reserved in self._reserved:
-            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            reserved.bind(("127.0.0.1", 0))
-        client, peer = (f"127.0.0.1:{reserved.getsockname()[1]}" for reserved in self._reserved)
+        client, peer = (f"127.0.0.1:{reserve_port()}" for _ in range(2))
         self.url = f"{'https' if secure else 'http'}://{client}"
         self.settings = {"endpoints": [self.url]}
         self._server = ["etcd", "--name=e1", f"--data-dir={directory}/data", "--logger=zap",
@@ -95,8 +91,3 @@ class Etcd:
         """Kills the server and deletes its data. start() then starts an empty one."""
         self.kill()
         shutil.rmtree(self.directory / "data")
-
-    def close(self):
-        self.kill()
-        for reserved in self._reserved:
-            reserved.close()

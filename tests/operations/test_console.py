@@ -1,7 +1,6 @@
 """The web console, in headless Chromium against a real cluster."""
 
 import json
-import random
 import signal
 import subprocess
 from urllib.parse import quote
@@ -11,6 +10,7 @@ from selenium.webdriver.common.keys import Keys
 
 from browser import Console, start_chromium
 from cluster import eventually
+from ports import reserve_port
 
 HOSTILE = "<img src=x onerror=window.hacked=1>\"'/%2F?#&</td><script>window.hacked=1</script>é"
 PAGES = {"Overview": "n2", "Cluster": "catalog leader", "Queues": "No queues",
@@ -28,10 +28,8 @@ def driver():
 
 @pytest.fixture
 def cluster(make_cluster):
-    # On its own loopback address, a restarted router finds its port still free.
-    host = ".".join(["127", *(str(random.randrange(2, 255)) for _ in range(3))])
     return make_cluster(settings={"storage": {"checkpoint_interval": "1s"}},
-                        router={"http_listen": f"{host}:0"})
+                        router={"http_listen": f"127.0.0.1:{reserve_port()}"})  # stays the same after a restart
 
 
 @pytest.fixture
@@ -436,11 +434,9 @@ def test_outages_are_never_shown_as_empty_queues(cluster, console):
     console.click("Cluster")
     console.find(".shard.bad", scope=console.card("n2"))
 
-    cluster.config["routers"][0]["http_listen"] = cluster.address()
     cluster.stop("r1", signal.SIGKILL)
     console.after_refresh("[role=alert]", "router is unreachable")
     console.find(".stale .shard")
-    cluster.write_config()
     cluster.start("n2")
     cluster.start("r1")
     eventually(lambda: console.refresh() or not console.query("[role=alert], .stale"))

@@ -8,8 +8,9 @@ import pytest
 from pika import spec
 
 from amqp_client import Closed, Connection, properties
-from cluster import BIN, TIMEOUT, eventually, free_ports, make_certificate
+from cluster import BIN, TIMEOUT, eventually, make_certificate
 from identity_provider import EVERYTHING, Provider
+from ports import reserve_port
 
 LOGIN = ("admin", "p@ss")
 
@@ -60,7 +61,7 @@ def make_broker(make_cluster):
     password_hash = subprocess.check_output([BIN / "segue", "user", "hash"], input=LOGIN[1], text=True).strip()
 
     def make(settings=None, **router):
-        router["amqp_listen"] = f"127.0.0.1:{free_ports(1)[0]}"  # stays the same after a restart
+        router["amqp_listen"] = f"127.0.0.1:{reserve_port()}"  # stays the same after a restart
         made = make_cluster(nodes=1, router=router, settings=settings)
         made.api("PUT", "users/admin", {"password_hash": password_hash, "tags": "administrator,impersonator"})
         made.login = LOGIN

@@ -5,13 +5,13 @@ import os
 import re
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 
 import pytest
 
 from cluster import BIN, TIMEOUT, eventually
+from ports import reserve_port
 
 OUTCOME = r"event=config_(?:not_)?reloaded .*\n"
 
@@ -148,25 +148,21 @@ def test_router_key_rotation(make_cluster, tmp_path, transport):
     shutil.copy(old, live)
     both = tmp_path / "both.pub"
     both.write_text(open(old + ".pub").read() + open(new + ".pub").read())
-    with socket.socket() as reserved:
-        # The bound socket keeps the port from being assigned to anyone else.
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind(("127.0.0.1", 0))
-        entry = {"abstract": {},
-                 "file": {"endpoint": f"ipc://{tmp_path}/r"},
-                 "tcp": {"endpoint": f"tcp://127.0.0.1:{reserved.getsockname()[1]}"}}[transport]
-        plain = f"ipc://{tmp_path}/p"
-        cluster = make_cluster(nodes=1, settings={"security": {"router_key_file": live}},
-                               router=entry | {"plain_listen": plain})
-        cluster.segue("queue", "declare", "q", "--router-key-file", old + ".pub")
-        consumer = cluster.spawn("consume", "q", "--count", 1, "--router-key-file", both)
-        eventually(lambda: consumer_connections(cluster, "--router", plain))
-        shutil.copy(new, live)
-        assert "changed=security.router_key_file\n" in reload(cluster, "r1")
-        cluster.segue("publish", "--queue", "q", "--body", "x", "--router-key-file", new + ".pub")
-        assert consumer.wait(TIMEOUT) == 0
-        cluster.segue("status", "--router", plain)
-        assert_refused(cluster, "--router-key-file", old + ".pub")
+    entry = {"abstract": {},
+             "file": {"endpoint": f"ipc://{tmp_path}/r"},
+             "tcp": {"endpoint": f"tcp://127.0.0.1:{reserve_port()}"}}[transport]
+    plain = f"ipc://{tmp_path}/p"
+    cluster = make_cluster(nodes=1, settings={"security": {"router_key_file": live}},
+                           router=entry | {"plain_listen": plain})
+    cluster.segue("queue", "declare", "q", "--router-key-file", old + ".pub")
+    consumer = cluster.spawn("consume", "q", "--count", 1, "--router-key-file", both)
+    eventually(lambda: consumer_connections(cluster, "--router", plain))
+    shutil.copy(new, live)
+    assert "changed=security.router_key_file\n" in reload(cluster, "r1")
+    cluster.segue("publish", "--queue", "q", "--body", "x", "--router-key-file", new + ".pub")
+    assert consumer.wait(TIMEOUT) == 0
+    cluster.segue("status", "--router", plain)
+    assert_refused(cluster, "--router-key-file", old + ".pub")
 
 
 def test_cluster_key_rotation_loses_nothing(make_cluster, tmp_path):

@@ -4,6 +4,8 @@
 
 #include <thread>
 
+#include "tests/fakes/reserved_port.h"
+
 namespace segue {
 namespace {
 
@@ -45,21 +47,13 @@ TEST(ZmqSocket, CarriesHeaderAndBodiesBothWays) {
 }
 
 TEST(ZmqSocket, ListensOnTheAddressesOfAName) {
-  // Find a free port.
-  std::string port;
-  {
-    ZmqContext gone;  // destroying the context releases the port
-    ZmqSocket probe(gone, ZmqSocket::Kind::kRouter, {});
-    ASSERT_TRUE(probe.bind("tcp://127.0.0.1:*").is_ok());
-    const std::string bound = probe.bound_endpoint();
-    port = bound.substr(bound.rfind(':'));
-  }
+  const ReservedPort port;
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
-  const Status listens = router.bind("tcp://localhost" + port);
+  const Status listens = router.bind("tcp://localhost:" + std::to_string(port.number()));
   ASSERT_TRUE(listens.is_ok()) << listens.message();
   ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {});
-  ASSERT_TRUE(dealer.connect("tcp://127.0.0.1" + port).is_ok());
+  ASSERT_TRUE(dealer.connect(port.endpoint()).is_ok());
   ASSERT_TRUE(dealer.send("", "hello"));
   WireMessage message;
   ASSERT_TRUE(wait_for(router, message));
