@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pika
 
+from cluster import eventually
 from ports import reserve_port
 
 START_TIMEOUT = 180
@@ -25,6 +26,11 @@ def make_certificate(directory):
     return certificate, key
 
 
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
 @contextlib.contextmanager
 def server(command, port, directory, environment=None, stop_signal=signal.SIGTERM):
     """Runs a command, from the time at which it listens on `port` until the end of the block."""
@@ -35,17 +41,17 @@ def server(command, port, directory, environment=None, stop_signal=signal.SIGTER
         )
     try:
         deadline = time.monotonic() + START_TIMEOUT
-        while True:
-            with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port)):
-                break
+        while not is_listening(port):
             if process.poll() is not None or time.monotonic() > deadline:
                 sys.exit(f"error: {command[0]} did not start:\n{log.read_text()}")
-            time.sleep(0.2)
+            time.sleep(0.02)
         yield
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, stop_signal)
         process.wait()
+        # RabbitMQ's start script can exit before the server does.
+        eventually(lambda: not is_listening(port))
 
 
 @contextlib.contextmanager
