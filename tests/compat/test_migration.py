@@ -13,6 +13,7 @@ from amqp_client import Closed, Connection, properties
 from cluster import SOURCE, TIMEOUT, eventually, fetch, running_cluster
 from migration import fill
 from ports import reserve_port
+from processes import pause_process
 from queue_helpers import open_channel, pending, take
 from stream_scenarios import OFFSET, Stream, numbers_of
 
@@ -122,7 +123,10 @@ def test_a_kill_loses_nothing_and_duplicates_at_most_one_window(tmp_path, victim
         assert moved < BACKLOG, "the kill must interrupt the backlog"
         if victim == "rabbitmq":
             source.close()
+            # The migration reconnects as soon as it resumes, often before the quorum queue has recovered.
+            pause_process(migration)
             source.enter_context(rabbitmq())
+            migration.send_signal(signal.SIGCONT)
         elif victim == "migrate":
             migration.kill()
             migration = cluster.spawn(*command)

@@ -11,6 +11,7 @@ from amqp_client import Closed, Connection, properties
 from cluster import BIN, TIMEOUT, eventually, make_certificate
 from identity_provider import EVERYTHING, Provider
 from ports import reserve_port
+from processes import pause_process
 
 LOGIN = ("admin", "p@ss")
 
@@ -194,6 +195,27 @@ def test_a_crash_loses_nothing_and_duplicates_at_most_one_window(source, target,
     eventually(lambda: length(source, "q") == 0)
     received = bodies_in(target, "q")
     assert set(received) == set(sent) and len(received) <= len(sent) + 20
+
+
+@pytest.mark.parametrize("recovered", [0, 10])
+def test_a_queue_that_is_empty_after_a_reconnect_gets_time_to_recover(source, target, tmp_path, recovered):
+    fill(source, "q", [b"old"] * 50_000)
+    log = tmp_path / "log"
+    with open(log, "w") as errors:
+        process = target.spawn(*shovel(source, target, "--once", "--window", 1), stderr=errors)
+    eventually(lambda: length(target, "q") > 0)
+    pause_process(process)
+    source.restart("r1")
+    source.wait_until_connected()
+    # A quorum queue of RabbitMQ counts as empty until it has recovered.
+    channel = open_channel(source)
+    channel.call(spec.Queue.Delete(queue="q"))
+    channel.declare("q")
+    process.send_signal(signal.SIGCONT)
+    eventually(lambda: "connected to the source" in log.read_text())
+    fill(source, "q", numbered(recovered))
+    assert process.wait(TIMEOUT) == 0, log.read_text()
+    assert [body for body in bodies_in(target, "q") if body != b"old"] == numbered(recovered)
 
 
 def test_follow_moves_new_messages_and_queues_and_names_clients(source, target, tmp_path):

@@ -13,6 +13,11 @@ constexpr Duration kStarvedAfter = std::chrono::seconds(10);
 constexpr Duration kStreamEndedAfter = std::chrono::seconds(3);
 // Thousands of empty queues would otherwise keep the source busy.
 constexpr Duration kIdleCountInterval = std::chrono::seconds(10);
+// After a crash, RabbitMQ accepts connections while a quorum queue still replays its log. The queue
+// first counts as empty, then reports its backlog, and then requeues the lost connection's
+// deliveries. A consumer that subscribes before that last step receives later messages first.
+constexpr int kTicksUntilBacklog = 30;  // a limit, because the backlog may really be gone
+constexpr int kTicksUntilRequeue = 3;
 constexpr std::uint64_t kNotFoundCode = 404;
 
 /// Returns true if the reply to AmqpLink::probe() leaves it open that the queue is auto-delete.
@@ -26,6 +31,8 @@ bool may_be_auto_delete(const std::string& refusal) {
 }  // namespace
 
 void SourceQueue::set_link(AmqpLink* link) {
+  const bool interrupts_backlog = subscribed_ && !route_.offset && progress_.ready > 0u;
+  if (interrupts_backlog) recovery_ticks_ = kTicksUntilBacklog;
   forget_deliveries();
   link_ = link;
   if (link_ == nullptr || abandoned_) return;
@@ -114,8 +121,9 @@ void SourceQueue::on_counted(std::uint64_t ready, std::uint32_t consumers, TimeP
         state_ == State::kOpening ? std::max<std::uint64_t>(ready, 1) : progress_.ready.value_or(0);
   }
   // A quorum queue's count can overtake deliveries, so one count cannot shorten the backlog.
-  if (!backlog_ || (ready == 0 && progress_.ready == 0u)) backlog_ = ready;
+  if (!backlog_ || is_recovering() || (ready == 0 && progress_.ready == 0u)) backlog_ = ready;
   progress_.ready = ready;
+  if (ready > 0) recovery_ticks_ = std::min(recovery_ticks_, kTicksUntilRequeue);
   const std::uint32_t others = consumers - (subscribed_ && consumers > 0 ? 1 : 0);
   // A quorum queue can still count a consumer that has just been cancelled.
   progress_.other_consumers =
@@ -129,7 +137,8 @@ void SourceQueue::on_counted(std::uint64_t ready, std::uint32_t consumers, TimeP
 }
 
 void SourceQueue::update_subscription() {
-  const bool wanted = state_ == State::kMoving && route_.pulls == false && !is_yielding();
+  const bool wanted =
+      state_ == State::kMoving && route_.pulls == false && !is_yielding() && !is_recovering();
   // A count that is under way must see the subscription that on_counted() assumes.
   if (wanted == subscribed_ || cancelling_ || awaited_counts_ > 0) return;
   wanted ? link_->consume(channel_, route_.queue, window_, route_.offset) : link_->cancel(channel_);
@@ -197,7 +206,9 @@ void SourceQueue::pull() {
 void SourceQueue::on_tick(TimePoint now, bool retries) {
   if (failed_ && retries) return set_link(link_);
   if (state_ != State::kMoving) return;
-  const bool is_busy = took_since_count_ || progress_.ready > 0u || backlog_ > 0u;
+  if (is_recovering()) --recovery_ticks_;
+  const bool is_busy =
+      took_since_count_ || progress_.ready > 0u || backlog_ > 0u || is_recovering();
   if (awaited_counts_ == 0 && (is_busy || now - counted_at_ >= kIdleCountInterval)) count();
   found_empty_ = false;
   if (!unacked_.empty()) flowing_at_ = now;
@@ -223,7 +234,7 @@ void SourceQueue::stop() {
 
 bool SourceQueue::is_drained() const {
   const bool is_stuck = blocked_ || refused_.size() >= window_;
-  return failed_ || backlog_ == 0u || is_stuck || is_yielding();
+  return failed_ || is_stuck || (!is_recovering() && (backlog_ == 0u || is_yielding()));
 }
 
 }  // namespace segue::cli

@@ -77,6 +77,7 @@ class SourceQueue {
   void on_counted(std::uint64_t ready, std::uint32_t consumers, TimePoint now);
   void on_closed(AmqpLink::Event& event);
   bool is_yielding() const { return route_.yields && progress_.other_consumers > 0; }
+  bool is_recovering() const { return recovery_ticks_ > 0; }
   void update_subscription();
   void take(AmqpLink::Event& delivery, TimePoint now);
   void hold(ShovelOutput::Message message);
@@ -102,6 +103,7 @@ class SourceQueue {
   TimePoint counted_at_{};
   TimePoint flowing_at_{};  // like `active_at_`, but independent of the counts
   int awaited_counts_ = 0;
+  int recovery_ticks_ = 0;  // after a reconnect, the calls of on_tick() before subscribing again
   bool subscribed_ = false;
   bool cancelling_ = false;
   bool took_since_count_ = false;
