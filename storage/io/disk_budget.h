@@ -57,8 +57,8 @@ class DiskBudget {
 
  private:
   double floor() const;
-  /// Returns when pacing ends if no further log write begins: kIdleAfter after the last write.
-  /// A write in progress is treated as ending at `now`. Requires `mutex_`.
+  /// Returns the earliest time at which clients count as idle: kIdleAfter after the last log write
+  /// ended, or after `now` if a write is still running. Requires that the caller holds `mutex_`.
   TimePoint idle_at(TimePoint now) const;
   void charge(bool deferrable, TimePoint began, TimePoint ended);
   void adjust(TimePoint now);
