@@ -42,7 +42,7 @@ std::string tcp_endpoint(std::uint16_t port) {
 
 // Returns a free loopback port, or 0 if there is none. Its socket stays bound until this process
 // exits, so the kernel does not assign the port again, even while a router or node restarts.
-// SO_REUSEADDR lets that router or node listen on it.
+// A server can still bind the port, because this socket sets SO_REUSEADDR and never listens.
 std::uint16_t reserve_port() {
   const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return 0;

@@ -297,7 +297,7 @@ TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   EXPECT_FALSE(config->security.cluster_key_files.empty());
 }
 
-// The kernel picks at random from about 7,000 ports, so it would repeat some that are not reserved.
+// Requests 512 ports. Without reservations, the kernel would almost certainly return one twice.
 TEST(ClusterPlan, NeverAssignsAPortTwice) {
   const std::string deep = "/" + std::string(120, 'x');
   std::set<std::string> endpoints;
