@@ -16,7 +16,7 @@ constexpr Duration kIdleCountInterval = std::chrono::seconds(10);
 // After a crash, RabbitMQ accepts connections while a quorum queue still replays its log. The queue
 // first counts as empty, then reports its backlog, and then requeues the lost connection's
 // deliveries. A consumer that subscribes before that last step receives later messages first.
-constexpr int kTicksUntilBacklog = 30;  // a limit, because the backlog may really be gone
+constexpr int kTicksUntilBacklog = 30;  // after this wait, the queue is assumed to be empty
 constexpr int kTicksUntilRequeue = 3;
 constexpr std::uint64_t kNotFoundCode = 404;
 

@@ -103,7 +103,7 @@ class SourceQueue {
   TimePoint counted_at_{};
   TimePoint flowing_at_{};  // like `active_at_`, but independent of the counts
   int awaited_counts_ = 0;
-  int recovery_ticks_ = 0;  // after a reconnect, the calls of on_tick() before subscribing again
+  int recovery_ticks_ = 0;  // on_tick() calls left before subscribing again after a reconnect
   bool subscribed_ = false;
   bool cancelling_ = false;
   bool took_since_count_ = false;
