@@ -44,7 +44,7 @@ def server(command, port, directory, environment=None, stop_signal=signal.SIGTER
         while not is_listening(port):
             if process.poll() is not None or time.monotonic() > deadline:
                 sys.exit(f"error: {command[0]} did not start:\n{log.read_text()}")
-            time.sleep(0.02)
+            time.sleep(0.02)  # no backoff, because the migration test must reconnect as soon as the port opens
         yield
     finally:
         with contextlib.suppress(ProcessLookupError):
