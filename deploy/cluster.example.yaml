@@ -347,9 +347,9 @@ http:
   # allowed_hosts: segue.example.com
 
 amqp:
-  # Product name that AMQP clients see.
-  # Unit: text. Default: Segue.
-  product: Segue
+  # Product name that AMQP clients see. Frameworks such as Celery choose their behaviour by it.
+  # Unit: text. Default: RabbitMQ.
+  product: RabbitMQ
   # Version that AMQP clients see. Frameworks compare it with RabbitMQ's versions.
   # Unit: text. Default: 4.2.0.
   version: 4.2.0

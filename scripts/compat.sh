@@ -11,9 +11,9 @@ Usage: ./dev compat [PYTEST_OPTION...]
 
 Runs the test suites of AMQP clients, random method sequences and random topologies against Segue and RabbitMQ 4.
 Also compares the management APIs, migrates from RabbitMQ, and logs in with a real OpenID provider.
-Use `-k NAME` to select tests. Requires root, npm, and RabbitMQ in build/rabbitmq:
+Use `-k NAME` to select tests. Requires root, npm, and RabbitMQ and Celery 5.5 or later in build/rabbitmq:
 
-  micromamba create --yes --prefix "$PWD/build/rabbitmq" --channel conda-forge rabbitmq-server
+  micromamba create --yes --prefix "$PWD/build/rabbitmq" --channel conda-forge rabbitmq-server celery
 END
 }
 

@@ -176,7 +176,7 @@ struct HttpConfig {
 
 /// Settings of the AMQP listeners. They use the certificate of HttpConfig.
 struct AmqpConfig {
-  std::string product = "Segue";
+  std::string product = "RabbitMQ";
   std::string version = "4.2.0";
   std::uint64_t max_transaction_bytes = 256ull << 20;
   std::string client_ca_file;

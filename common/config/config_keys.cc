@@ -331,7 +331,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "accepted.",
      SEGUE_FIELD(http.allowed_hosts)},
 
-    {"amqp.product", kText, false, "Segue", kNone, kNone, "", "Product name that AMQP clients see.",
+    {"amqp.product", kText, false, "RabbitMQ", kNone, kNone, "",
+     "Product name that AMQP clients see. Frameworks such as Celery choose their behaviour by it.",
      SEGUE_FIELD(amqp.product)},
     {"amqp.version", kText, false, "4.2.0", kNone, kNone, "",
      "Version that AMQP clients see. Frameworks compare it with RabbitMQ's versions.",

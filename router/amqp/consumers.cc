@@ -67,7 +67,7 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
     return Status(Code::kPreconditionFailed, "reply consumer already set");
   }
   const bool stream = names_stream(context_, queue);
-  if (stream && stated_global_limit_ != 0 && stated_own_limit_ != 0) {
+  if (stream && shared_limit_ != 0 && own_limit_ != 0) {
     return Status(
         Code::kNotImplemented,
         fmt::format("stream {} does not support a global prefetch limit", in_quotes(queue)));
@@ -77,7 +77,7 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
   wanted.set_consumer(number);
   wanted.set_tag(printable(tag));
   wanted.set_channel(channel_);
-  wanted.set_prefetch_count(stream ? stated_own_limit_ : node_limit(own_limit_));
+  wanted.set_prefetch_count(stream ? own_limit_ : node_limit(own_limit_));
   wanted.set_no_ack(consume.flag("no-ack"));
   wanted.set_exclusive(consume.flag("exclusive"));
   wanted.set_ignore_unknown_arguments(true);
@@ -244,8 +244,7 @@ void Consumers::release(const Delivery& delivery) {
 // ---- prefetch limits
 
 void Consumers::set_prefetch(std::uint32_t count, bool global) {
-  (global ? stated_global_limit_ : stated_own_limit_) = count;
-  if (!global && !context_.client.always_global_qos) {
+  if (!global) {
     own_limit_ = count;
     return;
   }

@@ -108,9 +108,6 @@ class Consumers {
   DeliveryTags& tags_;
   std::uint32_t own_limit_ = 0;  // for the consumers that start from now on; 0 means none
   std::uint32_t shared_limit_ = 0;
-  /// The limits as the client has set them, without always_global_qos. Streams go by these.
-  std::uint32_t stated_own_limit_ = 0;
-  std::uint32_t stated_global_limit_ = 0;
   std::map<std::uint64_t, Consumer> consumers_;  // by number
   std::map<std::string, std::uint64_t, std::less<>> numbers_;
   std::uint64_t reply_consumer_ = 0;

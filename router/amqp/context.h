@@ -50,8 +50,6 @@ struct Client {
   bool accepts_cancel = false;
   bool accepts_blocked = false;
   bool accepts_login_failure = false;
-  /// True if every basic.qos of this client limits the whole channel.
-  bool always_global_qos = false;
   /// True if the client's timeout applies to each step of the handshake, and not to the whole.
   bool times_each_step = false;
 };

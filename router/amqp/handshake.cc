@@ -32,9 +32,6 @@ void read_client_properties(const Fields& properties, Client& client) {
   client.accepts_login_failure =
       field_of(capabilities, "authentication_failure_close").bool_value();
   const std::string product = string_of(properties, "product");
-  // Celery raises the prefetch of running consumers for each scheduled task, but sets `global` only
-  // if the broker's product is RabbitMQ.
-  client.always_global_qos = product == "py-amqp";
   // The Java and .NET clients announce this product.
   client.times_each_step = product == "RabbitMQ";
   const std::string name = string_of(properties, "connection_name");
@@ -55,8 +52,11 @@ void write_start(FrameWriter& output, const Options& options, bool has_certifica
                            "authentication_failure_close", "per_consumer_qos", "direct_reply_to"}) {
     capabilities[name].set_bool_value(true);
   }
+  // Clients choose their behaviour by these two. For example, Celery raises the prefetch limit of
+  // running consumers for its scheduled tasks only if the product is RabbitMQ.
   properties["product"].set_string_value(options.amqp.product);
   properties["version"].set_string_value(options.amqp.version);
+  properties["implementation"].set_string_value("Segue");
   properties["segue_version"].set_string_value(SEGUE_VERSION);
   properties["cluster_name"].set_string_value(options.cluster);
   properties["platform"].set_string_value("C++");

@@ -113,8 +113,6 @@ def refusals(stream):
     yield "no prefetch limit", stream.outcome(consume(), prefetch=0)
     yield "global prefetch limit", stream.outcome(shared_limit, consume(), prefetch=0)
     yield "both prefetch limits", stream.outcome(shared_limit, consume())
-    # Segue treats this library's prefetch limits as global, but oslo.messaging reads streams with it.
-    yield "prefetch limit of py-amqp", stream.outcome(consume(), product="py-amqp")
     yield "consumer priority", stream.outcome(consume(arguments={"x-priority": 1}))
     yield "two exclusive consumers", stream.outcome(consume(exclusive=True), consume(exclusive=True))
     yield "no-ack consumer", stream.outcome(consume(no_ack=True))

@@ -1,6 +1,7 @@
 """A round trip with each of the clients that have no suite to run."""
 
 import asyncio
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -72,6 +73,19 @@ def test_aio_pika(url):
 
 def test_bunny(url):
     assert output_of("ruby", "-e", BUNNY, url) == "hello1"
+
+
+def test_celery_with_quorum_queues(url):
+    """Debian's Celery predates the support for quorum queues."""
+    python, environment = SOURCE / "build/rabbitmq/bin/python", os.environ | {"AMQP_URL": url}
+    run = {"cwd": Path(__file__).parent, "env": environment}
+    worker = subprocess.Popen([python, "-B", "-m", "celery", "--app", "celery_quorum_app", "worker", "--pool", "threads",
+                               "--concurrency", "2", "--without-mingle"], **run)
+    try:
+        subprocess.run([python, "-B", "celery_quorum_app.py"], check=True, timeout=2 * TIMEOUT, **run)
+    finally:
+        worker.kill()
+        worker.wait()
 
 
 def test_php_amqplib(cluster):

@@ -12,7 +12,6 @@ SUITES = Path(__file__).resolve().parents[2] / "build/compat"
 URL = "amqp://guest:guest@127.0.0.1:5672/"
 # The tests that pass only on RabbitMQ, and why.
 EXCEPTIONS = {
-    "Connect API serverProperties": "expects the product name RabbitMQ, which amqp.product can set",
     "TestDeclareArgsRejectToDeadLetterQueue": "allows ten gets without a pause for a dead letter, which can take "
                                               "less time than its disk syncs",
     "amqpchannel_basicRecover": "expects deliveries between an ack and a cancel that immediately follows it",

@@ -35,8 +35,9 @@ def add_users(cluster):
 def test_announces_its_limits_and_capabilities(cluster, connect):
     connection = connect(login=("anyone", "anything"), product="billing")
     server = connection.start.server_properties
-    assert (server["product"], server["version"]) == ("Segue", "4.2.0")
-    assert server["capabilities"]["publisher_confirms"] and server["segue_version"]
+    assert (server["product"], server["version"]) == ("RabbitMQ", "4.2.0")
+    assert server["implementation"] == "Segue" and server["segue_version"] in cluster.segue("--version")
+    assert server["capabilities"]["publisher_confirms"]
     assert (connection.offer.channel_max, connection.offer.frame_max, connection.offer.heartbeat) == (2047, 131072, 60)
     channel = connection.channel()
     assert channel.call(spec.Access.Request()).ticket == 1

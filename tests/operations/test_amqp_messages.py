@@ -265,22 +265,21 @@ def test_prefetch_applies_to_later_consumers(channel):
     assert channel.ready("q") == observer.ready("q") == 3
 
 
-@pytest.mark.parametrize("product, is_global", [("test", True), ("py-amqp", False)])
-def test_a_shared_prefetch_neither_hoards_nor_flags_messages(connect, channel, product, is_global):
+def test_a_shared_prefetch_neither_hoards_nor_flags_messages(connect, channel):
     queues = [f"q{number}" for number in range(4)]
     for queue in queues:
         channel.declare(queue)
         for number in range(5):
             channel.publish(queue, b"%d" % number)
     channel.ready("q")
-    worker = connect(product=product).channel()
-    worker.call(spec.Basic.Qos(prefetch_count=2, global_qos=is_global))
+    worker = connect().channel()
+    worker.call(spec.Basic.Qos(prefetch_count=2, global_qos=True))
     for queue in queues:
         worker.send(spec.Basic.Consume(queue=queue, nowait=True))
     received = [worker.receive(), worker.receive()]
     eventually(lambda: all(channel.declare(queue).consumer_count for queue in queues))
     eventually(lambda: sum(map(channel.ready, queues)) == 18)
-    assert isinstance(worker.call(spec.Basic.Qos(prefetch_count=3, global_qos=is_global)), spec.Basic.QosOk)
+    assert isinstance(worker.call(spec.Basic.Qos(prefetch_count=3, global_qos=True)), spec.Basic.QosOk)
     received.append(worker.receive())
     eventually(lambda: sum(map(channel.ready, queues)) == 17)
     for tag in range(1, 18):
