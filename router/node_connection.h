@@ -4,6 +4,7 @@
 #include <deque>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -17,6 +18,10 @@ namespace segue::router {
 
 /// Connects the router to one node: passes link events to the router and outgoing frames to the
 /// link. Runs on the event loop thread.
+///
+/// After a pause of the router, the node may have dropped the link and requeued the deliveries that
+/// wait in the socket. Incoming frames are then held back until the node acknowledges a later
+/// frame, or the link ends (docs/decisions/0073).
 class NodeConnection final : public NodeChannel, private NodeLink::Events {
  public:
   /// All references must outlive the connection.
@@ -41,6 +46,11 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   };
 
   void note_send_time();
+  /// Starts to hold frames back if the previous call was too long ago.
+  void check_for_pause();
+  /// Passes the held frames on, once it is known whether the link has survived the pause.
+  void release_held();
+  void pass_on(v1::NodeFrame& frame, const SharedBytes& bodies);
   void on_up(const v1::PeerHelloOk& hello) override;
   void on_down(const Status& reason) override;
   void on_attempt_failed() override;
@@ -53,6 +63,13 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   TimePoint noted_at_{};
   std::deque<SendTime> unacknowledged_;
   std::int64_t acknowledged_at_ms_ = 0;
+  std::int64_t heartbeat_ms_ = 0;
+  std::int64_t checked_at_ms_ = 0;
+  /// The first frame that was sent after a pause, or 0 once the node has acknowledged it.
+  std::uint64_t awaited_frame_ = 0;
+  bool may_have_failed_over_ = false;  // during that pause
+  std::deque<std::pair<v1::NodeFrame, SharedBytes>> held_;
+  bool must_report_down_ = false;  // after `held_` has been passed on
 };
 
 }  // namespace segue::router

@@ -353,11 +353,20 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   components_->catalog_requests.send_waiting();
 }
 
+void Router::on_link_expired(const std::string& id) {
+  if (Node* node = components_->nodes.find(id)) node->link_expired = true;
+}
+
+bool Router::can_fail_over() const {
+  return components_->leaders.can_fail_over(kCatalogCarrier);
+}
+
 void Router::on_node_down(const std::string& id, const std::string& reason) {
   update_time();
   Node* node = components_->nodes.find(id);
   if (node == nullptr) return;
   node->down_reason = reason;
+  node->link_expired = false;
   if (!std::exchange(node->up, false)) return;
   components_->catalog_leader.forget(*node);
   components_->node_went_down = true;
@@ -371,7 +380,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->delivery.on_node_down(*node);
   components_->routes.on_node_down(*node);
   // The nodes that take over its shards will report the same bytes, which must not count twice.
-  if (components_->leaders.can_fail_over(kCatalogCarrier)) components_->usage.forget_node(id);
+  if (can_fail_over()) components_->usage.forget_node(id);
 }
 
 Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,

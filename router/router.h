@@ -74,6 +74,11 @@ class Router {
   /// Reports a lost connection or a failed connection attempt. `reason` appears in the cluster's
   /// status and in errors for clients. If the node is already down, only the reason is updated.
   void on_node_down(const std::string& node, const std::string& reason);
+  /// Announces that the frames up to the next on_node_down() come from a link that has ended during
+  /// a pause of this router. See Node::link_expired.
+  void on_link_expired(const std::string& node);
+  /// Returns true if another node can take over the shards of one that is silent.
+  bool can_fail_over() const;
   /// Handles a frame received from `node`. May move data out of `frame`. Returns an error if the
   /// frame is invalid. The caller must then reconnect to the node.
   Status on_node_frame(const std::string& node, v1::NodeFrame& frame, const SharedBytes& bodies);

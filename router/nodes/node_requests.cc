@@ -101,6 +101,9 @@ void NodeRequests::on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodie
     found->second.sent = false;
     return routes_.on_not_leader(*found->second.route);
   }
+  // The fetched message has been requeued. on_node_down() follows, and repeats the request.
+  const v1::QueueRequest& request = found->second.request;
+  if (node.link_expired && request.has_get() && !request.get().no_ack()) return;
   const Callback callback = std::move(found->second.callback);
   pending_.erase(found);
   callback(reply, std::move(bodies));

@@ -19,6 +19,9 @@ struct Node {
   std::string endpoint;
   NodeChannel* channel = nullptr;
   bool up = false;
+  /// True while the router reads the last frames of a link that ended during a pause of the router.
+  /// Their deliveries have been requeued, and other consumers may have finished them.
+  bool link_expired = false;
   /// Why the node is down. Messages put it after the node's name, so it does not repeat that name.
   std::string down_reason = "not connected yet";
   /// The arrival time of the node's last frame. Initially the router's start time.

@@ -185,7 +185,8 @@ void ShardRoutes::switch_node(Entry& route) {
 bool ShardRoutes::take_reply(const Node& node, const v1::QueueReply& reply) {
   if ((reply.request_id() & kAttachBit) == 0) return false;
   Entry* route = find(node, reply.request_id() & 0xffff);
-  if (route == nullptr || !route->paused()) return true;
+  // The consumers of an expired link must end with it, because they have missed deliveries.
+  if (route == nullptr || !route->paused() || node.link_expired) return true;
   if (reply.request_id() == attach_id(v1::ShardAttach::STEP_JOIN, route->shard)) {
     on_joined(*route, reply.consumers_kept());
   } else if (route->phase == ShardRoute::Phase::kLeaving) {
