@@ -20,13 +20,13 @@ MessageGroups::~MessageGroups() {
 
 MessageGroups::Claim MessageGroups::claim(Key key) const {
   const auto found = groups_.find(key);
-  if (key == kNoGroup || found == groups_.end()) return {};
+  if (key == kNoGroup || found == groups_.end()) return {false, kept_.owner(queue_, key)};
   return {!found->second.held.empty(), found->second.owner};
 }
 
 MessageGroups::Group& MessageGroups::group_of(Key key) {
   Group& group = groups_[key];
-  group.key = key;
+  if (std::exchange(group.key, key) != key) group.owner = kept_.owner(queue_, key);
   return group;
 }
 
@@ -64,7 +64,7 @@ void MessageGroups::deliver(Consumer& consumer, Key key, Sequence sequence) {
     --held_;
   }
   SEGUE_CHECK(group.owner == nullptr || group.owner == &consumer);
-  if (group.owner == nullptr) ++owned_;
+  if (group.unacked == 0) ++owned_;
   group.owner = &consumer;
   ++group.unacked;
   if (group.listed_at != 0) list(group);
@@ -72,7 +72,7 @@ void MessageGroups::deliver(Consumer& consumer, Key key, Sequence sequence) {
 
 void MessageGroups::end_delivery(Group& group) {
   if (--group.unacked > 0) return;
-  group.owner = nullptr;
+  group.owner = kept_.owner(queue_, group.key);
   --owned_;
 }
 
@@ -109,6 +109,13 @@ void MessageGroups::on_requeued(NumberRange sequences) {
     list(group);
   }
   if (next <= sequences.last) ungrouped_.add({next, sequences.last});
+}
+
+void MessageGroups::on_kept_changed(Key key) {
+  const auto found = groups_.find(key);
+  if (found == groups_.end() || found->second.unacked > 0) return;
+  found->second.owner = kept_.owner(queue_, key);
+  list(found->second);
 }
 
 Sequence MessageGroups::first_for(const Consumer& consumer) const {

@@ -12,6 +12,7 @@
 #include "common/base/range_set.h"
 #include "common/protocol/message_batch.h"
 #include "node/base/memory_budget.h"
+#include "node/consumer/kept_keys.h"
 #include "node/peer/peer_output.h"
 #include "segue/v1/delivery_state.pb.h"
 
@@ -21,6 +22,7 @@ class Consumer;
 
 /// Keeps each message group in order by delivering it to one consumer at a time
 /// (docs/decisions/0010). A consumer owns a group while it has unacknowledged messages from it.
+/// A group without such messages belongs to the consumer that KeptKeys names, if any.
 ///
 /// Delivery skips a message whose group is busy, so that other groups can proceed. Skipped and
 /// requeued messages are called "held". Only held and unacknowledged messages are tracked, so the
@@ -38,9 +40,10 @@ class MessageGroups {
   /// The window of each fair lane, which has only a few of the queue's groups.
   static constexpr std::size_t kFairWindow = 1000;
 
-  /// This object's memory use counts against the budget `memory`, which must outlive it.
-  explicit MessageGroups(MemoryBudget& memory, std::size_t window = kWindow)
-      : memory_(memory), window_(window) {}
+  /// This object's memory use counts against the budget `memory`. The references must outlive
+  /// this object. `queue` is the id of the lane's queue.
+  MessageGroups(MemoryBudget& memory, const KeptKeys& kept, QueueId queue, std::size_t window)
+      : memory_(memory), kept_(kept), queue_(queue), window_(window) {}
   ~MessageGroups();
   MessageGroups(const MessageGroups&) = delete;
   MessageGroups& operator=(const MessageGroups&) = delete;
@@ -63,6 +66,8 @@ class MessageGroups {
   bool on_removed(NumberRange sequences);
   /// Records that these messages were requeued, so that first_for() can return them for redelivery.
   void on_requeued(NumberRange sequences);
+  /// Call after KeptKeys has changed for `key`.
+  void on_kept_changed(Key key);
 
   /// Finds the oldest skipped or requeued message that `consumer` may receive. Returns its sequence
   /// number, or 0 if there is none.
@@ -84,7 +89,7 @@ class MessageGroups {
   std::vector<Consumer*> take_runnable();
   bool has_runnable() const { return !runnable_.empty(); }
 
-  /// Returns the number of groups that have an owner.
+  /// Returns the number of groups that have unacknowledged messages.
   std::size_t owned() const { return owned_; }
 
   /// Hands all tracked messages to the shard's next leader, and forgets them.
@@ -121,6 +126,8 @@ class MessageGroups {
   void unlist(Group& group);
 
   MemoryBudget& memory_;
+  const KeptKeys& kept_;
+  const QueueId queue_;
   const std::size_t window_;
   std::unordered_map<Key, Group> groups_;
   TrackedMap tracked_;  // skipped, requeued and unacknowledged messages, by sequence

@@ -44,7 +44,7 @@ class AwaitedRouters {
   /// Makes the shard wait for all routers.
   void await_all(ShardId shard);
   /// Makes the queue wait for `router`, which had a consumer on it. `has_role` is true for the
-  /// exclusive or single active consumer.
+  /// exclusive or single active consumer, and for the owner of a message group.
   void reserve(ShardId shard, QueueId queue, const std::string& router, bool has_role);
   /// Records that the router has restored its consumers of the shards that `covers` accepts.
   void on_restored(PeerId peer, const std::function<bool(ShardId)>& covers);
@@ -53,7 +53,7 @@ class AwaitedRouters {
   /// Ends the waits of a shard that stops serving, and records them in `state`.
   void move_to(ShardId shard, v1::DeliveryState& state);
 
-  /// Returns true if the queue's exclusive or single active consumer may return.
+  /// Returns true if a consumer that had a role on the queue may return.
   bool awaits_role(ShardId shard, QueueId queue) const { return awaits(shard, queue, true); }
   /// Returns true if any consumer of the queue may return.
   bool awaits_consumer(ShardId shard, QueueId queue) const { return awaits(shard, queue, false); }

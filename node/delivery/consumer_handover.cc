@@ -15,6 +15,8 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queu
     v1::MovedConsumer& moved = *state.add_consumers();
     moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
     consumer->save(moved);
+    *moved.mutable_kept_keys() = queues_.kept_keys().keys_of(*consumer);
+    queues_.kept_keys().remove(*consumer, moved.kept_keys());
     const Queue* queue = consumer->in_line_of();
     moved.set_role_undecided(queue != nullptr && !queue->readers->is_decided);
   }
@@ -43,6 +45,7 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
       lane->groups->restore(groups, lane->messages.cursor());
   }
   Restored restored;
+  std::vector<std::pair<Consumer*, const v1::MovedConsumer*>> added;
   for (const v1::MovedConsumer& moved : state.consumers()) {
     Queue* queue = find_queue(shard, moved.terms().queue_id());
     if (queue == nullptr || moved.router() >= peers.size()) continue;
@@ -52,6 +55,7 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
                              ? *subscriptions_.find_for_gets(peer, moved.number(), *queue)
                              : subscriptions_.add(peer, moved.number(), *queue, moved.terms());
     consumer.restore(moved);
+    added.emplace_back(&consumer, &moved);
     // The active consumer comes first, so the others cannot take its role.
     if (consumer.in_line_of() != nullptr && !moved.handed_over() && !moved.role_undecided())
       queue->readers->is_decided = true;
@@ -63,6 +67,9 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
     consumer.stop();
     queue->drop_readers_if_unused();
   }
+  // These come last, because an unacknowledged delivery takes precedence over a kept key.
+  for (const auto& [consumer, moved] : added)
+    subscriptions_.keep_keys(*consumer, moved->kept_keys());
 }
 
 void ConsumerHandover::restore_unacked(Consumer& consumer, const v1::MovedConsumer& moved,

@@ -30,6 +30,11 @@ void DeliveryFrame::add_offsets(const MessageRun& run) {
   for (std::uint32_t i = 0; i < run.count; ++i) offsets_.push_back(offset_of(run.first.next(i)));
 }
 
+void DeliveryFrame::add_keys(const KeySource& source, const MessageRun& run) {
+  for (std::uint32_t i = 0; i < run.count; ++i)
+    keys_.push_back(source.hash(run.batch->header(run.begin + i)));
+}
+
 DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
   MessageBatchBuilder::Built messages = builder_.take();
   v1::RawDeliveryBatch batch;
@@ -50,6 +55,8 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
     built.delivery.set_next_offset(offsets_.back() + 1);
     offsets_.clear();
   }
+  for (const std::uint64_t key : keys_) built.delivery.add_keys(key);
+  keys_.clear();
   built.delivery.set_consumer(consumer.number());
   built.delivery.set_first_number(first_number_);
   built.delivery.set_count(messages.count);

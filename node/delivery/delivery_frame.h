@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "common/protocol/key_source.h"
 #include "common/protocol/message_batch.h"
 #include "node/consumer/consumer.h"
 #include "node/queue/lane_messages.h"
@@ -23,6 +24,8 @@ class DeliveryFrame {
   void add(std::uint64_t first_number, const LaneMessages& messages, const MessageRun& run);
   /// Adds the stream offsets of `run`. Call for each add() of a frame, or for none.
   void add_offsets(const MessageRun& run);
+  /// Adds the keys of `run`. Call for each add() of a frame, or for none.
+  void add_keys(const KeySource& source, const MessageRun& run);
 
   struct Built {
     v1::NodeDelivery delivery;
@@ -38,6 +41,7 @@ class DeliveryFrame {
   std::vector<bool> redelivered_;
   std::vector<std::uint32_t> counts_;
   std::vector<std::uint64_t> offsets_;
+  std::vector<std::uint64_t> keys_;
 };
 
 }  // namespace segue::node

@@ -37,7 +37,7 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
 }
 
 bool QueueGets::serve(Queue& queue) {
-  if (queue.pending_requeues > 0) return false;
+  if (queue.pending_requeues > 0 || subscriptions_.awaits_group_owners(queue)) return false;
   for (std::size_t passes = 0; queue.readers && !queue.readers->gets.empty();) {
     const WaitingGet get = queue.readers->gets.front();
     // The peer may have disconnected or closed the session while the get was pending.
@@ -81,6 +81,7 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     const std::uint64_t number = consumer.deliver(messages.id(), run, !get.no_ack);
     DeliveryFrame frame;
     frame.add(number, messages, run);
+    if (!get.no_ack && lane.groups) frame.add_keys(*lane.queue_settings().key_source, run);
     DeliveryFrame::Built built = frame.take(consumer);
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);

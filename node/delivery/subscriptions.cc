@@ -69,8 +69,10 @@ bool Subscriptions::must_wait(const v1::ConsumerCommand& command) {
 void Subscriptions::end_waits() {
   if (!awaited_.end_waits()) return;
   for (const QueueId id : std::exchange(undecided_, {})) {
-    if (Queue* queue = queues_.find_queue(id); queue != nullptr && queue->readers)
+    if (Queue* queue = queues_.find_queue(id); queue != nullptr && queue->readers) {
       offer_active(*queue);
+      queues_.wake(*queue);
+    }
   }
   const auto may_proceed = [this](PeerId, const auto& subscribe) { return !must_wait(subscribe); };
   for (const auto& [peer, command] : held_.take(may_proceed)) handle_command(peer, command);
@@ -86,6 +88,7 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
   if (command.kind_case() == v1::ConsumerCommand::kSubscribe) {
     return subscribe(peer, command.consumer(), command.subscribe());
   }
+  if (command.has_keep_keys()) return on_keep_keys(peer, command.consumer(), command.keep_keys());
   // Ignore a command that raced with the consumer's cancellation.
   Consumer* consumer = find(peer, command.consumer());
   if (consumer == nullptr) return;
@@ -99,6 +102,9 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
       return after_change(*consumer);
     case v1::ConsumerCommand::kReceived:
       on_received(*consumer, command.received());
+      return after_change(*consumer);
+    case v1::ConsumerCommand::kReleaseKeys:
+      release_keys(*consumer, command.release_keys().keys());
       return after_change(*consumer);
     default:
       return;
@@ -244,7 +250,7 @@ void Subscriptions::offer_active(Queue& queue) {
 void Subscriptions::after_change(Consumer& consumer) {
   if (Queue* queue = consumer.queue()) {
     consumer.in_line_of() != nullptr ? offer_active(*queue) : offer(*queue, consumer);
-  } else if (consumer.stopped() && !consumer.queue_gone() && consumer.unacked().empty()) {
+  } else if (consumer.stopped() && !consumer.queue_gone() && !holds_messages(consumer)) {
     forget(consumer);
   }
 }
@@ -274,6 +280,7 @@ bool Subscriptions::has_pending_work() const {
 }
 
 void Subscriptions::forget(Consumer& consumer) {
+  release_keys(consumer, queues_.kept_keys().keys_of(consumer));
   leave_line(consumer);
   const auto peer = peers_.find(consumer.peer());
   if (peer == peers_.end()) return;
@@ -318,6 +325,7 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
 
 void Subscriptions::on_tick() {
   end_waits();
+  expire_kept_keys();
   if (!retimed_.empty()) {
     for (const auto& [id, peer] : peers_) {
       for (const auto& [number, consumer] : peer.consumers) restart_deadlines(*consumer);
@@ -395,7 +403,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
                 terms.has_withheld_after() ? terms.withheld_after() : UINT64_MAX);
   }
   if (terms.hand_over()) leave_line(consumer);
-  if (terms.requeue() || consumer.unacked().empty()) forget(consumer);
+  if (terms.requeue() || !holds_messages(consumer)) forget(consumer);
 }
 
 void Subscriptions::on_peer_lost(PeerId peer) {
@@ -416,9 +424,15 @@ std::map<std::uint64_t, std::shared_ptr<Consumer>> Subscriptions::consumers_of(
 void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard,
                               const std::string& router) {
   for (const auto& [number, consumer] : consumers_of(peer, shard)) {
-    if (const Queue* queue = consumer->queue(); queue != nullptr && !router.empty()) {
-      awaited_.reserve(consumer->shard(), queue->messages.id(), router,
-                       consumer->exclusive() || queue->readers->active == consumer.get());
+    if (const Queue* queue = queues_.find_queue(consumer->queue_id());
+        queue != nullptr && !router.empty()) {
+      // A cancelled consumer and a session's gets can own groups too.
+      if (queue->settings.message_groups && holds_messages(*consumer)) {
+        awaited_.reserve(consumer->shard(), queue->messages.id(), router, true);
+      } else if (consumer->queue() != nullptr) {
+        awaited_.reserve(consumer->shard(), queue->messages.id(), router,
+                         consumer->exclusive() || queue->readers->active == consumer.get());
+      }
     }
     interrupt(*consumer);
   }
@@ -473,6 +487,7 @@ void Subscriptions::end_consumers_of(Queue& queue) {
   queue.readers->end_line();
   for (const auto& [key, consumer] : queue.readers->consumers) {
     Peer& peer = peer_of(key.first);
+    release_keys(*consumer, queues_.kept_keys().keys_of(*consumer));
     consumer->on_queue_deleted();
     refuse(key.first, key.second, queue.display_name(),
            Status(Code::kNotFound, "queue " + queue.display_name() + " was deleted"));
@@ -487,6 +502,70 @@ void Subscriptions::end_consumers_of(Queue& queue) {
     }
   }
   queue.readers.reset();
+}
+
+// ---- Message groups after a failure
+
+bool Subscriptions::awaits_group_owners(const Queue& queue) {
+  const QueueId id = queue.messages.id();
+  if (!queue.settings.message_groups || !awaited_.awaits_role(queue.messages.shard(), id))
+    return false;
+  undecided_.insert(id);
+  return true;
+}
+
+bool Subscriptions::holds_messages(const Consumer& consumer) const {
+  return !consumer.unacked().empty() || queues_.kept_keys().has_keys(consumer);
+}
+
+void Subscriptions::on_keep_keys(PeerId peer, std::uint64_t number, const v1::KeepKeys& keep) {
+  Queue* queue = queues_.find_queue(QueueId{keep.queue_id()});
+  if (queue == nullptr || !queue->defined || queue->deleting) return;
+  Consumer* consumer = find(peer, number);
+  if (consumer == nullptr) {
+    consumer = find_for_gets(peer, number, *queue);
+    if (!keep.for_gets()) {
+      v1::Subscribe terms;
+      terms.set_ack_timeout_ms(keep.ack_timeout_ms());
+      consumer->subscribe(*queue, terms);
+      consumer->stop();
+    }
+  }
+  if (!consumer->queue_gone()) keep_keys(*consumer, keep.keys());
+}
+
+void Subscriptions::keep_keys(Consumer& consumer, const KeptKeys::Keys& keys) {
+  queues_.kept_keys().add(consumer, keys, clock_.now);
+  reassign_groups(consumer, keys);
+}
+
+void Subscriptions::release_keys(const Consumer& consumer, const KeptKeys::Keys& keys) {
+  queues_.kept_keys().remove(consumer, keys);
+  reassign_groups(consumer, keys);
+}
+
+void Subscriptions::reassign_groups(const Consumer& consumer, const KeptKeys::Keys& keys) {
+  Queue* queue = keys.empty() ? nullptr : queues_.find_queue(consumer.queue_id());
+  if (queue == nullptr) return;
+  queue->each_lane([&](Lane& lane) {
+    if (!lane.groups) return;
+    for (const std::uint64_t key : keys) lane.groups->on_kept_changed(key);
+  });
+  queues_.wake(*queue);
+}
+
+void Subscriptions::expire_kept_keys() {
+  const KeptKeys::Holders& holders = queues_.kept_keys().holders();
+  for (auto next = holders.begin(); next != holders.end();) {
+    const KeptKeys::Holder& holder = (next++)->second;
+    Consumer& consumer = *holder.consumer;
+    const Queue* queue = queues_.find_queue(consumer.queue_id());
+    if (queue == nullptr) continue;
+    const Duration timeout = consumer.ack_timeout(queue->settings.consumer_timeout);
+    if (timeout == Duration::zero() || clock_.now - holder.since < timeout) continue;
+    release_keys(consumer, queues_.kept_keys().keys_of(consumer));
+    after_change(consumer);
+  }
 }
 
 // ---- Requeueing of unsettled messages

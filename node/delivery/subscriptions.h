@@ -57,8 +57,13 @@ class Subscriptions {
   /// Postpones a new subscription while it could displace a consumer that awaited() expects back.
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
   AwaitedRouters& awaited() { return awaited_; }
-  /// Continues with the subscriptions and single active consumers whose wait is over.
+  /// Continues with the subscriptions, single active consumers and groups whose wait is over.
   void end_waits();
+  /// Returns true if the queue must deliver nothing, because owners of its message groups may
+  /// return. end_waits() then wakes the queue.
+  bool awaits_group_owners(const Queue& queue);
+  /// Lets the consumer own these message groups without a delivery. See KeptKeys.
+  void keep_keys(Consumer& consumer, const KeptKeys::Keys& keys);
   /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
   /// Changes Limits::peer_sessions.
@@ -157,6 +162,14 @@ class Subscriptions {
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
   void unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms);
+  void on_keep_keys(PeerId peer, std::uint64_t number, const v1::KeepKeys& keep);
+  void release_keys(const Consumer& consumer, const KeptKeys::Keys& keys);
+  /// Passes a change of the kept `keys` on to the message groups of the consumer's queue.
+  void reassign_groups(const Consumer& consumer, const KeptKeys::Keys& keys);
+  /// Releases the keys that have been kept for longer than the acknowledgement timeout.
+  void expire_kept_keys();
+  /// Returns true if the consumer's client may be working on messages.
+  bool holds_messages(const Consumer& consumer) const;
   /// Ends the consumer for a cause inside the broker. The caller must keep it alive.
   void interrupt(Consumer& consumer);
   void leave_queue(Consumer& consumer, bool interrupted);
@@ -209,7 +222,7 @@ class Subscriptions {
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;
   AwaitedRouters awaited_;
   HeldSubscriptions held_;
-  std::set<QueueId> undecided_;  // queues whose choice of an active consumer waits for `awaited_`
+  std::set<QueueId> undecided_;  // queues whose active consumer or groups wait for `awaited_`
 };
 
 }  // namespace segue::node

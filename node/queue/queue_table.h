@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "node/consumer/kept_keys.h"
 #include "node/queue/lane_timers.h"
 #include "node/queue/node_activity.h"
 #include "node/queue/queue.h"
@@ -113,6 +114,7 @@ class QueueTable {
   NodeActivity& activity() { return activity_; }
   const NodeActivity& activity() const { return activity_; }
   Tracer& tracer() { return tracer_; }
+  KeptKeys& kept_keys() { return kept_keys_; }
 
   // ---- Work lists
 
@@ -154,6 +156,7 @@ class QueueTable {
  private:
   NodeActivity activity_;
   Tracer tracer_;
+  KeptKeys kept_keys_;
   /// Message totals of the queues whose virtual host is not known yet, as during recovery.
   QueueTotals undefined_;
   QueueTotals hidden_;  // absorbs the counts of hidden sub-queues, and is never reported

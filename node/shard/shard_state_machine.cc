@@ -365,9 +365,9 @@ void ShardStateMachine::define_groups(Lane& lane) {
   lane.messages.select_by_sequence(wanted);
   if (!wanted) lane.groups.reset();
   if (!wanted || lane.groups) return;
-  lane.groups = std::make_unique<MessageGroups>(context_.memory, is_fair_lane(lane.messages.id())
-                                                                     ? MessageGroups::kFairWindow
-                                                                     : MessageGroups::kWindow);
+  lane.groups = std::make_unique<MessageGroups>(
+      context_.memory, context_.queues.kept_keys(), lane.parent->messages.id(),
+      is_fair_lane(lane.messages.id()) ? MessageGroups::kFairWindow : MessageGroups::kWindow);
   for (const auto& [first, last] : lane.messages.requeued().ranges())
     lane.groups->on_requeued({first, last});
 }
