@@ -50,6 +50,10 @@ std::size_t metadata_bytes_of(const Consumer& consumer) {
   return bytes;
 }
 
+UnsettledKeys::Source key_source_of(const Consumer& consumer) {
+  return {consumer.id, consumer.queue, consumer.route, consumer.subscribe.ack_timeout_ms()};
+}
+
 /// Copies the consumer's settings that only listings use.
 void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
   consumer.tag = consume.tag().substr(0, kMaxTagBytes);
@@ -77,7 +81,8 @@ DeliveryPath::DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeou
       time_(time),
       log_(log),
       confirms_(sessions),
-      gets_(catalog, routes, sessions, requests, next_id_) {}
+      keys_(catalog, routes),
+      gets_(catalog, routes, sessions, requests, keys_, next_id_) {}
 
 Consumer* DeliveryPath::find(ConsumerId id) {
   const auto found = consumers_.find(id);
@@ -121,7 +126,7 @@ std::vector<const Consumer*> DeliveryPath::consumers(std::optional<QueueId> queu
 std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
   constexpr std::uint64_t kConsumerBytes = 640;
   constexpr std::uint64_t kMapEntryBytes = 80;
-  std::uint64_t entries = 3 * confirms_.pending_count(session.id());
+  std::uint64_t entries = 3 * confirms_.pending_count(session.id()) + keys_.count(session.id());
   if (const GetDeliveries* gets = gets_.find(session.id()))
     entries += gets->unsettled() + gets->subscriptions().size();
   const auto found = sessions_consumers_.find(session.id());
@@ -365,6 +370,7 @@ void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   const auto consume_request = std::move(consumer->consume_request);
   const auto cancel_request = std::move(consumer->cancel_request);
   const SessionId session_id = consumer->session;
+  keys_.end_consumer(session_id, consumer->number);
   const bool was_active = consumer->state != Consumer::State::kCancelled;
   v1::RouterFrame frame;
   frame.mutable_consumer_cancelled()->set_consumer(consumer->number);
@@ -431,6 +437,7 @@ void DeliveryPath::unsubscribe_all(Consumer& consumer, bool interrupted) {
 
 void DeliveryPath::end_session(Session& session) {
   confirms_.end_session(session.id());
+  keys_.end_session(session.id());
   if (const SessionConsumers* state = consumers_of(session)) {
     for (const auto& [number, id] : std::unordered_map(state->by_number)) {
       unsubscribe_all(*find(id), session.interrupted());
@@ -556,6 +563,9 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
     Consumer* consumer = find(ConsumerId(delivery.consumer()));
     // Skip a delivery whose consumer ended while it was in flight. The node requeues the messages.
     if (consumer == nullptr || consumer->route->node != &node) continue;
+    // Messages that need no ack are gone from their queue, so this is their only delivery.
+    if (node.link_expired && !consumer->subscribe.no_ack()) continue;
+    if (static_cast<std::uint32_t>(delivery.keys_size()) != delivery.count()) delivery.clear_keys();
     if (delivery.count() == 0 || delivery.first_number() != consumer->delivered + 1) {
       return Status(Code::kFrameError,
                     fmt::format("invalid delivery of {} starting at number {}; expected number {}",
@@ -577,10 +587,13 @@ void DeliveryPath::deliver(Consumer& consumer, v1::NodeDelivery& delivery,
   if (delivery.next_offset() > 0) continue_at(delivery.next_offset(), consumer);
   const std::uint64_t first_tag = consumer.base + delivery.first_number();
   std::string& batch = *delivery.mutable_batch();
-  if (consumer.head == nullptr)
+  if (consumer.head == nullptr) {
+    keys_.on_delivered(consumer.session, consumer.number, first_tag, delivery.keys(),
+                       key_source_of(consumer));
     return write(consumer, first_tag, delivery.count(), std::move(batch), bodies);
-  consumer.head->partitions->on_delivery(
-      {consumer.id, first_tag, delivery.count(), std::move(batch), bodies, time_.now});
+  }
+  consumer.head->partitions->on_delivery({consumer.id, first_tag, delivery.count(),
+                                          std::move(batch), bodies, time_.now, delivery.keys()});
 }
 
 void DeliveryPath::write(Consumer& consumer, std::uint64_t first_tag, std::uint32_t count,
@@ -678,6 +691,7 @@ void DeliveryPath::resubscribe(const Node& node) {
   // Resubscribe in creation order, so that the node sees the consumers in their original order.
   std::sort(waiting.begin(), waiting.end());
   for (const ConsumerId id : waiting) subscribe(*find(id));
+  keys_.restore(node);
   if (waiting.empty()) return;
   log_.info("consumers_resumed", {{"node", node.id}, {"consumers", waiting.size()}});
 }
@@ -693,6 +707,7 @@ void DeliveryPath::on_consumers_lost(const ShardRoute& route) {
 
 void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
   confirms_.on_lost(lost);
+  keys_.on_lost(lost);
   std::set<ConsumerId> ending;
   for (const auto& [id, consumer] : consumers_) {
     if (!lost(*consumer->route)) continue;
@@ -743,6 +758,7 @@ void DeliveryPath::finish_settle(const SettleConfirms::JoinPtr& join, bool inval
 
 void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   if (!may_confirm(session, settle)) return;
+  keys_.on_settle(session.id(), settle);
   if (settle.consumer() == 0) return settle_gets(session, settle);
   const auto join = SettleConfirms::begin(session.id(), settle.confirm_id());
   Consumer* consumer = find(session, settle.consumer());
@@ -944,8 +960,9 @@ void DeliveryPath::join_partitions(Consumer& head, const v1::QueueDefinition& qu
 }
 
 void DeliveryPath::write(std::uint64_t first_tag, PartitionedConsumer::Batch& batch) {
-  write(find(batch.member)->whole(), first_tag, batch.count, std::move(batch.messages),
-        batch.bodies);
+  Consumer& member = *find(batch.member);
+  keys_.on_delivered(member.session, member.number, first_tag, batch.keys, key_source_of(member));
+  write(member.whole(), first_tag, batch.count, std::move(batch.messages), batch.bodies);
 }
 
 void DeliveryPath::release(const PartitionedConsumer::Batch& batch) {

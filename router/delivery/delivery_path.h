@@ -19,6 +19,7 @@
 #include "router/delivery/consumer.h"
 #include "router/delivery/get_path.h"
 #include "router/delivery/settle_confirms.h"
+#include "router/delivery/unsettled_keys.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/session_table.h"
 
@@ -96,7 +97,7 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   /// detect leaks.
   std::size_t retained_count() const {
     return consumers_.size() + sessions_consumers_.size() + gets_.retained_count() +
-           confirms_.pending();
+           confirms_.pending() + keys_.retained_count();
   }
 
  private:
@@ -199,6 +200,7 @@ class DeliveryPath final : private PartitionedConsumer::Output {
   Logger& log_;
   SettleConfirms confirms_;
   std::uint64_t next_id_ = 1;
+  UnsettledKeys keys_;
   GetPath gets_;
   std::unordered_map<ConsumerId, std::unique_ptr<Consumer>> consumers_;
   std::unordered_map<QueueId, std::set<ConsumerId>> by_queue_;

@@ -104,7 +104,10 @@ void GetPath::on_reply(const Get& get, QueueId queue, v1::QueueReply& reply,
     return context.fail(Code::kInternalError, "", "cannot parse the node's reply");
   }
   if (result.found() && !get.no_ack) {
-    result.set_tag(gets.delivered(*gets.find(queue), queue, reply.delivery().first_number()));
+    const GetDeliveries::Subscription& source = *gets.find(queue);
+    result.set_tag(gets.delivered(source, queue, reply.delivery().first_number()));
+    keys_.on_delivered(context.session(), 0, result.tag(), reply.delivery().keys(),
+                       {source.id, queue, source.route, 0});
   }
   if (get.partitioned != QueueId()) return finish_partitioned(get, std::move(answer), body);
   context.reply(std::move(answer), reply.has_delivery() ? &body : nullptr);

@@ -8,6 +8,7 @@
 
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/get_deliveries.h"
+#include "router/delivery/unsettled_keys.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/request_context.h"
 #include "router/session/session_table.h"
@@ -21,11 +22,12 @@ class GetPath {
   /// `next_id` is the counter from which all subscriptions take their ids. The references must
   /// outlive this object.
   GetPath(const CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
-          NodeRequests& requests, std::uint64_t& next_id)
+          NodeRequests& requests, UnsettledKeys& keys, std::uint64_t& next_id)
       : catalog_(catalog),
         routes_(routes),
         sessions_(sessions),
         requests_(requests),
+        keys_(keys),
         next_id_(next_id) {}
 
   /// Requires that the session may read `queue`.
@@ -67,6 +69,7 @@ class GetPath {
   ShardRoutes& routes_;
   SessionTable& sessions_;
   NodeRequests& requests_;
+  UnsettledKeys& keys_;
   std::uint64_t& next_id_;
   std::unordered_map<SessionId, GetDeliveries> deliveries_;
   /// The session and queue of each subscription, if the session reports timeouts.

@@ -34,12 +34,15 @@ PartitionedConsumer::Batch slice(const PartitionedConsumer::Batch& batch, std::u
   };
   copy(whole.redelivered(), part.mutable_redelivered());
   copy(whole.delivery_count(), part.mutable_delivery_count());
+  decltype(batch.keys) keys;
+  copy(batch.keys, &keys);
   return {batch.member,
           batch.first_tag + first,
           count,
           part.SerializeAsString(),
           (*messages)->body_run(first, count),
-          batch.arrived};
+          batch.arrived,
+          std::move(keys)};
 }
 
 }  // namespace

@@ -31,6 +31,7 @@ class PartitionedConsumer {
     std::string messages;  // a serialized DeliveryBatch
     SharedBytes bodies;
     TimePoint arrived{};
+    google::protobuf::RepeatedField<std::uint64_t> keys{};  // see NodeDelivery.keys
   };
   /// Carries out the decisions. Must not call back into this object.
   class Output {
