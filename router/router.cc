@@ -28,6 +28,7 @@
 #include "router/nodes/node_probes.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/partition_requests.h"
 #include "router/nodes/shard_leaders.h"
 #include "router/nodes/shard_routes.h"
 #include "router/publish/publish_path.h"
@@ -404,6 +405,8 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       on_confirms(frame.deliveries().confirms());
       return components_->delivery.on_deliveries(*node, *frame.mutable_deliveries(), bodies);
     case v1::NodeFrame::kConsumerEvents:
+      relay_rate_use(components_->catalog.state(), components_->routes, *node,
+                     frame.consumer_events());
       components_->delivery.on_consumer_events(*node, frame.consumer_events());
       break;
     case v1::NodeFrame::kQueueReplies:

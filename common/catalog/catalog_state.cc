@@ -286,6 +286,7 @@ void CatalogState::update_queue(const v1::QueueDefinition& definition) {
   *queue->mutable_partitions() = definition.partitions();
   *queue->mutable_former_partitions() = definition.former_partitions();
   queue->set_key_source(definition.key_source());
+  queue->set_had_exclusive_consumer(definition.had_exclusive_consumer());
   refund(*found->second);
   charge(*queue);
   queues_[{queue->vhost(), queue->name()}] = queue;

@@ -10,6 +10,7 @@
 #include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/queue_policies.h"
 #include "common/text/json_output.h"
 
 namespace segue {
@@ -220,9 +221,22 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
          .mutable_declare_exchange()
          ->mutable_exchange() = exchange;
   }
+  const auto add_queue = [&](const v1::QueueDefinition& queue) {
+    *add(queue.vhost(), "queue " + full_name(queue.name()))
+         .mutable_declare_queue()
+         ->mutable_queue() = queue;
+  };
+  // Queues precede the policies, which may name them as dead-letter targets. But a queue starts
+  // with the partitions of a policy only if that policy exists already.
+  Policies partitioning;
+  for (const auto& [key, policy] : definitions.policies) {
+    if (sets_partitions(policy)) partitioning.set(policy);
+  }
+  std::vector<const v1::QueueDefinition*> after_policies;
   for (const auto& [key, queue] : definitions.queues) {
-    *add(key.first, "queue " + full_name(key.second)).mutable_declare_queue()->mutable_queue() =
-        queue;
+    Policies::Matches matches;
+    partitioning.match(policy_target(queue), key.first, key.second, matches);
+    matches.policies.empty() ? add_queue(queue) : after_policies.push_back(&queue);
   }
   // Create the highest policies first, so that a lower one never applies to an exempted queue. An
   // operator policy comes last, because it may rely on a policy's dead-letter exchange.
@@ -238,6 +252,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
            .mutable_set_policy() = *policy;
     }
   }
+  for (const v1::QueueDefinition* queue : after_policies) add_queue(*queue);
   std::set<std::string> seen;
   for (const v1::BindingDefinition& binding : definitions.bindings) {
     if (!seen.insert(binding_identity(binding)).second) continue;

@@ -92,6 +92,7 @@ struct DefinedObject {
 };
 
 /// Returns all objects in an order in which they can be created, e.g. queues before their bindings.
+/// A queue follows the policies if one of them may give it partitions.
 /// `home` is the default virtual host, which the objects' labels omit.
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home);
 

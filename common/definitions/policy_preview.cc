@@ -24,6 +24,7 @@ v1::QueueDefinition previewed_queue(const v1::QueueDescription& described) {
   queue.set_durable(described.durable());
   queue.set_exclusive(described.exclusive());
   queue.set_auto_delete(described.auto_delete());
+  queue.set_had_exclusive_consumer(described.had_exclusive_consumer());
   *queue.mutable_arguments() = described.arguments();
   queue.set_default_delivery_limit(is_quorum(queue) && !described.implied_arguments().contains(
                                                            std::string(kDeliveryLimit.name)));
@@ -37,8 +38,10 @@ std::vector<std::string> changed_settings(const v1::QueueDefinition& queue,
   for (std::size_t i = 0; i < 2; ++i) {
     v1::QueueDescription described;
     describe_policies(queue, matches[i], described);
-    for (const v1::EffectiveSetting& setting : described.effective())
-      values[setting.name()][i] = json_of(setting.value());
+    for (const v1::EffectiveSetting& setting : described.effective()) {
+      if (!setting.origin().starts_with(kIgnoredPolicyOrigin))
+        values[setting.name()][i] = json_of(setting.value());
+    }
   }
   std::vector<std::string> changes;
   for (const auto& [name, value] : values) {

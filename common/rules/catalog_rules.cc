@@ -434,10 +434,8 @@ Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQ
   wanted.clear_owner();
   wanted.clear_partitions();
   wanted.clear_partition_of();
-  if (partitions > 1) {
-    add_partitions(state, partitions, wanted);
-    wanted.set_key_source(text_of(wanted, kKeySource));
-  }
+  wanted.clear_had_exclusive_consumer();
+  decision.matching_work = add_first_partitions(state, max_queues_, wanted);
   if (wanted.exclusive()) *wanted.mutable_owner() = asker;
   decision.created = true;
   decision.queue = wanted;

@@ -25,6 +25,8 @@ struct CatalogDecision {
   v1::QueueDefinition queue;
   /// For a cluster change, the moves that it needs.
   v1::ClusterChangeOk plan;
+  /// The cost of matching policies, in the units of Pattern::Work.
+  std::int64_t matching_work = 0;
 };
 
 /// Validates operations against the catalog and computes their changes, without applying them. Not

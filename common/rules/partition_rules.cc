@@ -1,5 +1,7 @@
 #include "common/rules/partition_rules.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <bit>
 #include <map>
@@ -8,10 +10,17 @@
 #include <vector>
 
 #include "common/catalog/partitions.h"
+#include "common/rules/catalog_checks.h"
+#include "common/rules/queue_arguments.h"
+#include "common/rules/queue_policies.h"
 
 namespace segue {
 
 namespace {
+
+// In the units of Pattern::Work, which does not count ordinary patterns.
+constexpr std::int64_t kMaxMatchingWork = 300'000;
+constexpr std::int64_t kWorkPerPattern = 100;
 
 bool is_draining(const v1::Partition& partition) {
   return partition.state() == v1::Partition::STATE_DRAINING;
@@ -20,6 +29,46 @@ bool is_draining(const v1::Partition& partition) {
 bool share_keys(const v1::Partition& one, const v1::Partition& other) {
   const std::uint32_t count = std::min(one.count(), other.count());
   return one.index() % count == other.index() % count;
+}
+
+/// Returns the queue's policies, or none if they cannot affect its partitions. Gives up after a few
+/// milliseconds of matching, and then returns the policies found so far.
+Policies::Matches partition_policies(const Policies& policies, const v1::QueueDefinition& queue) {
+  Policies::Matches matches;
+  if (number_of(queue, kPartitions) > 1 ||
+      std::ranges::any_of(policies.list(queue.vhost(), "", policies.size(queue.vhost()).policies),
+                          [](const auto* policy) { return sets_partitions(*policy); })) {
+    policies.match(policy_target(queue), queue.vhost(), queue.name(), matches,
+                   [&] { return matches.work.total > kMaxMatchingWork; });
+  }
+  return matches;
+}
+
+/// Puts `count` new open partitions before the other partitions of `queue`, on as many different
+/// nodes and shards as possible. Their ids follow the queue's own and all that `state` has
+/// assigned.
+void add_partitions(const CatalogState& state, std::uint32_t count, v1::QueueDefinition& queue) {
+  std::map<std::string, std::vector<std::uint32_t>> by_node;
+  for (std::uint32_t shard = 0; shard < state.shard_count(); ++shard) {
+    const v1::ShardPlacement& placement = state.placements()[shard];
+    by_node[placement.home().empty() ? placement.node() : placement.home()].push_back(shard);
+  }
+  std::vector<std::vector<std::uint32_t>> nodes;
+  nodes.reserve(by_node.size());
+  for (auto& [node, shards] : by_node) nodes.push_back(std::move(shards));
+  const auto earlier = std::exchange(*queue.mutable_partitions(), {});
+  for (std::uint32_t index = 0; index < count; ++index) {
+    // Consecutive ids rotate through the nodes, and then through each node's shards. So do the
+    // partitions of different queues.
+    const std::uint64_t id = std::max(state.next_queue_id(), queue.id() + 1) + index;
+    const std::vector<std::uint32_t>& shards = nodes[id % nodes.size()];
+    v1::Partition& partition = *queue.add_partitions();
+    partition.set_id(id);
+    partition.set_shard(shards[id / nodes.size() % shards.size()]);
+    partition.set_index(index);
+    partition.set_count(count);
+  }
+  queue.mutable_partitions()->MergeFrom(earlier);
 }
 
 /// Returns true if that changed the queue.
@@ -66,28 +115,34 @@ bool retire(const v1::PartitionOp& report, v1::QueueDefinition& queue) {
 
 }  // namespace
 
-void add_partitions(const CatalogState& state, std::uint32_t count, v1::QueueDefinition& queue) {
-  std::map<std::string, std::vector<std::uint32_t>> by_node;
-  for (std::uint32_t shard = 0; shard < state.shard_count(); ++shard) {
-    const v1::ShardPlacement& placement = state.placements()[shard];
-    by_node[placement.home().empty() ? placement.node() : placement.home()].push_back(shard);
+std::int64_t add_first_partitions(const CatalogState& state, std::size_t max_queues,
+                                  v1::QueueDefinition& queue) {
+  if (forbids_partitions(queue)) return 0;
+  const Policies::Matches matches = partition_policies(state.policies(), queue);
+  const v1::QueueDefinition effective = with_policies(queue, matches);
+  const auto count = static_cast<std::uint32_t>(number_of(effective, kPartitions).value_or(1));
+  if (count > 1 && state.queue_count() + state.partition_count() + count < max_queues) {
+    add_partitions(state, count, queue);
+    queue.set_key_source(text_of(effective, kKeySource));
   }
-  std::vector<std::vector<std::uint32_t>> nodes;
-  nodes.reserve(by_node.size());
-  for (auto& [node, shards] : by_node) nodes.push_back(std::move(shards));
-  const auto earlier = std::exchange(*queue.mutable_partitions(), {});
-  for (std::uint32_t index = 0; index < count; ++index) {
-    // Consecutive ids rotate through the nodes, and then through each node's shards. So do the
-    // partitions of different queues.
-    const std::uint64_t id = std::max(state.next_queue_id(), queue.id() + 1) + index;
-    const std::vector<std::uint32_t>& shards = nodes[id % nodes.size()];
-    v1::Partition& partition = *queue.add_partitions();
-    partition.set_id(id);
-    partition.set_shard(shards[id / nodes.size() % shards.size()]);
-    partition.set_index(index);
-    partition.set_count(count);
+  return matches.work.total + kWorkPerPattern * static_cast<std::int64_t>(matches.next);
+}
+
+Status check_exclusive_consumer(const CatalogState& state, const v1::QueueDefinition& queue) {
+  if (partition_count(queue) == 1) return {};
+  v1::QueueDescription described;
+  describe_policies(queue, partition_policies(state.policies(), queue), described);
+  const auto setting =
+      std::ranges::find(described.effective(), kPartitions.name, &v1::EffectiveSetting::name);
+  std::string source;  // stays empty while the queue waits for a merge
+  if (setting != described.effective().end() && setting->value().int_value() > 1) {
+    source = value_of(queue, kPartitions) != nullptr ? " from its argument x-partitions"
+                                                     : " from " + setting->origin();
   }
-  queue.mutable_partitions()->MergeFrom(earlier);
+  return Status(Code::kPreconditionFailed,
+                fmt::format("queue {} has {} partitions{}, so it cannot have an exclusive "
+                            "consumer; give it one partition, or use x-message-groups instead",
+                            quoted_name(queue.name()), partition_count(queue), source));
 }
 
 void decide_partition(const CatalogState& state, const v1::PartitionOp& operation,
@@ -95,6 +150,12 @@ void decide_partition(const CatalogState& state, const v1::PartitionOp& operatio
   const v1::QueueDefinition* const current = state.find_queue(QueueId(operation.queue_id()));
   if (current == nullptr || current->partition_of() != 0) return;
   decision.entity = current->name();
+  if (operation.had_exclusive_consumer()) {
+    if (current->had_exclusive_consumer()) return;
+    v1::QueueDefinition& marked = *decision.changes.emplace_back().mutable_queue_updated() =
+        *current;
+    return marked.set_had_exclusive_consumer(true);
+  }
   // A merge is allowed at the limit, because it ends with fewer partitions.
   if (operation.count() > partition_count(*current) &&
       state.queue_count() + state.partition_count() + operation.count() > max_queues)

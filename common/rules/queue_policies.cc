@@ -186,7 +186,7 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
     }
   };
   if (!has(kDeadLetterExchange)) drop(kDeadLetterRoutingKey);
-  if (forbids_partitions(definition)) drop(kPartitions);
+  if (forbids_partitions(definition) || queue.had_exclusive_consumer()) drop(kPartitions);
   if (number_of(definition, kMaxPriority)) drop(kFair);
   if (number_of(definition, kMaxPriority) || number_of(queue, kRetryDelay)) drop(kMessageGroups);
   if (is_set(definition, kMessageGroups)) drop(kRetryDelay);
@@ -202,6 +202,10 @@ bool is_policy_key(std::string_view key, bool is_operator) {
   if (key.starts_with(kMirroringPrefix)) return true;
   if (is_operator) return std::ranges::find(kOperatorKeys, key) != std::end(kOperatorKeys);
   return rule_for_key(key) != nullptr;
+}
+
+bool sets_partitions(const v1::PolicyDefinition& policy) {
+  return policy.definition().contains(std::string(kPartitions.name.substr(kArgumentPrefix.size())));
 }
 
 Status check_policy(const v1::PolicyDefinition& policy) {
@@ -271,6 +275,9 @@ void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches
   if (const auto limit = delivery_limit_of(effective)) {
     all[std::string(kDeliveryLimit.name)].set_int_value(*limit);
   }
+  const bool ignores_partitions =
+      queue.had_exclusive_consumer() && by_policy.contains(std::string(kPartitions.name));
+  if (ignores_partitions) all[std::string(kPartitions.name)].set_int_value(1);
   for (const auto& [name, value] : all) {
     v1::EffectiveSetting& setting = *to.add_effective();
     setting.set_name(name);
@@ -278,6 +285,8 @@ void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches
     const auto match = by_policy.find(name);
     if (matches.undecided != nullptr && (name == kDeliveryLimit.name || name == kOverflow.name)) {
       setting.set_origin("undecided " + label_of(*matches.undecided));
+    } else if (ignores_partitions && name == kPartitions.name) {
+      setting.set_origin(std::string(kIgnoredPolicyOrigin) + label_of(*match->second.policy));
     } else if (match != by_policy.end()) {
       setting.set_origin(label_of(*match->second.policy));
     } else {

@@ -13,6 +13,8 @@ namespace segue {
 /// Returns true for alternate-exchange, for the changeable queue arguments without their "x-"
 /// prefix, and for RabbitMQ's storage hints. An operator policy has fewer keys.
 bool is_policy_key(std::string_view key, bool is_operator);
+/// Returns true if the policy has the key `partitions`.
+bool sets_partitions(const v1::PolicyDefinition& policy);
 /// Validates a policy, failing with PRECONDITION_FAILED. See is_policy_key() for the valid keys.
 Status check_policy(const v1::PolicyDefinition& policy);
 
@@ -31,6 +33,8 @@ v1::QueueDefinition with_policies(const v1::QueueDefinition& queue,
 inline constexpr std::string_view kUnknownDeadLetterExchange = "amq.unknown";
 /// Returns settings under which a queue whose policies are not known yet discards no message.
 v1::QueueDefinition before_policies(const v1::QueueDefinition& queue);
+/// Precedes the policy in the origin of x-partitions if the queue ignores that policy's value.
+inline constexpr std::string_view kIgnoredPolicyOrigin = "had an exclusive consumer, so ignores ";
 /// Writes the arguments of with_policies() and their sources into `to`, as well as the policies.
 void describe_policies(const v1::QueueDefinition& queue, const Policies::Matches& matches,
                        v1::QueueDescription& to);

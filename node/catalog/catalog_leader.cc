@@ -266,6 +266,7 @@ Status CatalogLeader::execute(const v1::CatalogOperation& operation, Reply reply
   // Even a short pattern can take milliseconds to compile, whether or not the operation succeeds.
   if (operation.has_set_policy() || operation.has_set_permission()) work_ += kWorkPerIteration / 8;
   CatalogDecision decision = rules_.decide(proposed_state_, operation);
+  work_ += static_cast<std::uint64_t>(decision.matching_work);  // at most 20 ms per iteration
   if (operation.kind_case() == v1::CatalogOperation::kDeleteVhost && decision.status.is_ok() &&
       proposed_state_.find_vhost(operation.delete_vhost()) != nullptr) {
     delete_vhost(operation.delete_vhost(), decision.changes, std::move(reply));

@@ -43,12 +43,28 @@ void PartitionKeeper::on_tick(TimePoint now) {
     for (auto at = entries.begin(); at != entries.end();)
       at = advance(at->first, at->second, now) ? std::next(at) : entries.erase(at);
   };
+  for (const QueueId id : memory_.take_exclusively_consumed()) exclusives_.try_emplace(id);
+  advance_all(exclusives_);
   advance_all(resizes_);
   advance_all(sealed_);
 }
 
+bool PartitionKeeper::advance(QueueId id, Exclusive& exclusive, TimePoint now) {
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
+  // Temporary queues, such as those for direct replies, never have partitions.
+  if (queue == nullptr || queue->had_exclusive_consumer() || queue->exclusive() ||
+      queue->auto_delete())
+    return false;
+  v1::PartitionOp report;
+  report.set_queue_id(id.value);
+  report.set_had_exclusive_consumer(true);
+  if (now >= exclusive.due) send(report, now, exclusive.due);
+  return true;
+}
+
 bool PartitionKeeper::advance(QueueId id, Resize& resize, TimePoint now) {
-  if (now < resize.due) return true;
+  // Recording an exclusive consumer defines the queue again, which may cancel the resize.
+  if (now < resize.due || exclusives_.contains(id)) return true;
   if (!memory_.statistics(id)) return false;  // the queue was deleted or has moved
   send(resize.request, now, resize.due);
   return true;

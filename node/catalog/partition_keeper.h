@@ -14,7 +14,8 @@ namespace segue::node {
 
 /// Drives the resizes of this node's queues. Only a queue's node knows its effective x-partitions,
 /// so it asks the catalog for the change. Each sealed partition's node reports when it has drained.
-/// The requests follow from the current state alone, so they survive any crash or failover. Reactor
+/// The requests follow from the current state alone, so they survive any crash or failover. Also
+/// records exclusive consumers in the catalog, because they rule out a policy's partitions. Reactor
 /// thread only.
 class PartitionKeeper {
  public:
@@ -40,8 +41,12 @@ class PartitionKeeper {
     std::optional<TimePoint> warn_at = {};  // set at the first tick
     bool warned = false;
   };
+  struct Exclusive {
+    TimePoint due{};
+  };
 
   /// These return false once nothing is left to do.
+  bool advance(QueueId id, Exclusive& exclusive, TimePoint now);
   bool advance(QueueId id, Resize& resize, TimePoint now);
   bool advance(QueueId id, Sealed& sealed, TimePoint now);
   /// Logs one warning if the partition's backlog holds up a resize for 10 s.
@@ -52,6 +57,7 @@ class PartitionKeeper {
   MemoryDataCenter& memory_;
   Logger& log_;
   const Submit submit_;
+  std::map<QueueId, Exclusive> exclusives_;  // the consumers that the catalog has yet to record
   std::map<QueueId, Resize> resizes_;
   std::map<QueueId, Sealed> sealed_;
 };

@@ -55,12 +55,11 @@ bool Delivery::serve(Queue& queue) {
     paused_.insert(queue.messages.id());
     more = false;
   }
-  const std::uint64_t allowance = queue.delivery_allowance(clock_.now);
+  const std::uint64_t allowance = queue.withholds_deliveries() ? 0 : rates_.allowance(queue);
   queue_limit_ = std::min(allowance, kQueueMessages);
   more =
       more && queue.readers && (queue.settings.stream ? serve_stream(queue) : serve_lanes(queue));
   send_frames();
-  queue.use_allowance(queue_messages_, clock_.now);
   if (queue_messages_ == allowance) {
     if (queue.settings.max_delivery_rate > 0) paused_.insert(queue.messages.id());
     more = false;
@@ -157,6 +156,7 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
   add_to_frames(messages, consumer, run);
   queues_.activity().count_delivered(lane, run, clock_.now);
   queues_.tracer().on_delivered(lane, run, consumer.session(), clock_.wall_ms);
+  rates_.charge(*lane.parent, run.count, consumer.peer());
   messages.take(run);
   queue_messages_ += run.count;
   queue_bytes_ += run.body_bytes();

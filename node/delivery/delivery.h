@@ -7,6 +7,7 @@
 
 #include "common/base/loop_time.h"
 #include "node/delivery/delivery_frame.h"
+#include "node/delivery/delivery_rates.h"
 #include "node/delivery/group_reader.h"
 #include "node/delivery/queue_gets.h"
 #include "node/paging/read_ahead.h"
@@ -24,7 +25,8 @@ class Delivery {
  public:
   /// The references must outlive this object.
   Delivery(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions, PeerOutput& output,
-           ReadAhead& read_ahead, StreamCache& streams, QueueGets& gets, const LoopTime& clock)
+           ReadAhead& read_ahead, StreamCache& streams, QueueGets& gets, DeliveryRates& rates,
+           const LoopTime& clock)
       : queues_(queues),
         shards_(shards),
         subscriptions_(subscriptions),
@@ -32,6 +34,7 @@ class Delivery {
         read_ahead_(read_ahead),
         streams_(streams),
         gets_(gets),
+        rates_(rates),
         clock_(clock),
         group_reader_(shards) {}
 
@@ -84,6 +87,7 @@ class Delivery {
   ReadAhead& read_ahead_;
   StreamCache& streams_;
   QueueGets& gets_;
+  DeliveryRates& rates_;
   const LoopTime& clock_;
   GroupReader group_reader_;
   std::set<QueueId> paused_;  // the queues above their rate limit or Subscriptions::max_ranges()

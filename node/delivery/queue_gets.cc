@@ -55,7 +55,7 @@ bool QueueGets::serve(Queue& queue) {
       if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
         return false;
       queue.count_turn(lane, next.run.count);
-      queue.use_allowance(next.run.count, clock_.now);
+      rates_.charge(queue, next.run.count, get.peer);
       deliver(get, *consumer, lane, next.run);
     }
     passes = 0;
@@ -66,7 +66,7 @@ bool QueueGets::serve(Queue& queue) {
 }
 
 LaneMessages::Next QueueGets::next(Lane& lane, Consumer& consumer) {
-  if (lane.parent->delivery_allowance(clock_.now) == 0) return {};
+  if (lane.parent->withholds_deliveries() || rates_.allowance(*lane.parent) == 0) return {};
   return lane.groups ? group_reader_.next_for_get(lane, consumer)
                      : shards_.of(lane).settler.next(lane, 1);
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "node/delivery/delivery_rates.h"
 #include "node/delivery/group_reader.h"
 #include "node/delivery/subscriptions.h"
 #include "node/paging/read_ahead.h"
@@ -16,12 +17,14 @@ class QueueGets {
  public:
   /// The references must outlive this object.
   QueueGets(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions,
-            ReadAhead& read_ahead, UnusedQueues& unused, PeerOutput& output, const LoopTime& clock)
+            ReadAhead& read_ahead, UnusedQueues& unused, DeliveryRates& rates, PeerOutput& output,
+            const LoopTime& clock)
       : queues_(queues),
         shards_(shards),
         subscriptions_(subscriptions),
         read_ahead_(read_ahead),
         unused_(unused),
+        rates_(rates),
         output_(output),
         clock_(clock),
         group_reader_(shards) {}
@@ -43,6 +46,7 @@ class QueueGets {
   Subscriptions& subscriptions_;
   ReadAhead& read_ahead_;
   UnusedQueues& unused_;
+  DeliveryRates& rates_;
   PeerOutput& output_;
   const LoopTime& clock_;
   GroupReader group_reader_;

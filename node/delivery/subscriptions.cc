@@ -204,6 +204,7 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   consumer = std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
   consumer->subscribe(queue, terms);
   if (queue.settings.stream) consumer->read_stream(open_cursor(queue, terms.stream()));
+  if (terms.exclusive()) exclusively_consumed_.insert(queue.settings.public_id);
   consumer->attach_budget(of.budget, terms.session());
   QueueReaders& readers = queues_.make_readers(queue);
   readers.add(*consumer);
@@ -671,7 +672,11 @@ void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues&
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
     lane->messages.end_unacked(run.count);
-    if (!unseen) lane->messages.history().on_released(run.sequences());
+    if (unseen) {
+      rates_.refund(*lane->parent, run.count);
+    } else {
+      lane->messages.history().on_released(run.sequences());
+    }
     shards_.of(*lane).settler.release(*lane, run.sequences());
   }
 }

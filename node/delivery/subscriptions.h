@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -17,6 +18,7 @@
 #include "node/consumer/ack_deadlines.h"
 #include "node/consumer/consumer.h"
 #include "node/delivery/awaited_routers.h"
+#include "node/delivery/delivery_rates.h"
 #include "node/delivery/held_subscriptions.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/queue_table.h"
@@ -40,14 +42,16 @@ class Subscriptions {
 
   /// The references must outlive this object.
   Subscriptions(const Limits& limits, QueueTable& queues, ShardTable& shards, PeerOutput& output,
-                AutoDelete& auto_delete, UnusedQueues& unused, IncrementalTaskQueue& tasks,
-                const MemoryBudget& memory, const LoopTime& clock, Logger& log)
+                AutoDelete& auto_delete, UnusedQueues& unused, DeliveryRates& rates,
+                IncrementalTaskQueue& tasks, const MemoryBudget& memory, const LoopTime& clock,
+                Logger& log)
       : limits_(limits),
         queues_(queues),
         shards_(shards),
         output_(output),
         auto_delete_(auto_delete),
         unused_(unused),
+        rates_(rates),
         tasks_(tasks),
         memory_(memory),
         clock_(clock),
@@ -57,6 +61,8 @@ class Subscriptions {
   /// Postpones a new subscription while it could displace a consumer that awaited() expects back.
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
   AwaitedRouters& awaited() { return awaited_; }
+  /// Returns the queues that have accepted an exclusive consumer since the previous call.
+  std::set<QueueId> take_exclusively_consumed() { return std::exchange(exclusively_consumed_, {}); }
   /// Continues with the subscriptions, single active consumers and groups whose wait is over.
   void end_waits();
   /// Returns true if the queue must deliver nothing, because owners of its message groups may
@@ -211,6 +217,7 @@ class Subscriptions {
   PeerOutput& output_;
   AutoDelete& auto_delete_;
   UnusedQueues& unused_;
+  DeliveryRates& rates_;
   IncrementalTaskQueue& tasks_;
   const MemoryBudget& memory_;
   const LoopTime& clock_;
@@ -223,6 +230,7 @@ class Subscriptions {
   AwaitedRouters awaited_;
   HeldSubscriptions held_;
   std::set<QueueId> undecided_;  // queues whose active consumer or groups wait for `awaited_`
+  std::set<QueueId> exclusively_consumed_;
 };
 
 }  // namespace segue::node

@@ -70,15 +70,16 @@ struct DiskBackedParts {
         spiller(queues, memory, flusher, read_ahead, clock),
         checkpointer({options.checkpoint_after_bytes(), options.checkpoint_interval}, disk, queues,
                      shards, flusher, gate, clock, log),
+        rates(output, clock),
         subscriptions({options.peer_delivery_bytes, options.peer_sessions, options.routers}, queues,
-                      shards, output, auto_delete, unused, tasks, memory, clock, log),
+                      shards, output, auto_delete, unused, rates, tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
-        gets(queues, shards, subscriptions, read_ahead, unused, output, clock),
+        gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
         browse(damage, queues, output, clock),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
                  disk, queues, shards, gets, browse, unused, tasks, output, clock),
-        delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, clock),
+        delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
         heads(disk, queues, shards, clock),
@@ -102,6 +103,7 @@ struct DiskBackedParts {
   Spiller spiller;
   Checkpointer checkpointer;
   IncrementalTaskQueue tasks;
+  DeliveryRates rates;
   Subscriptions subscriptions;
   SettleHandler settles;
   QueueGets gets;
@@ -353,6 +355,10 @@ MemoryDataCenter::Remainder MemoryDataCenter::remainder_of(QueueId partition, Lo
   return queue->delayed() + queue->dead() > 0 ? Remainder::kDelayedOrDead : Remainder::kNothing;
 }
 
+std::set<QueueId> MemoryDataCenter::take_exclusively_consumed() {
+  return parts_->open().subscriptions.take_exclusively_consumed();
+}
+
 void MemoryDataCenter::follow_policies(PolicySource& policies) {
   parts_->policies = &policies;
   parts_->open().requests.follow_policies(policies);
@@ -435,6 +441,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
 }
 
 void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerCommand& command) {
+  if (command.has_rate_use()) return parts_->open().rates.on_report(command.rate_use());
   if (!parts_->open().traffic.admits(peer, command)) return;
   if (command.has_subscribe()) parts_->catch_up(QueueId{command.subscribe().queue_id()});
   parts_->open().subscriptions.on_command(peer, command);
@@ -513,6 +520,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.queues.tracer().traces().on_tick(now);
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
+  open.rates.on_tick();
   open.delivery.on_tick();
   open.read_ahead.on_tick();
   open.streams.on_tick();

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <vector>
 
@@ -110,6 +111,8 @@ class MemoryDataCenter {
   /// Returns kUnknown if the partition is not served here. Returns kBacklog until the last
   /// settlement is synced, for which `sync` keeps the progress between calls; it must start at 0.
   Remainder remainder_of(QueueId partition, LogIndex& sync);
+  /// Returns the queues that have accepted an exclusive consumer since the previous call.
+  std::set<QueueId> take_exclusively_consumed();
   /// Sets the object that applies pending policy changes to a queue before the queue is used.
   /// `policies` must outlive the event loop.
   void follow_policies(PolicySource& policies);

@@ -3,7 +3,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <chrono>
 
 #include "common/protocol/message_ids.h"
 
@@ -15,14 +14,6 @@ constexpr std::uint32_t kHighDeliveriesPerNormal = 2;
 /// The most messages that a fair lane delivers in one turn. The turn also ends with one consumer's
 /// credit, so slow consumers get single messages.
 constexpr std::uint32_t kFairTurnMessages = 16;
-/// A queue may deliver this far ahead of its rate limit, because it is woken only once per tick.
-constexpr Duration kRateTolerance = std::chrono::milliseconds(150);
-
-Duration delivery_interval(const QueueSettings& settings) {
-  return (Duration(std::chrono::seconds(settings.partitions)) +
-          Duration(settings.max_delivery_rate - 1)) /
-         settings.max_delivery_rate;
-}
 
 std::span<Lane* const> priority_lanes(const Queue& queue) {
   return std::span(queue.lanes).subspan(queue.fair_lanes().size());
@@ -121,20 +112,6 @@ Queue::Turn Queue::next_drop() {
   }
   const auto length = [](const Lane* lane) { return lane->messages.ready(); };
   return {*std::ranges::max(fair_lanes(), {}, length), kFairTurnMessages};
-}
-
-// The generic cell rate algorithm (ITU-T I.371), which is a token bucket that needs only one time.
-std::uint64_t Queue::rate_allowance(TimePoint now) const {
-  const Duration room = now + kRateTolerance - std::max(rate_clear_at, now);
-  return room < Duration::zero()
-             ? 0
-             : 1 + static_cast<std::uint64_t>(room / delivery_interval(settings));
-}
-
-void Queue::use_allowance(std::uint64_t count, TimePoint now) {
-  if (settings.max_delivery_rate == 0) return;
-  rate_clear_at = std::max(rate_clear_at, now) +
-                  static_cast<Duration::rep>(count) * delivery_interval(settings);
 }
 
 Queue::Turn Queue::next_priority_turn() {

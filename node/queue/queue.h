@@ -96,8 +96,7 @@ struct Queue : Lane {
   std::uint32_t ready_slot = kNoSlot;
   std::uint32_t over_length_slot = kNoSlot;
   std::uint32_t dedupe_slot = kNoSlot;
-  /// The time from which a queue with a rate limit has used none of its allowance.
-  TimePoint rate_clear_at{};
+  std::int64_t rate_turn = 0;  // the last turn that the partition has used; see DeliveryRates
   std::string name;
   QueueSettings settings;
   std::unique_ptr<QueueReaders> readers;  // consumers and waiting gets; null if there are none
@@ -125,13 +124,8 @@ struct Queue : Lane {
   /// Brings `appends_fair` in line with x-fair, unless the lanes that it selects still hold
   /// messages from before the previous change. Call before adding messages.
   void choose_append_lanes();
-  /// Returns how many messages a pause or a rate limit allows to be delivered now.
-  std::uint64_t delivery_allowance(TimePoint now) const {
-    return settings.paused || settings.awaits_parents ? 0
-           : settings.max_delivery_rate == 0          ? UINT64_MAX
-                                                      : rate_allowance(now);
-  }
-  void use_allowance(std::uint64_t count, TimePoint now);
+  /// Returns true if the queue must deliver nothing at the moment.
+  bool withholds_deliveries() const { return settings.paused || settings.awaits_parents; }
   Lane& front_lane() { return next_turn().lane; }
   /// Records that `lane` is about to deliver `count` messages. Ends the turn of a fair lane.
   void count_turn(const Lane& lane, std::uint32_t count);
@@ -187,7 +181,6 @@ struct Queue : Lane {
  private:
   Turn next_lane_turn();
   Turn next_priority_turn();
-  std::uint64_t rate_allowance(TimePoint now) const;
   template <std::uint64_t (LaneMessages::*kCount)() const>
   std::uint64_t total_of() const {
     std::uint64_t sum = 0;

@@ -115,13 +115,15 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.sealed = !is_open(definition, definition.id());
   settings.public_id = QueueId{public_id(definition)};
   if (const v1::Partition* partition = find_partition(definition, definition.id())) {
-    // A single partition promises the order of all messages. Old and new partitions that deliver
-    // together would each use the entire rate limit.
+    // A single partition promises the order of all messages.
     const bool must_wait = settings.key_source.allocated() || settings.message_groups ||
-                           settings.fair || partition->count() == 1 ||
-                           settings.max_delivery_rate > 0;
+                           settings.fair || partition->count() == 1;
     settings.awaits_parents = partition->waits() && must_wait;
-    settings.partitions = static_cast<std::uint8_t>(partition->count());
+    // During a resize, the old partitions take the odd slots, and the new ones the even slots.
+    const std::uint32_t layouts = settings.sealed || partition->waits() ? 2 : 1;
+    settings.rate_slots = static_cast<std::uint8_t>(layouts * partition->count());
+    settings.rate_slot =
+        static_cast<std::uint8_t>(layouts * partition->index() + (settings.sealed ? 1 : 0));
   }
   // Every consumer also subscribes to the queue itself, which therefore expires for all partitions.
   if (definition.partition_of() != 0) settings.expires = {};

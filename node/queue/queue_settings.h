@@ -65,7 +65,10 @@ struct QueueSettings {
   bool quorum_priorities = false;
   /// True if a message that a consumer requeues waits behind the other ready messages.
   bool requeues_at_back = false;
-  std::uint8_t partitions = 1;          // the number of partitions that share `max_delivery_rate`
+  /// Of every `rate_slots` deliveries that `max_delivery_rate` allows, a partition has the first
+  /// claim to number `rate_slot`. Both are 0 for an ordinary queue.
+  std::uint8_t rate_slots = 0;
+  std::uint8_t rate_slot = 0;
   std::uint32_t max_delivery_rate = 0;  // messages per second; 0 means no limit
   Lazy<KeySource> key_source;
   QueueId public_id;            // of the queue that clients know, which differs for a partition

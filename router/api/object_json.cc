@@ -121,6 +121,7 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   json.field("type", type == queue.arguments().end() ? "classic" : type->second.string_value());
   json.field("node", queue.node()).field("shard", queue.shard());
   if (queried) json.field("state", queue.available() ? "running" : "down");
+  if (queue.had_exclusive_consumer()) json.field("had_exclusive_consumer", true);
   if (!queue.partitions().empty()) write_partitions(json, queue);
   if (!queue.available()) return json.end_object().take();
   write_queue_policies(json, queue.policies());

@@ -1734,6 +1734,9 @@ components:
         policy: {type: [string, "null"], description: "The highest policy that applies."}
         operator_policy: {type: [string, "null"], description: "The highest operator policy that applies."}
         effective_policy_definition: {$ref: "#/components/schemas/Table"}
+        had_exclusive_consumer:
+          type: boolean
+          description: "Present if the queue has had an exclusive consumer. It then ignores a policy's `partitions`."
         messages: {type: integer}
         messages_ready: {type: integer}
         messages_unacknowledged: {type: integer}

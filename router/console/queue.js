@@ -127,7 +127,10 @@ const settings = (queue) => card('Settings', null, h('div.body', facts(
   ['Arguments', chips(queue.arguments)],
   ...[['Policy', queue.policy], ['Operator policy', queue.operator_policy]].map(([label, name]) =>
     [label, name ? h('a', {href: '#/policies'}, name) : muted('none')]),
-  ['Set by policies', chips(queue.effective_policy_definition)])));
+  ['Set by policies', chips(queue.effective_policy_definition)],
+  ...queue.had_exclusive_consumer && queue.effective_policy_definition?.partitions ? [
+    ['Ignored', 'The policy key partitions, because the queue has had an exclusive consumer'],
+  ] : [])));
 
 const partitions = (queue) => card('Partitions', null, table([
   text('Partition', (partition) => `${partition.index} of ${partition.count}`),

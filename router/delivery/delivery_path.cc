@@ -167,12 +167,6 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
     status =
         read_consumer_arguments(consume, queue, session.dialect(), time_.wall_ms, subscription);
   if (!status) return context.fail(status, queue.name());
-  if (consume.exclusive() && partition_count(queue) > 1) {
-    return context.fail(Code::kPreconditionFailed, queue.name(),
-                        fmt::format("queue {} has partitions, so it cannot have an exclusive "
-                                    "consumer; use x-message-groups to keep keys in order",
-                                    in_quotes(queue.name())));
-  }
   const ShardRoute& route = routes_.of(queue);
   if (route.node == nullptr)
     return context.fail(Code::kShardUnavailable, queue.name(), route.problem());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -170,6 +171,24 @@ void send_to_partitions(NodeRequests& requests, ShardRoutes& routes,
           v1::QueueReply sum = combine(join->replies, join->members, is_status);
           join->done(sum, {});
         });
+  }
+}
+
+void relay_rate_use(const CatalogState& catalog, ShardRoutes& routes, const Node& sender,
+                    const v1::ConsumerEvents& events) {
+  for (const v1::ConsumerEvent& event : events.events()) {
+    if (!event.has_rate_use()) continue;
+    const v1::QueueDefinition* const queue =
+        catalog.find_queue(QueueId(event.rate_use().queue_id()));
+    if (queue == nullptr) continue;
+    v1::ConsumerCommand command;
+    *command.mutable_rate_use() = event.rate_use();
+    std::set<const Node*> informed{&sender};
+    for (const v1::Partition& partition : queue->partitions()) {
+      Node* const node = routes.of(ShardId(static_cast<std::uint16_t>(partition.shard()))).node;
+      if (node != nullptr && node->up && informed.insert(node).second)
+        node->outbox.consumer_command(command, {});
+    }
   }
 }
 

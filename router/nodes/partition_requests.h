@@ -14,4 +14,8 @@ void send_to_partitions(NodeRequests& requests, ShardRoutes& routes,
                         CatalogIndex required_index, NodeRequests::Options options,
                         NodeRequests::Callback callback);
 
+/// Passes each RateUse in `events` on to the other nodes that have partitions of its queue.
+void relay_rate_use(const CatalogState& catalog, ShardRoutes& routes, const Node& sender,
+                    const v1::ConsumerEvents& events);
+
 }  // namespace segue::router

@@ -1,5 +1,6 @@
 #include "router/requests/queue_requests.h"
 
+#include "common/rules/partition_rules.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
 #include "router/monitoring/diagnosis.h"
@@ -154,6 +155,10 @@ void QueueRequests::consume(const RequestContext& context, Session& session,
                             const v1::Consume& request, const std::string& name) {
   const auto queue = lookup_.usable(context, name);
   if (!queue) return context.fail(queue.status(), name);
+  if (request.exclusive()) {
+    const Status allowed = check_exclusive_consumer(lookup_.catalog().state(), **queue);
+    if (!allowed) return context.fail(allowed, name);
+  }
   deliveries_.consume(context, session, request, **queue);
 }
 

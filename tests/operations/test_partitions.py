@@ -229,7 +229,7 @@ def test_partitions_together_do_not_exceed_the_rate_limit(cluster, channel):
     send(cluster, KEYS, range(5))
     started = time.monotonic()
     take(consumer(cluster, 100), 9)
-    assert time.monotonic() - started > 3.5  # some partition has delivered twice, and each has a quarter per second
+    assert time.monotonic() - started > 3.5  # eight intervals of 0.5 s, less a burst of 0.3 s
 
 
 def test_delayed_messages_block_no_resize(cluster, channel):

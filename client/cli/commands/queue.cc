@@ -12,6 +12,7 @@
 #include "client/operator_calls.h"
 #include "client/wire/convert.h"
 #include "common/protocol/monitoring_json.h"
+#include "common/rules/queue_policies.h"
 
 namespace segue::cli {
 
@@ -156,6 +157,7 @@ std::string policies_of(const client::QueueDescription& queue) {
   constexpr std::string_view kPolicy = "policy ";
   std::set<std::string> names;
   for (const client::EffectiveSetting& setting : queue.effective) {
+    if (setting.origin.starts_with(kIgnoredPolicyOrigin)) continue;
     if (setting.origin.starts_with(kPolicy))
       names.insert(setting.origin.substr(kPolicy.size()));
     else if (setting.origin.find(kPolicy) != std::string::npos)
