@@ -116,6 +116,8 @@ void Reactor::report_state() {
   reported_reaching_leader_ = parts_.catalog.reaches_leader();
   state.set_reaches_catalog_leader(reported_reaching_leader_);
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
+  state.set_resize_ms(static_cast<std::uint64_t>(parts_.catalog.partitions().longest_drain(now_) /
+                                                 std::chrono::milliseconds(1)));
   parts_.replicator.describe(state);
   client_publishes_.add(Flow::kPublished, parts_.links.take_client_publishes(), now_);
   client_publishes_.describe(now_, *state.mutable_client_publishes());

@@ -58,9 +58,12 @@ std::uint64_t memory_of(const google::protobuf::Map<std::string, v1::FieldValue>
 }
 
 std::uint64_t memory_of(const v1::QueueDefinition& queue) {
-  // Each partition has a copy of the definition.
-  return object_memory(queue, queue.name().size()) *
-         (1 + static_cast<std::uint64_t>(queue.partitions_size()));
+  // Each partition has a copy of the definition, and of its own remaining keys.
+  std::uint64_t bytes = object_memory(queue, queue.name().size()) *
+                        (1 + static_cast<std::uint64_t>(queue.partitions_size()));
+  for (const v1::RemainingKeys& keys : queue.remaining_keys())
+    bytes += 2 * sizeof(std::uint32_t) * static_cast<std::uint64_t>(keys.hashes_size());
+  return bytes;
 }
 
 std::uint64_t memory_of(const v1::ExchangeDefinition& exchange) {

@@ -287,6 +287,8 @@ void CatalogState::update_queue(const v1::QueueDefinition& definition) {
   *queue->mutable_former_partitions() = definition.former_partitions();
   queue->set_key_source(definition.key_source());
   queue->set_had_exclusive_consumer(definition.had_exclusive_consumer());
+  queue->set_former_key_source(definition.former_key_source());
+  *queue->mutable_remaining_keys() = definition.remaining_keys();
   refund(*found->second);
   charge(*queue);
   queues_[{queue->vhost(), queue->name()}] = queue;

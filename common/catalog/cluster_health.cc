@@ -47,6 +47,9 @@ void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescripti
   if (std::string problem = set_aside_problem(node); !problem.empty()) {
     alarms.push_back({v1::ALARM_COPY_SET_ASIDE, node.id(), std::move(problem), false});
   }
+  if (std::string problem = resize_problem(node); !problem.empty()) {
+    alarms.push_back({v1::ALARM_RESIZE_BLOCKED, node.id(), std::move(problem), false});
+  }
   if (node.clock_skew_ms() != 0) {
     alarms.push_back(
         {v1::ALARM_CLOCK_SKEW, node.id(),
@@ -190,6 +193,15 @@ std::string set_aside_problem(const v1::NodeDescription& node) {
       kept,
       node.catalog_diverged() ? "start it with a new data directory"
                               : fmt::format("run `segue shard discard-copies {}`", node.id()));
+}
+
+std::string resize_problem(const v1::NodeDescription& node) {
+  constexpr std::uint64_t kBlockedResizeMs = 120'000;
+  if (node.resize_ms() < kBlockedResizeMs) return {};
+  return fmt::format(
+      "a resize has been blocked for {} by the messages of an old partition. `segue queue list` "
+      "marks the queue as resizing, and `segue queue show` names the key and its consumer",
+      human_duration(node.resize_ms()));
 }
 
 const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::string_view id) {

@@ -79,6 +79,9 @@ bool is_set_aside(const v1::NodeDescription& node, std::uint32_t shard);
 /// Returns the problem and its remedy if the node has data that the cluster has lost, or else an
 /// empty string.
 std::string set_aside_problem(const v1::NodeDescription& node);
+/// Returns the problem and its remedy if one of the node's old partitions has been draining for two
+/// minutes, or else an empty string. Names no queue, because every user may read the status.
+std::string resize_problem(const v1::NodeDescription& node);
 
 // ---- consumers
 

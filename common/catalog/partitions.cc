@@ -1,11 +1,34 @@
 #include "common/catalog/partitions.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/checksum.h"
 #include "common/protocol/message_ids.h"
 
 namespace segue {
+
+namespace {
+
+/// Adds the keys that the waiting `partition` awaits, if all of its parents have reported theirs.
+void add_awaited_keys(const v1::QueueDefinition& queue, const v1::Partition& partition,
+                      v1::QueueDefinition& definition) {
+  v1::RemainingKeys awaited;
+  for (const v1::Partition& older : queue.partitions()) {
+    if (!must_await(partition, older)) continue;
+    const v1::RemainingKeys* const remaining = find_remaining_keys(queue, older.id());
+    if (remaining == nullptr) return;
+    for (const std::uint32_t hash : remaining->hashes()) {
+      if (hash % partition.count() == partition.index()) awaited.add_hashes(hash);
+    }
+  }
+  std::ranges::sort(*awaited.mutable_hashes());
+  *definition.add_remaining_keys() = std::move(awaited);
+  definition.set_key_source(queue.key_source());
+  definition.set_former_key_source(queue.former_key_source());
+}
+
+}  // namespace
 
 const v1::Partition* find_partition(const v1::QueueDefinition& queue, std::uint64_t id) {
   const auto found = std::ranges::find(queue.partitions(), id, &v1::Partition::id);
@@ -16,6 +39,23 @@ bool is_open(const v1::QueueDefinition& queue, std::uint64_t id) {
   if (queue.partitions().empty()) return true;
   const v1::Partition* const partition = find_partition(queue, id);
   return partition != nullptr && partition->state() == v1::Partition::STATE_OPEN;
+}
+
+bool must_await(const v1::Partition& partition, const v1::Partition& older) {
+  const std::uint32_t count = std::min(partition.count(), older.count());
+  return older.state() == v1::Partition::STATE_DRAINING &&
+         partition.index() % count == older.index() % count;
+}
+
+const v1::RemainingKeys* find_remaining_keys(const v1::QueueDefinition& queue, std::uint64_t id) {
+  const auto found = std::ranges::find(queue.remaining_keys(), id, &v1::RemainingKeys::partition);
+  return found == queue.remaining_keys().end() ? nullptr : &*found;
+}
+
+KeySource resize_key_source(const v1::QueueDefinition& queue) {
+  const bool is_removed = queue.key_source().empty();
+  return KeySource::parse(is_removed ? queue.former_key_source() : queue.key_source())
+      .value_or(KeySource());
 }
 
 v1::QueueDefinition definition_of(const v1::QueueDefinition& queue,
@@ -31,6 +71,7 @@ v1::QueueDefinition definition_of(const v1::QueueDefinition& queue,
   *definition.mutable_arguments() = queue.arguments();
   definition.set_partition_of(queue.id());
   *definition.add_partitions() = partition;
+  if (partition.waits()) add_awaited_keys(queue, partition, definition);
   return definition;
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -13,6 +14,8 @@ namespace segue {
 inline constexpr std::uint32_t kMaxPartitions = 64;
 /// Limits the open and sealed partitions of one queue together.
 inline constexpr int kMaxListedPartitions = 127;
+/// A draining partition with more keys than this delays all keys of its successors.
+inline constexpr std::size_t kMaxRemainingKeys = 1024;
 
 /// Returns true if clients know the queue, and its new messages go to hidden partitions.
 inline bool is_partitioned(const v1::QueueDefinition& queue) {
@@ -37,6 +40,13 @@ inline const char* state_name(const v1::Partition& partition) {
   if (partition.state() == v1::Partition::STATE_OPEN) return partition.waits() ? "waiting" : "open";
   return partition.state() == v1::Partition::STATE_DRAINING ? "draining" : "drained";
 }
+/// Returns true if `older` is draining, and may have messages of the same keys as `partition`.
+bool must_await(const v1::Partition& partition, const v1::Partition& older);
+/// Returns the keys that the draining partition `id` of `queue` has reported, or null.
+const v1::RemainingKeys* find_remaining_keys(const v1::QueueDefinition& queue, std::uint64_t id);
+/// Returns the source of the keys that stay in order during a resize. That is the former one if the
+/// resize has removed x-key-source, as deleting a policy does.
+KeySource resize_key_source(const v1::QueueDefinition& queue);
 /// Returns the definition under which a node serves `partition` of `queue`.
 v1::QueueDefinition definition_of(const v1::QueueDefinition& queue, const v1::Partition& partition);
 

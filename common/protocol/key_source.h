@@ -21,6 +21,12 @@ class KeySource {
   std::string_view find(std::string_view header) const;
   /// Returns a hash of find(), or kNoKey if the key is empty.
   std::uint64_t hash(std::string_view header) const;
+  /// Returns the upper half of hash(), which selects the partition, or nullopt if the key is empty.
+  std::optional<std::uint32_t> short_hash(std::string_view header) const {
+    const std::uint64_t full = hash(header);
+    if (full == kNoKey) return std::nullopt;
+    return static_cast<std::uint32_t>(full >> 32);
+  }
 
  private:
   enum class Kind : std::uint8_t { kGroupId, kRoutingKey, kCorrelationId, kHeader };

@@ -26,11 +26,6 @@ bool is_draining(const v1::Partition& partition) {
   return partition.state() == v1::Partition::STATE_DRAINING;
 }
 
-bool share_keys(const v1::Partition& one, const v1::Partition& other) {
-  const std::uint32_t count = std::min(one.count(), other.count());
-  return one.index() % count == other.index() % count;
-}
-
 /// Returns the queue's policies, or none if they cannot affect its partitions. Gives up after a few
 /// milliseconds of matching, and then returns the policies found so far.
 Policies::Matches partition_policies(const Policies& policies, const v1::QueueDefinition& queue) {
@@ -86,6 +81,7 @@ bool resize(const CatalogState& state, std::uint32_t count, v1::QueueDefinition&
     itself.set_shard(queue.shard());
     itself.set_count(1);
   }
+  queue.set_former_key_source(queue.key_source());
   auto& former = *queue.mutable_former_partitions();
   for (v1::Partition& partition : *queue.mutable_partitions()) {
     if (partition.state() != v1::Partition::STATE_OPEN) continue;
@@ -104,6 +100,9 @@ bool retire(const v1::PartitionOp& report, v1::QueueDefinition& queue) {
   const auto found = std::ranges::find(partitions, std::max(report.drained(), report.emptied()),
                                        &v1::Partition::id);
   if (found == partitions.end() || found->state() == v1::Partition::STATE_OPEN) return false;
+  auto& remaining = *queue.mutable_remaining_keys();
+  const auto keys = std::ranges::find(remaining, found->id(), &v1::RemainingKeys::partition);
+  if (keys != remaining.end()) remaining.erase(keys);
   if (report.has_emptied()) {
     partitions.erase(found);
     return true;
@@ -111,6 +110,27 @@ bool retire(const v1::PartitionOp& report, v1::QueueDefinition& queue) {
   const bool was_draining = is_draining(*found);
   found->set_state(v1::Partition::STATE_DRAINED);
   return was_draining;
+}
+
+/// Returns true if that changed the queue. Keys are only removed, so that a late report cannot stop
+/// a key that is already being delivered.
+bool release_keys(const v1::RemainingKeys& report, v1::QueueDefinition& queue) {
+  const v1::Partition* const partition = find_partition(queue, report.partition());
+  if (partition == nullptr || !is_draining(*partition) ||
+      !std::ranges::is_sorted(report.hashes()) ||
+      static_cast<std::size_t>(report.hashes_size()) > kMaxRemainingKeys)
+    return false;
+  auto& remaining = *queue.mutable_remaining_keys();
+  const auto known = std::ranges::find(remaining, partition->id(), &v1::RemainingKeys::partition);
+  if (known == remaining.end()) {
+    *remaining.Add() = report;
+    return true;
+  }
+  const auto earlier = std::exchange(*known->mutable_hashes(), {});
+  for (const std::uint32_t hash : earlier) {
+    if (std::ranges::binary_search(report.hashes(), hash)) known->add_hashes(hash);
+  }
+  return known->hashes_size() < earlier.size();
 }
 
 }  // namespace
@@ -161,8 +181,9 @@ void decide_partition(const CatalogState& state, const v1::PartitionOp& operatio
       state.queue_count() + state.partition_count() + operation.count() > max_queues)
     return;
   v1::QueueDefinition queue = *current;
-  bool changed =
-      operation.has_count() ? resize(state, operation.count(), queue) : retire(operation, queue);
+  bool changed = operation.has_count()       ? resize(state, operation.count(), queue)
+                 : operation.has_remaining() ? release_keys(operation.remaining(), queue)
+                                             : retire(operation, queue);
   if (operation.has_count() && is_partitioned(queue) &&
       queue.key_source() != operation.key_source()) {
     queue.set_key_source(operation.key_source());
@@ -172,7 +193,7 @@ void decide_partition(const CatalogState& state, const v1::PartitionOp& operatio
   for (v1::Partition& partition : *queue.mutable_partitions()) {
     partition.set_waits(partition.state() == v1::Partition::STATE_OPEN &&
                         std::ranges::any_of(queue.partitions(), [&](const v1::Partition& older) {
-                          return is_draining(older) && share_keys(older, partition);
+                          return must_await(partition, older);
                         }));
   }
   *decision.changes.emplace_back().mutable_queue_updated() = std::move(queue);

@@ -499,6 +499,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="resize_blocked"}', values: 0 1x5}
+      - {series: 'segue_router_cluster_alarms{member="r2", alarm="resize_blocked"}', values: 0 1x5}
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="clock_skew"}', values: 1x6}
+    alert_rule_test:
+      - {alertname: SegueResizeBlocked, eval_time: 3m}
+      - alertname: SegueResizeBlocked
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The resize of a queue has been blocked for minutes.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueresizeblocked
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n1"}', values: -7x11}
       - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n2"}', values: 0x11}
     alert_rule_test:

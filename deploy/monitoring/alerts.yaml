@@ -251,6 +251,14 @@ groups:
           summary: "The shard moves of {{ $labels.member }} make no progress."
           runbook_url: docs/how-to/respond-to-alerts.md#seguemovestalled
 
+      - alert: SegueResizeBlocked
+        expr: max by (job) (segue_router_cluster_alarms{alarm="resize_blocked"}) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: The resize of a queue has been blocked for minutes.
+          runbook_url: docs/how-to/respond-to-alerts.md#segueresizeblocked
+
       - alert: SegueClockSkew
         expr: max by (job, node) (abs(segue_router_node_clock_skew_seconds)) > 0
         for: 10m

@@ -67,6 +67,7 @@ class NodeCatalog {
   bool leads() const { return leadership_.has_value(); }
   /// Returns true if this node is, or has caught up with, a live leader that is not stale.
   bool is_current() const;
+  const PartitionKeeper& partitions() const { return partitions_; }
   /// Returns true if this node leads the catalog, or has a link to the node that does.
   bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
   /// Returns true once the node has seen that its copy of a replicated catalog has entries that the

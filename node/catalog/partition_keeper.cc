@@ -15,6 +15,10 @@ namespace {
 
 constexpr Duration kRepeatInterval = std::chrono::seconds(1);
 constexpr Duration kUsualResizeTime = std::chrono::seconds(10);
+/// Each report of keys rewrites the queue's definition, with the keys of all its partitions. These
+/// limit a queue's reports to about 1 MB/s of catalog changes.
+constexpr Duration kMinKeyReportInterval = std::chrono::milliseconds(200);
+constexpr Duration kKeyReportIntervalPerByte = std::chrono::microseconds(1);
 
 }  // namespace
 
@@ -76,8 +80,13 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
   const v1::Partition* const own = queue == nullptr ? nullptr : find_partition(*queue, id.value);
   const auto remainder = own == nullptr ? kUnknown : memory_.remainder_of(id, sealed.sync);
   if (remainder == kUnknown) return false;
-  if (remainder == kBacklog && own->state() == v1::Partition::STATE_DRAINING)
+  const v1::QueueDefinition* const whole = catalog_.state().find_queue(QueueId(public_id(*queue)));
+  if (remainder == kBacklog && own->state() == v1::Partition::STATE_DRAINING && whole != nullptr) {
     warn_if_delayed(*queue, sealed, now);
+    report_keys(*whole, id, sealed, now);
+  } else {
+    sealed.draining_since.reset();
+  }
   // After a restart with an older catalog, the partition would accept messages again.
   if (remainder == kBacklog || catalog_.saved_index() < sealed.seen_at) return true;
   if (remainder == kDelayedOrDead && own->state() == v1::Partition::STATE_DRAINED) return true;
@@ -88,10 +97,33 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
   return true;
 }
 
+void PartitionKeeper::report_keys(const v1::QueueDefinition& queue, QueueId id, Sealed& sealed,
+                                  TimePoint now) {
+  const std::vector<std::uint32_t>* const keys = memory_.remaining_keys(queue, id);
+  // After a restart with an older catalog, the partition would accept further keys.
+  if (keys == nullptr || now < sealed.keys_due || catalog_.saved_index() < sealed.seen_at) return;
+  const v1::RemainingKeys* const known = find_remaining_keys(queue, id.value);
+  if (known != nullptr && std::ranges::includes(*keys, known->hashes())) return;
+  v1::PartitionOp report;
+  report.set_queue_id(queue.id());
+  report.mutable_remaining()->set_partition(id.value);
+  report.mutable_remaining()->mutable_hashes()->Add(keys->begin(), keys->end());
+  send(report, now, sealed.keys_due);
+  const auto bytes = static_cast<std::int64_t>(queue.ByteSizeLong()) * queue.remaining_keys_size();
+  sealed.keys_due = now + kMinKeyReportInterval + bytes * kKeyReportIntervalPerByte;
+}
+
+Duration PartitionKeeper::longest_drain(TimePoint now) const {
+  TimePoint earliest = now;
+  for (const auto& [id, sealed] : sealed_)
+    earliest = std::min(earliest, sealed.draining_since.value_or(now));
+  return now - earliest;
+}
+
 void PartitionKeeper::warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed,
                                       TimePoint now) {
-  if (!sealed.warn_at) sealed.warn_at = now + kUsualResizeTime;
-  if (now < *sealed.warn_at || std::exchange(sealed.warned, true)) return;
+  if (!sealed.draining_since) sealed.draining_since = now;
+  if (now < *sealed.draining_since + kUsualResizeTime || std::exchange(sealed.warned, true)) return;
   const auto counts = memory_.statistics(QueueId(partition.id()));
   const v1::QueueDefinition* const queue =
       catalog_.state().find_queue(QueueId(public_id(partition)));
@@ -102,8 +134,8 @@ void PartitionKeeper::warn_if_delayed(const v1::QueueDefinition& partition, Seal
              {"ready", counts->ready},
              {"unacknowledged", counts->unacked},
              {"detail",
-              "newer messages may wait until consumers have acknowledged the messages of an old "
-              "partition"}});
+              "newer messages of the same keys wait until consumers have acknowledged the messages "
+              "of an old partition; `segue queue show` names the oldest key"}});
 }
 
 void PartitionKeeper::send(const v1::PartitionOp& request, TimePoint now, TimePoint& due) {

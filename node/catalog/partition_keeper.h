@@ -13,10 +13,10 @@
 namespace segue::node {
 
 /// Drives the resizes of this node's queues. Only a queue's node knows its effective x-partitions,
-/// so it asks the catalog for the change. Each sealed partition's node reports when it has drained.
-/// The requests follow from the current state alone, so they survive any crash or failover. Also
-/// records exclusive consumers in the catalog, because they rule out a policy's partitions. Reactor
-/// thread only.
+/// so it asks the catalog for the change. Each sealed partition's node reports its remaining keys,
+/// and when it has drained. The requests follow from the current state alone, so they survive any
+/// crash or failover. Also records exclusive consumers in the catalog, because they rule out a
+/// policy's partitions. Reactor thread only.
 class PartitionKeeper {
  public:
   using Submit = std::function<void(const v1::CatalogOperation&)>;
@@ -28,6 +28,8 @@ class PartitionKeeper {
   /// Call with the effective settings whenever a queue or partition is defined.
   void on_defined(const v1::QueueDefinition& queue);
   void on_tick(TimePoint now);
+  /// Returns the longest time for which a partition on this node has been draining, or 0.
+  Duration longest_drain(TimePoint now) const;
 
  private:
   struct Resize {
@@ -38,7 +40,8 @@ class PartitionKeeper {
     CatalogIndex seen_at;  // an index that includes the seal
     LogIndex sync{};
     TimePoint due{};
-    std::optional<TimePoint> warn_at = {};  // set at the first tick
+    TimePoint keys_due{};
+    std::optional<TimePoint> draining_since = {};  // set at the first tick
     bool warned = false;
   };
   struct Exclusive {
@@ -49,6 +52,8 @@ class PartitionKeeper {
   bool advance(QueueId id, Exclusive& exclusive, TimePoint now);
   bool advance(QueueId id, Resize& resize, TimePoint now);
   bool advance(QueueId id, Sealed& sealed, TimePoint now);
+  /// Reports the keys that a draining partition of `queue` still has, if the catalog lists others.
+  void report_keys(const v1::QueueDefinition& queue, QueueId id, Sealed& sealed, TimePoint now);
   /// Logs one warning if the partition's backlog holds up a resize for 10 s.
   void warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed, TimePoint now);
   void send(const v1::PartitionOp& request, TimePoint now, TimePoint& due);

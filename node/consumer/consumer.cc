@@ -88,6 +88,7 @@ void Consumer::save(v1::MovedConsumer& moved) const {
 void Consumer::restore(const v1::MovedConsumer& moved) {
   suspended_ = true;
   next_number_ = moved.delivered() + 1;
+  if (for_gets()) session_ = moved.terms().session();
   last_received_ = std::min(moved.received(), moved.delivered());
   for (int i = 0; i < std::min(moved.in_flight_numbers_size(), moved.in_flight_bytes_size()); ++i) {
     window_.add(moved.in_flight_numbers(i), moved.in_flight_bytes(i));

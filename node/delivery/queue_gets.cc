@@ -12,7 +12,7 @@ namespace segue::node {
 
 void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
                        const v1::QueueGet& get) {
-  const Consumer* consumer = subscriptions_.find_for_gets(peer, get.consumer(), queue);
+  Consumer* const consumer = subscriptions_.find_for_gets(peer, get.consumer(), queue);
   if (consumer == nullptr) {
     return fail(peer, request_id,
                 status_error(Code::kNotAllowed, "",
@@ -30,6 +30,7 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
                                          "target accepts messages",
                                          queue.display_name())));
   }
+  consumer->set_get_session(get.session());
   unused_.touch(queue);
   queues_.make_readers(queue).gets.push_back(
       {peer, request_id, get.consumer(), get.no_ack(), get.session()});

@@ -42,6 +42,20 @@ Consumer* Subscriptions::find(PeerId peer, std::uint64_t number) {
   return consumer == at->second.consumers.end() ? nullptr : consumer->second.get();
 }
 
+std::uint64_t Subscriptions::session_holding(const Lane& lane, Sequence sequence) const {
+  for (const auto& [id, peer] : peers_) {
+    for (const auto& [number, consumer] : peer.consumers) {
+      if (consumer->shard() != lane.messages.shard()) continue;
+      for (const auto& [first_number, run] : consumer->unacked().by_number()) {
+        if (run.queue != lane.messages.id()) continue;
+        if (run.first <= sequence && sequence < run.first.next(run.count))
+          return consumer->session();
+      }
+    }
+  }
+  return 0;
+}
+
 Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue) {
   auto& consumer = peer_of(peer).consumers[number];
   if (!consumer)

@@ -92,6 +92,8 @@ class Subscriptions {
 
   /// Returns null if the peer has no such consumer.
   Consumer* find(PeerId peer, std::uint64_t number);
+  /// Returns the session that has yet to settle a message, or 0. Visits all consumers.
+  std::uint64_t session_holding(const Lane& lane, Sequence sequence) const;
   /// Returns the pseudo-consumer that tracks a session's gets, creating it on first use. Returns
   /// null if `number` belongs to a subscription or to another shard.
   Consumer* find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue);

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/catalog/partitions.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 #include "node/base/incremental_task_queue.h"
@@ -19,6 +20,7 @@
 #include "node/delivery/settle_handler.h"
 #include "node/delivery/subscriptions.h"
 #include "node/host/host_statistics.h"
+#include "node/host/key_census.h"
 #include "node/host/queue_browse.h"
 #include "node/host/queue_requests.h"
 #include "node/host/shard_roles.h"
@@ -43,6 +45,18 @@ namespace {
 /// Publishes are blocked when the uncheckpointed log reaches this multiple of the checkpoint
 /// threshold.
 constexpr std::uint64_t kMaxWalBacklogFactor = 3;
+/// A new partition drops no messages while it learns which keys it may deliver, and then while its
+/// consumers catch up. These limit the two periods.
+constexpr Duration kMaxKeyReportTime = std::chrono::seconds(30);
+constexpr Duration kResizeCatchUpTime = std::chrono::seconds(2);
+
+/// Returns null unless the definition is that of a new partition whose parents have reported.
+std::shared_ptr<const AwaitedKeys> awaited_keys_of(const v1::QueueDefinition& partition) {
+  if (partition.remaining_keys().empty()) return nullptr;
+  const auto& hashes = partition.remaining_keys(0).hashes();
+  return std::make_shared<AwaitedKeys>(AwaitedKeys{
+      resize_key_source(partition), std::vector<std::uint32_t>(hashes.begin(), hashes.end())});
+}
 
 }  // namespace
 
@@ -76,9 +90,10 @@ struct DiskBackedParts {
         settles(queues, shards, subscriptions, output),
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
         browse(damage, queues, output, clock),
+        census(disk, damage, queues, shards, subscriptions, clock),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
-                 disk, queues, shards, gets, browse, unused, tasks, output, clock),
+                 disk, queues, shards, gets, browse, census, unused, tasks, output, clock),
         delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
@@ -108,6 +123,7 @@ struct DiskBackedParts {
   SettleHandler settles;
   QueueGets gets;
   QueueBrowse browse;
+  KeyCensus census;
   QueueRequests requests;
   Delivery delivery;
   DeadLetterForwarder dead_letters;
@@ -295,10 +311,19 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   SEGUE_CHECK(machine.serving());
   Queue& queue = *machine.add_lane(id).as_queue();
   const bool first_time = !queue.defined;
+  const bool awaited_all_keys = !first_time && queue.awaits_all_keys();
   const QueueSettings before = std::exchange(queue.settings, settings_of(definition));
   const QueueDurability durability = owner.log().durability(parts.durability_of(definition));
   machine.define(queue, definition.name(), durability, definition.auto_delete(),
                  parts.queues.totals_of(definition.vhost()));
+  const auto awaited = queue.settings.awaits_parents ? awaited_keys_of(definition) : nullptr;
+  queue.each_lane([&](Lane& lane) { lane.messages.await_keys(awaited); });
+  if (queue.awaits_all_keys() != awaited_all_keys) {
+    parts.open().length.postpone(
+        id, parts.clock.now + (awaited_all_keys ? kResizeCatchUpTime : kMaxKeyReportTime));
+  }
+  // A scan from an earlier leadership may refer to log entries that never committed.
+  if (first_time) parts.open().census.forget(id);
   parts.unused.touch(queue);
   if (queue.settings.consumer_timeout != before.consumer_timeout && queue.unacked() > 0) {
     parts.open().subscriptions.retime(queue);
@@ -357,6 +382,13 @@ MemoryDataCenter::Remainder MemoryDataCenter::remainder_of(QueueId partition, Lo
 
 std::set<QueueId> MemoryDataCenter::take_exclusively_consumed() {
   return parts_->open().subscriptions.take_exclusively_consumed();
+}
+
+const std::vector<std::uint32_t>* MemoryDataCenter::remaining_keys(const v1::QueueDefinition& queue,
+                                                                   QueueId partition) {
+  const Queue* const sealed = parts_->queues.find_queue(partition);
+  SEGUE_CHECK(sealed != nullptr && sealed->settings.sealed);
+  return parts_->open().census.keys_of(*sealed, resize_key_source(queue));
 }
 
 void MemoryDataCenter::follow_policies(PolicySource& policies) {
@@ -522,6 +554,8 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.subscriptions.on_tick();
   open.rates.on_tick();
   open.delivery.on_tick();
+  open.census.on_tick();
+  open.length.on_tick(now);
   open.read_ahead.on_tick();
   open.streams.on_tick();
   open.spiller.on_tick();
@@ -554,6 +588,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
     open.length.end_iteration();
   }
   open.dead_letters.end_iteration();
+  open.census.end_iteration();
   for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush_if_due();
   open.spiller.end_iteration();
   open.checkpointer.step();
@@ -572,7 +607,7 @@ bool MemoryDataCenter::has_pending_work() const {
   return drops || !parts_->queues.ready().empty() || open.checkpointer.has_pending_work() ||
          open.subscriptions.has_pending_work() || open.tasks.has_pending_work() ||
          open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
-         parts_->next_timer_in() == Duration::zero();
+         open.census.has_pending_work() || parts_->next_timer_in() == Duration::zero();
 }
 
 std::optional<Duration> MemoryDataCenter::next_timer_in() const {

@@ -113,6 +113,9 @@ class MemoryDataCenter {
   Remainder remainder_of(QueueId partition, LogIndex& sync);
   /// Returns the queues that have accepted an exclusive consumer since the previous call.
   std::set<QueueId> take_exclusively_consumed();
+  /// Returns the keys that a sealed partition of `queue` still has. See KeyCensus::keys_of().
+  const std::vector<std::uint32_t>* remaining_keys(const v1::QueueDefinition& queue,
+                                                   QueueId partition);
   /// Sets the object that applies pending policy changes to a queue before the queue is used.
   /// `policies` must outlive the event loop.
   void follow_policies(PolicySource& policies);

@@ -207,8 +207,10 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       if (request.status().declared()) unused_.touch(*queue);
       reply.set_deleting(queue->deleting);
       describe(*queue, *reply.mutable_queue());
-      if (request.status().diagnose())
+      if (request.status().diagnose()) {
         queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
+        census_.describe(*queue, *reply.mutable_queue());
+      }
       if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
       break;
     case v1::QueueRequest::kCheckDelete:

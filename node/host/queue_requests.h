@@ -3,6 +3,7 @@
 #include "node/base/incremental_task_queue.h"
 #include "node/delivery/queue_gets.h"
 #include "node/host/host_statistics.h"
+#include "node/host/key_census.h"
 #include "node/host/queue_browse.h"
 #include "node/host/queue_sampler.h"
 #include "node/peer/peer_output.h"
@@ -24,14 +25,15 @@ class QueueRequests {
   /// backup request names its own. The references must outlive this object.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                UnusedQueues& unused, IncrementalTaskQueue& tasks, PeerOutput& output,
-                const LoopTime& clock)
+                const KeyCensus& census, UnusedQueues& unused, IncrementalTaskQueue& tasks,
+                PeerOutput& output, const LoopTime& clock)
       : backup_options_(backup),
         disk_(disk),
         queues_(queues),
         shards_(shards),
         gets_(gets),
         browse_(browse),
+        census_(census),
         unused_(unused),
         tasks_(tasks),
         output_(output),
@@ -70,6 +72,7 @@ class QueueRequests {
   ShardTable& shards_;
   QueueGets& gets_;
   QueueBrowse& browse_;
+  const KeyCensus& census_;
   UnusedQueues& unused_;
   IncrementalTaskQueue& tasks_;
   PeerOutput& output_;

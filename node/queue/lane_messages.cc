@@ -64,7 +64,7 @@ void LaneMessages::track_ready_bytes(const storage::MessageStore* disk) {
   sizes_ = disk;
   ready_bytes_ = 0;
   if (disk == nullptr) return;
-  for (const RangeSet* requeued : {&sets_->requeued, &sets_->back.messages()}) {
+  for (const RangeSet* requeued : {&sets_->requeued, &sets_->back.messages(), &held().messages()}) {
     for (const auto& [first, last] : requeued->ranges()) {
       ready_bytes_ += window_.body_bytes(id_, {first, last}, *disk);
     }
@@ -83,8 +83,9 @@ std::optional<Sequence> LaneMessages::oldest_ready(const storage::MessageStore& 
   if (ready_ == 0) return {};
   std::optional<NumberRange> head =
       sets_->requeued.empty() ? undelivered_head(disk) : sets_->requeued.front();
-  const RangeSet& back = sets_->back.messages();
-  if (!back.empty() && (!head || back.front().first < head->first)) head = back.front();
+  for (const RangeSet* other : {&sets_->back.messages(), &held().messages()}) {
+    if (!other->empty() && (!head || other->front().first < head->first)) head = other->front();
+  }
   if (!head) return {};
   return Sequence{head->first};
 }
@@ -216,6 +217,8 @@ void LaneMessages::hand_over(v1::LaneHandover& saved) {
   saved.set_unacked(unacked_);
   restore_positions({1, cursor_.value});
   write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
+  write_ranges(held().messages().ranges(), saved.mutable_held());
+  if (sets_.allocated()) sets_.edit().held = {};
   save_backoff(sets_->backoff, *saved.mutable_resting());
   history_.hand_over(saved);
 
@@ -233,7 +236,7 @@ bool LaneMessages::can_resume(const v1::LaneHandover& saved) const {
     });
   };
   return saved.cursor() <= window_.end().value && saved.unacked() < saved.cursor() &&
-         all_below(saved.requeued(), saved.cursor()) &&
+         all_below(saved.requeued(), saved.cursor()) && all_below(saved.held(), saved.cursor()) &&
          all_below(saved.released(), window_.end().value) &&
          all_below(saved.resting(), window_.end().value);
 }
@@ -247,6 +250,8 @@ void LaneMessages::resume(const v1::LaneHandover& saved) {
   for (const v1::Range& range : saved.requeued()) {
     sets_.edit().requeued.add({range.first(), range.last()});
   }
+  for (const v1::Range& range : saved.held())
+    sets_.edit().held.add_unchecked({range.first(), range.last()});
   subtract_ready(in_backoff() + saved.unacked());
   unacked_ += saved.unacked();
   totals_->unacked += saved.unacked();
@@ -273,8 +278,11 @@ void LaneMessages::start_empty() {
 // ---- Delivering
 
 LaneMessages::Next LaneMessages::next(std::uint32_t max_count, std::int64_t now_ms) {
+  if (!sets_.allocated()) return next_undelivered(max_count, now_ms);
+  if (!by_sequence_ && has_requeued())
+    return next_requeued(sets_->requeued.front(), max_count, now_ms);
+  if (const auto range = held().first_unchecked()) return next_requeued(*range, max_count, now_ms);
   if (by_sequence_ || requeued_count() == 0) return next_undelivered(max_count, now_ms);
-  if (has_requeued()) return next_requeued(sets_->requeued.front(), max_count, now_ms);
   Next next = next_undelivered(max_count, now_ms);
   const std::uint64_t position = sets_->back.position();
   if (next.wait == Wait::kEmpty || cursor_.value >= position) {
@@ -295,6 +303,18 @@ void LaneMessages::restore_positions(NumberRange range) {
   if (sets_->back.empty()) return;
   Sets& sets = sets_.edit();
   while (const auto part = sets.back.extract(range)) sets.requeued.add(*part);
+}
+
+void LaneMessages::gather_ready(NumberRange range) {
+  restore_positions(range);
+  if (held().messages().empty()) return;
+  Sets& sets = sets_.edit();
+  while (const auto part = sets.held.extract(range)) sets.requeued.add(*part);
+}
+
+void LaneMessages::remove_passed(NumberRange range) {
+  sets_.edit().requeued.remove(range);
+  sets_.edit().held.remove(range);
 }
 
 LaneMessages::Next LaneMessages::next_at(Sequence sequence, std::uint32_t max_count,
@@ -401,7 +421,7 @@ void LaneMessages::take_ready(const MessageRun& run) {
   subtract_ready(run.count);
   subtract_ready_bytes(run.body_bytes());
   if (run.first < cursor_) {
-    sets_.edit().requeued.remove({run.first.value, run.last().value});
+    remove_passed({run.first.value, run.last().value});
   } else {
     advance_cursor(run);
   }
@@ -415,8 +435,25 @@ void LaneMessages::advance_cursor(const MessageRun& run) {
 }
 
 void LaneMessages::skip(const MessageRun& run) {
-  advance_cursor(run);
-  sets_.edit().requeued.add({run.first.value, run.last().value});
+  const NumberRange range{run.first.value, run.last().value};
+  run.first < cursor_ ? remove_passed(range) : advance_cursor(run);
+  sets_.edit().requeued.add(range);
+}
+
+void LaneMessages::hold_awaited(const MessageRun& run) {
+  Sets& sets = sets_.edit();
+  std::uint32_t count = 0;
+  for (; count < run.count; ++count) {
+    const auto hash = sets.held.awaited()->find(run.batch->header(run.begin + count));
+    if (!hash) break;
+    sets.held.add(run.first.value + count, *hash);
+  }
+  if (count == 0) return;
+  if (run.first < cursor_) {
+    sets.requeued.remove({run.first.value, run.first.value + count - 1});
+  } else {
+    advance_cursor(run.part(0, count));
+  }
 }
 
 void LaneMessages::take(const MessageRun& run) {
@@ -472,7 +509,7 @@ std::vector<NumberRange> LaneMessages::end_backoff(std::int64_t now_ms, std::siz
 LaneMessages::Purged LaneMessages::take_all() {
   Purged taken;
   taken.count = ready_ + in_backoff();
-  restore_positions({1, cursor_.value});
+  gather_ready({1, cursor_.value});
   if (sets_.allocated()) {
     taken.ready = std::exchange(sets_.edit().requeued, {});
     taken.backoff = std::exchange(sets_.edit().backoff, {});
@@ -515,6 +552,9 @@ void LaneMessages::skip_to(Sequence sequence) {
 }
 
 std::optional<NumberRange> LaneMessages::find_head(const storage::MessageStore& disk) {
+  const RangeSet& waiting = held().messages();
+  if (!waiting.empty() && (!has_requeued() || waiting.front().first < requeued().front().first))
+    return waiting.front();
   if (has_requeued()) return sets_->requeued.front();
   std::optional<NumberRange> head = undelivered_head(disk);
   if (sets_->back.empty()) return head;
@@ -526,7 +566,7 @@ std::optional<NumberRange> LaneMessages::find_head(const storage::MessageStore& 
 std::optional<NumberRange> LaneMessages::seek_head(const storage::MessageStore& disk) {
   if (ready_ == 0) return {};
   const std::optional<NumberRange> head = find_head(disk);
-  if (has_requeued()) return head;
+  if (head && head->first < cursor_.value) return head;
   // If every expiry discarded the read in progress, a consumer would never get a message.
   if (head && !window_.loading()) skip_to(Sequence{head->first});
   return head;
@@ -554,8 +594,8 @@ std::optional<NumberRange> LaneMessages::take_head(std::uint64_t max_count,
       }
     }
   }
-  if (has_requeued()) {
-    sets_.edit().requeued.remove(*head);
+  if (head->first < cursor_.value) {
+    remove_passed(*head);
   } else {
     window_.consume_read_ahead(bytes);
     skip_to(Sequence{head->last + 1});
@@ -575,7 +615,7 @@ std::vector<NumberRange> LaneMessages::withdraw(const std::vector<NumberRange>& 
     count += last - first + 1;
   };
   for (const NumberRange& range : found) {
-    restore_positions(range);
+    gather_ready(range);
     // Before the delivery position (`cursor_`), only requeued messages are ready.
     NumberRange ready;
     std::uint64_t at = range.first;
@@ -629,7 +669,24 @@ std::optional<NumberRange> LaneMessages::first_present(NumberRange range,
 bool LaneMessages::is_ready(Sequence sequence, const storage::MessageStore& disk) const {
   return !find_waiting({sequence.value, sequence.value}, disk).empty() &&
          (sequence >= cursor_ || sets_->requeued.contains(sequence.value) ||
-          sets_->back.messages().contains(sequence.value));
+          sets_->back.messages().contains(sequence.value) ||
+          held().messages().contains(sequence.value));
+}
+
+std::optional<NumberRange> LaneMessages::first_unsettled(NumberRange range,
+                                                         const storage::MessageStore& disk) const {
+  while (range.first <= range.last) {
+    // Measuring a run on disk takes longer, because it can span many batches.
+    const auto run = window_.find_in_memory(range);
+    const auto present = run ? std::optional(NumberRange{range.first, run->last().value})
+                             : first_present(range, disk);
+    NumberRange letters;
+    if (!present || !dead().find_from(present->first, &letters)) return present;
+    if (letters.first > present->first)
+      return NumberRange{present->first, std::min(present->last, letters.first - 1)};
+    range.first = letters.last + 1;
+  }
+  return std::nullopt;
 }
 
 std::vector<NumberRange> LaneMessages::find_waiting(NumberRange range,
@@ -667,21 +724,24 @@ std::optional<LaneMessages::LoadPlan> LaneMessages::plan_load(std::uint64_t wind
       }
       first.first = sets_->wanted.value;
     }
-    if (!window_.find_in_memory(first)) return plan_requeued_load(first);
+    if (!window_.find_in_memory(first)) return plan_requeued_load(sets_->requeued, first);
   }
   return plan_gap_load(window);
 }
 
 std::optional<LaneMessages::LoadPlan> LaneMessages::plan_gap_load(std::uint64_t window) const {
+  // Messages whose keys were released are delivered before those in the gap.
+  if (const auto first = held().first_unchecked(); first && !window_.find_in_memory(*first))
+    return plan_requeued_load(held().messages(), *first);
   if (!window_.has_gap() || window_.read_ahead_bytes() >= window) return std::nullopt;
   return LoadPlan{window_.gap_begin(), Sequence{window_.gap_end().value - 1}, false};
 }
 
-LaneMessages::LoadPlan LaneMessages::plan_requeued_load(NumberRange first) const {
+LaneMessages::LoadPlan LaneMessages::plan_requeued_load(const RangeSet& wanted, NumberRange first) {
   // One load covers several requeued ranges if at most this many messages separate them.
   constexpr std::uint64_t kSmallHole = 64;
   std::uint64_t through = first.last;
-  const RangeSet::Map& ranges = sets_->requeued.ranges();
+  const RangeSet::Map& ranges = wanted.ranges();
   for (auto next = ranges.upper_bound(first.first); next != ranges.end(); ++next) {
     if (next->first > through + kSmallHole) break;
     through = next->second;
@@ -692,21 +752,28 @@ LaneMessages::LoadPlan LaneMessages::plan_requeued_load(NumberRange first) const
 std::vector<NumberRange> LaneMessages::finish_load(const LoadPlan& plan,
                                                    const storage::LoadedMessages& loaded) {
   window_.set_loading(false);
-  if (plan.requeued) return finish_requeued_load(plan, loaded);
-  if (window_.has_gap() && plan.from == window_.gap_begin()) return finish_gap_load(plan, loaded);
-  return {};
+  std::vector<NumberRange> lost;
+  if (plan.requeued) {
+    finish_requeued_load(requeued(), plan, loaded, lost);
+    finish_requeued_load(held().messages(), plan, loaded, lost);
+    for (const NumberRange& range : lost) {
+      remove_passed(range);
+      on_lost(range.count());
+    }
+  } else if (window_.has_gap() && plan.from == window_.gap_begin()) {
+    lost = finish_gap_load(plan, loaded);
+  }
+  return lost;
 }
 
-std::vector<NumberRange> LaneMessages::finish_requeued_load(const LoadPlan& plan,
-                                                            const storage::LoadedMessages& loaded) {
-  std::vector<NumberRange> lost;
-  if (!sets_.allocated()) return lost;
-  RangeSet& requeued = sets_.edit().requeued;
+void LaneMessages::finish_requeued_load(const RangeSet& ready, const LoadPlan& plan,
+                                        const storage::LoadedMessages& loaded,
+                                        std::vector<NumberRange>& lost) {
   for (const MessageRun& run : loaded.runs) {
     // Keep only messages that are still ready. Unacknowledged ones can stay on disk.
     NumberRange wanted;
     std::uint64_t at = run.first.value;
-    while (at <= run.last().value && requeued.find_from(at, &wanted) &&
+    while (at <= run.last().value && ready.find_from(at, &wanted) &&
            wanted.first <= run.last().value) {
       const std::uint64_t low = std::max(wanted.first, at);
       const std::uint64_t high = std::min(wanted.last, run.last().value);
@@ -718,18 +785,14 @@ std::vector<NumberRange> LaneMessages::finish_requeued_load(const LoadPlan& plan
   const Sequence scanned = std::clamp(loaded.scanned_through, plan.from, plan.through);
   std::uint64_t at = plan.from.value;
   NumberRange wanted;
-  while (at <= scanned.value && requeued.find_from(at, &wanted) && wanted.first <= scanned.value) {
+  while (at <= scanned.value && ready.find_from(at, &wanted) && wanted.first <= scanned.value) {
     const Sequence low{std::max(wanted.first, at)};
     const Sequence high{std::min(wanted.last, scanned.value)};
     const auto run = window_.messages().first_run(low, high);
     const std::uint64_t missing_end = run ? run->first.value : high.value + 1;
-    if (missing_end > low.value) {
-      lost.push_back({low.value, missing_end - 1});
-      on_lost(requeued.remove(lost.back()));
-    }
+    if (missing_end > low.value) lost.push_back({low.value, missing_end - 1});
     at = run ? run->last().value + 1 : high.value + 1;
   }
-  return lost;
 }
 
 std::vector<NumberRange> LaneMessages::finish_gap_load(const LoadPlan& plan,

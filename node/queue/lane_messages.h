@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "node/messages/dead_letters.h"
 #include "node/messages/delivery_history.h"
 #include "node/messages/expiry_state.h"
+#include "node/messages/held_messages.h"
 #include "node/messages/lazy.h"
 #include "node/messages/message_window.h"
 #include "node/messages/requeue_line.h"
@@ -31,9 +33,10 @@ enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 /// sub-queue for one priority, or for delayed messages; Queue is the queue that clients see.
 ///
 /// The cursor separates messages that were handed out from those that were not. A message before
-/// the cursor is ready only if it was requeued, and is then delivered first, unless it was
-/// requeued at the back. A message at or after the cursor is ready unless it is unavailable:
-/// dead-lettered, in retry backoff, or waiting for its removal to commit.
+/// the cursor is ready only if it was requeued or is held for a resize. Requeued messages are
+/// delivered first, unless they were requeued at the back. A message at or after the cursor is
+/// ready unless it is unavailable: dead-lettered, in retry backoff, or waiting for its removal to
+/// commit.
 ///
 /// Knows nothing about consumers, the log or clocks. Times are Unix milliseconds. An idle queue
 /// holds no heap memory. Reactor thread only.
@@ -78,8 +81,15 @@ class LaneMessages {
   std::uint64_t ready() const { return ready_; }
   std::uint64_t unacked() const { return unacked_; }
   bool has_requeued() const { return !sets_->requeued.empty(); }
-  /// Returns the number of ready messages that were never handed out.
-  std::uint64_t undelivered() const { return ready_ - std::min(requeued_count(), ready_); }
+  /// Returns the number of ready messages that the cursor has not reached.
+  std::uint64_t undelivered() const {
+    return ready_ - std::min(requeued_count() + held().messages().count(), ready_);
+  }
+  const HeldMessages& held() const { return sets_->held; }
+  /// Returns true if a ready message is not known to wait for its key.
+  bool has_deliverable() const {
+    return ready_ > held().messages().count() || held().first_unchecked();
+  }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
   /// Returns when the earliest retry backoff ends, or kNever.
   std::int64_t next_retry_ms() const { return sets_->backoff.next_ms(); }
@@ -153,6 +163,7 @@ class LaneMessages {
     /// flag the message as redelivered after a crash.
     kMark,
     kExpired,  // the messages in Next::run have expired; pass them to take_expired()
+    kBusy,     // the search has done enough work for one loop iteration
   };
   struct Next {
     Wait wait = Wait::kEmpty;
@@ -173,6 +184,13 @@ class LaneMessages {
   /// Passes over the messages in `run` because their message group is busy. They stay ready, and
   /// next_at() returns them later. `run` must be a prefix of the messages from next().
   void skip(const MessageRun& run);
+  /// Sets the keys that must wait for an old partition, and releases all others.
+  void await_keys(std::shared_ptr<const AwaitedKeys> keys) {
+    if (keys || sets_.allocated()) sets_.edit().held.await(std::move(keys));
+  }
+  /// Passes over the leading messages of `run`, from next(), whose keys are awaited. They stay
+  /// ready, and next() returns them again once their keys are released.
+  void hold_awaited(const MessageRun& run);
   /// Marks the messages in `run` as delivered and unacknowledged. They must be a prefix of the
   /// messages from next() or next_at().
   void take(const MessageRun& run);
@@ -223,13 +241,16 @@ class LaneMessages {
   /// Returns the delayed messages in `range` that have been neither enqueued nor cancelled yet.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
   bool is_unavailable(Sequence sequence) const;
+  /// Returns the first run of messages within `range` that are neither settled nor dead letters.
+  std::optional<NumberRange> first_unsettled(NumberRange range,
+                                             const storage::MessageStore& disk) const;
 
   // ---- Loading ready messages from disk
 
   struct LoadPlan {
     Sequence from;
     Sequence through;
-    /// True if the read fetches requeued messages. False if it prefetches undelivered messages.
+    /// True if the read fetches requeued or held messages. False if it prefetches undelivered ones.
     bool requeued = false;
   };
   /// Returns the next range to read from disk. The goal is to keep about `window` bytes of upcoming
@@ -255,13 +276,14 @@ class LaneMessages {
     RangeSet dying;
     DeadLetters dead;
     RetrySchedule backoff;
+    HeldMessages held;
     /// The sequence number of a requeued message that next_at() did not find in memory. It tells
     /// plan_load() what to read from disk.
     Sequence wanted{0};
 
     bool empty() const {
       return requeued.empty() && back.empty() && removing.empty() && dying.empty() &&
-             dead.empty() && backoff.empty();
+             dead.empty() && backoff.empty() && held.empty();
     }
   };
 
@@ -274,6 +296,10 @@ class LaneMessages {
   NumberRange advance_back();
   /// Returns the messages in `range` that were requeued at the back to their original positions.
   void restore_positions(NumberRange range);
+  /// Moves the messages in `range` that are held or at the back to the requeued ones.
+  void gather_ready(NumberRange range);
+  /// Forgets ready messages before the cursor, without changing the counts.
+  void remove_passed(NumberRange range);
   /// Returns the first range of ready messages in delivery order, including messages on disk.
   std::optional<NumberRange> find_head(const storage::MessageStore& disk);
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
@@ -296,10 +322,12 @@ class LaneMessages {
   std::optional<NumberRange> first_present(NumberRange range,
                                            const storage::MessageStore& disk) const;
   void on_requeued(NumberRange range);
-  LoadPlan plan_requeued_load(NumberRange first) const;
+  static LoadPlan plan_requeued_load(const RangeSet& wanted, NumberRange first);
   std::optional<LoadPlan> plan_gap_load(std::uint64_t window) const;
-  std::vector<NumberRange> finish_requeued_load(const LoadPlan& plan,
-                                                const storage::LoadedMessages& loaded);
+  /// Adds the loaded messages that are in `ready` to memory, and appends the missing ones to
+  /// `lost`.
+  void finish_requeued_load(const RangeSet& ready, const LoadPlan& plan,
+                            const storage::LoadedMessages& loaded, std::vector<NumberRange>& lost);
   std::vector<NumberRange> finish_gap_load(const LoadPlan& plan,
                                            const storage::LoadedMessages& loaded);
   /// Corrects the counts after `count` ready messages turned out to be missing or corrupt.

@@ -29,17 +29,18 @@ bool any_lane(const Queue& queue, bool fair, bool (*has)(const Lane&)) {
 /// Returns true if the lane's messages must come before the newer ones in other lanes. With groups,
 /// unacknowledged messages count too, because another consumer must not get their keys.
 bool holds_back(const Lane& lane) {
-  return lane.messages.ready() > 0 || (lane.groups && lane.messages.unacked() > 0);
+  return lane.messages.has_deliverable() || (lane.groups && lane.messages.unacked() > 0);
 }
 
 bool holds_or_awaits(const Lane& lane) {
-  return holds_back(lane) || lane.messages.proposed().next_sequence > lane.messages.window().end();
+  return holds_back(lane) || lane.messages.ready() > 0 ||
+         lane.messages.proposed().next_sequence > lane.messages.window().end();
 }
 
 /// Returns true if both priorities of a quorum queue have ready messages.
 bool priorities_compete(const Queue& queue) {
   return queue.settings.quorum_priorities && !priority_lanes(queue).empty() &&
-         queue.messages.ready() > 0 && queue.lanes.back()->messages.ready() > 0;
+         queue.messages.has_deliverable() && queue.lanes.back()->messages.has_deliverable();
 }
 
 /// Returns true if `lane` has requeued messages that need not wait for their priority's turn.
@@ -100,24 +101,30 @@ Queue::Turn Queue::next_lane_turn() {
       static_cast<std::size_t>(std::ranges::partition_point(fair, had_turn) - fair.begin());
   for (std::size_t i = first; i < first + fair.size(); ++i) {
     Lane& lane = *fair[i < fair.size() ? i : i - fair.size()];
-    if (lane.messages.ready() > 0) return {lane, kFairTurnMessages};
+    if (lane.messages.has_deliverable()) return {lane, kFairTurnMessages};
   }
   return {*fair.front()};
 }
 
 Queue::Turn Queue::next_drop() {
-  if (const Turn turn = next_turn(); !is_fair_lane(turn.lane.messages.id())) {
+  const auto length = [](const Lane* lane) { return lane->messages.ready(); };
+  const Turn turn = next_turn();
+  if (turn.lane.messages.ready() == 0 && !lanes.empty()) {
+    // All messages are held for a resize, so no lane has a turn.
+    Lane* const longest = std::ranges::max(lanes, {}, length);
+    return {length(longest) > messages.ready() ? *longest : *this, kFairTurnMessages};
+  }
+  if (!is_fair_lane(turn.lane.messages.id())) {
     count_turn(turn.lane, 1);
     return {turn.lane, turn.max_count == UINT32_MAX ? UINT32_MAX : 1};
   }
-  const auto length = [](const Lane* lane) { return lane->messages.ready(); };
   return {*std::ranges::max(fair_lanes(), {}, length), kFairTurnMessages};
 }
 
 Queue::Turn Queue::next_priority_turn() {
   if (!priorities_compete(*this)) {
     for (Lane* lane : priority_lanes(*this)) {
-      if (lane->messages.ready() > 0) return {*lane};
+      if (lane->messages.has_deliverable()) return {*lane};
     }
     return {*this};
   }

@@ -124,8 +124,10 @@ struct Queue : Lane {
   /// Brings `appends_fair` in line with x-fair, unless the lanes that it selects still hold
   /// messages from before the previous change. Call before adding messages.
   void choose_append_lanes();
+  /// Returns true for a new partition that does not know yet which keys its parents still have.
+  bool awaits_all_keys() const { return settings.awaits_parents && !messages.held().awaited(); }
   /// Returns true if the queue must deliver nothing at the moment.
-  bool withholds_deliveries() const { return settings.paused || settings.awaits_parents; }
+  bool withholds_deliveries() const { return settings.paused || awaits_all_keys(); }
   Lane& front_lane() { return next_turn().lane; }
   /// Records that `lane` is about to deliver `count` messages. Ends the turn of a fair lane.
   void count_turn(const Lane& lane, std::uint32_t count);

@@ -115,7 +115,7 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.sealed = !is_open(definition, definition.id());
   settings.public_id = QueueId{public_id(definition)};
   if (const v1::Partition* partition = find_partition(definition, definition.id())) {
-    // A single partition promises the order of all messages.
+    // A merge to 1 may have removed the key source, and must keep the former keys in order.
     const bool must_wait = settings.key_source.allocated() || settings.message_groups ||
                            settings.fair || partition->count() == 1;
     settings.awaits_parents = partition->waits() && must_wait;

@@ -58,7 +58,7 @@ struct QueueSettings {
   bool paused = false;
   bool stream = false;
   bool sealed = false;                   // a resize has replaced the queue with other partitions
-  bool awaits_parents = false;           // delivers nothing until older partitions have drained
+  bool awaits_parents = false;           // delivers no key that older partitions may still have
   bool implicit_delivery_limit = false;  // true if no argument or policy sets `delivery_limit`
   std::uint8_t max_priority = 0;         // 0 disables priorities
   /// True if the queue has a normal and a high priority, which share the deliveries.

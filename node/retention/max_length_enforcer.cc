@@ -11,6 +11,7 @@ void MaxLengthEnforcer::end_iteration() {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   Queue* unfinished = nullptr;
   for (Queue* queue : queues_.over_length().take_all()) {
+    if (queue->has_consumers() && postponed_.contains(queue->messages.id())) continue;
     // Trim this queue later if this loop iteration has reached its work limit. Also wait while
     // messages are being requeued. Deliveries are paused then, and consumers may drain the excess
     // once they resume.
@@ -24,6 +25,14 @@ void MaxLengthEnforcer::end_iteration() {
   // Move the queue that hit the work limit to the back of the list, so that it cannot starve the
   // other queues.
   if (unfinished != nullptr) queues_.note_length(*unfinished);
+}
+
+void MaxLengthEnforcer::on_tick(TimePoint now) {
+  std::erase_if(postponed_, [&](const auto& entry) {
+    Queue* const queue = queues_.find_queue(entry.first);
+    if (queue != nullptr) queues_.note_length(*queue);
+    return now >= entry.second;
+  });
 }
 
 void MaxLengthEnforcer::drop_head(Queue& queue, std::size_t& budget) {

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 
+#include "common/base/clock.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
 #include "storage/api/message_store.h"
@@ -18,6 +20,9 @@ class MaxLengthEnforcer {
       : disk_(disk), queues_(queues), shards_(shards) {}
 
   void end_iteration();
+  /// Lets the queue exceed its limits before the time `until`, if it has consumers.
+  void postpone(QueueId queue, TimePoint until) { postponed_[queue] = until; }
+  void on_tick(TimePoint now);
 
  private:
   void drop_head(Queue& queue, std::size_t& budget);
@@ -25,6 +30,7 @@ class MaxLengthEnforcer {
   storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
+  std::map<QueueId, TimePoint> postponed_;
 };
 
 }  // namespace segue::node

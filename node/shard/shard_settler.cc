@@ -15,6 +15,10 @@ constexpr std::size_t kMaxRangesPerCommand = 50'000;
 constexpr std::int64_t kBackoffStepMs = 5;
 /// The maximum number of expired message ranges that one search for a deliverable message removes.
 constexpr int kMaxExpiredPerDelivery = 1000;
+/// One search for a deliverable message checks this many runs for awaited keys, each of at most
+/// this many messages.
+constexpr int kMaxHeldRunsPerDelivery = 64;
+constexpr std::uint32_t kHeldRunMessages = 256;
 
 /// This many acks are worth a write of their own.
 constexpr std::uint64_t kMaxWaitingAcks = 256;
@@ -122,6 +126,28 @@ void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason
 }
 
 LaneMessages::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
+  const AwaitedKeys* const awaited = lane.messages.held().awaited().get();
+  if (awaited == nullptr) return next_unexpired(lane, max_count);
+  for (int runs = 0; runs < kMaxHeldRunsPerDelivery; ++runs) {
+    LaneMessages::Next next = next_unexpired(lane, kHeldRunMessages);
+    if (next.wait != LaneMessages::Wait::kNothing) return next;
+    MessageRun& run = next.run;
+    const std::uint32_t limit = std::min(run.count, max_count);
+    std::uint32_t count = 0;
+    while (count < limit && !awaited->find(run.batch->header(run.begin + count))) ++count;
+    if (count > 0) {
+      run.count = count;
+      return next;
+    }
+    const std::size_t ranges = lane.messages.held().messages().ranges().size();
+    if (ranges > context_.memory.shares().max_ranges()) return {};
+    lane.messages.hold_awaited(run);
+  }
+  wake(lane);
+  return {LaneMessages::Wait::kBusy, {}};
+}
+
+LaneMessages::Next ShardSettler::next_unexpired(Lane& lane, std::uint32_t max_count) {
   const std::int64_t now_ms = context_.clock.wall_ms;
   LaneMessages::Next next = lane.messages.next(max_count, now_ms);
   for (int removed = 0; next.wait == LaneMessages::Wait::kExpired; ++removed) {
@@ -146,6 +172,8 @@ LaneMessages::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uin
 
 void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   if (found.empty()) return;
+  // Delivery may have stopped at the limit on held ranges.
+  if (lane.messages.held().awaited()) wake(lane);
   for (const NumberRange& range : lane.messages.withdraw(found)) {
     remove(lane, range, RemovalReason::kExpired);
   }

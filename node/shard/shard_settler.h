@@ -40,7 +40,8 @@ class ShardSettler {
   /// this itself, except for kPurged and kForwarded.
   void count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
-  /// If there are very many of those, returns kExpired and schedules another delivery.
+  /// If there are very many of those, returns kExpired and schedules another delivery. Passes
+  /// over the messages whose keys wait for an old partition, and likewise returns kBusy.
   LaneMessages::Next next(Lane& lane, std::uint32_t max_count);
   /// Returns the messages to deliver starting at `sequence`. Used for messages that were requeued,
   /// or skipped because their message group was busy. If they have expired, removes them and
@@ -91,6 +92,7 @@ class ShardSettler {
     SettlementBatch messages;
   };
 
+  LaneMessages::Next next_unexpired(Lane& lane, std::uint32_t max_count);
   void dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason);
   void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool at_back);
   void on_requeued(Lane& lane, std::span<const NumberRange> ranges);

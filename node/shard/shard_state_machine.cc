@@ -311,7 +311,9 @@ Lane& ShardStateMachine::lane_of(Queue& queue, QueueId id) {
   SEGUE_CHECK(queue.defined);
   Lane& lane = add_lane(id);
   QueueTable::attach(queue, lane);
-  if (!lane.defined) define_lane(lane, queue.messages.durability(), queue.messages.totals());
+  if (lane.defined) return lane;
+  define_lane(lane, queue.messages.durability(), queue.messages.totals());
+  if (!lane.schedule) lane.messages.await_keys(queue.messages.held().awaited());
   return lane;
 }
 

@@ -1629,7 +1629,7 @@ components:
         reason: {type: string}
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
-                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside]
+                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked]
     Overview:
       type: object
       properties:
@@ -2237,7 +2237,7 @@ components:
         cause:
           enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
                  prefetch_limit, busy_groups, growing, draining]
-        text: {type: string, description: "One sentence, whose wording may change."}
+        text: {type: string, description: "One sentence, or two during a resize. The wording may change."}
         busiest_keys:
           type: array
           description: Empty unless the queue has keys and the user has read permission.

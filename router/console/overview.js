@@ -19,11 +19,12 @@ const ALARMS = {
   copy_set_aside: 'Copy set aside',
   clock_skew: 'Clock skew',
   slow_node: 'Slow node',
+  resize_blocked: 'Resize blocked',
   shard_unavailable: 'Shards unavailable',
   under_replicated: 'Under-replicated',
   etcd: 'etcd problem',
 };
-const WARNINGS = ['clock_skew', 'slow_node', 'under_replicated'];
+const WARNINGS = ['clock_skew', 'resize_blocked', 'slow_node', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(WARNINGS.includes(resource) ? 'warn' : 'bad',

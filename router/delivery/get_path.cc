@@ -121,11 +121,14 @@ void GetPath::finish_partitioned(Get get, v1::Reply answer, SharedBytes body) {
       if (status.has_queue()) answer.mutable_get_ok()->set_remaining(status.queue().ready());
       return get.context.reply(std::move(answer), &body);
     }
-    // New partitions open a moment after the old ones have drained. A client that gets messages
-    // until the queue is empty must not stop in between.
+    // New partitions open a moment after the old ones have drained or reported their keys. A client
+    // that gets messages until the queue is empty must not stop in between.
     const v1::QueueDefinition* const queue = catalog_.state().find_queue(get.partitioned);
     const auto is_busy_parent = [&](const v1::PartitionDescription& part) {
-      return !is_open(*queue, part.partition().id()) && part.ready() + part.unacked() > 0;
+      const std::uint64_t messages = part.ready() + part.unacked();
+      const bool reports_soon = messages <= kMaxRemainingKeys &&
+                                find_remaining_keys(*queue, part.partition().id()) == nullptr;
+      return !is_open(*queue, part.partition().id()) && messages > 0 && !reports_soon;
     };
     if (queue == nullptr || get.retries == 0 || status.queue().ready() == 0 ||
         std::ranges::any_of(status.queue().partitions(), is_busy_parent))

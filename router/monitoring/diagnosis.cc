@@ -163,6 +163,32 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
   return cause(v1::Diagnosis::CAUSE_NONE, "No messages are waiting.");
 }
 
+std::optional<v1::ResizeBlocker> take_resize_blocker(v1::QueueDescription& queue) {
+  const auto blockers = std::exchange(*queue.mutable_resize_blockers(), {});
+  if (blockers.empty()) return std::nullopt;
+  return *std::ranges::max_element(blockers, {}, [](const v1::ResizeBlocker& one) {
+    return std::pair(one.session() != 0, !one.key().empty());
+  });
+}
+
+void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescription& consumer,
+                    v1::Diagnosis& diagnosis) {
+  std::string subject = blocker.has_key() ? "a message without a key" : "an old message";
+  if (!blocker.key().empty()) subject = fmt::format("the key '{}'", printable(blocker.key()));
+  std::string holder = blocker.session() == 0 ? "no consumer" : "a consumer";
+  if (consumer.has_session()) {
+    holder = fmt::format("{}{} on connection {}",
+                         consumer.tag().empty()
+                             ? ""
+                             : fmt::format("the consumer '{}' of ", printable(consumer.tag())),
+                         client_text(consumer.session()), consumer.session().id());
+  }
+  if (diagnosis.cause() == v1::Diagnosis::CAUSE_NONE)
+    diagnosis = cause(v1::Diagnosis::CAUSE_RESIZE, "An old partition is still draining.");
+  *diagnosis.mutable_text() +=
+      fmt::format(" The resize waits for {}, which {} holds.", subject, holder);
+}
+
 void rank_keys(v1::QueueDescription& queue) {
   constexpr int kListedKeys = 5;
   double total = 0;

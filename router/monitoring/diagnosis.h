@@ -1,5 +1,7 @@
 #pragma once
 
+#include <optional>
+
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
@@ -7,6 +9,14 @@ namespace segue::router {
 /// Names the most likely cause of a queue's backlog. `holder` is the consumer that has held
 /// messages for the longest time, and has no session if the user may not see it.
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder);
+
+/// Removes the nodes' reports on draining partitions from `queue`, and returns one of them. Prefers
+/// a message that a consumer holds.
+std::optional<v1::ResizeBlocker> take_resize_blocker(v1::QueueDescription& queue);
+/// Adds a sentence that names the key and the consumer for which a resize waits. `consumer` is
+/// empty if the user may not see it.
+void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescription& consumer,
+                    v1::Diagnosis& diagnosis);
 
 /// Sums each key's messages over the partitions, and keeps the five largest in `busiest_keys`.
 void rank_keys(v1::QueueDescription& queue);

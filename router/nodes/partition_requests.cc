@@ -49,6 +49,7 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
   add_numbers(part, sum);
   add_numbers(part.traffic(), *sum.mutable_traffic());
   sum.mutable_busiest_keys()->MergeFrom(part.busiest_keys());
+  sum.mutable_resize_blockers()->MergeFrom(part.resize_blockers());
   sum.set_consumer_capacity(capacity);
   sum.set_head_age_ms(age_ms);
   sum.set_consumers(std::max(sum.consumers(), part.consumers()));

@@ -161,6 +161,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     if (!node->up) continue;
     description.set_etcd_problem(node->state.etcd_problem());
     description.set_slow_reason(node->state.slow_reason());
+    description.set_resize_ms(node->state.resize_ms());
     description.set_clock_skew_ms(node->clock_skew_ms);
     description.set_pid(node->hello.pid());
     description.set_machine(node->hello.machine());

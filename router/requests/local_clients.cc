@@ -204,11 +204,21 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   const std::vector<const Consumer*> found =
       consumers_of(query.vhost(), query.request().queue_status().name());
   v1::ListConsumersOk page;
+  const SessionId blocking(query.request().queue_status().blocking_session());
+  if (const Session* const session = sessions_.find(blocking); shows(query, session)) {
+    const auto own = std::ranges::max_element(found, {}, [&](const Consumer* one) {
+      return std::pair(one->session == blocking, held_ms(*one));
+    });
+    // A session that has fetched the message with a get has no consumer.
+    v1::ConsumerDescription& blocker = *page.add_consumers();
+    if (own != found.end() && (*own)->session == blocking) blocker = describe(**own);
+    *blocker.mutable_session() = describe(*session);
+  }
   if (found.empty()) return page;
   const Consumer& holder =
       *std::ranges::max(found, {}, [this](const Consumer* one) { return held_ms(*one); });
-  *page.add_consumers() = describe(holder);
-  if (!shows(query, sessions_.find(holder.session))) page.mutable_consumers(0)->clear_session();
+  v1::ConsumerDescription& longest = *page.add_consumers() = describe(holder);
+  if (!shows(query, sessions_.find(holder.session))) longest.clear_session();
   return page;
 }
 

@@ -63,17 +63,25 @@ void QueueRequests::status(const RequestContext& context, const Session& session
 void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply status) {
   v1::Request query;
   query.mutable_queue_status()->set_name(status.queue_status_ok().queue().name());
+  const std::optional<v1::ResizeBlocker> blocker =
+      take_resize_blocker(*status.mutable_queue_status_ok()->mutable_queue());
+  const std::uint64_t blocking = blocker ? blocker->session() : 0;
+  query.mutable_queue_status()->set_blocking_session(blocking);
   peers_.gather(
       context, std::move(query),
-      [context, status](RouterPeers::Replies& replies, const v1::Reply&) mutable {
+      [context, status, blocker, blocking](RouterPeers::Replies& replies,
+                                           const v1::Reply&) mutable {
         v1::ConsumerDescription holder;
+        v1::ConsumerDescription blocking_consumer;
         for (const auto& [router, reply] : replies) {
           for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
             if (consumer.held_ms() > holder.held_ms()) holder = consumer;
+            if (blocking != 0 && consumer.session().id() == blocking) blocking_consumer = consumer;
           }
         }
         v1::QueueDescription& queue = *status.mutable_queue_status_ok()->mutable_queue();
         *queue.mutable_diagnosis() = diagnose(queue, holder);
+        if (blocker) explain_resize(*blocker, blocking_consumer, *queue.mutable_diagnosis());
         rank_keys(queue);
         context.reply(std::move(status));
       });

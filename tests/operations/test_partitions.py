@@ -167,10 +167,13 @@ def test_new_partitions_wait_for_the_backlog_of_their_keys_across_a_restart(clus
     eventually(lambda: status(cluster, "k").get("messages") == len(sent))
     taker = consumer(cluster, 1000)
     received = take(taker, len(KEYS), ack=False)
+    assert not pending(taker, "k")
     taker.ack(len(KEYS) - 1, multiple=True)
+    received += take(taker, 2 * (len(KEYS) - 1))
+    assert KEYS[-1] not in map(key_of, bodies(received[len(KEYS):]))
     assert not pending(taker, "k") and states(cluster) == [(4, "waiting")] * 4 + [(1, "draining")]
     taker.ack(len(KEYS))
-    assert by_key(bodies(received + take(taker, 2 * len(KEYS)))) == by_key(sent)
+    assert by_key(bodies(received + take(taker, 2))) == by_key(sent)
     eventually(lambda: states(cluster) == [(2, "open")] * 2)
 
 

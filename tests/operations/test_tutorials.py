@@ -13,9 +13,8 @@ from cluster import BIN, SOURCE, TIMEOUT, eventually
 
 BLOCK = re.compile(r"^(?:<!-- file: (\S+) -->\n)?```([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
-# The values that "Scale one queue" says can differ. Positions count only as early (below 100) or late.
-VARYING = [(r"shard \d+ on node n\d", "shard N"), (r" +\d+  n\d ", " N "), (r"delivery \d\d?\b", "delivery early"),
-           (r"delivery 1\d\d\b", "delivery after the backlog")]
+# The values that "Scale one queue" says can differ. Positions below 100 count only as early.
+VARYING = [(r"shard \d+ on node n\d", "shard N"), (r" +\d+  n\d ", " N "), (r"delivery \d\d?\b", "delivery early")]
 
 
 class Terminals:

@@ -346,6 +346,8 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (!node.slow_reason().empty()) {
       out += fmt::format("\nNode {}: {}", printable(node.id()), printable(node.slow_reason()));
     }
+    if (const std::string problem = resize_problem(node); !problem.empty())
+      out += fmt::format("\nNode {}: {}", printable(node.id()), problem);
     if (node.quarantined() == 0) continue;
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
@@ -399,7 +401,7 @@ void write_nodes(JsonWriter& json, const v1::ClusterStatusOk& cluster) {
     json.field("catalog_leader", node.id() == cluster.catalog_leader());
     if (const auto bytes = shard_bytes_on(cluster, node.id())) json.field("bytes", *bytes);
     json.field("clock_skew_ms", node.clock_skew_ms());
-    json.field("slow_reason", node.slow_reason());
+    json.field("slow_reason", node.slow_reason()).field("resize_ms", node.resize_ms());
     json.field("catalog_diverged", node.catalog_diverged()).key("set_aside_shards").begin_array();
     for (const std::uint32_t shard : node.set_aside_shards()) json.value(shard);
     json.end_array();

@@ -1,5 +1,6 @@
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
@@ -138,6 +139,8 @@ std::string kind_of(const client::QueueDescription& queue) {
   if (queue.auto_delete) kind += ", auto-delete";
   if (!queue.partitions.empty())
     kind += ", " + counted(queue.partitions.front().count, "partition");
+  if (std::ranges::count(queue.partitions, "draining", &client::PartitionDescription::state) > 0)
+    kind += ", resizing";
   if (queue.paused) kind += ", paused";
   return kind;
 }

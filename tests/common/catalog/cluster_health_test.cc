@@ -37,6 +37,15 @@ TEST(ClusterHealth, TakesTheKindOfAnAlarmFromTheNodeAndNotFromItsText) {
   EXPECT_TRUE(healthy(cluster));
 }
 
+TEST(ClusterHealth, ReportsAResizeOnceItHasBeenBlockedForMinutes) {
+  auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      catalog_available: true nodes {id: 'n1' connected: true resize_ms: 119000})");
+  EXPECT_TRUE(alarms_of(cluster).empty());
+  cluster.mutable_nodes(0)->set_resize_ms(120'000);
+  EXPECT_EQ(alarms_of(cluster).at(0).kind, v1::ALARM_RESIZE_BLOCKED);
+  EXPECT_FALSE(degraded(cluster)) << "one tenant's long job must not hold up a rolling restart";
+}
+
 TEST(ClusterHealth, CountsTheReplicasOfADeadNodeThatLeadsNothing) {
   const auto cluster = text_proto<v1::ClusterStatusOk>(R"(
       catalog_available: true nodes {id: 'n1'}
