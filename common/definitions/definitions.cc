@@ -10,6 +10,7 @@
 #include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 #include "common/text/json_output.h"
 
@@ -228,6 +229,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
   };
   // Queues precede the policies, which may name them as dead-letter targets. But a queue starts
   // with the partitions of a policy only if that policy exists already.
+  // Streams follow the policies too, which may set a longer retention than their arguments.
   Policies partitioning;
   for (const auto& [key, policy] : definitions.policies) {
     if (sets_partitions(policy)) partitioning.set(policy);
@@ -236,7 +238,8 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
   for (const auto& [key, queue] : definitions.queues) {
     Policies::Matches matches;
     partitioning.match(policy_target(queue), key.first, key.second, matches);
-    matches.policies.empty() ? add_queue(queue) : after_policies.push_back(&queue);
+    matches.policies.empty() && !is_stream(queue) ? add_queue(queue)
+                                                  : after_policies.push_back(&queue);
   }
   // Create the highest policies first, so that a lower one never applies to an exempted queue. An
   // operator policy comes last, because it may rely on a policy's dead-letter exchange.

@@ -17,6 +17,7 @@ namespace {
 constexpr std::string_view kArgumentPrefix = "x-";
 
 /// Arguments that are limits. If both the queue and a policy set one, the lower value wins.
+/// A stream's retention is an exception; see overrules().
 constexpr std::array kLimits = {&kConsumerTimeout, &kDeliveryLimit, &kExpires, &kMaxLength,
                                 &kMaxLengthBytes,  &kMessageTtl,    &kMaxAge};
 
@@ -38,10 +39,18 @@ constexpr std::array kStorageHints = {
 constexpr std::string_view kMirroringPrefix = "ha-";
 constexpr QueueArgument kAlternateExchangeKey{kAlternateExchange, QueueArgument::Kind::kName};
 
-constexpr std::string_view kOperatorKeys[] = {
-    "delivery-limit",       "expires",          "max-in-memory-bytes", "max-in-memory-length",
-    "max-length",           "max-length-bytes", "message-ttl",         "overflow",
-    "queue-master-locator", "queue-version",    "target-group-size"};
+constexpr std::string_view kOperatorKeys[] = {"delivery-limit",
+                                              "expires",
+                                              "max-age",
+                                              "max-in-memory-bytes",
+                                              "max-in-memory-length",
+                                              "max-length",
+                                              "max-length-bytes",
+                                              "message-ttl",
+                                              "overflow",
+                                              "queue-master-locator",
+                                              "queue-version",
+                                              "target-group-size"};
 
 Status refused(std::string text) {
   return Status(Code::kPreconditionFailed, std::move(text));
@@ -119,6 +128,7 @@ bool is_lower_limit(const v1::FieldValue& one, const v1::FieldValue& other) {
 struct PolicySetting {
   const v1::FieldValue* value = nullptr;
   const v1::PolicyDefinition* policy = nullptr;
+  bool in_ordinary_policy = false;  // an ordinary policy sets the key, perhaps to a higher value
 };
 
 /// Returns the settings of the matching policies, by key. An operator policy wins, unless the
@@ -138,6 +148,7 @@ std::map<std::string_view, PolicySetting> combined_settings(const Policies::Matc
         is_lower_limit(*setting.value, *at->second.value)) {
       at->second = setting;
     }
+    at->second.in_ordinary_policy = true;
   }
   return combined;
 }
@@ -147,6 +158,9 @@ bool overrules(const PolicySetting& setting, const v1::QueueDefinition& queue,
                const QueueArgument& argument) {
   const v1::FieldValue* own = value_of(queue, argument);
   if (own == nullptr) return true;
+  // A policy replaces a stream's retention, as in RabbitMQ. An operator policy only caps it.
+  const bool is_retention = &argument == &kMaxAge || &argument == &kMaxLengthBytes;
+  if (is_retention && is_stream(queue) && setting.in_ordinary_policy) return true;
   // An older policy could not override "unlimited" in an older queue.
   if (own->int_value() < 0 && !setting.policy->no_inherit() && !queue.default_delivery_limit()) {
     return false;
@@ -315,6 +329,7 @@ std::string identity_of(const Policies::Matches& matches) {
     append_le(identity, static_cast<std::uint32_t>(value.size()));
     identity += value;
     identity += setting.policy->no_inherit() ? '1' : '0';
+    identity += setting.in_ordinary_policy ? '1' : '0';
   }
   return identity;
 }

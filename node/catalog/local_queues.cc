@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 
 namespace segue::node {
@@ -133,14 +134,27 @@ void LocalQueues::add(const v1::QueueDefinition& queue) {
   const QueueId id(queue.id());
   const bool was_added = queues_[id].has_value();
   if (!match(queue, kMatchingBudget)) {
-    // The queue keeps its earlier policies until then.
     pending_[queue.vhost()].queues.push_back(id);
+    if (is_stream(queue)) {
+      // Suspend its retention until then, because a new policy may have lengthened it.
+      queues_[id].reset();
+      return parts_.add(before_policies(queue));
+    }
+    // The queue keeps its earlier policies until then.
     if (!was_added && !matches_.contains(id)) {
       if (parts_.has_state(id)) catch_up(id);
       return;
     }
   }
   define(queue);
+}
+
+void LocalQueues::update_streams() {
+  if (pending_.empty()) return;
+  for (const auto& [id, identity] : queues_) {
+    const v1::QueueDefinition* queue = state_.find_queue(id);
+    if (queue != nullptr && is_stream(*queue)) add(*queue);
+  }
 }
 
 void LocalQueues::define(const v1::QueueDefinition& queue) {

@@ -52,6 +52,9 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   void catch_up(QueueId queue) override;
   /// Like catch_up(), but gives up and returns false once this loop iteration's budget is used.
   bool try_catch_up(QueueId queue);
+  /// Applies the current policies to the served streams, or suspends their retention until step()
+  /// does. Call before retention begins, because the node may have missed policies while down.
+  void update_streams();
   void describe(QueueId queue, v1::QueueDescription& to) const override;
   /// Renews the budget and applies policies to a few more queues, taking turns among the virtual
   /// hosts. Call once per loop iteration.

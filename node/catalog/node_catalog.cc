@@ -109,6 +109,7 @@ void NodeCatalog::on_caught_up() {
   }
   loaded_ = true;
   definitions_due_ = parts_.clock.now() + kDefinitionsWindow;
+  queues_->update_streams();
   parts_.memory.end_of_catalog_load();
 }
 

@@ -117,6 +117,65 @@ def test_a_new_age_limit_applies_to_the_stored_messages_and_their_own_ttl_does_n
     assert offsets(take(channel, 1)) == [3000]
 
 
+@pytest.mark.parametrize("fault", [None, *FAULTS])
+def test_a_policy_lengthens_the_retention(make_cluster, fault):
+    cluster = cluster_for(fault, make_cluster)
+    cluster.segue("policy", "set", "p", "--pattern", "^s$", "max-age=7D", "max-length-bytes=1000000")
+    declare(cluster, {"x-max-age": "1s", "x-max-length-bytes": 10_000})
+    publish(cluster, "s", numbered(range(60), 1000))
+    next_second(), next_second()
+    if fault:
+        interrupt(cluster, "s", fault)
+    assert status(cluster, "s")["messages"] == 60
+    cluster.segue("policy", "delete", "p")
+    eventually(lambda: status(cluster, "s")["messages"] == 0)
+
+
+def test_an_operator_policy_only_caps_the_retention(cluster):
+    def kept():
+        publish(cluster, "s", numbered(range(60), 1000))
+        return status(cluster, "s")["messages"]
+
+    def cap(definition):
+        cluster.api("PUT", "operator-policies/%2F/cap", {"pattern": "^s$", "definition": definition})
+
+    declare(cluster, {"x-max-length-bytes": 10_000})
+    cap({"max-length-bytes": 30_000})
+    eventually(lambda: kept() == 10)
+    cluster.segue("policy", "set", "p", "--pattern", "^s$", "max-age=7D", "max-length-bytes=1000000")
+    eventually(lambda: kept() == 30)
+    cap({"max-age": "1s"})
+    eventually(lambda: status(cluster, "s")["messages"] == 0)
+
+
+def test_a_node_applies_the_policies_that_it_missed_before_any_retention(cluster, tmp_path):
+    # A node applies a policy to a limited number of queues at a time, in the order of their names.
+    path = tmp_path / "definitions.json"
+    path.write_text(json.dumps({"queues": [{"name": f"a{n}", "vhost": "/", "durable": True} for n in range(2000)]}))
+    cluster.segue("definitions", "import", path)
+    channel = open_channel(cluster)
+    name = next(name for name in map("s{}".format, range(99))
+                if channel.declare(name, arguments=STREAM) and status(cluster, name)["node"] == "n2")
+    publish(cluster, name, numbered(range(10), 1000))
+    cluster.stop("n2")
+    # The update takes effect, although the command fails to get the stream's counts from its node.
+    refusal(cluster, "queue", "declare", name, "--update", "-a", "x-queue-type=stream", "-a", "x-max-length-bytes=1000")
+    cluster.segue("policy", "set", "p", "--pattern", "^s", "max-length-bytes=1000000")
+    cluster.start("n2")
+    eventually(lambda: status(cluster, name).get("effective_policy_definition"))
+    stream = status(cluster, name)
+    assert (stream["arguments"]["x-max-length-bytes"], stream["messages"]) == (1000, 10)
+
+
+def test_an_import_sets_policies_before_it_declares_streams(cluster, tmp_path):
+    path = tmp_path / "definitions.json"
+    path.write_text(json.dumps({
+        "queues": [{"name": "s", "vhost": "/", "durable": True, "arguments": STREAM | {"x-max-age": "1s"}}],
+        "policies": [{"name": "p", "vhost": "/", "pattern": "^s$", "definition": {"max-age": "7D"}}]}))
+    output = cluster.segue("definitions", "import", path, "--dry-run")
+    assert output.index("+ policy 'p'") < output.index("+ queue 's'")
+
+
 def test_a_reader_gets_no_expired_message_from_the_cache(cluster):
     declare(cluster)
     publish(cluster, "s", numbered(range(3000), 1000))
