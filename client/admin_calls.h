@@ -32,6 +32,7 @@ inline bool is_repeatable(const v1::Request& request) {
     case v1::Request::kExchangeDelete:
     case v1::Request::kCancelDelayed:
     case v1::Request::kRemoveMessage:
+    case v1::Request::kChangePosition:
     case v1::Request::kCloseSession:
       return false;
     default:

@@ -24,6 +24,20 @@ constexpr std::size_t kImmediateSettleRanges = 64;
 /// Above this many unfinished ranges, a consumer may queue only two per unsettled delivery: one to
 /// extend it and one to settle it. Repeating requests could otherwise fill the memory.
 constexpr std::size_t kMaxSettleBacklog = 64 << 10;
+/// A requeue holds a named reader's position until the reader has processed a message this far past
+/// those that it had been sent. No reader that is stopping gets so far.
+constexpr std::uint64_t kRequeueHoldOffsets = 1000;
+
+/// Updates the holds on a stream reader's position for the settled deliveries `runs`.
+void update_holds(StreamCursor& cursor, const std::vector<Unacked::Run>& runs,
+                  v1::Outcome outcome) {
+  if (runs.empty()) return;
+  if (outcome == v1::OUTCOME_ACK || outcome == v1::OUTCOME_REJECT) {
+    cursor.holds.on_processed(Sequence{runs.back().sequences().last});
+  } else {
+    cursor.holds.add({runs.front().first, cursor.next.next(kRequeueHoldOffsets)});
+  }
+}
 
 }  // namespace
 
@@ -91,14 +105,19 @@ bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget)
 }
 
 void SettleHandler::store_position(const Consumer& consumer, Work& work) {
-  const StreamCursor& cursor = *consumer.stream();
+  StreamCursor& cursor = *consumer.stream();
   Queue* const stream = queues_.find_queue(consumer.queue_id());
   if (stream == nullptr || cursor.terms.reader().empty() || cursor.has_skipped || cursor.search_end)
     return;
+  // The late settlements of a cancelled consumer must not undo a reset or a deletion.
+  const auto current = stream->positions->find(cursor.terms.reader());
+  const Sequence stored = current == stream->positions->end() ? Sequence{} : current->second;
+  if (consumer.stopped() && stored != cursor.stored) return;
   const auto& unacked = consumer.unacked().by_number();
+  cursor.stored = unacked.empty() ? cursor.next : unacked.begin()->second.first;
+  if (const auto hold = cursor.holds.combined()) cursor.stored = std::min(cursor.stored, hold->at);
   work.shard = &shards_.of(*stream);
-  work.shard->leader.store_position(*stream, cursor.terms.reader(),
-                                    unacked.empty() ? cursor.next : unacked.begin()->second.first);
+  work.shard->leader.store_position(*stream, cursor.terms.reader(), cursor.stored);
 }
 
 bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& budget) {
@@ -145,6 +164,7 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
   std::vector<Unacked::Run> runs;
   const std::size_t ranges_before = consumer.unacked().ranges();
   work.settled += subscriptions_.take(consumer, numbers, budget, runs);
+  if (consumer.stream() != nullptr) update_holds(*consumer.stream(), runs, tags.outcome);
   settle_runs(runs, work);
   consumer.trim_ack_deadlines();
 

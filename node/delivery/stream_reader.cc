@@ -24,15 +24,30 @@ bool find_start(StreamCache& cache, const Queue& stream, StreamCursor& cursor) {
   return true;
 }
 
-}  // namespace
-
-StreamCursor open_cursor(const Queue& stream, const v1::StreamTerms& terms) {
+/// Returns a cursor at the start that `terms` specify.
+StreamCursor cursor_at_start(const Queue& stream, const v1::StreamTerms& terms) {
   const Sequence end = stream.messages.window().end();
-  const auto stored = stream.positions->find(terms.reader());
-  if (stored != stream.positions->end() && !terms.resumes()) return {terms, stored->second};
   if (terms.has_offset()) return {terms, sequence_at(terms.offset())};
   if (terms.has_time_ms()) return {terms, Sequence{1}, end};
   return {terms, terms.last() && end > Sequence{1} ? Sequence{end.value - 1} : end};
+}
+
+}  // namespace
+
+StreamCursor open_cursor(const Queue& stream, const v1::StreamTerms& terms) {
+  const auto stored = stream.positions->find(terms.reader());
+  if (stored == stream.positions->end()) return cursor_at_start(stream, terms);
+  StreamCursor cursor =
+      terms.resumes() ? cursor_at_start(stream, terms) : StreamCursor{terms, stored->second};
+  cursor.stored = stored->second;
+  if (terms.hold().first() != 0) {
+    cursor.holds.add({Sequence{terms.hold().first()}, Sequence{terms.hold().last()}});
+  } else if (!terms.has_hold() && cursor.stored < cursor.next) {
+    // The reader may still have unprocessed deliveries from before a failure, which this node does
+    // not know. It is past them once it processes a new one.
+    cursor.holds.add({cursor.stored, cursor.next});
+  }
+  return cursor;
 }
 
 StreamRead read_stream(StreamCache& cache, const Queue& stream, StreamCursor& cursor,

@@ -182,13 +182,15 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
     return refuse(peer, number, queue->display_name(),
                   Status(Code::kPreconditionFailed,
                          fmt::format("stream {} has {} and no room for another; reuse a consumer "
-                                     "tag, or omit x-stream-automatic-offset-tracking",
+                                     "tag, or free a position with `segue position delete`",
                                      queue->display_name(),
                                      counted(queue->positions->size(), "stored position"))));
   }
   Consumer& consumer = add(peer, number, *queue, terms);
-  if (is_new_reader && consumer.stream() != nullptr && !consumer.stream()->search_end)
-    shards_.of(*queue).leader.store_position(*queue, reader, consumer.stream()->next);
+  if (is_new_reader && consumer.stream() != nullptr && !consumer.stream()->search_end) {
+    consumer.stream()->stored = consumer.stream()->next;
+    shards_.of(*queue).leader.store_position(*queue, reader, consumer.stream()->stored);
+  }
   if (queue->auto_delete) shards_.of(*queue).leader.note_consumer(*queue);
   if (consumer.in_line_of() != nullptr) {
     offer_active(*queue);

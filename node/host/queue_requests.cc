@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/utf8.h"
 #include "common/protocol/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
@@ -115,9 +116,32 @@ std::uint64_t max_lag(const Queue& queue) {
   return end.value - std::max(slowest, std::min(queue.messages.cursor(), end)).value;
 }
 
+/// Sets `stream.readers` to one page of stored positions, whose names follow `after`.
+void list_readers(const Queue& queue, const std::string& after, v1::StreamDescription& stream) {
+  constexpr std::size_t kMaxListedReaders = 100;
+  stream.clear_readers();
+  for (auto at = queue.positions->upper_bound(after);
+       at != queue.positions->end() && stream.readers().size() < kMaxListedReaders; ++at) {
+    (*stream.mutable_readers())[at->first] = offset_of(at->second);
+  }
+}
+
+/// Fails unless the stored position of `reader` exists and may be changed.
+Status check_position_change(const Queue& queue, const std::string& reader) {
+  const std::string object =
+      fmt::format("reader {} of queue {}", in_quotes(reader), queue.display_name());
+  if (!queue.positions->contains(reader))
+    return Status(Code::kNotFound, object + " has no stored position");
+  const auto is_reader = [&](const auto& entry) {
+    return entry.second->stream()->terms.reader() == reader;
+  };
+  if (!queue.readers || std::ranges::none_of(queue.readers->consumers, is_reader)) return {};
+  return Status(Code::kPreconditionFailed,
+                object + " is connected and would overwrite its position; stop it first");
+}
+
 void describe_stream(const Queue& queue, const storage::MessageStore& disk,
                      v1::StreamDescription& stream) {
-  constexpr std::size_t kMaxListedReaders = 100;
   const Sequence end = queue.messages.window().end();
   stream.set_first_offset(offset_of(queue.messages.oldest_ready(disk).value_or(end)));
   stream.set_next_offset(offset_of(end));
@@ -128,10 +152,7 @@ void describe_stream(const Queue& queue, const storage::MessageStore& disk,
           return entry.second->in_ring() && entry.second->stream()->next < end;
         })));
   }
-  for (const auto& [reader, position] : *queue.positions) {
-    if (stream.readers().size() == kMaxListedReaders) break;
-    (*stream.mutable_readers())[reader] = offset_of(position);
-  }
+  list_readers(queue, "", stream);
 }
 
 void add_discards(const DiscardCounts& discards, v1::QueueDescription& description) {
@@ -203,10 +224,15 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       return cancel_delayed(peer, request, *queue);
     case v1::QueueRequest::kRemoveMessage:
       return remove_message(peer, request, *queue);
+    case v1::QueueRequest::kChangePosition:
+      return change_position(peer, request, *queue);
     case v1::QueueRequest::kStatus:
       if (request.status().declared()) unused_.touch(*queue);
       reply.set_deleting(queue->deleting);
       describe(*queue, *reply.mutable_queue());
+      if (const std::string& after = request.status().readers_after();
+          queue->settings.stream && !after.empty())
+        list_readers(*queue, after, *reply.mutable_queue()->mutable_stream());
       if (request.status().diagnose()) {
         queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
         census_.describe(*queue, *reply.mutable_queue());
@@ -347,6 +373,20 @@ void QueueRequests::remove_message(PeerId peer, const v1::QueueRequest& request,
   queues_.note_memory(*lane);
   settler.reply_after_removals(std::move(answer),
                                queue.messages.durability() == QueueDurability::kSync);
+}
+
+void QueueRequests::change_position(PeerId peer, const v1::QueueRequest& request, Queue& queue) {
+  DeferredQueueReply answer{peer, {}};
+  answer.reply.set_request_id(request.request_id());
+  const v1::ChangePosition& wanted = request.change_position();
+  const Sequence position =
+      wanted.has_offset() ? std::min(sequence_at(wanted.offset()), queue.messages.window().end())
+                          : Sequence{0};
+  ShardLeader& leader = shards_.of(queue).leader;
+  Status status = check_position_change(queue, wanted.reader());
+  if (status) status = leader.change_position(queue, wanted.reader(), position);
+  if (!status) *answer.reply.mutable_error() = status_error(status, queue.display_name());
+  leader.reply_after_commit(std::move(answer));
 }
 
 void QueueRequests::check_delete(const v1::QueueDelete& conditions, Queue& queue,

@@ -54,6 +54,7 @@ class QueueRequests {
   bool advance_purge(Purge& purge, std::size_t& budget);
   void cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue);
   void remove_message(PeerId peer, const v1::QueueRequest& request, Queue& queue);
+  void change_position(PeerId peer, const v1::QueueRequest& request, Queue& queue);
   /// Answers a request about the entire node. Returns false if it is of another kind.
   bool answer_for_node(const v1::QueueRequest& request, v1::QueueReply& reply);
   void check_delete(const v1::QueueDelete& conditions, Queue& queue, v1::QueueReply& reply);

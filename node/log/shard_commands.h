@@ -85,7 +85,7 @@ struct DeliveryMarkCommand {
   bool had_consumer = false;
   /// If `reader` is not empty, stores the position of this named reader of a stream.
   std::string reader{};
-  Sequence position{};
+  Sequence position{};  // 0 deletes the stored position
 };
 
 struct DeadRanges {

@@ -107,6 +107,15 @@ struct Queue : Lane {
   Lazy<DiscardCounts> discards;
   Lazy<std::map<std::string, Sequence>> positions;  // of a stream's named readers
 
+  /// Stores the position of a named reader, or deletes it if `position` is 0.
+  void set_position(const std::string& reader, Sequence position) {
+    if (position == Sequence{0}) {
+      positions.edit().erase(reader);
+    } else {
+      positions.edit()[reader] = position;
+    }
+  }
+
   /// The lane that delivers next, and the most messages that it may deliver before another lane
   /// does.
   struct Turn {

@@ -122,6 +122,13 @@ void ShardLeader::store_position(Queue& stream, const std::string& reader, Seque
   }
 }
 
+Status ShardLeader::change_position(Queue& stream, const std::string& reader, Sequence position) {
+  ShardCommand command(DeliveryMarkCommand{stream.messages.id(), {}, false, reader, position});
+  SEGUE_RETURN_IF_ERROR(propose(command, true));
+  stream.set_position(reader, position);
+  return {};
+}
+
 void ShardLeader::propose_mark(Lane& lane) {
   // The delivery mark is the highest sequence number that the queue may deliver. To keep log writes
   // rare, set it up to kMarkStep messages ahead of the delivery position. Raise it again once half

@@ -75,6 +75,9 @@ class ShardLeader {
   LogIndex propose_sync(const Queue& queue);
   /// Stores the position of a stream's named reader, and logs it without a sync.
   void store_position(Queue& stream, const std::string& reader, Sequence position);
+  /// Like store_position(), but logs with a sync, and deletes the position if `position` is 0.
+  /// Fails and changes nothing if the log is full.
+  Status change_position(Queue& stream, const std::string& reader, Sequence position);
   /// Deletes the sub-queue `lane` and its files, and logs the deletion.
   ///
   /// The priority 0 sub-queue represents the whole queue, so deleting it also deletes the other

@@ -572,7 +572,7 @@ void ShardStateMachine::apply(const DeliveryMarkCommand& command) {
   if (!command.reader.empty()) {
     // The leader has stored the position when it proposed the command, and may have a newer one.
     if (following() && lane->as_queue() != nullptr)
-      lane->as_queue()->positions.edit()[command.reader] = command.position;
+      lane->as_queue()->set_position(command.reader, command.position);
     return;
   }
   lane->messages.apply_mark(command.mark);

@@ -363,6 +363,27 @@ paths:
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/positions/{reader}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+      - {$ref: "#/components/parameters/reader"}
+    put:
+      summary: Reset the stored position of a stream's named reader
+      description: Returns 400 while the reader is connected, and 404 if it has no position.
+      requestBody:
+        content:
+          application/json:
+            schema: {type: object, required: [offset], properties: {offset: {type: integer, minimum: 0}}}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete the stored position of a stream's named reader
+      description: Returns 400 while the reader is connected, and 404 if it has no position.
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
   /queues/{vhost}/{queue}/bindings:
     parameters:
       - {$ref: "#/components/parameters/vhost"}
@@ -1197,6 +1218,11 @@ components:
       schema: {type: string}
     queue:
       name: queue
+      in: path
+      required: true
+      schema: {type: string}
+    reader:
+      name: reader
       in: path
       required: true
       schema: {type: string}

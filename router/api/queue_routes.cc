@@ -187,6 +187,23 @@ Reply purge_queue(Call& call) {
   return change(call, request);
 }
 
+/// Resets a reader's position to the offset in the body, or deletes the position.
+Reply change_position(Call& call, bool resets) {
+  v1::Request request;
+  v1::ChangePosition& position = *request.mutable_change_position();
+  position.set_queue(call["queue"]);
+  position.set_reader(call["reader"]);
+  if (resets) {
+    SEGUE_ASSIGN_OR_RETURN(body, call.body());
+    const JsonValue* const value = find_member(body, "offset");
+    const auto* const offset = value == nullptr ? nullptr : as_integer(*value);
+    if (offset == nullptr || *offset < 0)
+      return bad_request("offset must be 0 or a higher integer");
+    position.set_offset(static_cast<std::uint64_t>(*offset));
+  }
+  return change(call, request);
+}
+
 Reply pause_queue(Call& call, bool paused) {
   v1::Request request;
   request.mutable_queue_declare()->set_name(call["queue"]);
@@ -207,6 +224,10 @@ Routes queue_routes() {
       {"PUT", "queues/{vhost}/{queue}/paused", [](Call& call) { return pause_queue(call, true); }},
       {"DELETE", "queues/{vhost}/{queue}/paused",
        [](Call& call) { return pause_queue(call, false); }},
+      {"PUT", "queues/{vhost}/{queue}/positions/{reader}",
+       [](Call& call) { return change_position(call, true); }},
+      {"DELETE", "queues/{vhost}/{queue}/positions/{reader}",
+       [](Call& call) { return change_position(call, false); }},
       {"DELETE", "queues/{vhost}/{queue}/contents", purge_queue}};
 }
 

@@ -382,6 +382,8 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();
     case v1::Request::kRemoveMessage:
       return rights.queue(Right::kRead, request.remove_message().queue()).status();
+    case v1::Request::kChangePosition:
+      return rights.queue(Right::kRead, request.change_position().queue()).status();
     case v1::Request::kTrace:
       return rights.role(kMonitoringTag, "tracing messages");
     case v1::Request::kExplainRoute:

@@ -95,7 +95,7 @@ class ShardLeaders::Replicated final : public Leadership {
     // A leader that failed may have executed the request. Repeating one that removes messages would
     // hide from the client what the first attempt did.
     return !request.has_purge() && !request.has_cancel_delayed() && !request.has_remove_message() &&
-           !request.get().no_ack();
+           !request.has_change_position() && !request.get().no_ack();
   }
 
   std::string catalog_leader(const std::string&, const Node* connected) const override {

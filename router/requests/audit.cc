@@ -71,6 +71,12 @@ std::optional<std::string> audited_object(const v1::Request& request) {
       return std::to_string(request.close_session().session());
     case v1::Request::kQueuePurge:
       return request.queue_purge().name();
+    case v1::Request::kChangePosition: {
+      const v1::ChangePosition& change = request.change_position();
+      return fmt::format(
+          "{}, reader {}, {}", change.queue(), change.reader(),
+          change.has_offset() ? fmt::format("offset {}", change.offset()) : "deleted");
+    }
     case v1::Request::kQueueDeclare:
       if (request.queue_declare().has_paused()) {
         return request.queue_declare().name() +
@@ -182,6 +188,7 @@ v1::ClusterEvent AuditRecord::event() const {
       {"exchange_delete", "deleted exchange"},
       {"queue_delete", "deleted queue"},
       {"queue_purge", "purged queue"},
+      {"change_position", "changed a position in stream"},
       {"queue_declare", "changed queue"},
       {"close_session", "closed connection"},
       {"node_backup", "controlled a backup:"},
@@ -202,7 +209,7 @@ v1::ClusterEvent AuditRecord::event() const {
   event.set_user(user);
   event.set_by_administrator(by_administrator);
   if (action.starts_with("queue_") || action.starts_with("exchange_") ||
-      action.ends_with("_policy"))
+      action.ends_with("_policy") || action == "change_position")
     event.set_vhost(vhost);
   return event;
 }

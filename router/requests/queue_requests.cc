@@ -45,6 +45,7 @@ void QueueRequests::status(const RequestContext& context, const Session& session
                                                                   session.principal(), **queue);
   v1::QueueRequest query;
   query.mutable_status()->set_diagnose(shows_keys);
+  query.mutable_status()->set_readers_after(request.readers_after());
   send(**queue, std::move(query), {},
        [this, context, request, description = lookup_.describe(**queue)](v1::QueueReply& answer,
                                                                          const SharedBytes&) {
@@ -132,6 +133,16 @@ void QueueRequests::cancel_delayed(const RequestContext& context,
           [](v1::QueueReply& answer, v1::Reply& reply) {
             reply.mutable_cancel_delayed_ok()->set_cancelled(answer.purged());
           });
+}
+
+void QueueRequests::change_position(const RequestContext& context,
+                                    const v1::ChangePosition& request) {
+  const auto queue = lookup_.usable(context, request.queue());
+  if (!queue) return context.fail(queue.status(), request.queue());
+  v1::QueueRequest query;
+  *query.mutable_change_position() = request;
+  forward(context, **queue, std::move(query), {.wait_for_node = true},
+          [](v1::QueueReply&, v1::Reply&) {});
 }
 
 void QueueRequests::segments(const RequestContext& context, const v1::ListSegments& request) {

@@ -22,6 +22,7 @@ class QueueRequests {
   void remove_message(const RequestContext& context, const v1::RemoveMessage& request);
   void browse(const RequestContext& context, const v1::Browse& request);
   void cancel_delayed(const RequestContext& context, const v1::CancelDelayed& request);
+  void change_position(const RequestContext& context, const v1::ChangePosition& request);
   void segments(const RequestContext& context, const v1::ListSegments& request);
   void collect_garbage(const RequestContext& context, const v1::CollectGarbage& request);
   /// `name` differs from the request's queue only for direct reply-to.

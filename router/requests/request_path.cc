@@ -162,6 +162,8 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       return handlers_.traces.collect(context, request.trace());
     case v1::Request::kRemoveMessage:
       return handlers_.queues.remove_message(context, request.remove_message());
+    case v1::Request::kChangePosition:
+      return handlers_.queues.change_position(context, request.change_position());
     case v1::Request::OPERATION_NOT_SET:
       break;
   }

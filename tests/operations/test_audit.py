@@ -6,7 +6,7 @@ import pytest
 from pika import spec
 
 from amqp_client import Closed, Connection, properties
-from cluster import TIMEOUT
+from cluster import TIMEOUT, eventually
 
 ADMIN, EVE, BOB = ("admin", "admin"), ("eve", "eve"), ("bob", "bob")
 
@@ -46,6 +46,18 @@ def test_records_reads_once_per_session(cluster, connect):
     channel.call(spec.Basic.Consume(queue="payroll"))
     expect(cluster, "audit_read", "admin", "consume", "payroll", "amqp")
     assert cluster.log("r1").count("action=get object=payroll protocol=amqp") == 1
+
+
+def test_records_changes_of_a_stored_position(cluster):
+    cluster.segue("queue", "declare", "s", "-a", "x-queue-type=stream")
+    cluster.segue("consume", "s", "--reader", "me", "--until-empty")
+    eventually(lambda: cluster.get("queues/%2F/s")["consumers"] == 0)
+    cluster.api("DELETE", "queues/%2F/s/positions/me", login=EVE, status=401)
+    cluster.wait_for_log("r1", "event=audit_refused user=eve .*action=change_position ")
+    cluster.segue("position", "reset", "s", "me", "--to", 0)
+    cluster.segue("position", "delete", "s", "me")
+    for change in "offset 0", "deleted":
+        cluster.wait_for_log("r1", f'event=audit_change user=admin .*=change_position object="s, reader me, {change}"')
 
 
 def test_records_refusals(cluster, connect):

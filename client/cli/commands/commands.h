@@ -23,6 +23,7 @@ CommandEntry cluster_apply_command();
 CommandEntry cluster_recover_command();
 std::vector<CommandEntry> queue_commands();
 CommandEntry cancel_delayed_command();
+std::vector<CommandEntry> position_commands();
 std::vector<CommandEntry> exchange_commands();
 std::vector<CommandEntry> binding_commands();
 std::vector<CommandEntry> policy_commands();

@@ -12,6 +12,7 @@ std::vector<CommandEntry> all_commands() {
       connection_commands(),
       queue_commands(),
       {purge_command("queue purge"), cancel_delayed_command()},
+      position_commands(),
       exchange_commands(),
       binding_commands(),
       policy_commands(),
