@@ -87,6 +87,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       return {};
     case v1::PeerFrame::kCatalogApplied:
       parts_.catalog.feed().on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
+      if (frame.catalog_applied().has_vouched_index())
+        parts_.catalog.on_vouched(CatalogIndex(frame.catalog_applied().vouched_index()));
       return {};
     case v1::PeerFrame::kTransfer:
       parts_.placement.incoming().on_message(peer, frame.transfer(), bodies);

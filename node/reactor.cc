@@ -62,7 +62,8 @@ bool Reactor::run_iteration() {
   if (!draining_) more |= parts_.replicator.step();
   parts_.catalog.publish(now_);
   if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||
-      parts_.catalog.reaches_leader() != reported_reaching_leader_) {
+      parts_.catalog.reaches_leader() != reported_reaching_leader_ ||
+      parts_.catalog.vouched() != reported_vouched_) {
     report_state();
   }
   if (!draining_ && parts_.placement.has_new_records()) parts_.placement.step();
@@ -115,6 +116,8 @@ void Reactor::report_state() {
   state.set_leads_catalog(reported_leading_);
   reported_reaching_leader_ = parts_.catalog.reaches_leader();
   state.set_reaches_catalog_leader(reported_reaching_leader_);
+  reported_vouched_ = parts_.catalog.vouched();
+  state.set_vouched_catalog_index(reported_vouched_.value);
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
   state.set_resize_ms(static_cast<std::uint64_t>(parts_.catalog.partitions().longest_drain(now_) /
                                                  std::chrono::milliseconds(1)));

@@ -78,6 +78,7 @@ class Reactor {
   bool reported_blocked_ = false;
   bool reported_leading_ = false;
   bool reported_reaching_leader_ = false;
+  CatalogIndex reported_vouched_;
   bool stopping_ = false;
   bool draining_ = false;
   bool checkpointed_ = false;

@@ -529,7 +529,9 @@ std::string_view Router::why_not_ready() const {
   if (!components_->core.check_accepting()) return "shutting down";
   if (components_->leaders.catalog_is_lost()) return kEmptyNodesProblem;
   if (!components_->catalog.ready()) return "waiting for the catalog from a node";
-  return components_->follower.why_cut_off();
+  const std::string_view cut_off = components_->follower.why_cut_off();
+  if (!cut_off.empty() || components_->catalog.complete()) return cut_off;
+  return "waiting for the catalog leader, because this router's catalog may be incomplete";
 }
 
 std::unique_ptr<metrics::Snapshot> Router::snapshot() const {

@@ -334,6 +334,7 @@ void NodeCatalog::publish(TimePoint now) {
     update_own_membership();
     update_role(now);
   }
+  if (reaches_leader()) vouched_ = {};
   limit_completions(now);
   if (leads()) feed().set_standing(leadership_->stale_detector().at(now));
   if (!leads() || !leadership_->holds_back(now)) feed().end_iteration();

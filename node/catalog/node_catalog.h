@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -70,6 +71,12 @@ class NodeCatalog {
   const PartitionKeeper& partitions() const { return partitions_; }
   /// Returns true if this node leads the catalog, or has a link to the node that does.
   bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
+  /// Records a router's CatalogApplied.vouched_index.
+  void on_vouched(CatalogIndex index) {
+    vouched_ = index.value == 0 ? index : std::max(vouched_, index);
+  }
+  /// See NodeState.vouched_catalog_index.
+  CatalogIndex vouched() const { return vouched_; }
   /// Returns true once the node has seen that its copy of a replicated catalog has entries that the
   /// leader has replaced. The node must then stay out of replication.
   bool has_diverged() const { return diverged_; }
@@ -186,6 +193,7 @@ class NodeCatalog {
   /// True once MemoryDataCenter has been told that the catalog is up to date. Prevents telling it
   /// twice.
   bool loaded_ = false;
+  CatalogIndex vouched_;
   /// True during shutdown. Changes are then written to catalog.db immediately.
   bool stopping_ = false;
 };

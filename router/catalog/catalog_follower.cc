@@ -11,17 +11,22 @@ namespace {
 constexpr Duration kCutOffAfter = std::chrono::seconds(3);
 
 /// Returns true if the lost `leader` may still serve a router that `witness` does not.
-bool may_serve_other_router(const Node& leader, const Node& witness, TimePoint now) {
+bool may_serve_other_router(const Node& leader, const Node& witness, const CatalogState& catalog,
+                            TimePoint now) {
+  const auto is_missing = [&known = witness.state.routers()](const std::string& router) {
+    return std::ranges::find(known, router) == known.end();
+  };
+  // A router that has never reached the leader must assume that it serves every router.
+  if (leader.hello.heartbeat_ms() == 0)
+    return std::ranges::any_of(catalog.routers().endpoints(),
+                               [&](const auto& router) { return is_missing(router.first); });
   if (leader.state.routers_size() <= 1) return false;
   // Assume the worst until the witness's links to the far side of a partition have timed out. Its
   // list of routers proves nothing before that.
   if (now < leader.last_frame_at + 3 * std::chrono::milliseconds(leader.hello.heartbeat_ms())) {
     return true;
   }
-  const auto& known = witness.state.routers();
-  return std::ranges::any_of(leader.state.routers(), [&](const std::string& router) {
-    return std::ranges::find(known, router) == known.end();
-  });
+  return std::ranges::any_of(leader.state.routers(), is_missing);
 }
 
 }  // namespace
@@ -97,13 +102,18 @@ std::int64_t CatalogFollower::lease_without_leader() const {
   // The leader of two nodes completes changes even when it is isolated. Take no lease if another
   // router may still send it some.
   const bool may_be_isolated = nodes_.all().size() == 2 && missing != nullptr &&
-                               may_serve_other_router(*missing, *witness, time_.now);
+                               may_serve_other_router(*missing, *witness, view_.state(), time_.now);
   return may_be_isolated ? 0 : lease;
 }
 
 void CatalogFollower::renew_lease() {
   const Node* leader = tracker_.leader();
   view_.set_lease_end(leader != nullptr ? lease_from(*leader) : lease_without_leader());
+  if (leader == nullptr && !tracker_.any_stale() && view_.was_current_at(time_.wall_ms)) {
+    view_.complete() ? vouch() : complete_if_vouched();
+  } else if (leader != nullptr) {
+    withdraw_vouching();
+  }
   const auto reaches_leader = [](const auto& entry) {
     return entry.second->up && entry.second->state.reaches_catalog_leader();
   };
@@ -111,6 +121,31 @@ void CatalogFollower::renew_lease() {
       std::ranges::none_of(nodes_.all(), reaches_leader)) {
     not_cut_off_at_ = time_.now;
   }
+}
+
+void CatalogFollower::vouch() {
+  for (const auto& [id, node] : nodes_.all()) {
+    if (node->up && node->state.vouched_catalog_index() < view_.index().value)
+      node->outbox.catalog_applied(view_.index(), view_.index());
+  }
+}
+
+void CatalogFollower::withdraw_vouching() {
+  for (const auto& [id, node] : nodes_.all()) {
+    if (node->up && node->state.vouched_catalog_index() > 0)
+      node->outbox.catalog_applied(view_.index(), CatalogIndex(0));
+  }
+}
+
+// Every connected node must agree. One that has restarted, or has seen the leader again, may be the
+// only sign that the others' index is outdated.
+void CatalogFollower::complete_if_vouched() {
+  for (const auto& [id, node] : nodes_.all()) {
+    const CatalogIndex vouched(node->state.vouched_catalog_index());
+    if (node->up && (vouched.value == 0 || vouched > view_.index())) return;
+  }
+  log_.info("catalog_complete_without_leader", {{"index", view_.index()}});
+  view_.set_complete();
 }
 
 std::string_view CatalogFollower::why_cut_off() const {

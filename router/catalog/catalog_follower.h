@@ -17,7 +17,9 @@ namespace segue::router {
 ///
 /// If the leader is down or its catalog is outdated, the router subscribes to the other nodes. It
 /// uses all of them, because any single node may lag. A router can therefore start without the
-/// leader.
+/// leader. All of those nodes may have missed a change, however. The routers that keep routing
+/// therefore report their catalog's index to the nodes. A new router routes through exchanges once
+/// it has reached that index (docs/decisions/0075).
 ///
 /// The leader completes changes without a router whose link has timed out. The router therefore
 /// holds a lease, which ends before that can happen (docs/decisions/0015). Not thread-safe.
@@ -53,6 +55,12 @@ class CatalogFollower {
   /// entries, in Unix milliseconds. Returns 0 if it does not.
   std::int64_t lease_from(const Node& node) const;
   std::int64_t lease_without_leader() const;
+  /// Reports to the nodes that a catalog with this router's index is complete.
+  void vouch();
+  /// Takes that back at the nodes that have not noticed the leader's return.
+  void withdraw_vouching();
+  /// Marks the catalog as complete if it has reached the index that other routers have vouched for.
+  void complete_if_vouched();
   bool follows_leader() const;
   void follow(Node& node);
   void follow_all();

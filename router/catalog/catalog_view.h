@@ -78,8 +78,9 @@ class CatalogView final : private CatalogState::Listener {
   CatalogIndex index() const { return state_.index(); }
   /// Returns true once the cluster's shards are known, which routing requires.
   bool ready() const { return state_.shard_count() > 0; }
-  /// Returns true once the router has received the catalog from an up-to-date leader. Until then,
-  /// the router's copy may be missing objects, because it comes from nodes that may lag.
+  /// Returns true once the router has received the catalog from an up-to-date leader, or has
+  /// caught up with a router that did. Until then, the router's copy may be missing objects,
+  /// because it comes from nodes that may lag.
   bool complete() const { return complete_; }
   void set_complete();
   /// Makes complete() false. Call when the leader reports that its own catalog is outdated.

@@ -171,6 +171,54 @@ def test_traffic_continues_while_the_leader_is_down(make_cluster, nodes, down, f
     assert request(cluster, "r2", "/readyz")[0] == 200
 
 
+@pytest.mark.parametrize("nodes", [2, 3])
+@pytest.mark.parametrize("failure", ["kill", "pause"])
+def test_routers_that_restart_while_the_leader_is_down_keep_routing(make_cluster, nodes, failure):
+    cluster = make_cluster(nodes=nodes, routers=2)
+    publisher = open_channel(cluster, "r1")
+    queue = queue_on(cluster, publisher, "n2")
+    declare_and_bind(publisher, queue)
+    getattr(cluster, failure)("n1")
+    wait_for(cluster, "segue_router_node_up", 0, "r1", node="n1")
+    publisher.publish("", exchange="amq.fanout")
+    assert await_confirms(publisher, 1) == 1
+    for router in "r1", "r2":
+        cluster.kill(router)
+    for router in "r1", "r2":
+        cluster.start(router)
+    for router in "r1", "r2":
+        cluster.wait_for_log(router, "event=catalog_complete_without_leader ")
+        eventually(lambda: request(cluster, router, "/readyz")[0] == 200)
+        publisher = open_channel(cluster, router)
+        publisher.publish("", exchange="amq.fanout")
+        assert await_confirms(publisher, 1) == 1
+    assert publisher.ready(queue) == 3
+
+
+@pytest.mark.parametrize("witness", [False, True], ids=["no router saw the change", "another router saw it"])
+def test_a_router_is_not_ready_if_the_nodes_may_have_missed_a_change(make_cluster, witness):
+    cluster = make_cluster(nodes=3, routers=2)
+    channel = open_channel(cluster, "r1")
+    queue = queue_on(cluster, channel, "n2")
+    cluster.stop("n2"), cluster.stop("n3")
+    channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+    for name in ["n1", "r1"] if witness else ["n1", "r1", "r2"]:
+        cluster.kill(name)
+    for name in "n2", "n3", "r1":
+        cluster.start(name)
+    publisher = eventually(lambda: "event=node_up node=n2 " in cluster.log("r1") and open_channel(cluster, "r1"))
+    publisher.publish("", exchange="amq.fanout")
+    assert await_confirms(publisher, 1) == 0
+    code, reason = request(cluster, "r1", "/readyz")
+    assert code == 503 and "may be incomplete" in reason
+
+    cluster.start("n1")
+    eventually(lambda: request(cluster, "r1", "/readyz")[0] == 200)
+    publisher.publish("", exchange="amq.fanout")
+    assert not publisher.await_confirms([2])
+    assert publisher.ready(queue) == 1
+
+
 def test_a_cut_off_node_keeps_dead_letters_for_a_queue_that_it_may_have_missed(make_cluster):
     cluster = make_cluster(start=False)
     [relay] = start_behind_relays(cluster, {"n2": ["n1"]})
