@@ -13,6 +13,8 @@ namespace {
 
 constexpr std::uint32_t kCopyFileVersion = 1;
 constexpr std::size_t kMaxCopyFileBytes = 4096;
+// The lines are padded to this size, so that a tombstone can overwrite the file on a full disk.
+constexpr std::size_t kCopyFileLineBytes = 229;
 
 Result<CopyFile> parse_copy_file(const std::string& path, std::string_view text) {
   std::string_view lines = checked_lines(text).value_or("");
@@ -40,11 +42,13 @@ Result<CopyFile> parse_copy_file(const std::string& path, std::string_view text)
 }  // namespace
 
 std::string CopyFile::encode() const {
-  return with_checksum(fmt::format(
+  std::string lines = fmt::format(
       "segue-copy {}\nshard: {}\ncopy: {}\nplacement version: {}\ndropped: {:d}\nlog start: {}\n"
       "index shift: {}\n{}",
       kCopyFileVersion, shard.value, copy.id, copy.version, copy.dropped, log_start.value, shift,
-      copy.set_aside ? "set aside: 1\n" : ""));
+      copy.set_aside ? "set aside: 1\n" : "");
+  lines.resize(kCopyFileLineBytes - 1, ' ');
+  return with_checksum(lines + "\n");
 }
 
 std::string shard_directory(const std::string& root, ShardId shard) {

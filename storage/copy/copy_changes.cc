@@ -13,6 +13,17 @@ namespace segue::storage {
 
 namespace {
 
+/// Overwrites a copy file of the same size, and so needs no free space. The file is smaller than a
+/// sector, so the write is atomic.
+Status overwrite_copy_file(SegmentContext& context, const std::string& path,
+                           std::string_view text) {
+  SEGUE_ASSIGN_OR_RETURN(file, context.files.open(path, OpenMode::kReadWrite));
+  SEGUE_RETURN_IF_ERROR(write_bytes(*file, 0, text));
+  const Status synced = file->sync();
+  if (!synced) context.fatal(synced);
+  return synced;
+}
+
 Status write_copy_file(SegmentContext& context, const CopyFile& file, const StagedShard* staged) {
   const std::string directory = shard_directory(context.root, file.shard);
   SEGUE_RETURN_IF_ERROR(context.files.make_directories(directory));
@@ -31,7 +42,12 @@ Status write_copy_file(SegmentContext& context, const CopyFile& file, const Stag
   }
   const std::string text = file.encode();
   const std::string_view parts[] = {text};
-  return replace_file(context.files, directory + "/copy", parts, context.fatal);
+  const std::string path = directory + "/copy";
+  const Status replaced = replace_file(context.files, path, parts, context.fatal);
+  if (replaced.code() != Code::kNoSpace || !file.copy.dropped) return replaced;
+  // Dropping this copy may be the only way to free space.
+  const Result<std::uint64_t> size = size_of(context.files, path);
+  return size && *size == text.size() ? overwrite_copy_file(context, path, text) : replaced;
 }
 
 Status clear_shard_directory(FileSystem& files, const std::string& directory) {
