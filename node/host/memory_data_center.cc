@@ -166,6 +166,7 @@ struct MemoryDataCenter::Parts {
   bool catalog_loaded = false;
   bool gate_was_closed = false;
   bool was_limited = false;
+  TimePoint next_disk_advice{};
 
   DiskBackedParts& open() {
     SEGUE_CHECK(with_disk != nullptr);
@@ -186,6 +187,19 @@ struct MemoryDataCenter::Parts {
   QueueDurability durability_of(const v1::QueueDefinition& definition) const;
   bool refuses_publishes() const {
     return gate.out_of_space() && !with_disk->shards.logs().may_hand_over;
+  }
+  // Fits the advice for a full disk to what the disk holds. Visits all queues, once per second.
+  void update_disk_advice(const storage::DiskStats& disk) {
+    if (!gate.out_of_space() || clock.now < next_disk_advice) return;
+    next_disk_advice = clock.now + std::chrono::seconds(1);
+    const ReplicaLogs& logs = open().shards.logs();
+    MessageBytes messages;
+    for (const auto& [id, bytes] : logs.leader_bytes) messages += bytes;
+    for (const auto& [id, shard] : open().shards.all()) {
+      if (!logs.leader_bytes.contains(id)) messages += open().roles.message_bytes(id);
+    }
+    gate.choose_disk_advice(messages, disk.gc.debt_bytes, logs.replaces_copies);
+    gate.check_disk(disk, clock.now);
   }
   void release_due_retries() {
     for (std::size_t budget = IncrementalTaskQueue::kRangesPerIteration; budget > 1;) {
@@ -546,6 +560,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.gate.check_memory();
   const storage::DiskStats disk = open.disk.stats();
   parts.gate.check_disk(disk, now);
+  parts.update_disk_advice(disk);
   parts.log_gate();
   parts.log_publish_limit(disk.gc.publish_limit_bytes_per_second > 0);
   parts.auto_delete.on_tick();

@@ -20,6 +20,8 @@ class ReplicaHost {
   virtual ReplicaLogs& logs() = 0;
   virtual DamageDetector& damage() = 0;
   virtual const AdmissionControl& admission() const = 0;
+  /// Visits each of the shard's queues. Only a node that has served the shard recognizes streams.
+  virtual MessageBytes message_bytes(ShardId shard) const = 0;
 
   /// Makes a following shard serve. Requires that its log leads and has applied every entry.
   /// `handover` must come from a pause() that no command for the queues has followed, or be null.

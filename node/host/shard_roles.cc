@@ -64,6 +64,16 @@ std::uint64_t ShardRoles::unstored_bytes(ShardId id) const {
   return bytes;
 }
 
+MessageBytes ShardRoles::message_bytes(ShardId id) const {
+  MessageBytes bytes;
+  for (const Lane* lane : parts_.shards.at(id).state.lanes()) {
+    const storage::StoredQueue stored = parts_.context.disk.stored(lane->messages.id());
+    (lane->queue_settings().stream ? bytes.streams : bytes.queues) +=
+        stored.body_bytes + stored.overhead_bytes + lane->messages.window().unstored_bytes();
+  }
+  return bytes;
+}
+
 Status ShardRoles::open(const storage::RecoveredShard& recovered) {
   SEGUE_CHECK(parts_.shards.find(recovered.shard) == nullptr);
   Shard& shard = parts_.shards.find_or_add(recovered.shard, parts_.context);

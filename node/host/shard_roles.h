@@ -63,6 +63,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   ReplicaLogs& logs() override { return parts_.shards.logs(); }
   DamageDetector& damage() override { return parts_.damage; }
   const AdmissionControl& admission() const override { return parts_.context.admission; }
+  MessageBytes message_bytes(ShardId id) const override;
   void resume(ShardId id, const v1::ShardHandover* handover) override;
   std::optional<v1::ShardHandover> pause(ShardId id) override;
   bool follow(ShardId id) override;

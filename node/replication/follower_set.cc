@@ -102,6 +102,12 @@ std::uint32_t FollowerSet::healthy_members() const {
   }));
 }
 
+std::uint32_t FollowerSet::working_members() const {
+  return static_cast<std::uint32_t>(std::ranges::count_if(streams_, [this](const auto& follower) {
+    return is_in_sync(record_, follower.node()) && follower.is_working();
+  }));
+}
+
 Duration FollowerSet::commit_time() const {
   Duration longest = context_.pace.time_needed_by(context_.self());
   for (const FollowerStream& follower : streams_) {
@@ -143,9 +149,11 @@ bool FollowerSet::is_blocked() const {
 bool FollowerSet::can_join(FollowerStream& follower) const {
   const ReplicaLink* link = context_.link(follower.node());
   if (link == nullptr || follower.state() != FollowerStream::State::kStreaming ||
-      !follower.is_healthy()) {
+      !follower.is_working()) {
     return false;
   }
+  // A full replica can still commit acknowledgements, so it joins if the shard would be down.
+  if (!follower.is_healthy() && working_members() + 1 >= needed_in_sync(record_)) return false;
   if (context_.pace.is_slow_or_suspect(follower.node()) &&
       healthy_members() + 1 >= std::max(record_.min_in_sync(), context_.config.min_in_sync)) {
     return false;
@@ -196,6 +204,7 @@ std::optional<v1::ReplicaSet> FollowerSet::plan(std::uint64_t rebuilding) {
 void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
   using State = FollowerStream::State;
   std::vector<v1::ReplicaSet::Replica*> failed;
+  std::vector<v1::ReplicaSet::Replica*> full;
   std::size_t doubtful = 0;  // members that may be about to fail too
   std::size_t late = 0;      // members whose replies are too old to support the lease
   bool failed_recently = false;
@@ -210,13 +219,15 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
       // A member must have every committed entry. Until its first entry commits, a leader does not
       // know which those are, so it requires all entries up to that one. Applying can lag behind.
       replica.set_in_sync(follower->synced() >= std::max(log_.committed(), first_index_));
-    } else if (replica.in_sync() && !follower->is_healthy()) {
+    } else if (replica.in_sync() && !follower->is_working()) {
       failed.push_back(&replica);
       failed_recently |= follower->silent_for() < context_.timeouts.stall();
     } else if (replica.in_sync() && follower->silent_for() >= context_.timeouts.lease() / 2) {
       ++doubtful;
     } else if (replica.in_sync() && follower->unanswered_for() >= context_.timeouts.lease()) {
       ++late;
+    } else if (replica.in_sync() && !follower->is_healthy()) {
+      full.push_back(&replica);
     }
   }
   // Over links that have just become slow, one member's replies resume before the other's.
@@ -225,6 +236,9 @@ void FollowerSet::plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding) {
   // that they can elect another leader.
   if (count_in_sync(next) - failed.size() - doubtful < needed_in_sync(next)) return;
   for (v1::ReplicaSet::Replica* replica : failed) replica->set_in_sync(false);
+  // Full members stay while the shard needs them, so that consumers can free their disks.
+  if (count_in_sync(next) < needed_in_sync(next) + full.size() + doubtful + late) return;
+  for (v1::ReplicaSet::Replica* replica : full) replica->set_in_sync(false);
 }
 
 void FollowerSet::remove_slow_members(v1::ReplicaSet& next) {

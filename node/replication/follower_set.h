@@ -35,6 +35,8 @@ class FollowerSet {
   bool has_lease() const;
   /// Returns the number of healthy followers in the in-sync set.
   std::uint32_t healthy_members() const;
+  /// Like healthy_members(), but also counts those whose only problem is a full disk.
+  std::uint32_t working_members() const;
   /// Returns the time to add to a timeout for a commit, because of the slowest required replica.
   Duration commit_time() const;
   /// Returns true if all replicas are in sync, have the entire log and have answered recently.

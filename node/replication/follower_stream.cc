@@ -53,6 +53,7 @@ void FollowerStream::start_round() {
 bool FollowerStream::on_reply(const v1::AppendReply& reply) {
   heard_at_ = context_.now();
   known_version_ = reply.version();
+  wants_snapshot_ = reply.wants_snapshot();
   if (reply.round() != round_) return false;
   if (reply.result() == v1::AppendReply::RESULT_NO_COPY) {
     state_ = State::kNoCopy;
@@ -88,6 +89,8 @@ bool FollowerStream::on_reply(const v1::AppendReply& reply) {
   synced_ = std::min(reply.synced(), sent_.index);
   if (synced_ > reached_) progress_at_ = heard_at_;
   reached_ = std::max(reached_, synced_);
+  // The follower's record may be old. Never replace a copy that is, or may become, a member.
+  if (wants_snapshot_ && !joining && !is_in_sync(record_, node_)) state_ = State::kTooFarBehind;
   update_feed();
   return false;
 }
@@ -152,7 +155,18 @@ v1::Append& FollowerStream::add_append(ReplicaLink& link, std::uint64_t keep_aft
   append.set_committed(log_.applied());
   append.set_keep_after(keep_after);
   if (fresh_ && log_.base().index == 0) append.set_create_copy(copy_);
+  if (link.health().disk_full()) *append.mutable_size() = shard_size();
   return append;
+}
+
+const v1::ShardSize& FollowerStream::shard_size() {
+  if (context_.now() < size_expires_) return size_;
+  size_expires_ = context_.now() + context_.timeouts.lease();
+  const MessageBytes messages = context_.host.message_bytes(shard_of(record_));
+  size_.set_snapshot_bytes(context_.node.shard_bytes(shard_of(record_)));
+  size_.set_queue_bytes(messages.queues);
+  size_.set_stream_bytes(messages.streams);
+  return size_;
 }
 
 bool FollowerStream::has_next_entry() const {
@@ -236,7 +250,8 @@ void FollowerStream::on_tick() {
 bool FollowerStream::needs_snapshot() const {
   const ReplicaLink* link = context_.link(node_);
   return fresh_ && state_ == State::kNoCopy && known_version_ == record_.version() &&
-         log_.base().index > 0 && is_responsive() && link != nullptr && !link->health().disk_full();
+         log_.base().index > 0 && is_responsive() && link != nullptr &&
+         (!link->health().disk_full() || wants_snapshot_);
 }
 
 bool FollowerStream::is_stalled() const {
@@ -244,14 +259,17 @@ bool FollowerStream::is_stalled() const {
   return overdue >= Duration::zero() && overdue >= context_.pace.patience_with(node_);
 }
 
-bool FollowerStream::is_healthy() const {
+bool FollowerStream::is_working() const {
   const auto link = context_.links.find(node_);
-  if (link == context_.links.end() || !is_responsive()) return false;
-  const v1::ReplicaHealth& health = link->second->health();
+  return link != context_.links.end() && is_responsive() && !is_stalled() &&
+         !link->second->health().leaving() && state_ <= State::kStreaming;
+}
+
+bool FollowerStream::is_healthy() const {
   // A full disk makes a follower unhealthy, unless the leader's is full too. Removing the follower
   // would then cost a replica without letting any publish through.
-  return !is_stalled() && !health.leaving() &&
-         (!health.disk_full() || context_.health.disk_full()) && state_ <= State::kStreaming;
+  return is_working() &&
+         (!context_.links.at(node_)->health().disk_full() || context_.health.disk_full());
 }
 
 Duration FollowerStream::unanswered_for() const {

@@ -61,6 +61,8 @@ class FollowerStream {
   bool is_responsive() const { return silent_for() < context_.timeouts.lease(); }
   Duration silent_for() const { return context_.now() - heard_at_; }
   /// Returns true if the follower answers, syncs what it is sent, and can be expected to go on.
+  bool is_working() const;
+  /// Returns true if the follower is working, and its disk does not hold up the publishers.
   bool is_healthy() const;
   /// Returns how long ago the leader sent the last heartbeat that the follower has accepted.
   Duration unanswered_for() const;
@@ -89,6 +91,8 @@ class FollowerStream {
   ReplicaLog::Entry take_next_entry();
   /// Returns true if the follower has synced nothing for much longer than its peers would need.
   bool is_stalled() const;
+  /// Returns the size of the leader's copy. Measures it at most once per lease.
+  const v1::ShardSize& shard_size();
   /// Returns null if the link is down.
   ReplicaLink* connected();
   v1::Append& add_append(ReplicaLink& link, std::uint64_t keep_after);
@@ -100,6 +104,7 @@ class FollowerStream {
   const std::uint64_t copy_;
   bool fresh_;
   bool rebuilt_ = fresh_;  // true until a fresh copy has caught up for the first time
+  bool wants_snapshot_ = false;
   State state_ = State::kProbing;
   std::uint64_t connection_ = 0;
   std::uint64_t session_ = 0;
@@ -118,6 +123,8 @@ class FollowerStream {
   TimePoint heard_at_;
   TimePoint progress_at_;
   std::optional<TimePoint> answered_;  // on the lease clock
+  v1::ShardSize size_;
+  TimePoint size_expires_{};
 };
 
 }  // namespace segue::node

@@ -189,7 +189,8 @@ void Replica::drop_unneeded_files() {
   stale_.on_tick();
   const bool listed = find_replica(*record(), context_.self()) != nullptr;
   // After a restart, the record comes from the catalog at first, and may predate the rebuild.
-  if (context_.records.has_read() && (!listed || follower_)) {
+  // A partial snapshot on a full disk could keep the disk full, and so never be continued.
+  if (context_.records.has_read() && (!listed || follower_ || context_.health.disk_full())) {
     context_.node.copies.discard_staged(shard_);
   }
   // An intact copy stays until its replacement is complete, so that it can be forced to lead.

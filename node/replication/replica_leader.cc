@@ -319,13 +319,13 @@ std::string ReplicaLeader::problem() const {
   } else if (followers_) {
     std::set<std::string> failed;
     for (const FollowerStream& follower : followers_->all()) {
-      if (!followers_->is_required(follower) || follower.is_healthy()) continue;
+      if (!followers_->is_required(follower) || follower.is_working()) continue;
       failed.insert(fmt::format("replica {} is not {}", follower.node(),
                                 follower.is_responsive() ? "syncing" : "responding"));
     }
     reason = fmt::to_string(fmt::join(failed, ", "));
     if (!reason.empty()) {
-      reason = followers_->healthy_members() + 1 >= record_.min_in_sync()
+      reason = followers_->working_members() + 1 >= record_.min_in_sync()
                    ? reason + ", and cannot be removed from the in-sync set yet"
                    : fmt::format("too few replicas: {}, and min_in_sync is {}", reason,
                                  record_.min_in_sync());

@@ -104,6 +104,7 @@ void Replicator::tick() {
   if (leaving_since_) continue_leaving();
   context_.catch_up.hold_wal(shard_count(), context_.config.held_wal_bytes, rebuild_.has_value());
   progress_.on_tick(replicas_);
+  outdated_.on_tick(replicas_);
   if (std::exchange(was_ready_, is_ready()) != was_ready_) state_changed_ = true;
   const std::uint32_t shards = context_.catalog.state().shard_count();
   if (std::exchange(known_shards_, shards) != shards) state_changed_ = true;
@@ -437,7 +438,10 @@ Status Replicator::on_requests(PeerId peer, const std::string& serialized,
     } else {
       leader_peers_[shard.value] = peer;
     }
-    if (reply) *caller.replies.add_appends() = std::move(*reply);
+    if (append.has_size()) outdated_.on_size(shard, append.size());
+    if (!reply) continue;
+    reply->set_wants_snapshot(outdated_.wants_snapshot(shard));
+    *caller.replies.add_appends() = std::move(*reply);
   }
   for (const v1::Poll& poll : requests.polls()) {
     Replica* replica = find(poll.shard());

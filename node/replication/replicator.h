@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "node/replication/outdated_copies.h"
 #include "node/replication/pace_meter.h"
 #include "node/replication/rebuild.h"
 #include "node/replication/recovery_progress.h"
@@ -127,6 +128,7 @@ class Replicator final : public TransferOwner {
   std::deque<ShardId> unsent_;  // led shards that wait for room on a link, in turn
   std::optional<Rebuild> rebuild_;
   RecoveryProgress progress_{context_, rebuild_};
+  OutdatedCopies outdated_{context_};
   std::uint64_t move_bytes_per_second_ = 0;
   TimePoint next_rebuild_{};
   TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store

@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <chrono>
 
 #include "common/text/number_format.h"
@@ -45,16 +46,16 @@ void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now
   const bool was_open = disk_reason_.empty();
   const std::uint64_t min_free = free_disk_limit_ + (was_open ? 0 : free_disk_limit_ / 8);
   const std::uint64_t max_wal_bytes = wal_limit_ - (was_open ? 0 : wal_limit_ / 16);
+  disk_shortage_ =
+      free_disk_limit_ + free_disk_limit_ / 8 - std::min(stats.free_bytes, free_disk_limit_);
   if (stats.free_bytes < min_free) {
     out_of_space_ = true;
-    disk_reason_ = fmt::format(
-        "disk: less than free_disk_limit ({}) is free; free disk space or consume messages",
-        human_bytes(free_disk_limit_));
+    disk_reason_ = fmt::format("disk: less than free_disk_limit ({}) is free; {}",
+                               human_bytes(free_disk_limit_), disk_advice_);
   } else if (stats.wal_out_of_space) {
     out_of_space_ = true;
-    disk_reason_ =
-        fmt::format("disk: the write-ahead log cannot grow ({}); fix the cause or consume messages",
-                    stats.wal_problem);
+    disk_reason_ = fmt::format("disk: the write-ahead log cannot grow ({}); {}", stats.wal_problem,
+                               disk_advice_);
   } else if (now < no_space_until_) {
     return;
   } else if (stats.wal_space_low) {
@@ -78,6 +79,25 @@ void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now
   }
 }
 
+void AdmissionControl::choose_disk_advice(MessageBytes messages, std::uint64_t garbage_bytes,
+                                          bool replaces_copies) {
+  const std::uint64_t held = messages.queues + messages.streams;
+  if (replaces_copies) {
+    disk_advice_ = "wait while the node replaces its outdated replicas with smaller copies";
+  } else if (garbage_bytes > std::max(held, disk_shortage_)) {
+    disk_advice_ = "most of the data is garbage; see `segue gc status`, and resume it if paused";
+  } else if (held <= disk_shortage_) {
+    disk_advice_ =
+        "removing messages would not free enough; enlarge the volume or remove other files";
+  } else if (messages.streams > messages.queues) {
+    disk_advice_ =
+        "streams hold most of the data, and reading them frees nothing; lower their retention, "
+        "delete a stream or enlarge the volume";
+  } else {
+    disk_advice_ = "consume messages, purge queues or enlarge the volume";
+  }
+}
+
 bool AdmissionControl::should_wait_for_gc(const storage::DiskStats& stats, TimePoint now) {
   const storage::GcStats& gc = stats.gc;
   const std::uint64_t reclaimed = gc.reclaimed_bytes + gc.dropped_bytes;
@@ -95,8 +115,7 @@ bool AdmissionControl::should_wait_for_gc(const storage::DiskStats& stats, TimeP
 
 void AdmissionControl::no_space(const std::string& target, TimePoint now) {
   out_of_space_ = true;
-  disk_reason_ =
-      fmt::format("disk: no space left to write {}; free disk space or consume messages", target);
+  disk_reason_ = fmt::format("disk: no space left to write {}; {}", target, disk_advice_);
   no_space_until_ = now + std::chrono::seconds(1);
 }
 

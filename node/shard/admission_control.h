@@ -1,6 +1,8 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "common/base/clock.h"
 #include "node/base/memory_budget.h"
@@ -8,6 +10,18 @@
 #include "storage/api/disk_maintenance.h"
 
 namespace segue::node {
+
+/// The approximate disk space that unsettled messages take.
+struct MessageBytes {
+  std::uint64_t queues = 0;  // excludes streams
+  std::uint64_t streams = 0;
+
+  MessageBytes& operator+=(const MessageBytes& other) {
+    queues += other.queues;
+    streams += other.streams;
+    return *this;
+  }
+};
 
 /// Blocks publishes while memory or disk space is low. Deliveries and acks continue, so consumers
 /// can free space. Refused publishes can be resent afterwards. Reactor thread only.
@@ -39,6 +53,11 @@ class AdmissionControl {
   /// Returns true if the disk is full. That can last indefinitely, so publishes should fail rather
   /// than wait. Returns false while garbage collection is expected to free space.
   bool out_of_space() const { return out_of_space_; }
+  /// Returns how many bytes a full disk must free before publishes are accepted again.
+  std::uint64_t disk_shortage() const { return disk_shortage_; }
+  /// Chooses the remedy that reason() gives for a full disk, from the next check_disk() on.
+  /// `replaces_copies` means that the node is freeing space by itself.
+  void choose_disk_advice(MessageBytes messages, std::uint64_t garbage_bytes, bool replaces_copies);
 
   /// Blocks or unblocks publishes based on memory use. Cheap enough to call before every publish.
   void check_memory();
@@ -61,6 +80,8 @@ class AdmissionControl {
   std::string memory_reason_;
   std::string metadata_reason_;
   std::string disk_reason_;
+  std::string_view disk_advice_ = "free disk space";
+  std::uint64_t disk_shortage_ = 0;
   bool out_of_space_ = false;
   TimePoint no_space_until_{};
   bool waiting_for_gc_ = false;

@@ -3,11 +3,13 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "node/log/entry_stamp.h"
+#include "node/shard/admission_control.h"
 #include "node/shard/shard_leader.h"
 #include "node/shard/shard_log.h"
 #include "node/shard/shard_state_machine.h"
@@ -22,6 +24,10 @@ struct ReplicaLogs {
   std::uint64_t retained_bytes = 0;
   /// True if a full disk should only delay publishes, because the shards can still be handed over.
   bool may_hand_over = false;
+  /// While the disk is full: the messages of the followed shards, as their leaders report them.
+  std::map<ShardId, MessageBytes> leader_bytes;
+  /// True while outdated copies are being replaced to free a full disk.
+  bool replaces_copies = false;
 };
 
 /// This node's log of a replicated shard. Writes entries to the WAL, keeps the recent ones in

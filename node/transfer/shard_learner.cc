@@ -56,7 +56,7 @@ Status ShardLearner::accept(v1::TransferStatus& answer) {
     listed.set_checksum(file.checksum);
   }
   const std::uint64_t available = context_.available_bytes();
-  if (needed >= available + (owner_.replaces_copy(shard_) ? context_.copies.bytes(shard_) : 0)) {
+  if (needed >= available + (owner_.replaces_copy(shard_) ? context_.shard_bytes(shard_) : 0)) {
     return Status(Code::kNoSpace,
                   fmt::format("shard {} needs {}, but only {} is free above free_disk_limit; free "
                               "disk space or choose another node",
