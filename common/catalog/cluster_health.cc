@@ -278,6 +278,8 @@ bool healthy(const v1::ClusterStatusOk& cluster) {
 }
 
 bool degraded(const v1::ClusterStatusOk& cluster) {
+  const auto is_blocked = [](const auto& node) { return node.blocked_by() != v1::ALARM_NONE; };
+  if (std::ranges::any_of(cluster.nodes(), is_blocked)) return true;
   return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
     return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD ||
            alarm.kind == v1::ALARM_SLOW_NODE || alarm.kind == v1::ALARM_COPY_SET_ASIDE;

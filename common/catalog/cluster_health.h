@@ -117,7 +117,8 @@ std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cl
 /// and all shards are available.
 bool healthy(const v1::ClusterStatusOk& cluster);
 /// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
-/// failure may then make shards unavailable. Also returns true while a copy is set aside.
+/// failure may then make shards unavailable. Also returns true while a copy is set aside, or a node
+/// blocks publishes.
 bool degraded(const v1::ClusterStatusOk& cluster);
 
 }  // namespace segue

@@ -241,7 +241,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, member: n1, alarm: disk_full}
             exp_annotations:
-              summary: n1 rejects publishes because its disk is full.
+              summary: n1 has a full disk and stores no new messages. Run segue status for the remedy.
               runbook_url: docs/how-to/respond-to-alerts.md#seguediskfull
 
   - interval: 1m

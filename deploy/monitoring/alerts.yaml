@@ -115,7 +115,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.member }} rejects publishes because its disk is full."
+          summary: "{{ $labels.member }} has a full disk and stores no new messages. Run segue status for the remedy."
           runbook_url: docs/how-to/respond-to-alerts.md#seguediskfull
 
       - alert: SegueDiskFillingUp

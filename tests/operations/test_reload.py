@@ -76,7 +76,8 @@ def test_free_disk_limit(make_cluster):
     for limit, blocked in (("16TiB", True), ("0", False)):
         cluster.config["storage"]["free_disk_limit"] = limit
         reload(cluster, "n1")
-        eventually(lambda: blocked == ("free_disk_limit" in cluster.segue("status", "--json")))
+        eventually(lambda: cluster.spawn("status").wait() == blocked)
+        assert blocked == ("free_disk_limit" in cluster.segue("status", "--json", code=int(blocked)))
         assert [alarm["resource"] for alarm in cluster.get("overview")["alarms"]] == ["disk"] * blocked
         assert cluster.get("nodes/n1")["disk_free_alarm"] == blocked
 

@@ -365,8 +365,14 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
   }
   for (const v1::NodeDescription& node : cluster.nodes()) {
     const std::string left = progress_clause(progress_of_recovery(cluster, node));
-    if (node.connected() && !left.empty())
-      out += fmt::format("\n{} is catching up{}", printable(node.id()), left);
+    if (node.connected() && !left.empty()) {
+      out += node.blocked_by() == v1::ALARM_DISK
+                 ? fmt::format(
+                       "\n{} is behind, and catches up by itself once its disk can hold the "
+                       "messages that are left",
+                       printable(node.id()))
+                 : fmt::format("\n{} is catching up{}", printable(node.id()), left);
+    }
     if (const std::string problem = set_aside_problem(node); !problem.empty())
       out += fmt::format("\nNode {}: {}", printable(node.id()), printable(problem));
   }

@@ -1,0 +1,92 @@
+"""Backlogs that fill real disks. Each node gets a small tmpfs, which needs permission to mount."""
+
+import subprocess
+
+import pika
+import pytest
+
+from cluster import eventually
+from test_replication_commands import outcome
+
+STORAGE = {"free_disk_limit": "16MiB", "checkpoint_wal_bytes": "4MiB"}
+BODY = bytes(256 << 10)
+
+
+@pytest.fixture
+def on_disks(make_cluster):
+    """Returns a function that starts a cluster whose nodes have disks of the given sizes in MiB."""
+    mounted = []
+
+    def make(*sizes, **options):
+        cluster = make_cluster(start=False, nodes=len(sizes), settings={"shards": 3, "storage": STORAGE}, **options)
+        for number, size in enumerate(sizes, 1):
+            directory = cluster.data_dir(f"n{number}")
+            directory.mkdir(parents=True)
+            if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}m,mode=700", "segue", directory]).returncode:
+                pytest.skip("cannot mount a tmpfs")
+            mounted.append(directory)
+        cluster.start_all()
+        return cluster
+
+    yield make
+    for directory in mounted:
+        subprocess.run(["umount", "--lazy", directory], check=True)
+
+
+def confirming_channel(cluster):
+    url = f"amqp://guest:guest@{cluster.address(listener='amqp')}/?heartbeat=0"
+    channel = pika.BlockingConnection(pika.URLParameters(url)).channel()
+    channel.confirm_delivery()
+    return channel
+
+
+def fill(channel, queue):
+    """Publishes until a message is rejected, and returns the number of confirmed messages."""
+    for confirmed in range(1000):
+        try:
+            channel.basic_publish("", queue, BODY)
+        except pika.exceptions.NackError:
+            return confirmed
+    pytest.fail("the disks did not fill")
+
+
+def wait_for_advice(cluster, advice):
+    """Waits until `segue status` fails and gives `advice`, and returns its output."""
+    return eventually(lambda: (result := outcome(cluster, "status"))[0] == 1 and advice in result[1] and result[1])
+
+
+def test_a_full_replica_returns_when_the_backlog_is_consumed(on_disks):
+    cluster = on_disks(110, 110, 80, replicas=3)
+    cluster.wait_until_in_sync()
+    channel = confirming_channel(cluster)
+    channel.queue_declare("q", durable=True)
+    confirmed = fill(channel, "q")
+    wait_for_advice(cluster, "n3 is blocking publishes")
+    cluster.restart("n3")
+
+    for _ in range(confirmed - 10):
+        method, _, _ = eventually(lambda: (got := channel.basic_get("q"))[0] and got)
+        channel.basic_ack(method.delivery_tag)
+    eventually(lambda: outcome(cluster, "status")[0] == 0)
+
+    cluster.kill("n1")
+    channel = confirming_channel(cluster)
+    channel.basic_publish("", "q", b"last")
+    bodies = []
+    while b"last" not in bodies:
+        bodies.append(eventually(lambda: channel.basic_get("q", auto_ack=True)[2]))
+    assert bodies.count(BODY) >= 10
+
+
+def test_the_advice_fits_what_fills_the_disk(on_disks):
+    cluster = on_disks(90)
+    channel = confirming_channel(cluster)
+    for arguments, advice in (({}, "consume messages"), ({"x-queue-type": "stream"}, "lower their retention")):
+        channel.queue_declare("q", durable=True, arguments=arguments)
+        fill(channel, "q")
+        wait_for_advice(cluster, advice)
+        channel.queue_delete("q")
+        eventually(lambda: outcome(cluster, "status")[0] == 0)
+
+    subprocess.run(["dd", "if=/dev/zero", f"of={cluster.data_dir('n1') / 'other'}", "bs=1M"], capture_output=True)
+    assert "consume" not in wait_for_advice(cluster, "remove other files")
