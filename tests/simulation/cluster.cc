@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/catalog/replica_sets.h"
+#include "tests/simulation/flood.h"
 
 namespace segue::simulation {
 
@@ -49,6 +50,11 @@ Layout Layout::random_replicated(std::uint64_t seed) {
   // With little memory, even a short absence needs the WAL. A small budget then often runs out.
   if (one_in(3)) layout.memory_limit = 256 << 10;
   if (one_in(2)) layout.held_wal_bytes = random.below(4) * (128 << 10);
+  if (one_in(6)) {
+    layout.floods = true;
+    layout.free_disk_limit = Flood::kFreeDiskLimit;
+    layout.checkpoint_wal_bytes = Flood::kCheckpointWalBytes;
+  }
   return layout;
 }
 

@@ -26,6 +26,7 @@ struct Layout {
   std::uint64_t checkpoint_wal_bytes = 0;  // 0 selects a small random one
   std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;
   std::uint64_t free_disk_limit = 16 << 10;
+  bool floods = false;  // if true, a random run ends with a backlog that fills the disks
 
   static Layout random_replicated(std::uint64_t seed);
 };

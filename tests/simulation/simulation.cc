@@ -124,6 +124,12 @@ void Simulation::run_random() {
   world_.clear_observers();
   operator_.stop_changes();
   faults_.stop();
+  if (cluster_.layout().floods) {
+    stop_traffic();
+    run_until("the faults end", [this] { return faults_.have_ended(); });
+    settle();
+    flood().run_random();
+  }
   finish();
 }
 

@@ -10,6 +10,7 @@
 
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
+#include "tests/simulation/flood.h"
 #include "tests/simulation/liveness.h"
 #include "tests/simulation/operator.h"
 #include "tests/simulation/producer.h"
@@ -51,6 +52,9 @@ class Simulation {
   /// Returns the concatenated bodies of the queue's messages.
   std::string browse(const std::string& queue);
 
+  /// Returns the client that fills the disks, which starts with the first call.
+  Flood& flood() { return flood_ ? *flood_ : flood_.emplace(*this); }
+
   World& world() { return world_; }
   Cluster& cluster() { return cluster_; }
   Operator& admin() { return operator_; }
@@ -84,6 +88,7 @@ class Simulation {
   std::deque<Consumer> consumers_;
   std::vector<ContestedQueue> contested_;
   std::deque<RoleClient> role_clients_;
+  std::optional<Flood> flood_;
   int names_ = 0;
 };
 

@@ -84,7 +84,7 @@ TEST(Simulation, RandomRunsReachTheInterestingEvents) {
   expect_events(Layout::random_replicated,
                 {"shard_claimed", "shard_handed_over", "replica_out_of_sync", "replica_rebuilding",
                  "replica_removed", "disk_replaced", "placement_frozen", "node_removed",
-                 "replica_catching_up", "node_slow"});
+                 "replica_catching_up", "node_slow", "flood"});
 }
 
 v1::ClusterChange move_of(ShardId shard, const std::string& target) {
