@@ -41,6 +41,7 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   exclusive_ = request.exclusive();
   counts_headers_ = request.counts_headers();
   pauses_on_timeout_ = request.pauses_on_timeout();
+  may_withhold_ = request.may_withhold();
   priority_ = request.priority();
   window_bytes_ = request.window_bytes();
   ack_timeout_ = std::chrono::milliseconds(std::min<std::uint64_t>(
@@ -61,6 +62,7 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_paused(paused_);
   terms.set_counts_headers(counts_headers_);
   terms.set_pauses_on_timeout(pauses_on_timeout_);
+  terms.set_may_withhold(may_withhold_);
   terms.set_session(session_);
   terms.set_subscribed_ms(subscribed_ms_);
   terms.set_activated_ms(activated_ms_);
@@ -90,6 +92,7 @@ void Consumer::restore(const v1::MovedConsumer& moved) {
   next_number_ = moved.delivered() + 1;
   if (for_gets()) session_ = moved.terms().session();
   last_received_ = std::min(moved.received(), moved.delivered());
+  last_counted_ = may_withhold_ ? last_received_ : moved.delivered();
   for (int i = 0; i < std::min(moved.in_flight_numbers_size(), moved.in_flight_bytes_size()); ++i) {
     window_.add(moved.in_flight_numbers(i), moved.in_flight_bytes(i));
   }
@@ -128,6 +131,12 @@ void Consumer::received(std::uint64_t number) {
   const std::uint64_t before = window_.bytes();
   window_.received(number);
   release(before - window_.bytes());
+}
+
+std::vector<Unacked::Numbered> Consumer::take_uncounted(std::uint64_t number) {
+  const std::uint64_t last = std::min(number, next_number_ - 1);
+  if (last <= last_counted_) return {};
+  return unacked_.find({std::exchange(last_counted_, last) + 1, last});
 }
 
 Duration Consumer::max_transit_time() const {
@@ -203,6 +212,7 @@ std::uint32_t Consumer::admits(const MessageRun& run) const {
 std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs_ack) {
   const std::uint64_t first = next_number_;
   next_number_ += run.count;
+  if (!may_withhold_) last_counted_ = next_number_ - 1;
   const std::uint64_t bytes = run.body_bytes();
   last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {

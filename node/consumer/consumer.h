@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <list>
 #include <memory>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/protocol/message_batch.h"
@@ -69,6 +70,13 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     prefetch_bytes_ = bytes;
   }
   void pause() { paused_ = true; }
+  /// Returns true if the router may return deliveries without passing them on. They are then
+  /// counted when the client has received them, and not when they are sent.
+  bool may_withhold() const { return may_withhold_; }
+  void allow_withholding() { may_withhold_ = true; }
+  /// Marks the deliveries up to tag `number` as counted. Returns those that were not counted yet
+  /// and are unacknowledged.
+  std::vector<Unacked::Numbered> take_uncounted(std::uint64_t number);
   /// Returns the subscribed queue. Returns null after stop(). Also returns null if this Consumer
   /// only tracks messages fetched with Get.
   Queue* queue() const { return queue_; }
@@ -170,12 +178,14 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool exclusive_ = false;
   bool counts_headers_ = false;
   bool pauses_on_timeout_ = false;
+  bool may_withhold_ = false;
   std::int32_t priority_ = 0;
   std::uint32_t prefetch_count_ = 0;
   std::uint64_t prefetch_bytes_ = 0;
   std::uint64_t window_bytes_ = 0;
   std::uint64_t next_number_ = 1;
   std::uint64_t last_received_ = 0;
+  std::uint64_t last_counted_ = 0;
   std::uint64_t last_delivery_bytes_ = 0;
   Unacked unacked_;
   std::unique_ptr<StreamCursor> stream_;

@@ -79,8 +79,10 @@ std::vector<Unacked::Numbered> Unacked::find(NumberRange numbers, std::size_t li
   for (; at != runs_.end() && at->first <= numbers.last && found.size() < limit; ++at) {
     const std::uint64_t last = at->first + at->second.count - 1;
     if (last < numbers.first) continue;
-    found.push_back(
-        {at->second.queue, {std::max(at->first, numbers.first), std::min(last, numbers.last)}});
+    const std::uint64_t first = std::max(at->first, numbers.first);
+    found.push_back({at->second.queue,
+                     {first, std::min(last, numbers.last)},
+                     at->second.first.next(first - at->first)});
   }
   return found;
 }

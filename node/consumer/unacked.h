@@ -48,6 +48,7 @@ class Unacked {
   struct Numbered {
     QueueId queue;
     NumberRange numbers;
+    Sequence first;  // of the first message
   };
   /// Returns up to `limit` unacknowledged ranges within `numbers`.
   std::vector<Numbered> find(NumberRange numbers, std::size_t limit = SIZE_MAX) const;

@@ -154,7 +154,7 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
   LaneMessages& messages = lane.messages;
   const std::uint64_t number = consumer.next_number();
   add_to_frames(messages, consumer, run);
-  queues_.activity().count_delivered(lane, run, clock_.now);
+  if (!consumer.may_withhold()) queues_.activity().count_delivered(lane, run, clock_.now);
   queues_.tracer().on_delivered(lane, run, consumer.session(), clock_.wall_ms);
   rates_.charge(*lane.parent, run.count, consumer.peer());
   messages.take(run);
@@ -188,7 +188,7 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
       open.bytes += part.body_bytes() + count * header_bytes;
     }
     if (count == run.count) return;
-    send_frame(open);
+    send_frame(open, /*continues=*/true);
     run = run.part(count, run.count - count);
   }
 }
@@ -204,14 +204,19 @@ Delivery::Open& Delivery::frame_of(Consumer& consumer) {
   return open;
 }
 
-void Delivery::send_frame(Open& open) {
-  DeliveryFrame::Built built = open.frame.take(*open.consumer);
-  output_.deliver(open.consumer->peer(), std::move(built.delivery), std::move(built.bodies));
+void Delivery::send_frame(Open& open, bool continues) {
+  const Consumer& consumer = *open.consumer;
+  DeliveryFrame::Built built = open.frame.take(consumer);
+  if (consumer.may_withhold()) {
+    const bool is_blocked = !consumer.has_credit() && consumer.queue()->ready() > 0;
+    built.delivery.set_has_backlog(continues || is_blocked);
+  }
+  output_.deliver(consumer.peer(), std::move(built.delivery), std::move(built.bodies));
   open.bytes = 0;
 }
 
 void Delivery::send_frames() {
-  for (std::size_t i = 0; i < open_count_; ++i) send_frame(open_[i]);
+  for (std::size_t i = 0; i < open_count_; ++i) send_frame(open_[i], /*continues=*/false);
   open_count_ = 0;
 }
 

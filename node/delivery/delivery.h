@@ -77,7 +77,8 @@ class Delivery {
   /// Numbers the messages and adds them to the consumer's frame, sending it whenever it is full.
   void add_to_frames(const LaneMessages& messages, Consumer& consumer, MessageRun run);
   Open& frame_of(Consumer& consumer);
-  void send_frame(Open& open);
+  /// `continues` is true if another frame for the same consumer follows at once.
+  void send_frame(Open& open, bool continues);
   void send_frames();
 
   QueueTable& queues_;

@@ -139,6 +139,8 @@ bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
   if (consumer.queue_gone()) return numbers.last <= work.delivered || refuse("unknown tag");
   if (numbers.first > work.delivered) return refuse("unknown or already settled");
   const NumberRange known{numbers.first, std::min(numbers.last, work.delivered)};
+  if (tags.outcome == v1::OUTCOME_RELEASE && tags.unseen)
+    subscriptions_.on_withheld(consumer, known);
   subscriptions_.on_received(consumer, known.last);
   const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
   if (extends) {

@@ -113,6 +113,7 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
       consumer->set_prefetch(command.set_prefetch().prefetch_count(),
                              command.set_prefetch().prefetch_bytes(),
                              command.set_prefetch().paused());
+      if (command.set_prefetch().may_withhold()) consumer->allow_withholding();
       return after_change(*consumer);
     case v1::ConsumerCommand::kReceived:
       on_received(*consumer, command.received());
@@ -316,7 +317,24 @@ void Subscriptions::lease(Consumer& consumer, const Lane& lane, NumberRange numb
   consumer.set_ack_deadline(leases_, numbers, clock_.now + transit + time);
 }
 
+void Subscriptions::count_deliveries(Consumer& consumer, std::uint64_t number) {
+  for (const Unacked::Numbered& part : consumer.take_uncounted(number)) {
+    Lane* const lane = queues_.find(part.queue);
+    if (lane == nullptr) continue;
+    MessageRun run{};
+    run.first = part.first;
+    run.count = static_cast<std::uint32_t>(part.numbers.count());
+    queues_.activity().count_delivered(*lane, run, clock_.now);
+  }
+}
+
+void Subscriptions::on_withheld(Consumer& consumer, NumberRange numbers) {
+  count_deliveries(consumer, numbers.first - 1);
+  consumer.take_uncounted(numbers.last);
+}
+
 void Subscriptions::on_received(Consumer& consumer, std::uint64_t number) {
+  if (consumer.may_withhold()) count_deliveries(consumer, number);
   const std::uint64_t first = consumer.last_received() + 1;
   consumer.received(number);
   // Get has no receipts, so settling one message says nothing about when the others arrived.
@@ -415,6 +433,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
   const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
   leave_queue(consumer, terms.interrupted());
   consumer.stop();
+  if (terms.has_withheld_after()) count_deliveries(consumer, terms.withheld_after());
   if (terms.requeue()) {
     requeue_all(consumer, terms.interrupted() ? 0 : consumer.last_possibly_seen(),
                 terms.has_withheld_after() ? terms.withheld_after() : UINT64_MAX);
@@ -690,6 +709,7 @@ void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues&
     lane->messages.end_unacked(run.count);
     if (unseen) {
       rates_.refund(*lane->parent, run.count);
+      lane->parent->restore_turn(*lane);
     } else {
       lane->messages.history().on_released(run.sequences());
     }

@@ -103,6 +103,8 @@ class Subscriptions {
   /// Records that the client has received the deliveries up to `number`, and starts their
   /// acknowledgement timeout.
   void on_received(Consumer& consumer, std::uint64_t number);
+  /// Keeps the deliveries `numbers`, which the router returns unseen, out of the statistics.
+  void on_withheld(Consumer& consumer, NumberRange numbers);
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
   void retime(const Queue& queue) { retimed_.insert(queue.messages.id()); }
@@ -207,6 +209,8 @@ class Subscriptions {
   static std::string refusal_of(const Queue& queue, const v1::Subscribe& terms);
   void forget(Consumer& consumer);
   void restart_deadlines(Consumer& consumer);
+  /// Adds the deliveries up to `number` to the statistics, unless they were counted when sent.
+  void count_deliveries(Consumer& consumer, std::uint64_t number);
   /// Sends TimedOut if any of the deliveries `numbers` is unsettled, and the peer expects that
   /// event.
   void report_timeout(Consumer& consumer, NumberRange numbers);

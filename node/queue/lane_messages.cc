@@ -460,7 +460,6 @@ void LaneMessages::take(const MessageRun& run) {
   take_ready(run);
   unacked_ += run.count;
   totals_->unacked += run.count;
-  stats_.delivered += run.count;
 }
 
 void LaneMessages::make_ready(NumberRange range) {

@@ -16,7 +16,8 @@ struct NodeActivity {
     traffic.add(flow, messages, now);
     if (lane.parent != nullptr) lane.parent->traffic.edit().add(flow, messages, now);
   }
-  void count_delivered(const Lane& lane, const MessageRun& run, TimePoint now) {
+  void count_delivered(Lane& lane, const MessageRun& run, TimePoint now) {
+    lane.messages.stats().delivered += run.count;
     count(lane, Flow::kDelivered, run.count, now);
     const DeliveryHistory& history = lane.messages.history();
     if (!history.any_redelivered(run)) return;

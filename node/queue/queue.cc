@@ -148,6 +148,12 @@ void Queue::count_turn(const Lane& lane, std::uint32_t count) {
   round_position = (round_position + count) % (kHighDeliveriesPerNormal + 1);
 }
 
+void Queue::restore_turn(const Lane& lane) {
+  // Fair lanes take their turns in descending order.
+  if (is_fair_lane(lane.messages.id()))
+    last_fair_lane = static_cast<std::uint16_t>(priority_of_lane(lane.messages.id()) + 1);
+}
+
 std::uint64_t Queue::head_age_ms(const storage::MessageStore& disk, std::int64_t unknown_arrival_ms,
                                  std::int64_t now_ms) const {
   std::int64_t oldest_ms = now_ms;

@@ -138,6 +138,8 @@ struct Queue : Lane {
   /// Returns true if the queue must deliver nothing at the moment.
   bool withholds_deliveries() const { return settings.paused || awaits_all_keys(); }
   Lane& front_lane() { return next_turn().lane; }
+  /// Gives a fair lane its turn back, because no client has seen the messages that it delivered.
+  void restore_turn(const Lane& lane);
   /// Records that `lane` is about to deliver `count` messages. Ends the turn of a fair lane.
   void count_turn(const Lane& lane, std::uint32_t count);
   /// Calls `visit` for each of `lanes`, and then for priority 0. Omits delayed messages.

@@ -111,7 +111,6 @@ void Channel::run() {
   if (failure_ && !context_.failure && !open_->is_mid_request() &&
       !open_->has_unanswered_publishes())
     context_.runnable.insert(number_);
-  open_->consumers().flush();
 }
 
 bool Channel::execute(const Method& method, const Content& content) {

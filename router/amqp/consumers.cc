@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include <algorithm>
+#include <utility>
 
 #include "common/base/utf8.h"
 #include "common/protocol/reply_queue.h"
@@ -14,8 +14,6 @@ namespace segue::router::amqp {
 
 namespace {
 
-// How long deliveries above the shared limit may be withheld from other workers.
-constexpr Duration kMaxWaitForRoom = std::chrono::milliseconds(50);
 // The usual size of a delivery's frames, without its properties and body.
 constexpr std::size_t kDeliveryFrameBytes = 128;
 // Beyond this much unwritten output, direct replies wait in their queue.
@@ -77,7 +75,7 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
   wanted.set_consumer(number);
   wanted.set_tag(printable(tag));
   wanted.set_channel(channel_);
-  wanted.set_prefetch_count(stream ? own_limit_ : node_limit(own_limit_));
+  wanted.set_prefetch_count(own_limit_);
   wanted.set_no_ack(consume.flag("no-ack"));
   wanted.set_exclusive(consume.flag("exclusive"));
   wanted.set_ignore_unknown_arguments(true);
@@ -88,8 +86,7 @@ const std::string& Consumers::on_started(const Method& consume, const std::strin
                                          const v1::ConsumeOk& started) {
   const std::uint64_t number = started.consumer();
   const Consumer& consumer = consumers_[number] = {tag_for(consume, number), consume.flag("no-ack"),
-                                                   reports_delivery_count(context_, queue),
-                                                   names_stream(context_, queue), own_limit_};
+                                                   reports_delivery_count(context_, queue)};
   numbers_[consumer.tag] = number;
   context_.consumer_channels[number] = channel_;
   const auto* definition =
@@ -136,7 +133,9 @@ bool Consumers::cancel(std::string_view tag) {
 
 bool Consumers::cancel_all() {
   for (const auto& [number, consumer] : consumers_) start_cancel(number, /*hand_over=*/false);
-  return consumers_.empty() && requests_ == 0;
+  if (!consumers_.empty() || requests_ > 0) return false;
+  set_prefetch(0, /*global=*/true);  // a later channel may have the same number
+  return true;
 }
 
 void Consumers::on_cancelled(std::uint64_t number) {
@@ -150,13 +149,7 @@ void Consumers::on_cancelled(std::uint64_t number) {
 void Consumers::remove(std::uint64_t number) {
   const auto consumer = consumers_.extract(number);
   if (!consumer) return;
-  std::erase_if(waiting_, [&](const Delivery& delivery) {
-    if (delivery.consumer == number) release(delivery);
-    return delivery.consumer == number;
-  });
   numbers_.erase(consumer.mapped().tag);
-  paused_.erase(number);
-  outdated_.erase(number);
   context_.consumer_channels.erase(number);
   context_.auto_delete_consumers.erase(number);
   if (number != reply_consumer_) return;
@@ -167,37 +160,29 @@ void Consumers::remove(std::uint64_t number) {
 // ---- deliveries
 
 void Consumers::on_delivery(v1::RawDeliver& raw, const SharedBytes& bodies) {
-  Delivery delivery{raw.consumer(), raw.first_tag(), nullptr, {}, context_.services.time.now};
+  Delivery delivery{raw.consumer(), raw.first_tag(), nullptr, {}};
   if (!delivery.flags.ParseFromString(raw.batch())) delivery.flags.Clear();
   auto messages =
       MessageBatch::parse(SharedBytes::from(std::move(*delivery.flags.mutable_messages())), bodies);
   if (!messages) return context_.fail(Status(Code::kInternalError, messages.status().message()));
   delivery.messages = *std::move(messages);
-  const bool no_ack = consumers_.at(delivery.consumer).no_ack;
-  if (muted_ || !context_.delivering || paused_.contains(delivery.consumer)) {
-    if (!no_ack) release(delivery);
-  } else if (no_ack || (shared_limit_ == 0 && waiting_.empty()) || delivery.offset(0)) {
-    // Stream deliveries, which have offsets, bypass the channel's shared prefetch limit. Waiting
-    // messages may be released, and a stream does not redeliver them.
-    write(delivery, delivery.messages->count());
-  } else {
-    waiting_.push_back(std::move(delivery));
-    write_waiting();
-    context_.runnable.insert(channel_);
-  }
+  if (!muted_ && context_.delivering) return write(delivery);
+  if (consumers_.at(delivery.consumer).no_ack) return;
+  const NumberRange tags{delivery.first_tag, delivery.first_tag + delivery.messages->count() - 1};
+  context_.link.settle(delivery.consumer, tags, v1::OUTCOME_RELEASE, /*unseen=*/true);
 }
 
-void Consumers::write(Delivery& delivery, std::uint32_t count) {
+void Consumers::write(const Delivery& delivery) {
   const Consumer& consumer = consumers_.at(delivery.consumer);
   const MessageBatch& messages = *delivery.messages;
-  const std::uint64_t first = delivery.first_tag + delivery.next;
+  const std::uint32_t count = messages.count();
+  const std::uint64_t first = delivery.first_tag;
   std::uint64_t tag = tags_.add(delivery.consumer, {first, first + count - 1}, !consumer.no_ack);
   FrameWriter& output = context_.output;
   const std::uint64_t start = output.offset();
-  output.reserve(messages.body_bytes(delivery.next, count) + messages.serialized().size() +
+  output.reserve(messages.body_bytes(0, count) + messages.serialized().size() +
                  count * kDeliveryFrameBytes);
-  for (const std::uint32_t end = delivery.next + count; delivery.next < end; ++delivery.next) {
-    const std::uint32_t message = delivery.next;
+  for (std::uint32_t message = 0; message < count; ++message) {
     const auto header = context_.services.deliveries.convert(
         messages.header(message), context_.client.vhost,
         consumer.reports_count ? std::optional(delivery.delivery_count(message)) : std::nullopt,
@@ -234,23 +219,13 @@ bool Consumers::take_reply(std::string_view vhost, std::string_view serialized_h
   return true;
 }
 
-void Consumers::release(const Delivery& delivery) {
-  for (std::uint32_t message = delivery.next; message < delivery.messages->count(); ++message) {
-    const std::uint64_t tag = delivery.first_tag + message;
-    context_.link.settle(delivery.consumer, {tag, tag}, v1::OUTCOME_RELEASE, /*unseen=*/true);
-  }
-}
-
 // ---- prefetch limits
 
 void Consumers::set_prefetch(std::uint32_t count, bool global) {
   if (!global) {
     own_limit_ = count;
-    return;
-  }
-  if (std::exchange(shared_limit_, count) == count) return;
-  for (const auto& [number, consumer] : consumers_) {
-    if (!consumer.no_ack && !consumer.reads_stream) outdated_.insert(number);
+  } else if (std::exchange(shared_limit_, count) != count) {
+    context_.link.share_prefetch(channel_, count);
   }
 }
 
@@ -258,66 +233,6 @@ void Consumers::describe(v1::ChannelDescription& channel) const {
   channel.set_consumers(static_cast<std::uint32_t>(consumers_.size()));
   channel.set_prefetch_count(own_limit_);
   channel.set_global_prefetch_count(shared_limit_);
-}
-
-std::uint32_t Consumers::node_limit(std::uint32_t own_limit) const {
-  const bool both = own_limit != 0 && shared_limit_ != 0;
-  return both ? std::min(own_limit, shared_limit_) : std::max(own_limit, shared_limit_);
-}
-
-std::uint64_t Consumers::room() const {
-  if (shared_limit_ == 0) return UINT64_MAX;
-  return shared_limit_ - std::min<std::uint64_t>(shared_limit_, tags_.prefetched());
-}
-
-void Consumers::write_waiting() {
-  while (!waiting_.empty() && room() > 0 && !muted_ && context_.delivering) {
-    Delivery& delivery = waiting_.front();
-    const std::uint32_t left = delivery.messages->count() - delivery.next;
-    write(delivery, static_cast<std::uint32_t>(std::min<std::uint64_t>(left, room())));
-    if (delivery.next == delivery.messages->count()) waiting_.pop_front();
-  }
-}
-
-void Consumers::flush() {
-  write_waiting();
-  if (!waiting_.empty() &&
-      context_.services.time.now - waiting_.front().arrived >= kMaxWaitForRoom) {
-    for (const Delivery& delivery : std::exchange(waiting_, {})) {
-      paused_.insert(delivery.consumer);
-      outdated_.insert(delivery.consumer);
-      release(delivery);
-    }
-  } else if (!waiting_.empty()) {
-    context_.sleeping.insert(channel_);
-  } else if (room() > 0) {
-    // Resuming before the pause is confirmed could deliver a message ahead of a released one.
-    std::erase_if(paused_, [&](std::uint64_t number) {
-      return consumers_.at(number).updating == 0 && outdated_.insert(number).second;
-    });
-  }
-  update_limits();
-}
-
-// The updates reach the nodes before this loop iteration's settlements. So a paused consumer does
-// not get its released messages again, and a resumed one gets its turn before the others.
-void Consumers::update_limits() {
-  while (!outdated_.empty() && can_request()) {
-    const std::uint64_t number = outdated_.extract(outdated_.begin()).value();
-    Consumer& consumer = consumers_.at(number);
-    v1::Request request;
-    request.mutable_qos()->set_consumer(number);
-    request.mutable_qos()->set_prefetch_count(node_limit(consumer.own_limit));
-    request.mutable_qos()->set_paused(paused_.contains(number));
-    ++consumer.updating;
-    ++requests_;
-    context_.link.request(request, [this, number](v1::Reply&, const SharedBytes&) {
-      --requests_;
-      if (const auto found = consumers_.find(number); found != consumers_.end())
-        --found->second.updating;
-      context_.runnable.insert(channel_);
-    });
-  }
 }
 
 }  // namespace segue::router::amqp

@@ -1,10 +1,8 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 
@@ -14,11 +12,7 @@
 
 namespace segue::router::amqp {
 
-/// The consumers of one channel, and the prefetch limit that they share. Not thread-safe.
-///
-/// Nodes know only each consumer's own limit, so the consumers together can receive more than the
-/// shared limit. The excess waits here for a moment. If the client does not make room, the excess
-/// returns to its queues unflagged, and those consumers pause until there is room.
+/// The consumers of one channel. The session core enforces their prefetch limits. Not thread-safe.
 class Consumers {
  public:
   /// The references must outlive this object.
@@ -58,10 +52,6 @@ class Consumers {
   void mute() { muted_ = true; }
 
   void on_delivery(v1::RawDeliver& delivery, const SharedBytes& bodies);
-  /// Returns true if settlements affect the shared limit, and must be followed by flush().
-  bool has_shared_limit() const { return shared_limit_ != 0; }
-  /// Writes or returns the waiting deliveries, and updates the limits on the nodes.
-  void flush();
 
   std::uint64_t memory_bytes() const { return sizeof(Consumer) * 4 * consumers_.size(); }
   /// Sets the number of consumers and the prefetch limits in `channel`.
@@ -72,20 +62,13 @@ class Consumers {
     std::string tag;
     bool no_ack;
     bool reports_count;  // adds x-delivery-count, as a quorum queue does
-    bool reads_stream;
-    std::uint32_t own_limit;
     bool cancelling = false;
-    /// The number of limit changes that are not confirmed. Deliveries sent before a pause can
-    /// arrive until it is confirmed.
-    int updating = 0;
   };
   struct Delivery {
     std::uint64_t consumer;
     std::uint64_t first_tag;
     MessageBatchPtr messages;
     v1::RawDeliveryBatch flags;
-    TimePoint arrived;
-    std::uint32_t next = 0;  // the first message that is neither written nor released
 
     bool redelivered(std::uint32_t message) const;
     std::uint32_t delivery_count(std::uint32_t message) const;
@@ -93,13 +76,8 @@ class Consumers {
   };
 
   std::string tag_for(const Method& consume, std::uint64_t number) const;
-  std::uint32_t node_limit(std::uint32_t own_limit) const;
-  std::uint64_t room() const;
   bool can_request();
-  void write(Delivery& delivery, std::uint32_t count);
-  void write_waiting();
-  void release(const Delivery& delivery);
-  void update_limits();
+  void write(const Delivery& delivery);
   void start_cancel(std::uint64_t number, bool hand_over);
   void remove(std::uint64_t number);
 
@@ -112,9 +90,6 @@ class Consumers {
   std::map<std::string, std::uint64_t, std::less<>> numbers_;
   std::uint64_t reply_consumer_ = 0;
   std::string reply_address_;
-  std::list<Delivery> waiting_;
-  std::set<std::uint64_t> paused_;
-  std::set<std::uint64_t> outdated_;  // consumers whose node has an old limit
   std::size_t requests_ = 0;
   bool muted_ = false;
 };

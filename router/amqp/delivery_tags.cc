@@ -10,7 +10,6 @@ std::uint64_t DeliveryTags::add(std::uint64_t consumer, NumberRange tags, bool n
   last_tag_ += tags.count();
   if (!needs_ack) return first;
   open_.emplace_hint(open_.end(), last_tag_, Run{consumer, tags, last_tag_});
-  if (consumer != 0) prefetched_ += tags.count();
   return first;
 }
 
@@ -54,13 +53,6 @@ void DeliveryTags::unmark() {
 std::vector<DeliveryTags::Run> DeliveryTags::take_unmarked() {
   std::vector<Run> runs;
   for (const auto& [last_tag, run] : std::exchange(open_, {})) runs.push_back(run);
-  return forget(std::move(runs));
-}
-
-std::vector<DeliveryTags::Run> DeliveryTags::forget(std::vector<Run> runs) {
-  for (const Run& run : runs) {
-    if (run.consumer != 0) prefetched_ -= run.tags.count();
-  }
   return runs;
 }
 

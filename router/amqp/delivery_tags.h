@@ -29,24 +29,19 @@ class DeliveryTags {
   /// stands for all. Returns false, without any effect, if the tag is unknown or already marked.
   bool mark(std::uint64_t tag, bool multiple, v1::Outcome outcome);
   /// Removes and returns the marked deliveries.
-  std::vector<Run> take_marked() { return forget(std::exchange(marked_, {})); }
+  std::vector<Run> take_marked() { return std::exchange(marked_, {}); }
   void unmark();
   /// Removes and returns the deliveries that are not marked.
   std::vector<Run> take_unmarked();
 
   /// Returns true if the delivery with the consumer's own `tag` has not been taken.
   bool contains(std::uint64_t consumer, std::uint64_t tag) const;
-  /// Returns the number of deliveries to consumers that have not been taken.
-  std::uint64_t prefetched() const { return prefetched_; }
   std::uint64_t memory_bytes() const { return 2 * sizeof(Run) * (open_.size() + marked_.size()); }
 
  private:
-  std::vector<Run> forget(std::vector<Run> runs);
-
   std::uint64_t last_tag_ = 0;
   std::map<std::uint64_t, Run> open_;  // by last_tag
   std::vector<Run> marked_;
-  std::uint64_t prefetched_ = 0;
 };
 
 }  // namespace segue::router::amqp

@@ -219,7 +219,6 @@ void OpenChannel::settle_marked() {
   for (const DeliveryTags::Run& run : tags_.take_marked()) {
     context_.link.settle(run.consumer, run.tags, run.outcome);
   }
-  if (consumers_.has_shared_limit()) context_.runnable.insert(number_);
 }
 
 void OpenChannel::requeue_unmarked(bool closing) {

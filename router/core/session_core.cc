@@ -296,6 +296,15 @@ void SessionCore::settle(Session& session, const v1::Settle& settle) {
   });
 }
 
+void SessionCore::share_prefetch(Session& session, std::uint32_t channel, std::uint32_t count) {
+  RoutingScheduler& scheduler = paths_.publish.scheduler();
+  const auto apply = [this, &session, channel, count] {
+    paths_.delivery.share_prefetch(session, channel, count);
+    return true;
+  };
+  scheduler.is_waiting(session) ? scheduler.defer(session, sizeof apply, apply) : void(apply());
+}
+
 // ---- tokens
 
 void SessionCore::replace_token(Session& session, std::string token, std::uint64_t request_id) {

@@ -97,6 +97,8 @@ class SessionCore {
     return error;
   }
   void settle(Session& session, const v1::Settle& settle);
+  /// See DeliveryPath::share_prefetch(). Takes effect after the session's earlier requests.
+  void share_prefetch(Session& session, std::uint32_t channel, std::uint32_t count);
   /// See DeliveryPath::on_received().
   void received(Session& session, const v1::Received& received,
                 std::optional<std::uint64_t> bytes = std::nullopt) {

@@ -83,6 +83,10 @@ class SessionLink {
 
   // ---- delivery flow control
 
+  /// See DeliveryPath::share_prefetch().
+  void share_prefetch(std::uint32_t channel, std::uint32_t count) {
+    if (session() != nullptr) core_.share_prefetch(*session_, channel, count);
+  }
   /// Records that the output in `bytes` holds the consumer's deliveries up to `tag`.
   void on_delivered(std::uint64_t consumer, std::uint64_t tag, NumberRange bytes);
   /// Reports the deliveries as received that lie within the first `offset` bytes of output.

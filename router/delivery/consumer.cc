@@ -6,18 +6,34 @@
 
 namespace segue::router {
 
-std::uint64_t max_waiting_acks(const Consumer& consumer, const v1::PeerSettle& settle) {
+void Subscription::add_settled(NumberRange numbers) {
+  consumer->settled_ranges -= settled.ranges().size();
+  settled.add(numbers);
+  consumer->settled_ranges += settled.ranges().size();
+}
+
+void Subscription::reset() {
+  base += std::exchange(delivered, 0);
+  consumer->settled_ranges -= settled.ranges().size();
+  settled.clear();
+  state = State::kWaiting;
+}
+
+std::uint64_t max_waiting_acks(const Subscription& subscription, const v1::PeerSettle& settle) {
   constexpr std::uint64_t kLimit = 8;
   const auto is_ack = [](const v1::SettledTags& tags) { return tags.outcome() == v1::OUTCOME_ACK; };
+  // Room that was granted to a subscription must not stay unused.
+  if (subscription.terms.may_withhold()) return 0;
   // Only AMQP consumers have a channel. The ZeroMQ clients batch their own acks.
-  if (consumer.channel == 0 || settle.confirm_id() != 0 ||
-      consumer.subscribe.prefetch_bytes() > 0 ||
+  if (subscription.consumer->channel == 0 || settle.confirm_id() != 0 ||
+      subscription.terms.prefetch_bytes() > 0 ||
       !std::all_of(settle.settled().begin(), settle.settled().end(), is_ack)) {
     return 0;
   }
-  if (consumer.subscribe.prefetch_count() == 0) return kLimit;
-  const std::uint64_t half = consumer.subscribe.prefetch_count() / 2;
-  return std::min(kLimit, half - std::min(half, consumer.delivered - consumer.settled.count()));
+  if (subscription.terms.prefetch_count() == 0) return kLimit;
+  const std::uint64_t half = subscription.terms.prefetch_count() / 2;
+  return std::min(kLimit,
+                  half - std::min(half, subscription.delivered - subscription.settled.count()));
 }
 
 const char* check_settled_tags(const v1::SettledTags& tags) {
@@ -31,9 +47,9 @@ const char* check_settled_tags(const v1::SettledTags& tags) {
   return nullptr;
 }
 
-TranslatedSettle translate(const Consumer& consumer, const v1::Settle& settle) {
+TranslatedSettle translate(const Subscription& subscription, const v1::Settle& settle) {
   TranslatedSettle result;
-  result.settle.set_consumer(consumer.id.value);
+  result.settle.set_consumer(subscription.id.value);
   for (const v1::SettledTags& settled : settle.settled()) {
     if (const char* invalid = check_settled_tags(settled)) {
       result.invalid = invalid;
@@ -41,20 +57,20 @@ TranslatedSettle translate(const Consumer& consumer, const v1::Settle& settle) {
     }
     std::uint64_t first = settled.tags().first();
     std::uint64_t last = settled.tags().last();
-    if (last > consumer.last_tag()) {
+    if (last > subscription.last_tag()) {
       result.invalid = fmt::format("tag {} was not delivered; the last delivered tag is {}", last,
-                                   consumer.last_tag());
-      last = consumer.last_tag();
+                                   subscription.last_tag());
+      last = subscription.last_tag();
       if (first > last) continue;
     }
-    if (first <= consumer.base) {
+    if (first <= subscription.base) {
       result.stale = true;
-      first = consumer.base + 1;
+      first = subscription.base + 1;
       if (first > last) continue;
     }
     v1::SettledTags& translated = *result.settle.add_settled();
-    translated.mutable_tags()->set_first(first - consumer.base);
-    translated.mutable_tags()->set_last(last - consumer.base);
+    translated.mutable_tags()->set_first(first - subscription.base);
+    translated.mutable_tags()->set_last(last - subscription.base);
     translated.set_outcome(settled.outcome());
     translated.set_delay_ms(settled.delay_ms());
     translated.set_unseen(settled.unseen());

@@ -157,21 +157,21 @@ std::uint64_t LocalClients::held_ms(const Consumer& consumer) const {
 }
 
 v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
-  const v1::Subscribe& settings = consumer.subscribe;
+  const v1::Subscribe& settings = consumer.first().terms;
   v1::ConsumerDescription description;
-  description.set_id(consumer_base_ + consumer.id.value);
+  description.set_id(consumer_base_ + consumer.id().value);
   description.set_consumer(consumer.number);
   description.set_tag(consumer.tag);
   description.set_channel(consumer.channel);
   description.mutable_arguments()->ParseFromString(consumer.arguments);
   *description.mutable_session() = describe(*sessions_.find(consumer.session));
-  description.set_queue(catalog_.queue_name(consumer.queue));
-  description.set_prefetch_count(consumer.prefetch_count());
+  description.set_queue(catalog_.queue_name(consumer.queue()));
+  description.set_prefetch_count(consumer.prefetch_count);
   description.set_no_ack(settings.no_ack());
   description.set_exclusive(settings.exclusive());
   description.set_priority(settings.priority());
-  description.set_active(consumer.state == Consumer::State::kSubscribed);
-  description.set_delivered(consumer.client_deliveries());
+  description.set_active(consumer.first().state == Subscription::State::kSubscribed);
+  description.set_delivered(consumer.last_tag());
   description.set_unacked(consumer.unsettled());
   description.set_held_ms(held_ms(consumer));
   return description;
@@ -189,9 +189,9 @@ v1::ListConsumersOk LocalClients::list_consumers(const v1::RouterQuery& query) c
   const v1::ListConsumers& request = query.request().list_consumers();
   std::vector<const Consumer*> found = consumers_of(query.vhost(), request.queue());
   std::erase_if(found, [&](const Consumer* consumer) {
-    return consumer_base_ + consumer->id.value <= request.after() ||
+    return consumer_base_ + consumer->id().value <= request.after() ||
            (request.session() != 0 && consumer->session.value != request.session()) ||
-           catalog_.state().find_queue(consumer->queue) == nullptr ||
+           catalog_.state().find_queue(consumer->queue()) == nullptr ||
            !shows(query, sessions_.find(consumer->session));
   });
   v1::ListConsumersOk page;

@@ -56,7 +56,6 @@ RC_GTEST_PROP(DeliveryTags, BehavesLikeAMapOfSingleTags, ()) {
   }
   RC_ASSERT(model_of(tags.take_unmarked()) == open);
   RC_ASSERT(model_of(tags.take_marked()) == marked);
-  RC_ASSERT(tags.prefetched() == 0u);
 }
 
 }  // namespace

@@ -1,0 +1,308 @@
+#include "router/delivery/delivery_flow.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "common/catalog/partitions.h"
+
+namespace segue::router {
+
+namespace {
+
+constexpr Duration kReviewInterval = std::chrono::milliseconds(2);
+constexpr std::uint64_t kMinPartitionWindowBytes = 64 << 10;
+
+bool is_up(const Subscription& subscription) {
+  return subscription.route->node != nullptr && subscription.route->node->up;
+}
+
+}  // namespace
+
+// ---- subscribing
+
+void DeliveryFlow::start(Consumer& consumer, const v1::QueueDefinition& queue) {
+  if (is_partitioned(queue)) {
+    add_partitions(consumer, queue);
+  } else if (const auto found = shared_.find({consumer.session, consumer.channel});
+             found != shared_.end() && found->second.has_limit()) {
+    join_channel(consumer);
+  }
+  serve(consumer);
+  for (Subscription& subscription : consumer.subscriptions) {
+    if (subscription.state == Subscription::State::kWaiting && is_up(subscription))
+      subscribe(subscription);
+  }
+}
+
+void DeliveryFlow::subscribe(Subscription& subscription) {
+  v1::ConsumerCommand command;
+  command.set_consumer(subscription.id.value);
+  *command.mutable_subscribe() = subscription.terms;
+  routes_.send(*subscription.route, std::move(command),
+               catalog_.required_index_for(subscription.queue));
+  subscription.state = Subscription::State::kSubscribed;
+}
+
+void DeliveryFlow::map_tags(Consumer& consumer) {
+  if (consumer.tags) return;
+  const Subscription& only = consumer.first();
+  RangeSet unsettled;
+  if (!only.terms.no_ack() && only.delivered > 0) unsettled.add({only.base + 1, only.last_tag()});
+  for (const auto& [first, last] : only.settled.ranges())
+    unsettled.remove({only.base + first, only.base + last});
+  consumer.tags = std::make_unique<TagMap>(only.id, only.last_tag(), unsettled);
+}
+
+void DeliveryFlow::join_channel(Consumer& consumer) {
+  const Subscription& first = consumer.first();
+  // Neither of these can take back a delivery.
+  if (consumer.shared != nullptr || first.terms.no_ack() || first.terms.has_stream()) return;
+  map_tags(consumer);
+  Output& output = *this;
+  consumer.shared =
+      &shared_.try_emplace({consumer.session, consumer.channel}, output, time_).first->second;
+  consumer.shared->set_consumer(first.id, consumer.prefetch_count, first.terms.paused());
+  // The original queue of a partitioned queue is empty unless it is listed as a partition.
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(first.queue);
+  const bool is_empty = queue != nullptr && is_partitioned(*queue) &&
+                        find_partition(*queue, first.queue.value) == nullptr;
+  consumer.shared->add_source(first.id, first.id, consumer.unsettled(), is_up(first) && !is_empty);
+}
+
+void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition& queue) {
+  v1::Subscribe& original = consumer.first().terms;
+  const std::uint32_t count = partition_count(queue);
+  if (consumer.subscriptions.size() == 1)
+    original.set_prefetch_bytes((original.prefetch_bytes() + count - 1) / count);
+  v1::Subscribe terms = original;
+  const std::uint64_t window = terms.window_bytes();
+  terms.set_window_bytes(std::max(window / count, std::min(window, kMinPartitionWindowBytes)));
+  const bool is_new = consumer.consume_request && !consumer.tags;
+  map_tags(consumer);
+  join_channel(consumer);
+  if (is_new && consumer.shared != nullptr) consumer.shared->start_in_order(consumer.id());
+  const int size = queue.partitions_size();
+  const int start = next_partitions_[QueueId(queue.id())];
+  for (int i = 0; i < size; ++i) {
+    const v1::Partition& partition = queue.partitions(size - 1 - (start + i) % size);
+    const QueueId id(partition.id());
+    if (is_new && i == 0) pass_first_turn(consumer, id);
+    if (std::ranges::count(consumer.subscriptions, id, &Subscription::queue) > 0) continue;
+    const ShardRoute& route = routes_.of(ShardId(static_cast<std::uint16_t>(partition.shard())));
+    const Subscription& added =
+        consumers_.add_subscription(consumer, ConsumerId(next_id_++), id, route, terms);
+    if (consumer.shared != nullptr)
+      consumer.shared->add_source(consumer.id(), added.id, 0, is_up(added));
+  }
+}
+
+void DeliveryFlow::pass_first_turn(Consumer& consumer, QueueId first) {
+  consumer.first_turn = first;
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(consumer.queue());
+  if (queue == nullptr) return;
+  const auto& partitions = queue->partitions();
+  const auto found = std::ranges::find(partitions, first.value, &v1::Partition::id);
+  next_partitions_[consumer.queue()] = static_cast<int>(partitions.end() - found);
+}
+
+void DeliveryFlow::on_lost(Subscription& subscription) {
+  Consumer& consumer = *subscription.consumer;
+  subscription.reset();
+  consumers_.recount(consumer);
+  if (consumer.tags) consumer.tags->on_lost(subscription.id);
+  if (consumer.shared == nullptr) return;
+  consumer.shared->on_lost(subscription.id);
+  review_soon({consumer.session, consumer.channel});
+}
+
+void DeliveryFlow::forget(const Subscription& subscription) {
+  const Consumer& consumer = *subscription.consumer;
+  if (consumer.tags) consumer.tags->on_lost(subscription.id);
+  if (consumer.shared == nullptr) return;
+  consumer.shared->remove_source(subscription.id);
+  review_soon({consumer.session, consumer.channel});
+}
+
+void DeliveryFlow::end_session(SessionId session) {
+  shared_.erase(shared_.lower_bound({session, 0}), shared_.upper_bound({session, UINT32_MAX}));
+}
+
+// ---- limits
+
+void DeliveryFlow::set_limits(Consumer& consumer, std::uint32_t count, std::uint64_t bytes,
+                              bool paused) {
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(consumer.queue());
+  const std::uint32_t partitions = queue == nullptr ? 1 : partition_count(*queue);
+  consumer.prefetch_count = count;
+  if (consumer.shared != nullptr) consumer.shared->set_consumer(consumer.id(), count, paused);
+  serve(consumer);
+  for (Subscription& subscription : consumer.subscriptions) {
+    subscription.terms.set_prefetch_bytes(bytes / partitions + (bytes % partitions == 0 ? 0 : 1));
+    if (consumer.shared == nullptr) {
+      subscription.terms.set_prefetch_count(count);
+      subscription.terms.set_paused(paused);
+    }
+    send_limits(subscription);
+  }
+}
+
+void DeliveryFlow::share_limit(SessionId session, std::uint32_t channel, std::uint32_t count) {
+  Output& output = *this;
+  SharedPrefetch& shared = shared_.try_emplace({session, channel}, output, time_).first->second;
+  const bool had_limit = shared.has_limit();
+  shared.set_limit(count);
+  if (!had_limit && count > 0) {
+    for (auto& [number, consumer] : consumers_.of(session).by_number) {
+      if (consumer.channel == channel && !consumer.is_cancelled) join_channel(consumer);
+    }
+  }
+  shared.serve();
+  review_soon({session, channel});
+}
+
+void DeliveryFlow::stop(Consumer& consumer) {
+  if (consumer.shared == nullptr) return;
+  consumer.shared->set_consumer(consumer.id(), consumer.prefetch_count, /*paused=*/true);
+  // The channel's other consumers are often cancelled next, so they do not get the room at once.
+  review_soon({consumer.session, consumer.channel});
+}
+
+void DeliveryFlow::set_window(ConsumerId source, std::uint64_t window) {
+  Subscription& subscription = *consumers_.find(source);
+  subscription.terms.set_may_withhold(true);
+  subscription.terms.set_paused(window == 0);
+  subscription.terms.set_prefetch_count(window > UINT32_MAX ? 0
+                                                            : static_cast<std::uint32_t>(window));
+  send_limits(subscription);
+}
+
+void DeliveryFlow::send_limits(const Subscription& subscription) {
+  if (subscription.state != Subscription::State::kSubscribed) return;
+  v1::ConsumerCommand command;
+  command.set_consumer(subscription.id.value);
+  v1::SetPrefetch& limits = *command.mutable_set_prefetch();
+  limits.set_prefetch_count(subscription.terms.prefetch_count());
+  limits.set_prefetch_bytes(subscription.terms.prefetch_bytes());
+  limits.set_paused(subscription.terms.paused());
+  limits.set_may_withhold(subscription.terms.may_withhold());
+  routes_.send(*subscription.route, std::move(command));
+}
+
+// ---- deliveries
+
+void DeliveryFlow::deliver(Subscription& subscription, v1::NodeDelivery& delivery,
+                           const SharedBytes& bodies) {
+  Consumer& consumer = *subscription.consumer;
+  subscription.delivered += delivery.count();
+  const std::uint64_t first_tag = subscription.base + delivery.first_number();
+  SharedPrefetch::Batch batch{subscription.id,  first_tag,
+                              delivery.count(), std::move(*delivery.mutable_batch()),
+                              bodies,           std::move(*delivery.mutable_keys())};
+  if (!consumer.tags) return write(subscription, first_tag, batch);
+  if (consumer.shared == nullptr) return write(batch);
+  consumer.shared->on_delivery(std::move(batch), delivery.has_backlog());
+  serve(consumer);
+}
+
+void DeliveryFlow::write(SharedPrefetch::Batch& batch) {
+  const Subscription& subscription = *consumers_.find(batch.source);
+  Consumer& consumer = *subscription.consumer;
+  const std::uint64_t first_tag =
+      consumer.tags->add(batch.source, {batch.first_tag, batch.first_tag + batch.count - 1},
+                         !subscription.terms.no_ack());
+  consumers_.recount(consumer);
+  // If the partitions that had the first turns were empty, this one has used up its own turn.
+  if (first_tag == 1 && consumer.first_turn && consumer.first_turn != subscription.queue)
+    pass_first_turn(consumer, subscription.queue);
+  write(subscription, first_tag, batch);
+}
+
+void DeliveryFlow::write(const Subscription& subscription, std::uint64_t first_tag,
+                         SharedPrefetch::Batch& batch) {
+  const Consumer& consumer = *subscription.consumer;
+  keys_.on_delivered(consumer.session, consumer.number, first_tag, batch.keys,
+                     {subscription.id, subscription.queue, subscription.route,
+                      subscription.terms.ack_timeout_ms()});
+  v1::RawDeliver& deliver = *deliver_frame_.mutable_deliver();
+  deliver.set_consumer(consumer.number);
+  deliver.set_first_tag(first_tag);
+  deliver.set_batch(std::move(batch.messages));
+  if (Session* session = sessions_.find(consumer.session))
+    session->deliver(deliver_frame_, batch.bodies, batch.count);
+}
+
+void DeliveryFlow::release(const SharedPrefetch::Batch& batch) {
+  Subscription& subscription = *consumers_.find(batch.source);
+  const std::uint64_t first = batch.first_tag - subscription.base;
+  const NumberRange numbers{first, first + batch.count - 1};
+  subscription.add_settled(numbers);
+  v1::PeerSettle settle;
+  settle.set_consumer(subscription.id.value);
+  v1::SettledTags& tags = *settle.add_settled();
+  tags.mutable_tags()->set_first(numbers.first);
+  tags.mutable_tags()->set_last(numbers.last);
+  tags.set_outcome(v1::OUTCOME_RELEASE);
+  tags.set_unseen(true);
+  routes_.send(*subscription.route, std::move(settle));
+}
+
+void DeliveryFlow::on_settled(Consumer& consumer, const TagMap::Settled& settled) {
+  if (consumer.shared == nullptr) return;
+  for (const auto& [id, part] : settled.parts) consumer.shared->on_settled(id, part.ended);
+  serve(consumer);
+}
+
+// ---- barriers and reviews
+
+// A status request serves as the barrier: its reply arrives after all earlier deliveries.
+void DeliveryFlow::after_deliveries(const Subscription& subscription,
+                                    std::function<void(const v1::QueueReply&)> done) {
+  v1::QueueRequest request;
+  request.set_queue_id(subscription.queue.value);
+  request.mutable_status();
+  NodeRequests::Options options;
+  options.no_timeout = true;
+  requests_.send(
+      *subscription.route, std::move(request), {}, options,
+      [done = std::move(done)](v1::QueueReply& reply, const SharedBytes&) { done(reply); });
+}
+
+void DeliveryFlow::send_barrier(ConsumerId source) {
+  // The request can fail at once, while the SharedPrefetch must not be called.
+  after_deliveries(*consumers_.find(source), [this, source](const v1::QueueReply&) {
+    answered_.push_back(source);
+    timer_ = time_.now;
+  });
+}
+
+void DeliveryFlow::serve(const Consumer& consumer) {
+  if (consumer.shared == nullptr) return;
+  consumer.shared->serve();
+  if (consumer.shared->needs_review()) review_soon({consumer.session, consumer.channel});
+}
+
+void DeliveryFlow::review_soon(const Channel& channel) {
+  reviews_.insert(channel);
+  timer_ = std::min(timer_, time_.now + kReviewInterval);
+}
+
+void DeliveryFlow::run_timers() {
+  if (time_.now < timer_) return;
+  timer_ = TimePoint::max();
+  for (const ConsumerId id : std::exchange(answered_, {})) {
+    const Subscription* const subscription = consumers_.find(id);
+    if (subscription == nullptr) continue;
+    const Consumer& consumer = *subscription->consumer;
+    consumer.shared->on_barrier(id);
+    reviews_.emplace(consumer.session, consumer.channel);
+  }
+  for (const Channel& channel : std::exchange(reviews_, {})) {
+    const auto found = shared_.find(channel);
+    if (found == shared_.end()) continue;
+    found->second.review();
+    if (found->second.needs_review()) review_soon(channel);
+    if (!found->second.has_limit() && found->second.empty()) shared_.erase(found);
+  }
+}
+
+}  // namespace segue::router
