@@ -234,7 +234,8 @@ class Run:
             self.long_job = None
         self.work_until(lambda: not self.unfinished())
         if "rate_limit" in self.features:
-            burst = 0.15 * RATE + 6  # and one message for each old and new partition
+            # The documented burst, and one message for each node.
+            burst = (0.3 if {"partitions", "resize"} & set(self.features) else 0.15) * RATE + 2
             assert sum(job.deliveries for job in self.jobs) <= burst + RATE * (time.monotonic() - started)
         eventually(lambda: status(self.cluster, self.queue).get("messages") == 0)
         assert not self.work()
