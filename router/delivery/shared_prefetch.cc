@@ -14,6 +14,8 @@ namespace {
 
 /// How long a message without room may be withheld from other consumers.
 constexpr Duration kMaxWithholding = std::chrono::milliseconds(10);
+/// Only a pause of the router makes a message wait this long.
+constexpr std::int64_t kStaleWithholdingMs = 100;
 /// How long a grant may stay unused before a barrier checks whether its source is empty.
 constexpr Duration kProbeDelay = std::chrono::milliseconds(2);
 /// How long a node that does not answer may keep room from the other sources.
@@ -133,6 +135,7 @@ void SharedPrefetch::on_delivery(Batch batch, bool has_backlog) {
   if (source.withheld.empty()) source.since = time_.now;
   source.has_backlog = has_backlog;
   source.is_asked = source.is_probed = false;
+  if (source.withheld.empty()) source.withheld_at_ms = time_.wall_ms;
   source.withheld_count += batch.count;
   source.withheld.push_back(std::move(batch));
   write_granted(source);
@@ -234,6 +237,8 @@ void SharedPrefetch::revoke(Source& source) {
 }
 
 void SharedPrefetch::write_granted(Source& source) {
+  // The node may have dropped the link meanwhile, and given the messages to another consumer.
+  if (time_.wall_ms - source.withheld_at_ms >= kStaleWithholdingMs) give_back(source);
   while (source.granted > 0 && !source.withheld.empty()) {
     Batch batch = std::move(source.withheld.front());
     source.withheld.pop_front();

@@ -101,8 +101,9 @@ class SharedPrefetch {
     std::uint64_t granted = 0;            // room that is reserved for deliveries yet to arrive
     std::list<Batch> withheld;
     std::uint64_t withheld_count = 0;
-    TimePoint since{};  // when the source began to be watched, or last used its grant
-    int barriers = 0;   // unanswered
+    std::int64_t withheld_at_ms = 0;  // on the wall clock, which includes pauses of the router
+    TimePoint since{};                // when the source began to be watched, or last used its grant
+    int barriers = 0;                 // unanswered
     bool has_backlog = false;
     bool is_asked = false;      // may send without a grant, to show whether it has a backlog
     bool is_probed = false;     // has no backlog if the barriers arrive before a delivery

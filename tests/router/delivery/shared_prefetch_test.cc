@@ -203,6 +203,23 @@ TEST_F(SharedPrefetchTest, ABusyClientReturnsAMessageOnceAndItsSourceIsNext) {
   EXPECT_EQ(held, std::deque<std::uint64_t>{1});
 }
 
+TEST_F(SharedPrefetchTest, AMessageThatWasWithheldDuringAPauseOfTheRouterIsReturned) {
+  shared.set_limit(1);
+  consume({0});
+  consume({0});
+  run(20);
+  queues[0].ready = queues[1].ready = 1;
+  run();
+  ASSERT_EQ(held, std::deque<std::uint64_t>{0});
+  ASSERT_EQ(queues[1].unacked, 1u);
+  time.wall_ms += 5000;
+  ack();
+  EXPECT_TRUE(held.empty());
+  EXPECT_EQ(returned, 1u);
+  run(5);
+  EXPECT_EQ(held, std::deque<std::uint64_t>{1});
+}
+
 TEST_F(SharedPrefetchTest, AQueueThatWasIdleDoesNotMakeUpForThatTime) {
   shared.set_limit(4);
   consume({kBacklog});
