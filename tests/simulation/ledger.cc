@@ -38,7 +38,8 @@ void Ledger::on_resent(MessageId id) {
   // The message may have been rejected in a reply that was lost, and overtaken since then.
   if (world_.happened("full_disk")) messages_[id].ordered = false;
   // If the queue was resized since the first attempt, the resend goes to another partition.
-  if (messages_[id].queue->kind == QueuePlan::kFair) ++messages_[id].allowed_copies;
+  const QueuePlan::Kind kind = messages_[id].queue->kind;
+  if (kind == QueuePlan::kFair || kind == QueuePlan::kJobs) ++messages_[id].allowed_copies;
 }
 
 Ledger::MessageId Ledger::on_delivered(const QueuePlan& queue, std::string_view body,
@@ -89,7 +90,9 @@ void Ledger::check_complete() {
   std::map<std::string, MessageId> latest;
   for (const MessageId id : first_deliveries_) {
     const Message& message = messages_[id];
-    if (!message.ordered || is_volatile(message)) continue;
+    // Several workers receive their messages in no common order, so their pool has its own check.
+    if (!message.ordered || is_volatile(message) || message.queue->kind == QueuePlan::kJobs)
+      continue;
     if (std::exchange(latest[message.stream], id) > id) fail("wrong order", id);
   }
 }

@@ -21,7 +21,8 @@ struct QueuePlan {
     kExpiring,      // messages expire, and are consumed from a dead-letter queue
     kFair,          // has groups; its partitions, fairness and rate limit change, and it is paused
     kStream,
-    kKinds,
+    kKinds,  // the number of the kinds above, each of which has a Consumer
+    kJobs,   // belongs to a WorkerPool
   };
   std::string name = {};
   Kind kind = kPlain;
@@ -30,6 +31,7 @@ struct QueuePlan {
   bool polled = false;   // consumed with gets instead of a subscription
   bool late = false;     // declared while faults may have cut a router off from the catalog
   bool auto_delete = false;
+  std::uint32_t keys = 3;  // the number of keys or priorities, if the kind has any
 
   std::string consumed_name() const { return kind == kExpiring ? name + ".dead" : name; }
 };
@@ -39,6 +41,20 @@ struct QueuePlan {
 class Ledger {
  public:
   using MessageId = std::uint64_t;
+
+  struct Message {
+    const QueuePlan* queue = nullptr;
+    std::string stream = {};
+    bool ordered = true;
+    bool replicated = false;  // published after every shard had a second replica
+    std::string rejection = {};
+    int allowed_copies = 1;
+    int copies = 0;
+    bool confirmed = false;
+    bool delivered = false;
+    bool requeued = false;
+    bool acknowledged = false;
+  };
 
   explicit Ledger(World& world) : world_(world) {}
 
@@ -62,6 +78,8 @@ class Ledger {
   /// Reports an error or redelivery. Only a fault may cause one; a move must not.
   void on_disruption(const std::string& text);
 
+  /// Returns all messages, indexed by their ids.
+  const std::vector<Message>& messages() const { return messages_; }
   bool is_confirmed(MessageId id) const { return messages_[id].confirmed; }
   /// Returns why the message was rejected, or an empty string.
   const std::string& rejection(MessageId id) const { return messages_[id].rejection; }
@@ -70,20 +88,6 @@ class Ledger {
   void check_complete();
 
  private:
-  struct Message {
-    const QueuePlan* queue = nullptr;
-    std::string stream = {};
-    bool ordered = true;
-    bool replicated = false;  // published after every shard had a second replica
-    std::string rejection = {};
-    int allowed_copies = 1;
-    int copies = 0;
-    bool confirmed = false;
-    bool delivered = false;
-    bool requeued = false;
-    bool acknowledged = false;
-  };
-
   /// Returns true if a restart may have emptied the message's queue.
   bool is_volatile(const Message& message) const;
   void fail(std::string_view problem, MessageId id);

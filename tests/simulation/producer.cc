@@ -13,9 +13,10 @@ void Producer::finish() {
   for (const QueuePlan& queue : queues_) owed_.push_back(&queue);
 }
 
-Ledger::MessageId Producer::publish(const QueuePlan& queue, const std::string& exchange) {
+Ledger::MessageId Producer::publish(const QueuePlan& queue, const std::string& exchange,
+                                    std::optional<std::uint32_t> key) {
   const std::uint64_t first = next_seq_;
-  create(queue);
+  create(queue, key);
   Pending& message = unconfirmed_.rbegin()->second;
   message.header.set_exchange(exchange);
   if (is_open()) send_from(first);
@@ -36,17 +37,18 @@ Duration Producer::act() {
   return world_.up_to(200ms);
 }
 
-void Producer::create(const QueuePlan& queue) {
+void Producer::create(const QueuePlan& queue, std::optional<std::uint32_t> key) {
   Pending message{.queue = &queue};
   message.header.set_routing_key(queue.name);
   v1::Properties& properties = *message.header.mutable_properties();
-  const bool split = queue.kind == QueuePlan::kPriority || queue.kind == QueuePlan::kGroups ||
-                     queue.kind == QueuePlan::kFair;
-  const auto lane = static_cast<std::uint32_t>(split ? world_.below(3) : 0);
+  const bool keyed = queue.kind == QueuePlan::kFair || queue.kind == QueuePlan::kJobs;
+  const bool split =
+      keyed || queue.kind == QueuePlan::kPriority || queue.kind == QueuePlan::kGroups;
+  const auto lane = key ? *key : static_cast<std::uint32_t>(split ? world_.below(queue.keys) : 0);
   message.id = ledger_.add(queue, fmt::format("{}/{}/{}", id(), queue.name, lane));
   if (queue.kind == QueuePlan::kPriority) properties.set_priority(lane);
   if (queue.kind == QueuePlan::kGroups) properties.set_group_id(std::to_string(lane));
-  if (queue.kind == QueuePlan::kFair) properties.set_correlation_id(std::to_string(lane));
+  if (keyed) properties.set_correlation_id(std::to_string(lane));
   if (queue.kind == QueuePlan::kDelayed) properties.set_delay_ms(world_.up_to(800ms) / 1ms);
   if (queue.kind == QueuePlan::kDeduplicated) {
     (*properties.mutable_headers())["x-deduplication-id"].set_string_value(

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -20,8 +21,9 @@ class Producer final : public Client {
       : Client(world, network, ledger, std::move(name)), queues_(queues) {}
 
   /// Publishes one message now, in addition to the random ones. `exchange` must route it to
-  /// `queue`.
-  Ledger::MessageId publish(const QueuePlan& queue, const std::string& exchange = "");
+  /// `queue`. Without `key`, a queue that has keys gets a random one.
+  Ledger::MessageId publish(const QueuePlan& queue, const std::string& exchange = "",
+                            std::optional<std::uint32_t> key = {});
   /// From now on, publishes only until every queue has confirmed one more message.
   void finish();
   bool is_finished() const { return finishing_ && owed_.empty() && unconfirmed_.empty(); }
@@ -36,7 +38,7 @@ class Producer final : public Client {
   Duration act() override;
   void on_open() override;
   void on_frame(const v1::RouterFrame& frame, std::string_view bodies) override;
-  void create(const QueuePlan& queue);
+  void create(const QueuePlan& queue, std::optional<std::uint32_t> key = {});
   void send_from(std::uint64_t first);
   void resolve(const v1::Confirm& confirm, const v1::Range& range, const v1::Error* error);
 

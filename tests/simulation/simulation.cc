@@ -101,6 +101,7 @@ void Simulation::run_random() {
     if (!world_.one_in(3)) add_random_queue(kind);
   }
   start_contest();
+  if (world_.one_in(2)) start_workers(2 * half);
   const bool faulty = !world_.one_in(5);
   if (faulty) faults_.start();
   for (const QueuePlan& queue : queues_) {
@@ -131,6 +132,15 @@ void Simulation::run_random() {
     flood().run_random();
   }
   finish();
+}
+
+void Simulation::start_workers(Duration period) {
+  const ShardId shard(static_cast<std::uint16_t>(world_.below(Cluster::kShards)));
+  const QueuePlan queue{.name = name_on(shard), .kind = QueuePlan::kJobs, .keys = 12};
+  workers_.emplace(*this, queue.name);
+  run_until("a queue is declared", [this] { return operator_.is_idle(); });
+  workers_->start(queues_.emplace_back(queue));
+  if (!world_.one_in(3)) world_.after(world_.up_to(period), [this] { workers_->resize(); });
 }
 
 void Simulation::change_fair_queues(bool paused) {
@@ -217,6 +227,10 @@ void Simulation::finish() {
   settle();
   for (const Producer& one : producers_) {
     run_until("every queue confirms a message", [&] { return one.is_finished(); });
+  }
+  if (workers_) {
+    run_until("the faults end", [this] { return faults_.have_ended(); });
+    workers_->finish();
   }
   if (replicated) compare_replicas();
   for (Consumer& consumer : consumers_) consumer.finish();

@@ -15,6 +15,7 @@
 #include "tests/simulation/operator.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/role_client.h"
+#include "tests/simulation/worker_pool.h"
 
 namespace segue::simulation {
 
@@ -66,6 +67,8 @@ class Simulation {
 
  private:
   void add_random_queue(std::optional<QueuePlan::Kind> kind = {});
+  /// Adds a queue with a WorkerPool, and resizes it at a random time within `period`.
+  void start_workers(Duration period);
   /// Gives each fair queue new random settings, and pauses or resumes it.
   void change_fair_queues(bool paused);
   /// Gives the replication settings to each node at a random time.
@@ -86,6 +89,7 @@ class Simulation {
   Operator operator_{world_, network_, ledger_, cluster_};
   std::deque<Producer> producers_;
   std::deque<Consumer> consumers_;
+  std::optional<WorkerPool> workers_;  // only in random runs
   std::vector<ContestedQueue> contested_;
   std::deque<RoleClient> role_clients_;
   std::optional<Flood> flood_;

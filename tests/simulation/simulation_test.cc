@@ -80,7 +80,8 @@ void expect_events(Layout (*layout_of)(std::uint64_t), std::set<std::string> mis
 
 TEST(Simulation, RandomRunsReachTheInterestingEvents) {
   expect_events(single_copy,
-                {"shard_moved", "node_removed", "power_lost", "wal_torn_tail", "node_blocked"});
+                {"shard_moved", "node_removed", "power_lost", "wal_torn_tail", "node_blocked",
+                 "keys_passed_a_blocked_resize", "partitions_shared_a_limit"});
   expect_events(Layout::random_replicated,
                 {"shard_claimed", "shard_handed_over", "replica_out_of_sync", "replica_rebuilding",
                  "replica_removed", "disk_replaced", "placement_frozen", "node_removed",

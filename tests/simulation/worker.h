@@ -1,0 +1,61 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "tests/simulation/client.h"
+
+namespace segue::simulation {
+
+class WorkerPool;
+
+/// One of the consumers of a WorkerPool. Requeues the pool's poison message, and acknowledges the
+/// other messages according to its habit.
+class Worker final : public Client {
+ public:
+  enum class Habit {
+    kPrompt,   // acknowledges every message soon
+    kLongJob,  // is prompt at first, and then stays busy with one message
+    kBatches,  // acknowledges only when it holds a full batch
+  };
+
+  /// `pool` must outlive the worker.
+  Worker(World& world, Network& network, Ledger& ledger, WorkerPool& pool, Habit habit);
+
+  /// Ends a long job or an incomplete batch, and makes the worker prompt.
+  void become_prompt() { habit_ = Habit::kPrompt; }
+  /// Stops the deliveries to this worker.
+  void pause_deliveries();
+  /// Resumes the deliveries. The worker then acknowledges what it holds once per `job_time`.
+  void resume_deliveries(std::uint32_t prefetch, Duration job_time);
+  /// Returns true once the router has answered the subscription and the last pause or resume.
+  bool is_subscribed() const { return subscribed_ && !must_send_qos_ && !awaits_reply(); }
+
+  Habit habit() const { return habit_; }
+  /// Returns the unsettled deliveries by their tags.
+  const std::map<std::uint64_t, Ledger::MessageId>& held() const { return held_; }
+
+ private:
+  Duration act() override;
+  void on_open() override;
+  void on_frame(const v1::RouterFrame& frame, std::string_view bodies) override;
+  void subscribe();
+  void send_qos();
+  void settle();
+
+  WorkerPool& pool_;
+  Habit habit_;
+  const std::uint32_t batch_size_ = 2 + static_cast<std::uint32_t>(world_.below(3));
+  std::uint32_t prefetch_ = 0;
+  Duration job_time_{};  // 0 selects a random time for each job
+  bool has_long_job_ = false;
+  bool paused_ = false;
+  bool subscribed_ = false;
+  bool must_send_qos_ = false;
+  std::uint64_t subscription_ = 0;
+  std::map<std::uint64_t, Ledger::MessageId> held_;
+};
+
+}  // namespace segue::simulation
