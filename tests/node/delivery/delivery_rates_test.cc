@@ -49,9 +49,9 @@ class RateCluster final : private PeerOutput {
     for (Partition& partition : partitions) partition.has_backlog = true;
   }
   /// Returns the number of deliveries in that time.
-  double run(std::int64_t seconds) {
+  double run(std::int64_t duration_s) {
     std::uint64_t sum = 0;
-    for (std::int64_t step = 0; step < seconds * 1000; ++step) {
+    for (std::int64_t step = 0; step < duration_s * 1000; ++step) {
       clock_.now += std::chrono::milliseconds(1);
       ++clock_.wall_ms;
       for (; !pending_.empty() && pending_.front().due_ms <= clock_.wall_ms; pending_.pop_front()) {
@@ -117,9 +117,9 @@ class RateCluster final : private PeerOutput {
 class DeliveryRatesTest : public testing::TestWithParam<std::tuple<std::uint32_t, std::uint32_t>> {
  protected:
   /// Checks that the queue reaches its limit, and exceeds it by no more than `bursts`.
-  void expect_limit_for(std::int64_t seconds, double bursts = 1) {
-    const double limit = static_cast<double>(seconds) * rate;
-    const double delivered = cluster.run(seconds);
+  void expect_limit_for(std::int64_t duration_s, double bursts = 1) {
+    const double limit = static_cast<double>(duration_s) * rate;
+    const double delivered = cluster.run(duration_s);
     EXPECT_LE(delivered, limit + bursts * (0.3 * rate + 1));
     EXPECT_GE(delivered, 0.8 * limit);
   }
@@ -142,10 +142,10 @@ TEST_P(DeliveryRatesTest, BusyPartitionsShareTheLimit) {
   cluster.add_layout(count);
   cluster.fill_all();
   expect_limit_for(5);
-  const std::uint32_t seconds = 10 + 4 * count / rate;
-  expect_limit_for(seconds);
+  const std::uint32_t duration_s = 10 + 4 * count / rate;
+  expect_limit_for(duration_s);
   for (const auto& partition : cluster.partitions)
-    EXPECT_GE(static_cast<double>(partition.delivered), 0.8 * seconds * rate / count);
+    EXPECT_GE(static_cast<double>(partition.delivered), 0.8 * duration_s * rate / count);
 }
 
 TEST_P(DeliveryRatesTest, NodesThatUseTheSameTokensRepayThem) {
@@ -159,11 +159,11 @@ TEST_P(DeliveryRatesTest, OldAndNewPartitionsShareTheLimit) {
   cluster.add_layout(1, v1::Partition::STATE_DRAINING);
   cluster.add_layout(count, v1::Partition::STATE_OPEN, true);
   cluster.fill_all();
-  const std::uint32_t seconds = 10 + 8 * count / rate;
-  expect_limit_for(seconds);
-  EXPECT_GE(static_cast<double>(cluster.partitions[0].delivered), 0.4 * seconds * rate);
+  const std::uint32_t duration_s = 10 + 8 * count / rate;
+  expect_limit_for(duration_s);
+  EXPECT_GE(static_cast<double>(cluster.partitions[0].delivered), 0.4 * duration_s * rate);
   for (const auto& partition : cluster.partitions)
-    EXPECT_GE(static_cast<double>(partition.delivered), 0.3 * seconds * rate / count);
+    EXPECT_GE(static_cast<double>(partition.delivered), 0.3 * duration_s * rate / count);
 }
 
 TEST_P(DeliveryRatesTest, ReturnedDeliveriesUseNoneOfTheLimit) {
