@@ -710,6 +710,7 @@ void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues&
     if (unseen) {
       rates_.refund(*lane->parent, run.count);
       lane->parent->restore_turn(*lane);
+      lane->messages.expiry().renew_zero_ttl_grace(run.first);
     } else {
       lane->messages.history().on_released(run.sequences());
     }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <utility>
 #include <vector>
@@ -80,6 +81,8 @@ class ExpiryState {
   /// Allows messages with a TTL of 0 to expire. Applies to sequence numbers below `end`. Call after
   /// trying once to deliver those messages.
   void end_zero_ttl_grace(Sequence end) { grace_from_ = end; }
+  /// Gives the messages from `first` on another chance, because no client has seen their delivery.
+  void renew_zero_ttl_grace(Sequence first) { grace_from_ = std::min(grace_from_, first); }
 
   /// Schedules `range` for another expiry scan. Requeued messages need one, because an earlier scan
   /// could not remove them while they were unacknowledged.

@@ -62,11 +62,14 @@ void DeliveryFlow::join_channel(Consumer& consumer) {
   consumer.shared =
       &shared_.try_emplace({consumer.session, consumer.channel}, output, time_).first->second;
   consumer.shared->set_consumer(first.id, consumer.prefetch_count, first.terms.paused());
-  // The original queue of a partitioned queue is empty unless it is listed as a partition.
+  // An ordinary queue may use free room at once. The original queue of a partitioned queue is empty
+  // unless it is listed as a partition.
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(first.queue);
-  const bool is_empty = queue != nullptr && is_partitioned(*queue) &&
-                        find_partition(*queue, first.queue.value) == nullptr;
-  consumer.shared->add_source(first.id, first.id, consumer.unsettled(), is_up(first) && !is_empty);
+  const bool awaits_turn = queue != nullptr && is_partitioned(*queue)
+                               ? find_partition(*queue, first.queue.value) != nullptr
+                               : !consumer.shared->has_room();
+  consumer.shared->add_source(first.id, first.id, consumer.unsettled(),
+                              is_up(first) && awaits_turn);
 }
 
 void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition& queue) {

@@ -182,7 +182,7 @@ void SharedPrefetch::on_barrier(ConsumerId id) {
 // ---- turns
 
 void SharedPrefetch::serve() {
-  while (used_ < limit_ && order_.next() != nullptr) {
+  while (has_room() && order_.next() != nullptr) {
     const Member& member = *order_.next();
     grant(*member.order.next(), source_lead(member));
   }
@@ -261,12 +261,11 @@ void SharedPrefetch::write_granted(Source& source) {
 std::uint64_t SharedPrefetch::window_of(const Source& source) const {
   const Member& member = *source.member;
   if (member.is_paused || source.is_returning) return 0;
-  if (limit_of(member) == kUnlimited) return kUnlimited;
+  // With a smaller window, the node would drop or expire a burst for which the client has room.
+  if (!source.has_backlog) return std::min(limit_, member.limit);
   const std::uint64_t taken = source.held + source.withheld_count + source.granted;
-  if (source.granted > 0 || (source.has_backlog && !source.is_asked)) return taken;
-  // Rounding to whole shares keeps the window constant while few messages flow.
-  const std::uint64_t share = share_of(member);
-  return std::min(limit_of(member), (taken / share + 1) * share);
+  const bool may_exceed_grant = source.is_asked && source.granted == 0;
+  return may_exceed_grant ? std::min(limit_of(member), taken + share_of(member)) : taken;
 }
 
 void SharedPrefetch::send_window(Source& source) {

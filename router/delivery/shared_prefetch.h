@@ -60,6 +60,8 @@ class SharedPrefetch {
   /// Limits the unsettled deliveries of all consumers together. 0 means no limit.
   void set_limit(std::uint32_t limit);
   bool has_limit() const { return limit_ != kUnlimited; }
+  /// Returns true if a part of that limit is neither held by the client nor granted.
+  bool has_room() const { return used_ < limit_; }
   /// Adds or changes a consumer. A `limit` of 0 means none. A paused consumer gets no deliveries.
   void set_consumer(ConsumerId consumer, std::uint32_t limit, bool paused);
   /// Makes a new consumer's first delivery come from the first added source that has a message,

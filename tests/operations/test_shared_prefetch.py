@@ -117,6 +117,34 @@ def test_an_idle_worker_gets_what_busy_workers_return_and_only_that_counts(clust
     eventually(lambda: status(cluster, "k")["message_stats"]["deliver_get"] == 40)
 
 
+@pytest.mark.parametrize("arguments, expiration", [({}, "0"), ({"x-max-length": 5}, None)], ids=["ttl", "length"])
+@pytest.mark.parametrize("sources", ["queues", "partitions"])
+def test_a_burst_that_fits_the_prefetch_limit_is_not_discarded(cluster, channel, arguments, expiration, sources):
+    shared = sources == "queues"
+    others = [f"other{number}" for number in range(7)] if shared else []
+    channel.declare("k", arguments=arguments | ({} if shared else PARTITIONED))
+    for queue in others:
+        channel.declare(queue)
+    worker = Worker(cluster, others + ["k"], 100, shared)
+    if not shared:
+        # A new consumer tries the partitions in turn. This delivery shows that it has reached the key's partition.
+        publish(cluster, "k", [b"first"], lambda _: {"correlation_id": "key"})
+        worker.work(1)
+    publish(cluster, "k", [b"burst"] * 60, lambda _: {"correlation_id": "key", "expiration": expiration})
+    worker.await_held(60)
+
+
+def test_a_message_with_a_ttl_of_0_passes_from_a_busy_worker_to_an_idle_one(cluster, channel):
+    fill(cluster, channel, "long", 5)
+    channel.declare("k", arguments={"x-message-ttl": 0})
+    busy = [Worker(cluster, ["k", "long"], 1) for _ in range(5)]
+    for worker in busy:
+        worker.await_held(1)
+    idle = Worker(cluster, ["k"], 0, shared=False)
+    publish(cluster, "k", [b""] * 10)
+    idle.await_held(10)
+
+
 def test_a_returned_message_does_not_use_up_the_rate_limit(cluster, channel):
     fill(cluster, channel, "long", 80)
     channel.declare("slow", arguments={"x-max-delivery-rate": 1})
