@@ -99,9 +99,9 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
 
 void PartitionKeeper::report_keys(const v1::QueueDefinition& queue, QueueId id, Sealed& sealed,
                                   TimePoint now) {
-  const std::vector<std::uint32_t>* const keys = memory_.remaining_keys(queue, id);
+  const auto keys = memory_.remaining_keys(queue, id);
   // After a restart with an older catalog, the partition would accept further keys.
-  if (keys == nullptr || now < sealed.keys_due || catalog_.saved_index() < sealed.seen_at) return;
+  if (!keys || now < sealed.keys_due || catalog_.saved_index() < sealed.seen_at) return;
   const v1::RemainingKeys* const known = find_remaining_keys(queue, id.value);
   if (known != nullptr && std::ranges::includes(*keys, known->hashes())) return;
   v1::PartitionOp report;

@@ -42,4 +42,13 @@ KeptKeys::Keys KeptKeys::keys_of(const Consumer& consumer) const {
   return Keys(kept.begin(), kept.end());
 }
 
+std::vector<KeptKeys::Key> KeptKeys::keys_in(QueueId queue) const {
+  std::vector<Key> keys;
+  for (auto at = owners_.lower_bound({queue, 0, {}});
+       at != owners_.end() && std::get<QueueId>(at->first) == queue; ++at) {
+    keys.push_back(std::get<Key>(at->first));
+  }
+  return keys;
+}
+
 }  // namespace segue::node

@@ -7,6 +7,7 @@
 #include <set>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
@@ -40,6 +41,8 @@ class KeptKeys {
   Consumer* owner(QueueId queue, Key key) const;
   bool has_keys(const Consumer& consumer) const;
   Keys keys_of(const Consumer& consumer) const;
+  /// Returns the keys that any consumer keeps of the queue or partition, ascending.
+  std::vector<Key> keys_in(QueueId queue) const;
   const Holders& holders() const { return holders_; }
 
  private:

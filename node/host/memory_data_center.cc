@@ -374,7 +374,9 @@ MemoryDataCenter::Remainder MemoryDataCenter::remainder_of(QueueId partition, Lo
   const Queue* const queue = parts_->queues.find_queue(partition);
   if (queue == nullptr || !queue->defined || !queue->settings.sealed) return Remainder::kUnknown;
   Shard& shard = parts_->open().shards.of(*queue);
-  bool has_backlog = false;
+  // A worker may still hold a delivery from before a failure, although its message is gone.
+  bool has_backlog = parts_->open().subscriptions.awaits_group_owners(*queue) ||
+                     !parts_->queues.kept_keys().keys_in(partition).empty();
   queue->each_lane([&](const Lane& lane) {
     const LaneMessages& messages = lane.messages;
     has_backlog |=
@@ -398,11 +400,18 @@ std::set<QueueId> MemoryDataCenter::take_exclusively_consumed() {
   return parts_->open().subscriptions.take_exclusively_consumed();
 }
 
-const std::vector<std::uint32_t>* MemoryDataCenter::remaining_keys(const v1::QueueDefinition& queue,
-                                                                   QueueId partition) {
+std::optional<std::set<std::uint32_t>> MemoryDataCenter::remaining_keys(
+    const v1::QueueDefinition& queue, QueueId partition) {
   const Queue* const sealed = parts_->queues.find_queue(partition);
   SEGUE_CHECK(sealed != nullptr && sealed->settings.sealed);
-  return parts_->open().census.keys_of(*sealed, resize_key_source(queue));
+  const auto* const found = parts_->open().census.keys_of(*sealed, resize_key_source(queue));
+  if (found == nullptr || parts_->open().subscriptions.awaits_group_owners(*sealed))
+    return std::nullopt;
+  std::set<std::uint32_t> keys(found->begin(), found->end());
+  for (const KeptKeys::Key kept : parts_->queues.kept_keys().keys_in(partition))
+    keys.insert(static_cast<std::uint32_t>(kept >> 32));  // see KeySource::short_hash()
+  if (keys.size() > kMaxRemainingKeys) return std::nullopt;
+  return keys;
 }
 
 void MemoryDataCenter::follow_policies(PolicySource& policies) {

@@ -113,9 +113,10 @@ class MemoryDataCenter {
   Remainder remainder_of(QueueId partition, LogIndex& sync);
   /// Returns the queues that have accepted an exclusive consumer since the previous call.
   std::set<QueueId> take_exclusively_consumed();
-  /// Returns the keys that a sealed partition of `queue` still has. See KeyCensus::keys_of().
-  const std::vector<std::uint32_t>* remaining_keys(const v1::QueueDefinition& queue,
-                                                   QueueId partition);
+  /// Returns the keys that a sealed partition of `queue` still has. These are the keys of
+  /// KeyCensus::keys_of() and the KeptKeys. Returns nullopt if they are unknown or too many.
+  std::optional<std::set<std::uint32_t>> remaining_keys(const v1::QueueDefinition& queue,
+                                                        QueueId partition);
   /// Sets the object that applies pending policy changes to a queue before the queue is used.
   /// `policies` must outlive the event loop.
   void follow_policies(PolicySource& policies);

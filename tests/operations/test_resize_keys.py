@@ -179,6 +179,21 @@ def test_a_key_keeps_waiting_across_a_fault(make_cluster, fault):
     assert bodies(take(taker, len(waiting))) == waiting
 
 
+def test_a_key_waits_for_a_worker_that_has_held_it_since_before_a_failure(cluster, channel):
+    channel.declare("k", arguments=BY_ID | {"x-message-groups": True})
+    worker = start_jobs(cluster, ["long"])
+    interrupt(cluster, "k", "kill")
+    # Only the worker's claim on the key is left in the old partition.
+    assert channel.call(spec.Queue.Purge(queue="k")).message_count == 1
+    resize(cluster, 2)
+    send(cluster, ["long", "other"], [1])
+    taker = consumer(cluster, 100)
+    assert bodies(take(taker, 1)) == [b"other:1"]
+    assert_idle(cluster, taker, 1)
+    worker.ack(1)
+    assert bodies(take(taker, 1)) == [b"long:1"]
+
+
 @pytest.mark.parametrize("method", ["consume", "get"])
 def test_the_blocking_key_and_its_consumer_are_named(cluster, channel, method):
     def diagnosis():
