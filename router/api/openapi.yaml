@@ -2263,7 +2263,7 @@ components:
         cause:
           enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
                  prefetch_limit, busy_groups, growing, draining]
-        text: {type: string, description: "One sentence, or two during a resize. The wording may change."}
+        text: {type: string, description: "One sentence, and more during a resize. The wording may change."}
         busiest_keys:
           type: array
           description: Empty unless the queue has keys and the user has read permission.

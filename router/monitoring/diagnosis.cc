@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/catalog/cluster_health.h"
+#include "common/catalog/partitions.h"
 #include "common/protocol/listing.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
@@ -171,8 +172,18 @@ std::optional<v1::ResizeBlocker> take_resize_blocker(v1::QueueDescription& queue
   });
 }
 
+bool delays_all_keys(const CatalogState& catalog, const v1::QueueDescription& queue) {
+  const v1::QueueDefinition* const definition = catalog.find_queue(QueueId(queue.id()));
+  return definition != nullptr &&
+         std::ranges::any_of(queue.partitions(), [&](const v1::PartitionDescription& part) {
+           return part.partition().state() == v1::Partition::STATE_DRAINING &&
+                  part.ready() + part.unacked() > kMaxRemainingKeys &&
+                  find_remaining_keys(*definition, part.partition().id()) == nullptr;
+         });
+}
+
 void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescription& consumer,
-                    v1::Diagnosis& diagnosis) {
+                    bool all_keys, v1::Diagnosis& diagnosis) {
   std::string subject = blocker.has_key() ? "a message without a key" : "an old message";
   if (!blocker.key().empty()) subject = fmt::format("the key '{}'", printable(blocker.key()));
   std::string holder = blocker.session() == 0 ? "no consumer" : "a consumer";
@@ -186,7 +197,11 @@ void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescript
   if (diagnosis.cause() == v1::Diagnosis::CAUSE_NONE)
     diagnosis = cause(v1::Diagnosis::CAUSE_RESIZE, "An old partition is still draining.");
   *diagnosis.mutable_text() +=
-      fmt::format(" The resize waits for {}, which {} holds.", subject, holder);
+      fmt::format(" The resize waits for {}, held by {}.", subject, holder);
+  if (!all_keys) return;
+  *diagnosis.mutable_text() +=
+      fmt::format(" Other keys wait too, until the old partitions have at most {} keys each.",
+                  kMaxRemainingKeys);
 }
 
 void rank_keys(v1::QueueDescription& queue) {

@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "common/catalog/catalog_state.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
@@ -13,10 +14,12 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
 /// Removes the nodes' reports on draining partitions from `queue`, and returns one of them. Prefers
 /// a message that a consumer holds.
 std::optional<v1::ResizeBlocker> take_resize_blocker(v1::QueueDescription& queue);
+/// Returns true if an old partition has many messages, and has not reported its keys.
+bool delays_all_keys(const CatalogState& catalog, const v1::QueueDescription& queue);
 /// Adds a sentence that names the key and the consumer for which a resize waits. `consumer` is
-/// empty if the user may not see it.
+/// empty if the user may not see it. `all_keys` is the result of delays_all_keys().
 void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescription& consumer,
-                    v1::Diagnosis& diagnosis);
+                    bool all_keys, v1::Diagnosis& diagnosis);
 
 /// Sums each key's messages over the partitions, and keeps the five largest in `busiest_keys`.
 void rank_keys(v1::QueueDescription& queue);

@@ -68,10 +68,12 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
       take_resize_blocker(*status.mutable_queue_status_ok()->mutable_queue());
   const std::uint64_t blocking = blocker ? blocker->session() : 0;
   query.mutable_queue_status()->set_blocking_session(blocking);
+  const bool all_keys =
+      delays_all_keys(lookup_.catalog().state(), status.queue_status_ok().queue());
   peers_.gather(
       context, std::move(query),
-      [context, status, blocker, blocking](RouterPeers::Replies& replies,
-                                           const v1::Reply&) mutable {
+      [context, status, blocker, blocking, all_keys](RouterPeers::Replies& replies,
+                                                     const v1::Reply&) mutable {
         v1::ConsumerDescription holder;
         v1::ConsumerDescription blocking_consumer;
         for (const auto& [router, reply] : replies) {
@@ -82,7 +84,8 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
         }
         v1::QueueDescription& queue = *status.mutable_queue_status_ok()->mutable_queue();
         *queue.mutable_diagnosis() = diagnose(queue, holder);
-        if (blocker) explain_resize(*blocker, blocking_consumer, *queue.mutable_diagnosis());
+        if (blocker)
+          explain_resize(*blocker, blocking_consumer, all_keys, *queue.mutable_diagnosis());
         rank_keys(queue);
         context.reply(std::move(status));
       });

@@ -65,9 +65,11 @@ def test_other_keys_flow_once_the_old_partition_is_down_to_a_thousand(cluster, c
     take(worker, len(keys), ack=False)
     resize(cluster, 2)
     send(cluster, keys, [1])
+    eventually(lambda: "Other keys wait too" in cluster.segue("queue", "show", "k"))
     worker.ack(100, multiple=True)
     assert sorted(bodies(take(worker, 100))) == sorted(f"{key}:1".encode() for key in keys[:100])
     assert_idle(cluster, worker, 1000)
+    assert "Other keys wait too" not in cluster.segue("queue", "show", "k")
 
 
 @pytest.mark.parametrize("kind", ["plain", "groups"])
@@ -202,7 +204,7 @@ def test_the_blocking_key_and_its_consumer_are_named(cluster, channel, method):
     channel.declare("k", arguments=BY_ID)
     send(cluster, ["acme"], [0])
     resize(cluster, 2)
-    eventually(lambda: "The resize waits for the key 'acme', which no consumer holds." in diagnosis())
+    eventually(lambda: "The resize waits for the key 'acme', held by no consumer." in diagnosis())
     worker = open_channel(cluster, 1)
     if method == "consume":
         worker.consume("k", consumer_tag="reports")
@@ -211,7 +213,7 @@ def test_the_blocking_key_and_its_consumer_are_named(cluster, channel, method):
     else:
         worker.get("k", no_ack=False)
         holder = ""
-    assert f"the key 'acme', which {holder}" in diagnosis() and " on connection " in diagnosis()
+    assert f"the key 'acme', held by {holder}" in diagnosis() and " on connection " in diagnosis()
     assert "2 partitions, resizing" in cluster.segue("queue", "list")
 
     def resize_ms():
