@@ -44,7 +44,8 @@ class AwaitedRouters {
   /// Makes the shard wait for all routers.
   void await_all(ShardId shard);
   /// Makes the queue wait for `router`, which had a consumer on it. `has_role` is true for the
-  /// exclusive or single active consumer, and for the owner of a message group.
+  /// exclusive or single active consumer, and for the owner of message groups whose keys are
+  /// unknown.
   void reserve(ShardId shard, QueueId queue, const std::string& router, bool has_role);
   /// Records that the router has restored its consumers of the shards that `covers` accepts.
   void on_restored(PeerId peer, const std::function<bool(ShardId)>& covers);

@@ -139,8 +139,9 @@ v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queu
       return_request(get.peer, get.request_id, shard.value);
   }
   v1::DeliveryState state;
-  subscriptions_.awaited().move_to(shard, state);
-  for (const PeerId peer : handover_.take(shard, queues, state)) {
+  const std::vector<PeerId> peers = handover_.take(shard, queues, state);
+  subscriptions_.awaited().move_to(shard, state);  // includes the waits that take() has added
+  for (const PeerId peer : peers) {
     v1::MovedRouter& router = *state.add_routers();
     router.set_id(routers_[peer].id);
     router.set_incarnation(routers_[peer].incarnation);

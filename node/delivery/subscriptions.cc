@@ -82,11 +82,16 @@ bool Subscriptions::must_wait(const v1::ConsumerCommand& command) {
 
 void Subscriptions::end_waits() {
   if (!awaited_.end_waits()) return;
+  remove_absent_owners([this](const AbsentOwner& owner) {
+    return !awaited_.awaits_consumer(owner.placeholder->shard(), owner.placeholder->queue_id());
+  });
   for (const QueueId id : std::exchange(undecided_, {})) {
-    if (Queue* queue = queues_.find_queue(id); queue != nullptr && queue->readers) {
-      offer_active(*queue);
-      queues_.wake(*queue);
-    }
+    Queue* const queue = queues_.find_queue(id);
+    if (queue == nullptr) continue;
+    queues_.note_length(*queue);
+    if (!queue->readers) continue;
+    offer_active(*queue);
+    queues_.wake(*queue);
   }
   const auto may_proceed = [this](PeerId, const auto& subscribe) { return !must_wait(subscribe); };
   for (const auto& [peer, command] : held_.take(may_proceed)) handle_command(peer, command);
@@ -463,9 +468,9 @@ void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard,
     if (const Queue* queue = queues_.find_queue(consumer->queue_id());
         queue != nullptr && !router.empty()) {
       // A cancelled consumer and a session's gets can own groups too.
-      if (queue->settings.message_groups && holds_messages(*consumer)) {
-        awaited_.reserve(consumer->shard(), queue->messages.id(), router, true);
-      } else if (consumer->queue() != nullptr) {
+      if (queue->settings.message_groups && holds_messages(*consumer))
+        add_absent_owner(*consumer, router);
+      if (consumer->queue() != nullptr) {
         awaited_.reserve(consumer->shard(), queue->messages.id(), router,
                          consumer->exclusive() || queue->readers->active == consumer.get());
       }
@@ -501,6 +506,12 @@ void Subscriptions::resume(PeerId peer, ShardId shard) {
 }
 
 std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
+  // The next leader does not learn the keys of absent owners, so their entire queues must wait.
+  remove_absent_owners([&](const AbsentOwner& owner) {
+    if (owner.placeholder->shard() != shard) return false;
+    awaited_.reserve(shard, owner.placeholder->queue_id(), owner.router, /*has_role=*/true);
+    return true;
+  });
   std::vector<std::shared_ptr<Consumer>> all;
   for (auto& [id, peer] : peers_) {
     for (const auto& [number, consumer] : consumers_of(id, shard)) {
@@ -548,6 +559,30 @@ bool Subscriptions::awaits_group_owners(const Queue& queue) {
     return false;
   undecided_.insert(id);
   return true;
+}
+
+void Subscriptions::add_absent_owner(const Consumer& consumer, const std::string& router) {
+  KeptKeys::Keys keys = queues_.kept_keys().keys_of(consumer);
+  for (const auto& [number, run] : consumer.unacked().by_number()) {
+    const Lane* const lane = queues_.find(run.queue);
+    for (std::uint32_t i = 0; lane != nullptr && lane->groups && i < run.count; ++i) {
+      const MessageGroups::Key key = lane->groups->key_at(run.first.next(i));
+      if (key != MessageGroups::kNoGroup && (keys.empty() || key != *keys.rbegin())) keys.Add(key);
+    }
+  }
+  absent_owners_.push_back(
+      {router, std::make_shared<Consumer>(PeerId(), ++last_placeholder_, consumer.queue_id(),
+                                          consumer.shard())});
+  keep_keys(*absent_owners_.back().placeholder, keys);
+  awaited_.reserve(consumer.shard(), consumer.queue_id(), router, /*has_role=*/false);
+}
+
+void Subscriptions::remove_absent_owners(const std::function<bool(const AbsentOwner&)>& is_done) {
+  std::erase_if(absent_owners_, [&](const AbsentOwner& owner) {
+    if (!is_done(owner)) return false;
+    release_keys(*owner.placeholder, queues_.kept_keys().keys_of(*owner.placeholder));
+    return true;
+  });
 }
 
 bool Subscriptions::holds_messages(const Consumer& consumer) const {

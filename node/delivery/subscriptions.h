@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -65,8 +66,8 @@ class Subscriptions {
   std::set<QueueId> take_exclusively_consumed() { return std::exchange(exclusively_consumed_, {}); }
   /// Continues with the subscriptions, single active consumers and groups whose wait is over.
   void end_waits();
-  /// Returns true if the queue must deliver nothing, because owners of its message groups may
-  /// return. end_waits() then wakes the queue.
+  /// Returns true if the queue must deliver nothing, because unknown owners of its message groups
+  /// may return. end_waits() then wakes the queue, and has its length checked.
   bool awaits_group_owners(const Queue& queue);
   /// Lets the consumer own these message groups without a delivery. See KeptKeys.
   void keep_keys(Consumer& consumer, const KeptKeys::Keys& keys);
@@ -151,6 +152,11 @@ class Subscriptions {
   bool has_pending_work() const;
 
  private:
+  /// Takes the place of an owner of message groups whose router has lost its link.
+  struct AbsentOwner {
+    std::string router;
+    std::shared_ptr<Consumer> placeholder;  // receives nothing
+  };
   struct Peer {
     explicit Peer(const Limits& limits)
         : budget(std::make_shared<LinkBudget>(limits.peer_delivery_bytes, limits.peer_sessions)) {}
@@ -178,6 +184,10 @@ class Subscriptions {
   void reassign_groups(const Consumer& consumer, const KeptKeys::Keys& keys);
   /// Releases the keys that have been kept for longer than the acknowledgement timeout.
   void expire_kept_keys();
+  /// Lets a placeholder own the consumer's groups while its queue waits for `router`.
+  void add_absent_owner(const Consumer& consumer, const std::string& router);
+  /// Frees the groups of the placeholders that `is_done` selects.
+  void remove_absent_owners(const std::function<bool(const AbsentOwner&)>& is_done);
   /// Returns true if the consumer's client may be working on messages.
   bool holds_messages(const Consumer& consumer) const;
   /// Ends the consumer for a cause inside the broker. The caller must keep it alive.
@@ -237,6 +247,8 @@ class Subscriptions {
   HeldSubscriptions held_;
   std::set<QueueId> undecided_;  // queues whose active consumer or groups wait for `awaited_`
   std::set<QueueId> exclusively_consumed_;
+  std::vector<AbsentOwner> absent_owners_;
+  std::uint64_t last_placeholder_ = 0;
 };
 
 }  // namespace segue::node

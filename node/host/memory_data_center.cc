@@ -609,7 +609,8 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   if (parts_->catalog_loaded) {
     open.heads.end_iteration();
     open.expiry.end_iteration();
-    open.length.end_iteration();
+    open.length.end_iteration(
+        [&](const Queue& queue) { return open.subscriptions.awaits_group_owners(queue); });
   }
   open.dead_letters.end_iteration();
   open.census.end_iteration();

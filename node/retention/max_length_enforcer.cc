@@ -7,11 +7,13 @@
 
 namespace segue::node {
 
-void MaxLengthEnforcer::end_iteration() {
+void MaxLengthEnforcer::end_iteration(const std::function<bool(const Queue&)>& awaits_owners) {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   Queue* unfinished = nullptr;
   for (Queue* queue : queues_.over_length().take_all()) {
-    if (queue->has_consumers() && postponed_.contains(queue->messages.id())) continue;
+    if (queue->has_consumers() &&
+        (postponed_.contains(queue->messages.id()) || awaits_owners(*queue)))
+      continue;
     // Trim this queue later if this loop iteration has reached its work limit. Also wait while
     // messages are being requeued. Deliveries are paused then, and consumers may drain the excess
     // once they resume.

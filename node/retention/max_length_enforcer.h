@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <map>
 
 #include "common/base/clock.h"
@@ -19,7 +20,9 @@ class MaxLengthEnforcer {
   MaxLengthEnforcer(storage::MessageStore& disk, QueueTable& queues, ShardTable& shards)
       : disk_(disk), queues_(queues), shards_(shards) {}
 
-  void end_iteration();
+  /// Skips the queues that have consumers, if `awaits_owners` returns true for them. The caller
+  /// must pass such a queue to QueueTable::note_length() once it delivers again.
+  void end_iteration(const std::function<bool(const Queue&)>& awaits_owners);
   /// Lets the queue exceed its limits before the time `until`, if it has consumers.
   void postpone(QueueId queue, TimePoint until) { postponed_[queue] = until; }
   void on_tick(TimePoint now);

@@ -119,6 +119,31 @@ def test_a_key_stays_with_its_worker_when_the_link_breaks(make_cluster):
     assert holder.bodies == ["a", "a"]
 
 
+@pytest.mark.parametrize("limit", [{"x-max-length": 2}, {"x-message-ttl": 1000}], ids=["length", "ttl"])
+def test_other_keys_flow_while_the_router_of_an_owner_is_missing(make_cluster, limit):
+    cluster = make(make_cluster)
+    publish = declare(cluster, **limit)
+    holder = Worker(cluster, "r2").consume(prefetch=1)
+    publish("a")
+    holder.wait_for("a")
+    idle = Worker(cluster, "r1").consume()
+    cluster.kill("r2")
+    cluster.wait_for_log("n1", "event=peer_down kind=router peer=r2")
+    publish(*KEYS)
+    eventually(lambda: set(idle.received()) >= set(KEYS))
+
+
+def test_a_queue_that_waits_for_a_router_after_a_restart_drops_nothing(make_cluster):
+    cluster = make(make_cluster)
+    publish = declare(cluster, **{"x-max-length": 2})
+    idle = Worker(cluster, "r1").consume()
+    cluster.kill("r2")
+    interrupt(cluster, "k", "kill")
+    eventually(lambda: status(cluster, "k")["consumers"] == 1)
+    publish(*KEYS)
+    eventually(lambda: idle.received() == KEYS)
+
+
 def hold(cluster, how):
     """Returns a worker on r2 that holds the queue's first message."""
     holder = Worker(cluster, "r2")
