@@ -12,6 +12,8 @@ namespace {
 // Except for the home of shard 0, a node applies its definitions only if it leads within this time
 // after catching up.
 constexpr Duration kDefinitionsWindow = std::chrono::seconds(30);
+/// Shorter than the default time for which a leader waits for a silent follower.
+constexpr std::int64_t kMaxUnnoticedPauseMs = 1500;
 
 }  // namespace
 
@@ -243,6 +245,8 @@ void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 
 void NodeCatalog::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   peers_.erase(peer);
+  // This node may be the one that is cut off. Routers that are still connected vouch again.
+  if (identity.ending == LinkEnding::kSilence) vouched_ = {};
   const std::optional<CatalogIndex> applied = feed().applied_by(peer);
   if (leads() && identity.kind == v1::PEER_KIND_ROUTER && applied && identity.expires_at) {
     absent_routers_.add(identity.id, *applied, *identity.expires_at);
@@ -334,7 +338,10 @@ void NodeCatalog::publish(TimePoint now) {
     update_own_membership();
     update_role(now);
   }
-  if (reaches_leader()) vouched_ = {};
+  // During a pause of this node, the leader may have returned, made changes and failed again.
+  const std::int64_t wall_ms = parts_.clock.wall_ms();
+  const bool was_paused = wall_ms - std::exchange(published_at_ms_, wall_ms) > kMaxUnnoticedPauseMs;
+  if (reaches_leader() || was_paused) vouched_ = {};
   limit_completions(now);
   if (leads()) feed().set_standing(leadership_->stale_detector().at(now));
   if (!leads() || !leadership_->holds_back(now)) feed().end_iteration();

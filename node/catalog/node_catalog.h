@@ -194,6 +194,7 @@ class NodeCatalog {
   /// twice.
   bool loaded_ = false;
   CatalogIndex vouched_;
+  std::int64_t published_at_ms_ = 0;  // the wall time of the previous publish()
   /// True during shutdown. Changes are then written to catalog.db immediately.
   bool stopping_ = false;
 };

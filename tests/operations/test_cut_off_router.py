@@ -195,6 +195,29 @@ def test_routers_that_restart_while_the_leader_is_down_keep_routing(make_cluster
     assert publisher.ready(queue) == 3
 
 
+def test_a_node_that_was_paused_does_not_vouch_for_its_old_catalog(make_cluster):
+    cluster = make_cluster(nodes=2)
+    channel = open_channel(cluster, "r1")
+    queue = queue_on(cluster, channel, "n2")
+    cluster.kill("n1")
+    wait_for(cluster, "segue_router_node_up", 0, "r1", node="n1")
+    channel.publish("", exchange="amq.fanout")
+    assert await_confirms(channel, 1) == 1
+    channel.ready(queue)  # reaches n2 after the router has vouched
+    cluster.pause("n2")
+    wait_for(cluster, "segue_router_node_up", 0, "r1", node="n2")
+    cluster.start("n1")
+    wait_for(cluster, "segue_router_node_up", 1, "r1", node="n1")
+    channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+    cluster.kill("n1"), cluster.kill("r1")
+    cluster.resume("n2")
+    cluster.start("r1")
+    publisher = eventually(lambda: "event=node_up node=n2 " in cluster.log("r1") and open_channel(cluster, "r1"))
+    publisher.publish("", exchange="amq.fanout")
+    assert await_confirms(publisher, 1) == 0
+    assert request(cluster, "r1", "/readyz")[0] == 503
+
+
 @pytest.mark.parametrize("witness", [False, True], ids=["no router saw the change", "another router saw it"])
 def test_a_router_is_not_ready_if_the_nodes_may_have_missed_a_change(make_cluster, witness):
     cluster = make_cluster(nodes=3, routers=2)
