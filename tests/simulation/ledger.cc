@@ -52,7 +52,10 @@ Ledger::MessageId Ledger::on_delivered(const QueuePlan& queue, std::string_view 
   world_.trace(queue.name, fmt::format("{}delivered #{}", redelivered ? "re" : "", id));
   Message& message = messages_[id];
   if (!is_volatile(message)) {
-    const bool is_new_copy = !message.delivered || !redelivered;
+    // The first delivery may be stuck in the network, and arrive after another worker's redelivery.
+    const bool is_overtaken = queue.kind == QueuePlan::kJobs && !message.delivered_unflagged &&
+                              world_.happened("router_disturbed");
+    const bool is_new_copy = !message.delivered || (!redelivered && !is_overtaken);
     if (is_new_copy && ++message.copies > message.allowed_copies) fail("double enqueue", id);
     if (message.acknowledged && message.allowed_copies == 1)
       fail("delivery after a confirmed ack", id);
@@ -61,6 +64,7 @@ Ledger::MessageId Ledger::on_delivered(const QueuePlan& queue, std::string_view 
   if (redelivered && !requeued) on_disruption(fmt::format("message {} was redelivered", id));
   if (!redelivered && !message.delivered) first_deliveries_.push_back(id);
   message.delivered = true;
+  message.delivered_unflagged |= !redelivered;
   return id;
 }
 

@@ -52,6 +52,7 @@ class Ledger {
     int copies = 0;
     bool confirmed = false;
     bool delivered = false;
+    bool delivered_unflagged = false;
     bool requeued = false;
     bool acknowledged = false;
   };
