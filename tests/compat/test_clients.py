@@ -79,8 +79,8 @@ def test_celery_with_quorum_queues(url):
     """Debian's Celery predates the support for quorum queues."""
     python, environment = SOURCE / "build/rabbitmq/bin/python", os.environ | {"AMQP_URL": url}
     run = {"cwd": Path(__file__).parent, "env": environment}
-    worker = subprocess.Popen([python, "-B", "-m", "celery", "--app", "celery_quorum_app", "worker", "--pool", "threads",
-                               "--concurrency", "2", "--without-mingle"], **run)
+    worker = subprocess.Popen([python, "-B", "-m", "celery", "--app", "celery_quorum_app", "worker",
+                               "--pool", "threads", "--concurrency", "2", "--without-mingle"], **run)
     try:
         subprocess.run([python, "-B", "celery_quorum_app.py"], check=True, timeout=2 * TIMEOUT, **run)
     finally:

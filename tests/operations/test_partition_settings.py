@@ -126,7 +126,8 @@ def test_the_other_nodes_get_the_whole_rate_limit_while_one_is_down(cluster, cha
     channel.declare("k", arguments=BY_ID | {"x-partitions": 64, "x-max-delivery-rate": 40})
     sent = send(cluster, ["only"], range(40))
     send(cluster, KEYS, range(1))
-    [busy] = [partition["node"] for partition in status(cluster, "k")["partitions"] if partition["messages"] >= len(sent)]
+    [busy] = [partition["node"] for partition in status(cluster, "k")["partitions"]
+              if partition["messages"] >= len(sent)]
     cluster.kill(node)
     eventually(lambda: status(cluster, "k")["state"] == "down")
     available = channel.ready("k")

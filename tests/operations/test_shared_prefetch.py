@@ -76,7 +76,8 @@ def test_queues_take_turns_and_each_delivery_counts_once(cluster, channel, prefe
     assert_fair([len(done[queue]) for queue in queues])
     assert all(bodies == [b"%d" % number for number in range(len(bodies))] for bodies in done.values())
     worker.await_held(prefetch)
-    eventually(lambda: sum(status(cluster, queue)["message_stats"]["deliver_get"] for queue in queues) == jobs + prefetch)
+    expected = jobs + prefetch
+    eventually(lambda: sum(status(cluster, queue)["message_stats"]["deliver_get"] for queue in queues) == expected)
     assert len(worker.held) == prefetch
 
 
@@ -93,7 +94,8 @@ def test_a_partitioned_queue_gets_one_share_and_divides_it(cluster, channel, pre
 @pytest.mark.parametrize("prefetch, keys", [(1, 40), (10, 40), (0, 40), (1, 4)])
 def test_workers_that_take_one_job_each_serve_all_partitions(cluster, channel, prefetch, keys):
     channel.declare("k", arguments=PARTITIONED)
-    publish(cluster, "k", [b"%d" % (number % keys) for number in range(400)], lambda body: {"correlation_id": body.decode()})
+    publish(cluster, "k", [b"%d" % (number % keys) for number in range(400)],
+            lambda body: {"correlation_id": body.decode()})
     before = partition_sizes(cluster, "k")
     for _ in range(48):
         worker = Worker(cluster, ["k"], prefetch, shared=False)
