@@ -42,7 +42,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   ShardId shard() const { return shard_; }
   /// Returns the client's session, or 0 before attach_budget() or set_get_session().
   std::uint64_t session() const { return session_; }
-  /// Requires for_gets().
+  /// Records the session that fetches the messages. Requires for_gets().
   void set_get_session(std::uint64_t session) { session_ = session; }
   /// Orders the consumers of a single-active-consumer queue by arrival. 0 on other queues.
   std::uint64_t line_position() const { return line_position_; }

@@ -86,7 +86,7 @@ class LaneMessages {
     return ready_ - std::min(requeued_count() + held().messages().count(), ready_);
   }
   const HeldMessages& held() const { return sets_->held; }
-  /// Returns true if a ready message is not known to wait for its key.
+  /// Returns false if no message is ready, or if all ready messages wait for an old partition.
   bool has_deliverable() const {
     return ready_ > held().messages().count() || held().first_unchecked();
   }

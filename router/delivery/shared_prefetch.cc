@@ -12,7 +12,7 @@ namespace segue::router {
 
 namespace {
 
-/// How long a message without room may be withheld from other consumers.
+/// How long a message may wait here for a full prefetch limit before it returns to its queue.
 constexpr Duration kMaxWithholding = std::chrono::milliseconds(10);
 /// Only a pause of the router makes a message wait this long.
 constexpr std::int64_t kStaleWithholdingMs = 100;

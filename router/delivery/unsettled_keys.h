@@ -57,7 +57,7 @@ class UnsettledKeys {
   std::size_t retained_count() const { return sessions_.size(); }
 
  private:
-  /// What the shard knows about a delivery.
+  /// The shard tracks a delivery as unacknowledged, has lost it in a failure, or keeps its key.
   enum class State : std::uint8_t { kUnacked, kLost, kKept };
   struct Delivery {
     Source source;
