@@ -56,19 +56,18 @@ class LogChecksum {
   std::uint32_t second_ = 0;
 };
 
-/// Reserves `spare` bytes, so that the result can grow without being copied.
-Result<std::string> read_catalog_file(FileSystem& files, const std::string& path,
-                                      std::size_t spare = 0) {
+/// Opens a file whose reads fail on an unreadable disk block, as SQLite's would.
+Result<std::unique_ptr<File>> open_catalog_file(FileSystem& files, const std::string& path) {
   SEGUE_ASSIGN_OR_RETURN(opened, files.open(path, OpenMode::kRead));
-  // Fail on an unreadable disk block, as SQLite would.
-  const auto file = read_around_bad_blocks(std::move(opened), refuse_bad_blocks);
-  SEGUE_ASSIGN_OR_RETURN(size, file->size());
-  std::string bytes;
-  bytes.reserve(size + spare);
+  return read_around_bad_blocks(std::move(opened), refuse_bad_blocks);
+}
+
+/// Reads exactly `size` bytes into `bytes`.
+Status read_part(File& file, std::size_t offset, std::size_t size, std::string& bytes) {
   bytes.resize(size);
-  SEGUE_ASSIGN_OR_RETURN(read, file->read(0, bytes.data(), size));
-  bytes.resize(read);
-  return bytes;
+  SEGUE_ASSIGN_OR_RETURN(read, file.read(offset, bytes.data(), size));
+  if (read == size) return {};
+  return Status(Code::kIoError, file.path() + ": was truncated while it was being read");
 }
 
 Status damaged(const std::string& path, std::size_t offset, const std::string& what) {
@@ -78,57 +77,67 @@ Status damaged(const std::string& path, std::size_t offset, const std::string& w
       .at_offset(offset);
 }
 
-/// Applies the committed frames of a SQLite WAL to the database image.
+/// Applies the committed frames of a SQLite WAL to the database image. Reads one frame at a time,
+/// because the WAL can be as large as the database.
 class LogReader {
  public:
-  LogReader(std::string path, std::string log, CatalogImage& image)
-      : path_(std::move(path)), log_(std::move(log)), image_(image) {}
+  LogReader(File& log, std::size_t size, CatalogImage& image)
+      : log_(log), path_(log.path()), size_(size), image_(image) {}
 
   Status apply() {
-    if (log_.size() < kLogHeader) return {};
-    const std::uint32_t magic = big_endian(log_, 0);
+    if (size_ < kLogHeader) return {};
+    SEGUE_RETURN_IF_ERROR(read(0, kLogHeader, header_));
+    const std::uint32_t magic = big_endian(header_, 0);
     LogChecksum checksum((magic & 1) != 0);
-    checksum.add(std::string_view(log_).substr(0, 24));
-    if ((magic & ~1u) != kLogMagic || !checksum.matches(log_, 24)) {
+    checksum.add(std::string_view(header_).substr(0, 24));
+    if ((magic & ~1u) != kLogMagic || !checksum.matches(header_, 24)) {
       return damaged(path_, 0, "SQLite WAL header fails its checksum");
     }
-    page_ = big_endian(log_, 8);
+    page_ = big_endian(header_, 8);
     if (page_ < 512 || page_ > 65536) return damaged(path_, 8, "invalid SQLite page size");
     std::size_t at = kLogHeader;
-    for (; at + kFrameHeader + page_ <= log_.size(); at += kFrameHeader + page_) {
-      const std::string_view frame = std::string_view(log_).substr(at, kFrameHeader + page_);
+    for (; at + kFrameHeader + page_ <= size_; at += kFrameHeader + page_) {
+      SEGUE_RETURN_IF_ERROR(read_frame(at));
+      const std::string_view frame = frame_;
       checksum.add(frame.substr(0, 8));
       checksum.add(frame.substr(kFrameHeader));
       if (!checksum.matches(frame, 16)) break;
       // The checksum omits the salt. SQLite would take this frame for a stale one, and ignore it.
-      if (!is_current(at)) return damaged(path_, at, "corrupt salt in a frame");
-      pages_[big_endian(frame, 0)] = at + kFrameHeader;
-      const std::uint32_t pages = big_endian(frame, 4);
-      if (pages > 0 && !commit(pages)) {
-        return damaged(path_, at, fmt::format("invalid page count {}", pages));
-      }
+      if (!is_current()) return damaged(path_, at, "corrupt salt in a frame");
+      pages_[big_endian(frame, 0)] = at;
+      if (const std::uint32_t pages = big_endian(frame, 4); pages > 0)
+        SEGUE_RETURN_IF_ERROR(commit(pages, at));
     }
     return check_tail(at);
   }
 
- private:
-  /// Returns true if the frame at offset `at` has the same salt as the WAL header. SQLite changes
-  /// the salt whenever it reuses the file, so frames with another salt are stale.
-  bool is_current(std::size_t at) const {
-    return std::string_view(log_).substr(at + 8, 8) == std::string_view(log_).substr(16, 8);
-  }
+  /// Returns false if apply() failed because of the disk, and not because of the WAL's content.
+  bool is_readable() const { return is_readable_; }
 
-  /// Copies one transaction's pages into the database image and resizes the image to `pages` pages.
-  /// Returns false if that size exceeds the database and WAL files combined.
-  bool commit(std::uint32_t pages) {
-    if (std::size_t{pages} * page_ > image_.bytes.size() + log_.size()) return false;
+ private:
+  Status read(std::size_t at, std::size_t size, std::string& bytes) {
+    Status status = read_part(log_, at, size, bytes);
+    is_readable_ = status.is_ok();
+    return status;
+  }
+  Status read_frame(std::size_t at) { return read(at, kFrameHeader + page_, frame_); }
+
+  /// Returns true if the last frame that was read has the same salt as the WAL header. SQLite
+  /// changes the salt whenever it reuses the file, so frames with another salt are stale.
+  bool is_current() const { return frame_.compare(8, 8, header_, 16, 8) == 0; }
+
+  /// Copies the pages of the transaction that ends at offset `end` into the database image, and
+  /// resizes the image to `pages` pages.
+  Status commit(std::uint32_t pages, std::size_t end) {
+    if (std::size_t{pages} * page_ > image_.bytes.size() + size_)
+      return damaged(path_, end, fmt::format("invalid page count {}", pages));
     image_.bytes.resize(std::size_t{pages} * page_);
-    for (const auto& [number, at] : pages_) {
+    for (const auto& [number, at] : std::exchange(pages_, {})) {
       if (number == 0 || number > pages) continue;
-      image_.bytes.replace(std::size_t{number - 1} * page_, page_, log_, at, page_);
+      SEGUE_RETURN_IF_ERROR(read_frame(at));
+      image_.bytes.replace(std::size_t{number - 1} * page_, page_, frame_, kFrameHeader, page_);
     }
-    pages_.clear();
-    return true;
+    return {};
   }
 
   /// Checks the invalid frames that start at offset `end`. A crash can tear only the last
@@ -137,24 +146,28 @@ class LogReader {
   Status check_tail(std::size_t end) {
     bool committed = false;
     bool begun = false;
-    for (std::size_t at = end; at + kFrameHeader + page_ <= log_.size();
-         at += kFrameHeader + page_) {
-      if (!is_current(at)) continue;
+    for (std::size_t at = end; at + kFrameHeader + page_ <= size_; at += kFrameHeader + page_) {
+      SEGUE_RETURN_IF_ERROR(read_frame(at));
+      if (!is_current()) continue;
       if (committed) {
         return damaged(path_, end, "corrupt frame in a committed transaction");
       }
       begun = true;
-      committed = big_endian(log_, at + 4) > 0;
+      committed = big_endian(frame_, 4) > 0;
     }
     if (begun) image_.torn_at = end;
     return {};
   }
 
+  File& log_;
   const std::string path_;
-  const std::string log_;
+  const std::size_t size_;
   CatalogImage& image_;
+  std::string header_;
+  std::string frame_;
+  bool is_readable_ = true;
   std::size_t page_ = 0;
-  /// The pages changed by the transaction being read. Maps each page number to its WAL offset.
+  /// The pages changed by the transaction being read. Maps each page number to its frame's offset.
   std::map<std::uint32_t, std::size_t> pages_;
 };
 
@@ -164,21 +177,24 @@ Result<CatalogImage> read_catalog_image(FileSystem& files, const std::string& pa
                                         DamagedCatalogLog damaged) {
   const std::string log_path = path + "-wal";
   SEGUE_ASSIGN_OR_RETURN(
-      log, files.exists(log_path) ? read_catalog_file(files, log_path) : std::string());
-  SEGUE_ASSIGN_OR_RETURN(bytes, read_catalog_file(files, path, log.size()));
-  CatalogImage image{std::move(bytes), 0, {}};
-  image.bytes_read = image.bytes.size();
-  if (!log.empty()) {
-    image.bytes_read += log.size();
+      log, files.exists(log_path) ? open_catalog_file(files, log_path) : std::unique_ptr<File>());
+  SEGUE_ASSIGN_OR_RETURN(log_size, log != nullptr ? log->size() : std::uint64_t{0});
+  SEGUE_ASSIGN_OR_RETURN(database, open_catalog_file(files, path));
+  SEGUE_ASSIGN_OR_RETURN(size, database->size());
+  CatalogImage image;
+  image.bytes.reserve(size + log_size);  // so that the image can grow without being copied
+  SEGUE_RETURN_IF_ERROR(read_part(*database, 0, size, image.bytes));
+  image.bytes_read = image.bytes.size() + log_size;
+  if (log_size > 0) {
     if (image.bytes.empty()) {
       return Status(Code::kCorruption,
                     fmt::format("{0}: is empty, but {1} is not. The database was truncated, and "
                                 "opening it would delete its WAL. Restore {0}",
                                 path, log_path));
     }
-    const Status applied = LogReader(log_path, std::move(log), image).apply();
-    const bool ends_there =
-        damaged == DamagedCatalogLog::kTreatAsEnd && applied.code() == Code::kCorruption;
+    LogReader reader(*log, log_size, image);
+    const Status applied = reader.apply();
+    const bool ends_there = damaged == DamagedCatalogLog::kTreatAsEnd && reader.is_readable();
     if (!applied && !ends_there) return applied;
   }
   if (image.bytes.size() >= kFileHeader) {
