@@ -191,10 +191,18 @@ void SegmentFiles::move_to_trash(QueueFiles& queue) {
   while (context_.files.exists(entry())) ++next_trash_name_;
   if (!context_.files.make_directories(trash) || !context_.files.rename(queue.directory, entry()))
     return remove_queue(queue);  // the disk may be full
+  has_trash_ = true;
   const Key first{queue.id, {}};
   const Key end{QueueId{queue.id.value + 1}, {}};
   while (open_.lower_bound(first) != open_.lower_bound(end)) close(open_.lower_bound(first)->first);
   closed_unsynced_.erase(closed_unsynced_.lower_bound(first), closed_unsynced_.lower_bound(end));
+}
+
+bool SegmentFiles::needs_space_of_trash() {
+  constexpr std::uint64_t kAmpleBytes = 256 << 20;
+  if (!has_trash_) return false;
+  const Result<std::uint64_t> free = context_.files.free_bytes(context_.root);
+  return free.is_ok() && *free < kAmpleBytes;
 }
 
 Result<bool> SegmentFiles::empty_some_trash() {
@@ -202,7 +210,8 @@ Result<bool> SegmentFiles::empty_some_trash() {
   const std::string trash = context_.root + "/" + kTrashName;
   if (synced_trash_.empty()) {
     SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files, trash));
-    if (names.empty()) return false;
+    has_trash_ = !names.empty();
+    if (!has_trash_) return false;
     // Without the sync, a crash could put a directory back without its indexes. See remove().
     SEGUE_RETURN_IF_ERROR(sync_everything());
     synced_trash_ = std::move(names);

@@ -107,6 +107,8 @@ class SegmentFiles {
   void move_to_trash(QueueFiles& queue);
   /// Deletes a few directories from the trash. Returns true if more may be left.
   Result<bool> empty_some_trash();
+  /// Returns true if the disk is nearly full while the trash holds files.
+  bool needs_space_of_trash();
 
   std::size_t open_count() const { return open_.size(); }
   void close_all() {
@@ -139,6 +141,7 @@ class SegmentFiles {
   std::map<Key, Unsynced> closed_unsynced_;
   std::set<std::string> unsynced_directories_;
   std::uint64_t next_trash_name_ = 0;
+  bool has_trash_ = false;
   std::vector<std::string> synced_trash_;  // the names whose move into the trash is durable
   bool direct_;                            // direct I/O is enabled and supported
 };

@@ -133,6 +133,11 @@ bool SegmentStore::step_store(StoreCall& call) {
     call.status = files.failure;
     return true;
   }
+  if (worker_.files.needs_space_of_trash()) {
+    // A replay would otherwise lack the space of the files that it writes again.
+    const Result<bool> more = worker_.files.empty_some_trash();
+    if (more.is_ok() && *more) return false;
+  }
   const SegmentWrite& write = call.writes[call.write];
   call.status = worker_.writer.write_some(files, write, context_.step_bytes(), call.progress);
   if (!call.status.is_ok()) {

@@ -4,8 +4,12 @@ import subprocess
 
 import pika
 import pytest
+from pika import spec
 
+from build_settings import SANITIZED
 from cluster import eventually
+from queue_helpers import open_channel
+from tenant_checks import memory_mib
 from test_replication_commands import outcome
 
 STORAGE = {"free_disk_limit": "16MiB", "checkpoint_wal_bytes": "4MiB"}
@@ -17,8 +21,9 @@ def on_disks(make_cluster):
     """Returns a function that starts a cluster whose nodes have disks of the given sizes in MiB."""
     mounted = []
 
-    def make(*sizes, **options):
-        cluster = make_cluster(start=False, nodes=len(sizes), settings={"shards": 3, "storage": STORAGE}, **options)
+    def make(*sizes, settings=None, **options):
+        settings = {"shards": 3, "storage": STORAGE} | (settings or {})
+        cluster = make_cluster(start=False, nodes=len(sizes), settings=settings, **options)
         for number, size in enumerate(sizes, 1):
             directory = cluster.data_dir(f"n{number}")
             directory.mkdir(parents=True)
@@ -90,3 +95,22 @@ def test_the_advice_fits_what_fills_the_disk(on_disks):
 
     subprocess.run(["dd", "if=/dev/zero", f"of={cluster.data_dir('n1') / 'other'}", "bs=1M"], capture_output=True)
     assert "consume" not in wait_for_advice(cluster, "remove other files")
+
+
+@pytest.mark.skipif(SANITIZED, reason="a sanitizer needs more memory")
+def test_a_replay_on_a_full_disk_stays_within_the_memory_limit(on_disks):
+    cluster = on_disks(400, settings={"memory_limit": "96MiB", "storage": {"free_disk_limit": "16MiB"}})
+    channel = open_channel(cluster)
+    for number in range(300):
+        channel.declare(f"q{number}")
+        channel.call(spec.Queue.Bind(queue=f"q{number}", exchange="amq.fanout"))
+    channel.call(spec.Confirm.Select())
+    for _ in range(5000):
+        channel.publish("", bytes(100), "amq.fanout")
+    assert not channel.await_confirms(range(1, 5001))
+    cluster.kill("n1")
+    with open(cluster.data_dir("n1") / "filler", "w") as filler:
+        subprocess.run(["cat", "/dev/zero"], stdout=filler, stderr=subprocess.DEVNULL)
+    cluster.start("n1")
+    eventually(lambda: cluster.get("queues/%2F/q299?allow_down=true").get("messages") == 5000)
+    assert memory_mib(cluster.processes["n1"], "VmHWM") < 96

@@ -37,6 +37,22 @@ TEST(Trash, RecoveryLeavesDirectoriesToTheBackground) {
   EXPECT_EQ(files.paths().size(), 2u);
 }
 
+TEST(Trash, AReplayOnAFullDiskGetsTheSpaceOfTheFilesThatItReplaces) {
+  FaultyFileSystem files;
+  constexpr std::uint64_t kCapacity = 1 << 30;
+  files.set_capacity(kCapacity);
+  crash_before_checkpoint(files);
+  files.set_capacity(kCapacity - *files.free_bytes("/data"));
+  StoreHarness harness(files);
+  std::uint64_t stored = 0;
+  for (std::uint64_t id = 1; id <= kTrashedQueues; ++id) {
+    harness.store().store(kShard, QueueId{id}, {run_of(1, 3)},
+                          [&](const Status& status) { stored += status.is_ok() ? 1 : 0; });
+  }
+  harness.executor().stop();
+  EXPECT_EQ(stored, kTrashedQueues);
+}
+
 TEST(Trash, TheNextStartDeletesWhatAShutdownLeft) {
   FaultyFileSystem files;
   crash_before_checkpoint(files);
