@@ -16,6 +16,8 @@ constexpr std::uint64_t kFramingBytes = std::uint64_t{2} * (9 + 33);
 constexpr Duration kLoginGracePeriod = std::chrono::seconds(1);
 // A logged-in connection with less unread input is never evicted.
 constexpr std::uint64_t kNegligibleInputBytes = 2 << 10;
+// Each message of this size makes the next check due at once.
+constexpr std::uint64_t kLargeMessageBytes = 32 << 10;
 
 constexpr std::string_view kTooMuchBeforeLogin = "the peer sent too much data before logging in";
 constexpr std::string_view kInputExceedsMemory =
@@ -43,6 +45,8 @@ void ConnectionGuard::on_message(Id id, std::uint64_t bytes) {
   if (found == connections_.end()) return;
   Connection& connection = found->second;
   connection.read_bytes += bytes + kFramingBytes;
+  // A local client can send tens of megabytes within kCheckInterval.
+  if (bytes >= kLargeMessageBytes) next_check_ = {};
   if (connection.has_logged_in) return;
   if (++connection.messages > kMaxPendingMessages || connection.read_bytes > kMaxPendingBytes) {
     evict(id, kTooMuchBeforeLogin);
@@ -165,7 +169,10 @@ void ConnectionGuard::check_input(std::uint64_t resident, std::uint64_t growth) 
       total += unread;
     }
   }
-  if (resident > limits_.memory_limit - limits_.memory_limit / 16) {
+  // ZeroMQ keeps reading until the next check, and until an eviction takes effect. So leave room
+  // for twice as much input as has piled up since the previous scan.
+  const std::uint64_t margin = std::max(limits_.memory_limit / 16, 2 * std::min(growth, total));
+  if (resident + margin > limits_.memory_limit) {
     // Byte counts alone are not enough: ZeroMQ uses 64 bytes to store an empty frame of 2 bytes.
     evict_largest(std::move(usage), growth, kInputExceedsMemory);
   } else if (total > budget) {

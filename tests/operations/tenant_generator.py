@@ -390,8 +390,9 @@ def run_round(explorer, seed, directory, seconds=1, replicas=None, log=print):
     limits = {"max-queues": objects, "max-exchanges": objects, "max-bindings": objects, "max-connections": 10,
               "max-bytes": 16 << 20}
     # Tenants use TCP. A router does not limit the unread input of a Unix socket, whose clients it trusts.
+    memory = {"memory_limit": f"{MEMORY_LIMIT_MIB}MiB"}
     cluster = Cluster(directory / f"seed{seed}", nodes=replicas or 1, replicas=replicas, host="127.0.0.1",
-                      settings={"memory_limit": f"{MEMORY_LIMIT_MIB}MiB"})
+                      settings=memory, router=memory)
     with contextlib.closing(cluster):
         cluster.start_all()
         add_administrator(cluster)

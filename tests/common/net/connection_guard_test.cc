@@ -128,5 +128,13 @@ TEST_F(ConnectionGuardTest, EvictsUnreadInputWhenTheProcessGrowsToItsLimit) {
   EXPECT_THAT(evicted_after(10s), IsEmpty());
 }
 
+TEST_F(ConnectionGuardTest, EvictsABurstBeforeItReachesTheLimit) {
+  resident_ = 70 << 20;
+  const Id sender = log_in();
+  EXPECT_THAT(evicted_after(10ms), IsEmpty());
+  resident_ += arrived_[sender] = 12 << 20;
+  EXPECT_THAT(evicted_after(10ms), ElementsAre(sender));
+}
+
 }  // namespace
 }  // namespace segue
