@@ -26,7 +26,7 @@ struct MemoryShares {
   /// The ranges in which one queue may track its dead letters and retry backoffs, and one consumer
   /// its unacknowledged messages. Each takes about 256 bytes. The limit is a quarter of the unused
   /// metadata, so it shrinks as others use theirs (Choudhury and Hahne's dynamic threshold, 1998).
-  /// It has a fixed maximum, because a change of leader counts the ranges in one loop iteration.
+  /// It has a fixed maximum, because a handover or a snapshot carries all ranges in one message.
   std::uint64_t max_ranges() const {
     const std::uint64_t unused = high_metadata_bytes() - std::min(metadata, high_metadata_bytes());
     return std::min<std::uint64_t>(1024 + unused / 4 / 256, 250'000);

@@ -619,6 +619,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   parts_->free_discarded_backoffs();
   open.delays.end_iteration();
   open.tasks.end_iteration();
+  open.roles.end_iteration();
   open.delivery.end_iteration();
   // Enforce TTLs and length limits only once the catalog is up to date. Stale settings could drop
   // messages that should be kept.
@@ -649,7 +650,7 @@ bool MemoryDataCenter::has_pending_work() const {
          open.subscriptions.has_pending_work() || open.tasks.has_pending_work() ||
          open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
          open.census.has_pending_work() || !parts_->queues.discarded_backoffs().empty() ||
-         parts_->next_timer_in() == Duration::zero();
+         open.roles.has_pending_work() || parts_->next_timer_in() == Duration::zero();
 }
 
 std::optional<Duration> MemoryDataCenter::next_timer_in() const {

@@ -44,6 +44,10 @@ class ShardHost {
   /// NO_SPACE if the disk is full, and CORRUPTION if the entry is invalid or out of order.
   virtual Status append(const storage::ReplayedRecord& entry) = 0;
 
+  /// Does one step of the work that lead() or ReplicaHost::resume() would otherwise do at once.
+  /// Returns true if none is left. Otherwise call again in the next loop iteration, which follows
+  /// without a wait. Requires a following shard.
+  virtual bool prepare_to_serve(ShardId shard, const v1::ShardHandover* handover) = 0;
   /// Makes a follower serve at once: after recovery, after a move, or to lift its own seal. Logs an
   /// EpochStartCommand if the shard is sealed or the placement `epoch` is new.
   ///

@@ -106,6 +106,21 @@ void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
 
 // ---- Starting to serve
 
+bool ShardRoles::prepare_to_serve(ShardId id, const v1::ShardHandover* handover) {
+  constexpr std::size_t kRangesPerStep = 10'000;  // about 10 ms
+  Shard& shard = parts_.shards.at(id);
+  const bool is_valid = handover != nullptr && matches_queues(*handover, shard.state) &&
+                        (shard.replica.is_active() || follows_seal(*handover, shard.state));
+  if (shard.state.prepare_to_serve(is_valid ? handover : nullptr, kRangesPerStep)) return true;
+  preparing_.insert(id);
+  return false;
+}
+
+void ShardRoles::end_iteration() {
+  was_preparing_ = !preparing_.empty();
+  if (was_preparing_) logs().changed.merge(std::exchange(preparing_, {}));
+}
+
 Status ShardRoles::lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover* handover) {
   Shard& shard = parts_.shards.at(id);
   const ShardStateMachine& state = shard.state;

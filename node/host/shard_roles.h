@@ -53,6 +53,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   Status open(const storage::RecoveredShard& recovered) override;
   void close(ShardId id) override;
   Status append(const storage::ReplayedRecord& entry) override;
+  bool prepare_to_serve(ShardId id, const v1::ShardHandover* handover) override;
   Status lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover* handover) override;
   void begin_export(ShardId id, EntryListener listener) override;
   void end_export(ShardId id) override;
@@ -73,6 +74,9 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   /// Reconciles the serving shards with the catalog, and later shards when they start serving.
   void on_catalog_loaded();
   void on_committed(ShardId id, LogIndex up_to);
+  /// Schedules the next step of the replicas that prepare to serve. Call once per loop iteration.
+  void end_iteration();
+  bool has_pending_work() const { return was_preparing_ || !preparing_.empty(); }
   /// Deletes a queue, or one of its priority or delay sub-queues. For an entire queue, first fails
   /// its waiting Get requests and cancels its consumers. Requires that this node is the serving
   /// leader of the queue's shard.
@@ -89,6 +93,8 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
 
   const Parts parts_;
   PolicySource* policies_ = nullptr;
+  std::set<ShardId> preparing_;  // since the last end_iteration()
+  bool was_preparing_ = false;
   bool catalog_loaded_ = false;
   std::uint64_t next_transient_id_;
 };

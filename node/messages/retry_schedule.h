@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <map>
 #include <set>
 #include <utility>
@@ -34,10 +33,6 @@ class RetrySchedule {
   /// Removes and returns the ranges that are due, earliest first. Returns at most `budget` ranges
   /// and subtracts their count from `budget`.
   std::vector<NumberRange> take_due(std::int64_t now_ms, std::size_t& budget);
-  std::vector<NumberRange> take_due(std::int64_t now_ms) {
-    std::size_t unlimited = std::numeric_limits<std::size_t>::max();
-    return take_due(now_ms, unlimited);
-  }
   /// Finds the range that contains `sequence`, or else the next one. Returns false if there is
   /// none.
   bool find_from(std::uint64_t sequence, NumberRange* found) const;

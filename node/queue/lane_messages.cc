@@ -47,7 +47,7 @@ void LaneMessages::end_unacked(std::uint64_t count) {
 }
 
 void LaneMessages::track_ready_bytes(const storage::MessageStore* disk) {
-  sizes_ = disk;
+  if (std::exchange(sizes_, disk) == disk) return;
   ready_bytes_ = 0;
   if (disk == nullptr) return;
   for (const RangeSet* requeued : {&sets_->requeued, &sets_->back.messages(), &held().messages()}) {
@@ -78,7 +78,7 @@ std::optional<Sequence> LaneMessages::oldest_ready(const storage::MessageStore& 
 
 void LaneMessages::on_lost(std::uint64_t count) {
   subtract_ready(count);
-  if (count > 0 && sizes_ != nullptr) track_ready_bytes(sizes_);
+  if (count > 0) track_ready_bytes(std::exchange(sizes_, nullptr));
 }
 
 // ---- Applying committed commands
@@ -158,15 +158,19 @@ bool LaneMessages::save(v1::QueueState& state) const {
 
 std::uint64_t LaneMessages::save_backoffs(NumberRange range, std::size_t& budget,
                                           SavedBackoffs& saved) const {
-  for (NumberRange found; budget > 0; --budget) {
-    if (!sets_->backoff.find_from(range.first, &found) || found.first > range.last) return 0;
+  NumberRange found;
+  if (!sets_->backoff.find_from(range.first, &found)) return 0;
+  const RetrySchedule::Map& spans = sets_->backoff.spans();
+  for (auto next = spans.find(found.first); next != spans.end(); ++next, --budget) {
+    const auto& [first, span] = *next;
+    if (first > range.last) break;
+    if (budget == 0) return first;
     v1::RestingRange& added = *saved.Add();
-    added.set_first(found.first);
-    added.set_last(std::min(found.last, range.last));
-    added.set_until_ms(sets_->backoff.spans().at(found.first).until_ms);
-    range.first = found.last + 1;
+    added.set_first(first);
+    added.set_last(std::min(span.last, range.last));
+    added.set_until_ms(span.until_ms);
   }
-  return range.first;
+  return 0;
 }
 
 void LaneMessages::restore(const v1::QueueState& state) {
@@ -186,23 +190,76 @@ void LaneMessages::restore(const v1::QueueState& state) {
   }
 }
 
-void LaneMessages::finish_replay(const storage::MessageStore& disk, std::int64_t now_ms) {
+bool LaneMessages::prepare_to_serve(const storage::MessageStore& disk,
+                                    const v1::LaneHandover* saved, std::int64_t now_ms,
+                                    Preparation& progress, std::size_t& budget) {
+  if (progress.is_counting) return discount_unavailable(disk, progress.sequence, budget);
+  if (saved != nullptr) {
+    if (!adopt_backoffs(*saved, progress, budget)) return false;
+  } else if (sets_.allocated()) {
+    sets_.edit().backoff.take_due(now_ms, budget);
+    if (budget == 0) return false;
+  }
   const storage::StoredQueue stored = disk.stored(id_);
-  history_.finish_replay();
-  if (sets_.allocated()) sets_.edit().backoff.take_due(now_ms);
   set_ready(stored.messages + window_.count_unstored());
-  // Dead letters and backoffs can refer to messages that no longer exist, because a power loss can
-  // undo a settle after the message's file was deleted.
-  NumberRange range;
-  for (std::uint64_t at = 1; find_unavailable(at, &range); at = range.last + 1) {
-    while (const auto present = first_present({std::max(at, range.first), range.last}, disk)) {
-      subtract_ready(present->count());
-      at = present->last + 1;
+  cursor_ = stored.messages > 0 ? stored.first_valid : Sequence{1};
+  if (saved != nullptr) cursor_ = std::max(cursor_, Sequence{saved->cursor()});
+  sizes_ = is_delay_lane(id_) ? nullptr : &disk;
+  ready_bytes_ = 0;
+  if (sizes_ != nullptr && cursor_ < window_.end())
+    ready_bytes_ = window_.body_bytes(id_, {cursor_.value, window_.end().value - 1}, disk);
+  progress = {.is_counting = true};
+  return discount_unavailable(disk, progress.sequence, budget);
+}
+
+bool LaneMessages::adopt_backoffs(const v1::LaneHandover& saved, Preparation& progress,
+                                  std::size_t& budget) {
+  for (; budget > 0; --budget) {
+    const bool has_next = progress.listed_backoffs < saved.resting_size();
+    const v1::RestingRange* next = has_next ? &saved.resting(progress.listed_backoffs) : nullptr;
+    NumberRange ended;
+    const bool has_logged = sets_->backoff.find_from(progress.sequence, &ended);
+    ended.first = std::max(ended.first, progress.sequence);
+    if (has_next) ended.last = std::min(ended.last, next->first() - 1);
+    if (has_logged && ended.first <= ended.last) {
+      schedule_retry(ended, 0);
+    } else if (has_next) {
+      schedule_retry({next->first(), next->last()}, next->until_ms());
+      progress.sequence = next->last() + 1;
+      ++progress.listed_backoffs;
+    } else {
+      return true;
     }
   }
+  return false;
+}
+
+bool LaneMessages::discount_unavailable(const storage::MessageStore& disk, std::uint64_t& at,
+                                        std::size_t& budget) {
+  for (NumberRange range; find_unavailable(at, &range); at = range.last + 1, --budget) {
+    if (budget == 0) return false;
+    range.first = std::max(range.first, at);
+    // Dead letters and backoffs can refer to messages that no longer exist, because a power loss
+    // can undo a settle after the message's file was deleted.
+    for (NumberRange rest = range; const auto present = first_present(rest, disk);) {
+      subtract_ready(present->count());
+      rest.first = present->last + 1;
+    }
+    if (range.last < cursor_.value) continue;
+    range.first = std::max(range.first, cursor_.value);
+    subtract_ready_bytes(window_.body_bytes(id_, range, disk));
+    // Move the cursor past the leading backoffs, so that no later call visits them again.
+    const bool is_leading = in_backoff() > 0 && at <= cursor_.value &&
+                            !first_present({cursor_.value, range.first - 1}, disk);
+    if (is_leading) cursor_ = std::min(Sequence{range.last + 1}, window_.end());
+  }
+  return true;
+}
+
+void LaneMessages::finish_replay(const storage::MessageStore& disk) {
+  history_.finish_replay();
   stats_.enqueued = ready_;
-  cursor_ = stored.messages > 0 ? stored.first_valid : Sequence{1};
-  window_.open_gap(stored.messages > 0 ? cursor_ : window_.end());
+  window_.open_gap(disk.stored(id_).messages > 0 ? cursor_ : window_.end());
   proposed_.next_sequence = window_.end();
   // Assume that recovered messages have TTLs until an expiry scan shows otherwise.
   expiry_.set_has_message_ttl(ready_ + in_backoff() > 0);
@@ -241,21 +298,21 @@ bool LaneMessages::can_resume(const v1::LaneHandover& saved) const {
 }
 
 void LaneMessages::resume(const v1::LaneHandover& saved) {
-  set_ready(ready_ + in_backoff());
-  if (sets_.allocated()) sets_.edit().backoff = {};
-  for (const v1::RestingRange& range : saved.resting()) {
-    schedule_retry({range.first(), range.last()}, range.until_ms());
-  }
+  const auto count_bytes = [this](const v1::Range& range) {
+    if (sizes_ != nullptr)
+      ready_bytes_ += window_.body_bytes(id_, {range.first(), range.last()}, *sizes_);
+  };
   for (const v1::Range& range : saved.requeued()) {
     sets_.edit().requeued.add({range.first(), range.last()});
+    count_bytes(range);
   }
-  for (const v1::Range& range : saved.held())
+  for (const v1::Range& range : saved.held()) {
     sets_.edit().held.add_unchecked({range.first(), range.last()});
-  subtract_ready(in_backoff() + saved.unacked());
+    count_bytes(range);
+  }
+  subtract_ready(saved.unacked());
   unacked_ += saved.unacked();
   totals_->unacked += saved.unacked();
-  cursor_ = std::max(cursor_, Sequence{saved.cursor()});
-  if (window_.has_gap()) window_.shrink_gap(cursor_);
   history_.resume(saved);
 }
 
@@ -500,12 +557,6 @@ std::vector<NumberRange> LaneMessages::end_backoff(std::int64_t now_ms, std::siz
     on_requeued({std::max(range.first, cursor_.value), range.last});
   }
   return ended;
-}
-
-void LaneMessages::skip_backoffs(const storage::MessageStore& disk) {
-  if (in_backoff() == 0) return;
-  const std::optional<NumberRange> head = undelivered_head(disk);
-  skip_to(head ? Sequence{head->first} : window_.end());
 }
 
 // ---- Taking ready messages without delivering them

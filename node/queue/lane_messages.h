@@ -143,9 +143,20 @@ class LaneMessages {
   /// Returns the sequence number at which to continue, or 0 when all are saved.
   std::uint64_t save_backoffs(NumberRange range, std::size_t& budget, SavedBackoffs& saved) const;
   void restore(const v1::QueueState& state);
-  /// Ends recovery: every unsettled message becomes ready, except for dead letters and messages in
-  /// retry backoff.
-  void finish_replay(const storage::MessageStore& disk, std::int64_t now_ms);
+  /// The position of prepare_to_serve() between two calls.
+  struct Preparation {
+    bool is_counting = false;
+    std::uint64_t sequence = 1;
+    int listed_backoffs = 0;  // how many of the handover's backoffs were adopted
+  };
+  /// Counts the unsettled messages as ready, except for dead letters and messages in retry backoff.
+  /// Each range of those uses one unit of `budget`. Returns true when it has finished. `saved` is
+  /// the previous leader's state, or null. A command that is applied meanwhile makes the count
+  /// wrong, so start again with a new `progress` then.
+  bool prepare_to_serve(const storage::MessageStore& disk, const v1::LaneHandover* saved,
+                        std::int64_t now_ms, Preparation& progress, std::size_t& budget);
+  /// Ends recovery. Requires that prepare_to_serve() has finished.
+  void finish_replay(const storage::MessageStore& disk);
   /// Moves the unlogged delivery state into `saved`. Until the next finish_replay(), the queue may
   /// only apply commands and store messages.
   void hand_over(v1::LaneHandover& saved);
@@ -214,8 +225,6 @@ class LaneMessages {
   std::vector<NumberRange> end_backoff(std::int64_t now_ms, std::size_t& budget);
   /// Removes and returns the retry backoffs of a sub-queue that is about to be destroyed.
   RetrySchedule take_backoffs() { return std::exchange(sets_.edit().backoff, {}); }
-  /// Moves the cursor past the leading retry backoffs, so that no later call visits them again.
-  void skip_backoffs(const storage::MessageStore& disk);
 
   // ---- Taking ready messages without delivering them. The caller must then settle them.
 
@@ -301,6 +310,11 @@ class LaneMessages {
   std::uint64_t requeued_count() const {
     return sets_->requeued.count() + sets_->back.messages().count();
   }
+  /// Replaces the logged backoffs, some of which have ended, with the previous leader's.
+  bool adopt_backoffs(const v1::LaneHandover& saved, Preparation& progress, std::size_t& budget);
+  /// Subtracts the unavailable messages from the counts of ready ones.
+  bool discount_unavailable(const storage::MessageStore& disk, std::uint64_t& at,
+                            std::size_t& budget);
   /// Moves the first messages that were requeued at the back to the head of the queue.
   NumberRange advance_back();
   /// Returns the messages in `range` that were requeued at the back to their original positions.

@@ -215,15 +215,37 @@ void ShardStateMachine::become(Role next) {
   role_ = next;
 }
 
+bool ShardStateMachine::prepare_to_serve(const v1::ShardHandover* handover, std::size_t budget) {
+  SEGUE_CHECK(following());
+  if (!preparation_ || preparation_->applied != applied_ || preparation_->handover != handover) {
+    preparation_ = {applied_, handover};
+    for (int i = 0; handover != nullptr && i < handover->lanes_size(); ++i)
+      preparation_->positions[QueueId{handover->lanes(i).id()}] = i;
+  }
+  for (Preparation& at = *preparation_; at.lane < lanes_.size(); ++at.lane, at.progress = {}) {
+    LaneMessages& messages = lanes_[at.lane].messages;
+    const auto position = at.positions.find(messages.id());
+    const bool is_listed =
+        position != at.positions.end() && position->second < handover->lanes_size();
+    const v1::LaneHandover* saved = is_listed ? &handover->lanes(position->second) : nullptr;
+    if (!messages.prepare_to_serve(context_.disk, saved, context_.clock.wall_ms, at.progress,
+                                   budget))
+      return false;
+  }
+  return true;
+}
+
 void ShardStateMachine::start_serving(const v1::ShardHandover* handover,
                                       std::uint64_t min_dead_number) {
+  prepare_to_serve(handover, SIZE_MAX);
+  preparation_.reset();
   become(Role::kServing);
   log_transient(false);
   first_dead_number_ = std::max({context_.first_dead_number, next_dead_number_, min_dead_number});
   for (Lane* lane : lanes_) {
     context_.queues.unhide(*lane);
     lane->handed_over = handover != nullptr;
-    lane->messages.finish_replay(context_.disk, context_.clock.wall_ms);
+    lane->messages.finish_replay(context_.disk);
     raise_dead_number(*lane);
   }
   if (handover != nullptr) {
@@ -232,7 +254,6 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover,
     }
   }
   for (Lane* lane : lanes_) {
-    lane->messages.skip_backoffs(context_.disk);
     context_.queues.note_backoff(*lane);
     if (!lane->messages.dead().empty()) context_.queues.note_dead(*lane);
     context_.queues.note_expiring(*lane, context_.clock.wall_ms);
@@ -398,6 +419,7 @@ void ShardStateMachine::hide(Lane& lane) {
 }
 
 void ShardStateMachine::drop_lane(Lane& lane) {
+  preparation_.reset();  // the removal reorders the sub-queues
   lanes_.remove(lane);
   unstored_.remove(lane);
   hide(lane);

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -70,6 +71,9 @@ class ShardStateMachine {
 
   bool serving() const { return role_ == Role::kServing; }
   bool following() const { return role_ == Role::kFollowing; }
+  /// Does a part of the counting that start_serving() needs, for the same `handover`. Each range of
+  /// retry backoffs or dead letters uses one unit of `budget`. Returns true if nothing is left.
+  bool prepare_to_serve(const v1::ShardHandover* handover, std::size_t budget);
   /// Makes the messages ready. `handover` must be valid, or null to start as after a restart. Each
   /// queue then needs a call to define(). New dead letters get numbers of at least
   /// `min_dead_number`.
@@ -133,6 +137,15 @@ class ShardStateMachine {
   auto& unstored() { return unstored_; }
 
  private:
+  /// The position of prepare_to_serve(). Valid only for the same log position and handover.
+  struct Preparation {
+    LogIndex applied;
+    const v1::ShardHandover* handover = nullptr;
+    std::map<QueueId, int> positions = {};  // of the sub-queues in the handover
+    std::size_t lane = 0;
+    LaneMessages::Preparation progress = {};
+  };
+
   void become(Role next);
   void define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals);
   void define_groups(Lane& lane);
@@ -170,6 +183,7 @@ class ShardStateMachine {
   storage::MissingMessages missing_;
   LogIndex applied_;
   LogIndex checkpointed_;
+  std::optional<Preparation> preparation_;
   ProducerDedupe producers_;
   ReplicaState replica_;
   QueueList<Lane, &Lane::shard_slot> lanes_;

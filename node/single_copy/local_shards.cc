@@ -96,19 +96,24 @@ bool LocalShards::serve(const v1::ShardPlacement& record) {
     return true;
   }
   if (!status.serving) {
-    if (!lead(record)) return false;
+    const bool is_prepared =
+        !context_.host.status(shard) || context_.host.prepare_to_serve(shard, handover_of(shard));
+    if (!is_prepared || !lead(record)) return false;
     if (status.seal)
       context_.log.info("shard_resumed", {{"shard", shard}, {"epoch", record.epoch()}});
   }
   return dismiss_previous_node(record);
 }
 
+const v1::ShardHandover* LocalShards::handover_of(ShardId shard) const {
+  const auto kept = handovers_.find(shard);
+  return kept == handovers_.end() ? nullptr : &kept->second;
+}
+
 Status LocalShards::lead(const v1::ShardPlacement& record) {
   const ShardId shard = placed_shard(record);
   if (!context_.host.status(shard)) SEGUE_RETURN_IF_ERROR(context_.host.open({shard, {}, {}, {}}));
-  const auto kept = handovers_.find(shard);
-  SEGUE_RETURN_IF_ERROR(context_.host.lead(shard, record.epoch(),
-                                           kept == handovers_.end() ? nullptr : &kept->second));
+  SEGUE_RETURN_IF_ERROR(context_.host.lead(shard, record.epoch(), handover_of(shard)));
   handovers_.erase(shard);
   return {};
 }

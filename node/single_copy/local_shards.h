@@ -49,6 +49,7 @@ class LocalShards final : public TransferOwner {
   bool fence(const v1::ShardPlacement& record);
 
   Status lead(const v1::ShardPlacement& record);
+  const v1::ShardHandover* handover_of(ShardId shard) const;
   void drop(ShardId shard, std::uint64_t version);
 
   SingleCopyContext& context_;

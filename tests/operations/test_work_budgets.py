@@ -101,7 +101,7 @@ def test_a_partitioned_queue_refuses_the_consumers_that_do_not_fit(short_of_memo
 
 @pytest.mark.parametrize("fault", ["restart", "move", "failover"])
 def test_backoffs_that_take_several_steps_to_save_are_kept(make_cluster, fault):
-    backoffs = 4500
+    backoffs = 10_500
     cluster = cluster_for(fault, make_cluster)
     channel = open_channel(cluster)
     channel.declare("q", arguments={"x-retry-delay": 3_600_000})

@@ -10,14 +10,19 @@
 namespace segue::node {
 namespace {
 
+std::vector<NumberRange> take_due(RetrySchedule& schedule, std::int64_t now_ms) {
+  std::size_t unlimited = SIZE_MAX;
+  return schedule.take_due(now_ms, unlimited);
+}
+
 TEST(RetrySchedule, MergesAdjacentEqualTimes) {
   RetrySchedule schedule;
   for (std::uint64_t n = 1; n <= 1000; ++n) schedule.add({n, n}, 50);
   for (std::uint64_t n = 3000; n > 2000; --n) schedule.add({n, n}, 50);
   EXPECT_EQ(schedule.spans().size(), 2u);
   EXPECT_EQ(schedule.count(), 2000u);
-  EXPECT_TRUE(schedule.take_due(49).empty());
-  EXPECT_EQ(schedule.take_due(50).size(), 2u);
+  EXPECT_TRUE(take_due(schedule, 49).empty());
+  EXPECT_EQ(take_due(schedule, 50).size(), 2u);
   EXPECT_TRUE(schedule.empty());
 }
 
@@ -30,7 +35,7 @@ TEST(RetrySchedule, ReturnsDueRangesEarliestFirst) {
   std::size_t budget = 1;
   EXPECT_EQ(schedule.take_due(20, budget), std::vector<NumberRange>({{7, 8}}));
   EXPECT_EQ(budget, 0u);
-  const auto ended = schedule.take_due(20);
+  const auto ended = take_due(schedule, 20);
   ASSERT_EQ(ended.size(), 2u);
   EXPECT_EQ(ended[0].first, 3u);
   EXPECT_EQ(ended[1].first, 5u);
@@ -54,7 +59,7 @@ RC_GTEST_PROP(RetrySchedule, MatchesReferenceModel, ()) {
       for (auto n = range.first; n <= range.last; ++n) model.erase(n);
     } else {
       std::set<std::uint64_t> ended;
-      for (const NumberRange& one : schedule.take_due(time)) {
+      for (const NumberRange& one : take_due(schedule, time)) {
         for (auto n = one.first; n <= one.last; ++n) RC_ASSERT(ended.insert(n).second);
       }
       for (auto at = model.begin(); at != model.end();) {

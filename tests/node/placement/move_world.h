@@ -88,6 +88,7 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
     log(std::string(record.command.view()));
     return {};
   }
+  bool prepare_to_serve(ShardId, const v1::ShardHandover*) override { return true; }
   Status lead(ShardId, std::uint64_t epoch, const v1::ShardHandover* handover) override {
     if (!identity) identity.emplace();
     state->serving = true;
