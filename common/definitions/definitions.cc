@@ -290,8 +290,22 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
   for (const auto& [key, permission] : definitions.permissions) {
     *add(key.first, "permission of user " + full_name(key.second)).mutable_set_permission() =
         permission;
+    const auto user = definitions.users.find(key.second);
+    if (user == definitions.users.end()) continue;
+    for (const v1::TopicPermission& topic : user->second.topic_permissions()) {
+      if (topic.vhost() == key.first) objects.back().restrictions.push_back(topic);
+    }
   }
   return objects;
+}
+
+Status check_restrictions(const DefinedObject& object, const v1::UserDefinition& user) {
+  v1::UserDefinition restricted = user;
+  restricted.mutable_topic_permissions()->Assign(object.restrictions.begin(),
+                                                 object.restrictions.end());
+  const std::string missing = difference(restricted, user);
+  if (missing.empty()) return {};
+  return Status(Code::kPreconditionFailed, "it would grant too much, because " + missing);
 }
 
 Compared compare(const DefinedObject& object, const CatalogState& current) {

@@ -87,9 +87,15 @@ struct DefinedObject {
   std::string password{};  // a user's password, if the document gives it in plain text
   /// Set by plan_import() if the cluster has the object with other settings. See Compared.
   std::string difference{};
+  /// For a permission, the topic permissions that restrict it.
+  std::vector<v1::TopicPermission> restrictions{};
 
   bool exists() const { return !difference.empty(); }
 };
+
+/// Refuses `object` if it is a permission whose restrictions the existing `user` lacks. Call it if
+/// the import may have left that user unchanged.
+Status check_restrictions(const DefinedObject& object, const v1::UserDefinition& user);
 
 /// Returns all objects in an order in which they can be created, e.g. queues before their bindings.
 /// A queue follows the policies if one of them may give it partitions.

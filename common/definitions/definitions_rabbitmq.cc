@@ -2,6 +2,7 @@
 #include <fmt/core.h>
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -16,6 +17,8 @@
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_policies.h"
+#include "common/rules/user_rules.h"
+#include "common/rules/vhost_rules.h"
 #include "common/text/number_format.h"
 
 namespace segue {
@@ -45,6 +48,8 @@ constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
 /// Global parameters that only describe the exporting cluster. Nearly every export has one.
 constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal_cluster_id",
                                        "imported_definition_hash_value"};
+constexpr std::array kRoleTags = {kAdministratorTag, kManagementTag, kPolicymakerTag,
+                                  kMonitoringTag, kImpersonatorTag};
 /// Members of Segue's format that RabbitMQ's format lacks.
 constexpr std::array kNativeMembers = {"administrator", "apply_to",        "max_queues",
                                        "max_sessions",  "max_bytes",       "max_exchanges",
@@ -53,6 +58,19 @@ constexpr std::array kNativeMembers = {"administrator", "apply_to",        "max_
 template <typename List>
 bool contains(const List& list, std::string_view name) {
   return std::ranges::count(list, name) > 0;
+}
+
+/// Reads a table of settings. A value that Segue cannot represent, such as an integer above 64
+/// bits, becomes null. No setting accepts that, so only this setting is reported and dropped.
+FieldMap settings_in(Members& members, const char* name) {
+  const JsonValue* const table = find_member(members.object(), name);
+  if (table == nullptr || !table->is_object()) return members.fields(name);
+  FieldMap settings;
+  for (const auto& [key, json] : table->items()) {
+    const Result<v1::FieldValue> value = field_of(json);
+    settings[key] = value ? *value : v1::FieldValue();
+  }
+  return settings;
 }
 
 class RabbitReader {
@@ -75,8 +93,8 @@ class RabbitReader {
     SEGUE_RETURN_IF_ERROR(each("policies", &RabbitReader::policy));
     if (!options_.from_vhost) {
       SEGUE_RETURN_IF_ERROR(each("users", &RabbitReader::user));
-      SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
       SEGUE_RETURN_IF_ERROR(each("topic_permissions", &RabbitReader::topic_permission));
+      SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
     }
     SEGUE_RETURN_IF_ERROR(each("global_parameters", &RabbitReader::global_parameter));
     other_sections();
@@ -99,9 +117,15 @@ class RabbitReader {
   void note(bool left_out, std::string object, std::string text) {
     to_.notes.push_back({left_out, std::move(object), std::move(text)});
   }
-  /// Returns the virtual host to import the item into, or nullopt if `from_vhost` excludes it.
+  /// Returns true if `check` has passed. Otherwise reports that `object` is left out.
+  bool passes(const Status& check, const std::string& object) {
+    if (!check) note(true, object, check.message());
+    return check.is_ok();
+  }
+  /// Returns the virtual host to import the item into, or nullopt if that one is not imported.
   std::optional<std::string> destination(Members& members) {
     const std::string vhost = members.text("vhost", options_.from_vhost.value_or(options_.vhost));
+    if (left_out_vhosts_.contains(vhost)) return std::nullopt;
     if (!options_.from_vhost) return vhost;
     ++objects_of_[vhost];
     if (vhost != *options_.from_vhost) return std::nullopt;
@@ -140,18 +164,29 @@ class RabbitReader {
   Status vhost(const JsonValue& item, const std::string& path) {
     Members members(item, path);
     const std::string name = members.text("name");
-    FieldMap labels = members.fields("metadata");
+    v1::FieldTable metadata;
+    FieldMap& labels = *metadata.mutable_fields() = settings_in(members, "metadata");
     SEGUE_RETURN_IF_ERROR(members.status());
-    if (const std::string type = default_type_in(item); type == "stream") {
-      note(true, fmt::format("virtual host '{}'", printable(name)),
-           "its default queue type 'stream' is not supported and is ignored");
+    const std::string label = fmt::format("virtual host '{}'", printable(name));
+    if (!passes(check_name("virtual host", name), label + " and its contents")) {
+      left_out_vhosts_.insert(name);
+      return {};
+    }
+    const std::string type = default_type_in(item);
+    if (!type.empty()) labels[kDefaultQueueType].set_string_value(type);
+    if (metadata.ByteSizeLong() > kMaxVhostMetadataBytes) {
+      note(false, label, "its description and tags are too long, and are ignored");
+      labels.clear();
+      if (!type.empty()) labels[kDefaultQueueType].set_string_value(type);
+    }
+    if (!type.empty() && type != "undefined" && type != kClassicType && type != kQuorumType) {
+      note(true, label,
+           fmt::format("its default queue type '{}' is not supported and is ignored",
+                       printable(type)));
       labels.erase(kDefaultQueueType);
-    } else if (!type.empty()) {
-      labels[kDefaultQueueType].set_string_value(type);
     }
     to_.definitions.vhosts[name].set_name(name);
-    if (!labels.empty())
-      *to_.definitions.vhosts[name].mutable_metadata()->mutable_fields() = labels;
+    if (!labels.empty()) *to_.definitions.vhosts[name].mutable_metadata() = metadata;
     const JsonValue* limits = find_member(item, "limits");
     if (limits == nullptr || !limits->is_object()) return {};
     return take_limits(name, *limits, path + ".limits");
@@ -180,9 +215,10 @@ class RabbitReader {
       ++other_parameters_;
       return {};
     }
-    const std::string vhost = members.text("vhost", options_.vhost);
-    SEGUE_RETURN_IF_ERROR(members.status());
-    return take_limits(vhost, *value, path + ".value");
+    const std::optional<std::string> vhost = destination(members);
+    // The value is an empty list once the last limit has been cleared.
+    if (!members.status() || !vhost || value->empty()) return members.status();
+    return take_limits(*vhost, *value, path + ".value");
   }
   Status global_parameter(const JsonValue& item, const std::string& path) {
     Members members(item, path);
@@ -230,7 +266,7 @@ class RabbitReader {
     exchange.set_durable(members.boolean("durable", true));
     exchange.set_auto_delete(members.boolean("auto_delete", false));
     exchange.set_internal(members.boolean("internal", false));
-    FieldMap arguments = members.fields("arguments");
+    FieldMap arguments = settings_in(members, "arguments");
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost || is_builtin(name)) return members.status();
     const std::string label = object("exchange", *vhost, name);
@@ -251,7 +287,11 @@ class RabbitReader {
     exchange.set_vhost(*vhost);
     exchange.set_name(name);
     exchange.set_type(std::move(type));
-    to_.definitions.exchanges[{*vhost, name}] = std::move(exchange);
+    if (passes(check_exchange(exchange, /*ignore_unknown=*/false), label)) {
+      to_.definitions.exchanges[{*vhost, name}] = std::move(exchange);
+    } else {
+      left_out_exchanges_.emplace(*vhost, name);
+    }
     return {};
   }
 
@@ -261,7 +301,7 @@ class RabbitReader {
     v1::QueueDefinition queue;
     queue.set_durable(members.boolean("durable", true));
     queue.set_auto_delete(members.boolean("auto_delete", false));
-    const FieldMap arguments = members.fields("arguments");
+    FieldMap arguments = settings_in(members, "arguments");
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost) return members.status();
     const std::string label = object("queue", *vhost, name);
@@ -270,10 +310,13 @@ class RabbitReader {
       left_out_queues_.emplace(*vhost, name);
       return {};
     }
-    const auto type = arguments.find("x-queue-type");
+    // RabbitMQ stores this value as it was declared, but treats it like a missing type.
+    if (arguments.contains("x-queue-type") &&
+        arguments["x-queue-type"].string_value() == "undefined")
+      arguments.erase("x-queue-type");
     *queue.mutable_arguments() = arguments;
     // The application will declare the type, which an export may state outside the arguments.
-    if (type == arguments.end() && contains(kQueueTypes, members.text("type", ""))) {
+    if (!arguments.contains("x-queue-type") && contains(kQueueTypes, members.text("type", ""))) {
       (*queue.mutable_arguments())["x-queue-type"].set_string_value(members.text("type"));
     }
     const FieldMap effective = effective_arguments(queue);
@@ -292,13 +335,18 @@ class RabbitReader {
     }
     queue.set_vhost(*vhost);
     queue.set_name(name);
-    to_.definitions.queues[{*vhost, name}] = std::move(queue);
+    if (passes(check_queue(queue, /*lenient=*/false), label)) {
+      to_.definitions.queues[{*vhost, name}] = std::move(queue);
+    } else {
+      left_out_queues_.emplace(*vhost, name);
+    }
     return {};
   }
 
   Status binding(const JsonValue& item, const std::string& path) {
     Members members(item, path);
-    v1::BindingDefinition binding;
+    v1::CatalogOperation operation;
+    v1::BindingDefinition& binding = *operation.mutable_bind();
     binding.set_exchange(members.text("source"));
     const std::string to = members.text("destination");
     const bool to_queue = members.text("destination_type", "queue") == "queue";
@@ -308,20 +356,37 @@ class RabbitReader {
       binding.set_to_exchange(to);
     }
     binding.set_routing_key(members.text("routing_key", ""));
-    *binding.mutable_arguments() = members.fields("arguments");
     const std::optional<std::string> vhost = destination(members);
     // Bindings of the default exchange are implicit.
     if (!members.status() || !vhost || binding.exchange().empty()) return members.status();
     binding.set_vhost(*vhost);
-    const bool missing = left_out_exchanges_.contains({*vhost, binding.exchange()}) ||
-                         (to_queue ? left_out_queues_ : left_out_exchanges_).contains({*vhost, to});
-    if (missing) {
-      note(true, binding_text(binding) + where(*vhost),
-           "its source or destination is not imported");
-    } else {
+    *binding.mutable_arguments() = members.fields("arguments");
+    const Status valid = members.status() ? check_imported(operation) : members.status();
+    if (valid) {
       to_.definitions.bindings.push_back(std::move(binding));
+    } else {
+      note(true, binding_text(binding) + where(*vhost), valid.message());
     }
     return {};
+  }
+  /// Checks a binding. Its source and destination need not be in the document.
+  Status check_imported(const v1::CatalogOperation& operation) const {
+    const v1::BindingDefinition& binding = operation.bind();
+    for (const std::string& name : {binding.exchange(), binding.to_exchange()}) {
+      if (name.starts_with("amq.rabbitmq."))
+        return invalid_definitions(fmt::format("Segue has no exchange '{}'", printable(name)));
+    }
+    if (left_out_exchanges_.contains({binding.vhost(), binding.exchange()}) ||
+        left_out_exchanges_.contains({binding.vhost(), binding.to_exchange()}) ||
+        (binding.to_exchange().empty() &&
+         left_out_queues_.contains({binding.vhost(), binding.queue()}))) {
+      return invalid_definitions("its source or destination is not imported");
+    }
+    if (!binding.arguments().empty()) SEGUE_RETURN_IF_ERROR(check_nesting(operation));
+    const auto source = to_.definitions.exchanges.find({binding.vhost(), binding.exchange()});
+    if (source == to_.definitions.exchanges.end()) return check_binding("", binding);
+    return check_binding(
+        std::string(routing_type(source->second.type(), source->second.arguments())), binding);
   }
 
   Status policy(const JsonValue& item, const std::string& path) {
@@ -336,20 +401,36 @@ class RabbitReader {
     policy.set_is_operator(is_operator);
     policy.set_pattern(value.text("pattern"));
     policy.set_apply_to(value.text("apply-to", "all"));
-    policy.set_priority(value.number("priority"));
     policy.set_no_inherit(!value.boolean("inherit", is_from_merging_segue()));
-    const FieldMap definition = value.fields("definition");
+    const FieldMap definition = settings_in(value, "definition");
     const std::optional<std::string> vhost = destination(names);
     SEGUE_RETURN_IF_ERROR(names.status());
     if (!value.status() || !vhost) return value.status();
     policy.set_vhost(*vhost);
+    const std::string label = object(policy_kind(is_operator), *vhost, policy.name());
+    if (!passes(check_policy(policy), label)) return {};
+    policy.set_priority(value.number("priority"));
+    // RabbitMQ accepts any number as a priority.
+    if (const JsonValue* priority = find_member(value.object(), "priority"); !value.status()) {
+      if (!priority->is_number() && !big_integer_digits(*priority)) return value.status();
+      const double exact = priority->is_number()
+                               ? priority->get<double>()
+                               : std::strtod(big_integer_digits(*priority)->c_str(), nullptr);
+      policy.set_priority(
+          static_cast<std::int32_t>(std::clamp<double>(std::ceil(exact), INT32_MIN, INT32_MAX)));
+      note(false, label,
+           fmt::format("its priority becomes {}; check the order of the policies",
+                       policy.priority()));
+    }
     for (const std::string& key : value.field_names("definition")) {
-      if (is_policy_key(key, is_operator)) {
-        (*policy.mutable_definition())[key] = definition.at(key);
-      } else {
-        note(true, object(policy_kind(is_operator), *vhost, policy.name()),
+      if (!is_policy_key(key, is_operator)) {
+        note(true, label,
              fmt::format("its key '{}' is not supported and is ignored", printable(key)));
+        continue;
       }
+      (*policy.mutable_definition())[key] = definition.at(key);
+      if (!passes(check_policy(policy), fmt::format("key '{}' of {}", key, label)))
+        policy.mutable_definition()->erase(key);
     }
     auto& policies = is_operator ? to_.definitions.operator_policies : to_.definitions.policies;
     policies[{*vhost, policy.name()}] = policy;
@@ -370,10 +451,14 @@ class RabbitReader {
     user.set_password_hash(members.text("password_hash", ""));
     const std::string hashing = members.text("hashing_algorithm", kHashings[0]);
     const std::string password = members.text("password", "");
-    const FieldMap limits = members.fields("limits");
-    const std::vector<std::string> tags = members.tags();
+    const FieldMap limits = settings_in(members, "limits");
+    std::vector<std::string> tags = members.tags();
     if (!members.status()) return members.status();
     const std::string label = fmt::format("user '{}'", printable(user.name()));
+    if (!passes(check_name("user", user.name()), label)) {
+      left_out_users_.insert(user.name());
+      return {};
+    }
     const bool plain = user.password_hash().empty() && check_password(password).is_ok();
     if (plain) user.set_password_hash(hash_password(password));
     const bool compatible = plain || contains(kHashings, hashing);
@@ -393,6 +478,15 @@ class RabbitReader {
     }
     if (plain) to_.definitions.passwords[user.name()] = password;
     if (!limits.empty()) set_limits(kUserLimits, *find_member(item, "limits"), label, user);
+    const auto is_invalid = [](const std::string& tag) {
+      return tag.empty() || tag.size() > kMaxUserTagBytes;
+    };
+    if (tags.size() > kMaxUserTags + contains(tags, kAdministratorTag) ||
+        std::ranges::any_of(tags, is_invalid)) {
+      note(false, label,
+           "has too many tags, or an invalid one; only those that grant a role are kept");
+      std::erase_if(tags, [](const std::string& tag) { return !contains(kRoleTags, tag); });
+    }
     for (const std::string& tag : tags) {
       if (tag == kAdministratorTag) user.set_administrator(true);
       user.add_tags(tag);
@@ -409,9 +503,15 @@ class RabbitReader {
     permission.set_write(members.text("write", ""));
     permission.set_read(members.text("read", ""));
     // A skipped user is already reported. A user who is not in the file may exist in the cluster.
-    if (!members.status() || left_out_users_.contains(permission.user())) {
+    if (!members.status() || left_out_users_.contains(permission.user()) || !destination(members)) {
       return members.status();
     }
+    const std::string label = object("permission of user", permission.vhost(), permission.user());
+    if (unrestricted_.contains({permission.vhost(), permission.user()})) {
+      note(true, label, "would grant too much without the topic permission that is left out");
+      return {};
+    }
+    if (!passes(check_patterns(permission), label)) return {};
     to_.definitions.permissions[{permission.vhost(), permission.user()}] = std::move(permission);
     return {};
   }
@@ -420,12 +520,27 @@ class RabbitReader {
     Members members(item, path);
     const std::string name = members.text("user");
     const v1::TopicPermission topic = members.topic_permission(options_.vhost);
-    if (!members.status() || left_out_users_.contains(name)) return members.status();
-    if (const auto user = to_.definitions.users.find(name); user != to_.definitions.users.end()) {
+    if (!members.status() || left_out_users_.contains(name) || !destination(members))
+      return members.status();
+    const std::string label = object("topic permission of user", topic.vhost(), name);
+    if (!check_name("exchange", topic.exchange())) {
+      note(false, label,
+           fmt::format("restricts nothing and is ignored, because {} cannot be a topic exchange",
+                       quoted_name(topic.exchange())));
+      return {};
+    }
+    const auto user = to_.definitions.users.find(name);
+    Status valid = check_patterns(name, topic);
+    if (user == to_.definitions.users.end()) {
+      valid = invalid_definitions(
+          "its user is not in the document: use segue permission set --exchange");
+    } else if (std::cmp_equal(user->second.topic_permissions_size(), kMaxTopicPermissions)) {
+      valid = invalid_definitions(fmt::format("a user can have at most {}", kMaxTopicPermissions));
+    }
+    if (passes(valid, label)) {
       *user->second.add_topic_permissions() = topic;
     } else {
-      note(true, object("topic permission of user", topic.vhost(), name),
-           "its user is not in the document: use segue permission set --exchange");
+      unrestricted_.emplace(topic.vhost(), name);
     }
     return {};
   }
@@ -475,6 +590,9 @@ class RabbitReader {
   std::set<Definitions::Key> left_out_exchanges_;
   std::set<Definitions::Key> left_out_queues_;
   std::set<std::string> left_out_users_;
+  std::set<std::string> left_out_vhosts_;
+  /// The virtual hosts and users of the topic permissions that are left out.
+  std::set<Definitions::Key> unrestricted_;
   std::map<std::string, std::uint64_t> objects_of_;  // object count per virtual host
   std::size_t other_parameters_ = 0;
 };

@@ -70,12 +70,7 @@ Status check_topic_permission(const CatalogState& state, const std::string& user
   const v1::VhostDefinition* const vhost = state.find_vhost(topic.vhost());
   if (vhost == nullptr || vhost->closing()) return no_such_vhost(topic.vhost());
   SEGUE_RETURN_IF_ERROR(check_name("exchange", topic.exchange()));
-  const auto check = [&](const char* which, const std::string& expression) {
-    return check_pattern(which, user, expression,
-                         Users::compile_topic_pattern(expression, user, topic.vhost()));
-  };
-  SEGUE_RETURN_IF_ERROR(check("write", topic.write()));
-  return check("read", topic.read());
+  return check_patterns(user, topic);
 }
 
 Status apply_topic_permissions(const CatalogState& state, const v1::UserChange& wanted,
@@ -108,6 +103,25 @@ Status apply_topic_permissions(const CatalogState& state, const v1::UserChange& 
 }
 
 }  // namespace
+
+Status check_patterns(const v1::PermissionDefinition& permission) {
+  for (const auto& [which, expression] :
+       {std::pair("configure", &permission.configure()), std::pair("write", &permission.write()),
+        std::pair("read", &permission.read())}) {
+    SEGUE_RETURN_IF_ERROR(
+        check_pattern(which, permission.user(), *expression, Pattern::compile(*expression)));
+  }
+  return {};
+}
+
+Status check_patterns(const std::string& user, const v1::TopicPermission& topic) {
+  const auto check = [&](const char* which, const std::string& expression) {
+    return check_pattern(which, user, expression,
+                         Users::compile_topic_pattern(expression, user, topic.vhost()));
+  };
+  SEGUE_RETURN_IF_ERROR(check("write", topic.write()));
+  return check("read", topic.read());
+}
 
 Status decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                        CatalogDecision& decision) {
@@ -183,12 +197,7 @@ Status decide_set_permission(const CatalogState& state, v1::PermissionDefinition
   decision.entity = permission.user();
   if (state.find_vhost(permission.vhost()) == nullptr) return no_such_vhost(permission.vhost());
   if (state.users().find(permission.user()) == nullptr) return no_such_user(permission.user());
-  for (const auto& [which, expression] :
-       {std::pair("configure", &permission.configure()), std::pair("write", &permission.write()),
-        std::pair("read", &permission.read())}) {
-    SEGUE_RETURN_IF_ERROR(
-        check_pattern(which, permission.user(), *expression, Pattern::compile(*expression)));
-  }
+  SEGUE_RETURN_IF_ERROR(check_patterns(permission));
   const v1::PermissionDefinition* const current =
       state.users().find_permission(permission.vhost(), permission.user());
   if (current != nullptr && current->SerializeAsString() == permission.SerializeAsString()) {

@@ -18,6 +18,10 @@ inline constexpr std::size_t kMaxUsers = 10'000;
 /// Maximum number of topic permissions per user. Each change of the user compiles all of them.
 inline constexpr std::size_t kMaxTopicPermissions = 256;
 
+/// These return PRECONDITION_FAILED if a regular expression does not compile.
+Status check_patterns(const v1::PermissionDefinition& permission);
+Status check_patterns(const std::string& user, const v1::TopicPermission& topic);
+
 /// Creates or updates a user. Fails with PRECONDITION_FAILED if the name, a tag or a pattern is
 /// invalid, a new user has neither a password nor `remove_password`, or no administrator would
 /// remain. Fails with RESOURCE_ERROR at a limit, and with NOT_FOUND for an unknown virtual host.

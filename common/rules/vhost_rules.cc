@@ -13,8 +13,6 @@
 namespace segue {
 namespace {
 
-constexpr std::size_t kMaxVhostMetadataBytes = 4096;
-
 std::string limit(const std::optional<std::uint64_t>& value) {
   return value ? std::to_string(*value) : "none";
 }

@@ -14,6 +14,8 @@ namespace segue {
 
 /// Maximum number of virtual hosts in a cluster.
 inline constexpr std::size_t kMaxVhosts = 1000;
+/// Maximum size of a virtual host's description, tags and other metadata.
+inline constexpr std::size_t kMaxVhostMetadataBytes = 4096;
 
 /// Creates or updates a virtual host. Fails with PRECONDITION_FAILED if the name is invalid, or if
 /// the virtual host exists with different limits and `operation.update()` is false. Fails with

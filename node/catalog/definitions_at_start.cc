@@ -102,11 +102,16 @@ void DefinitionsAtStart::submit(std::size_t number) {
                                             {"difference", compared.difference},
                                             {"detail", "the existing object is unchanged"}});
   }
-  object.outcome = Outcome::kSubmitted;
-  ++in_flight_;
-  const Status allowed = leader_.submit(
-      object.wanted.operation,
-      [this, number](const v1::CatalogOutcome& outcome) { on_reply(number, outcome); });
+  const v1::UserDefinition* const user =
+      leader_.proposed_state().users().find(object.wanted.operation.set_permission().user());
+  Status allowed = user == nullptr ? Status() : check_restrictions(object.wanted, *user);
+  if (allowed) {
+    object.outcome = Outcome::kSubmitted;
+    ++in_flight_;
+    allowed = leader_.submit(
+        object.wanted.operation,
+        [this, number](const v1::CatalogOutcome& outcome) { on_reply(number, outcome); });
+  }
   if (allowed) return;
   ++counts.refused;
   object.outcome = Outcome::kFinished;

@@ -170,8 +170,21 @@ Reply import_definitions(Call& call) {
     return ok(report.end_object());
   }
   if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
+  Status first_refusal;
   for (const auto batch : batches_of(objects, kImportWindow)) {
-    SEGUE_RETURN_IF_ERROR(create_objects(call.session, batch));
+    const Status created = create_objects(call.session, batch);
+    // Stop at a refused user, whose permissions could lack their topic permissions.
+    const bool skips =
+        call.flag("skip_unsupported") && !batch.front().operation.has_set_user() &&
+        (created.code() == Code::kPreconditionFailed || created.code() == Code::kResourceError);
+    if (!skips) SEGUE_RETURN_IF_ERROR(created);
+    if (first_refusal) first_refusal = created;
+  }
+  if (!first_refusal) {
+    return Status(
+        first_refusal.code(),
+        first_refusal.message() +
+            ". Later objects were imported too, except for those that dry_run=true lists");
   }
   // Tools for RabbitMQ expect status 204.
   return call.flag("report") ? ok(report.end_object()) : no_content();

@@ -48,7 +48,8 @@ void drop_labels(v1::VhostDefinition& vhost) {
 /// Tries or sends the objects of a plan, and counts the results.
 class Importer {
  public:
-  Importer(const Definitions& current, const ImportOptions& options) : options_(options) {
+  Importer(const Definitions& current, const ImportOptions& options)
+      : current_(current), options_(options) {
     for (const auto& [name, vhost] : current.vhosts) vhosts_.insert(name);
   }
 
@@ -112,6 +113,10 @@ class Importer {
           fmt::format("it already exists with different settings ({}); use --update to replace it",
                       object.difference));
     }
+    if (const auto user = current_.users.find(operation.set_permission().user());
+        user != current_.users.end() && refused_users_.contains(user->first)) {
+      SEGUE_RETURN_IF_ERROR(check_restrictions(object, user->second));
+    }
     // The router would close the connection if it could not parse the request.
     return check_nesting(operation);
   }
@@ -120,11 +125,14 @@ class Importer {
     if (object.operation.has_declare_vhost()) vhosts_.insert(object.vhost);
   }
   void refused(const DefinedObject& object, const std::string& why) {
+    if (object.operation.has_set_user()) refused_users_.insert(object.operation.set_user().name());
     outcome.refusals.emplace_back(object.text, why);
     options_.on_refusal(object.text, why);
   }
 
+  const Definitions& current_;
   const ImportOptions& options_;
+  std::set<std::string> refused_users_;
   std::set<std::string> vhosts_;  // existing virtual hosts
 };
 
