@@ -51,9 +51,9 @@ struct Response {
   std::shared_ptr<void> reservation = {};
 };
 
-/// Returns a response whose body is {"error": ..., "reason": ...}. The error defaults to a short
-/// name for the status, such as "not_found".
-Response error_response(int status, std::string_view reason, const char* error = nullptr);
+/// Returns a response whose body is {"error": ..., "reason": ...}. The error is a short name for
+/// the status, such as "not_found".
+Response error_response(int status, std::string_view reason);
 
 /// Sends the response to a request. Call it once, on any thread. Does nothing if the client has
 /// disconnected or the server has been destroyed.

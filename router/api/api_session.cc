@@ -70,7 +70,9 @@ class ApiSession::Output final : public SessionOutput {
 };
 
 Status status_of(const v1::Error& error) {
-  return error.code() == 0 ? Status() : Status(code_from_number(error.code()), error.text());
+  if (error.code() == 0) return {};
+  return {code_from_number(error.code()), error.text(),
+          std::make_shared<v1::ErrorCause>(error.cause())};
 }
 
 void ApiSession::open(SessionCore& core, PostToRouter post, Credentials credentials,

@@ -6,9 +6,41 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "common/catalog/user_tags.h"
 #include "router/base/errors.h"
 
 namespace segue::router::api {
+
+namespace {
+
+/// Returns the `reason` that RabbitMQ gives with status 401 to a user who has a valid password.
+std::string refusal_reason(const Cause& cause, const Route& route, std::string_view vhost) {
+  if (cause.reason() == Cause::NO_VHOST_ACCESS) return "User not authorised to access virtual host";
+  if (cause.reason() != Cause::NO_PERMISSION || cause.arguments_size() < 3)
+    return "Access refused.";
+  const std::string& missing = cause.arguments(2);
+  if (missing == kManagementTag) return "Not management user";
+  if (missing == kAdministratorTag) return "Not administrator user";
+  if (missing == kMonitoringTag) return "Not monitor user";
+  if (missing == kPolicymakerTag) return "User not authorised to access object";
+  if (!route.has_messages) return "Access refused.";
+  return fmt::format("ACCESS_REFUSED - {} access to {} in vhost {} refused for user {}", missing,
+                     cause.arguments(0), in_quotes(vhost), cause.arguments(1));
+}
+
+/// Returns the `reason` that RabbitMQ gives if a PUT or POST refers to a missing object. Returns an
+/// empty string if RabbitMQ has only its general reason.
+std::string absence_reason(const Cause& cause, const Route& route, std::string_view vhost) {
+  if (route.method != "PUT" && route.method != "POST") return "";
+  if (cause.reason() == Cause::NO_SUCH_VHOST) return "vhost_not_found";
+  if (cause.reason() != Cause::NO_SUCH_OBJECT || cause.arguments().empty()) return "";
+  if (route.path.starts_with("bindings"))
+    return fmt::format("no {} in vhost {}", cause.arguments(0), in_quotes(vhost));
+  if (!route.has_messages) return "";
+  return route.path.starts_with("queues") ? "queue_not_found" : "exchange_not_found";
+}
+
+}  // namespace
 
 std::string Call::operator[](std::string_view parameter) const {
   const auto found = parameters.find(parameter);
@@ -59,12 +91,23 @@ Reply change(Call& call, const v1::Request& request) {
   return reply.created() || reply.queue_declare_ok().created() ? http::Response{201} : no_content();
 }
 
-http::Response response_of(const Status& failure) {
+http::Response rabbitmq_error(int status, std::string_view error, std::string_view reason,
+                              std::string_view detail) {
+  JsonWriter json;
+  json.begin_object().field("error", error).field("reason", reason).field("detail", detail);
+  return {status, json.end_object().take()};
+}
+
+http::Response response_of(const Status& failure, const Route& route, std::string_view vhost) {
+  const Cause& cause = failure.cause() == nullptr ? Cause::default_instance() : *failure.cause();
   switch (failure.code()) {
     case Code::kAccessRefused:
-      return http::error_response(401, failure.message(), "access_refused");
+      return rabbitmq_error(401, "not_authorised", refusal_reason(cause, route, vhost),
+                            failure.message());
     case Code::kNotFound:
-      return http::error_response(404, failure.message());
+      if (const std::string reason = absence_reason(cause, route, vhost); !reason.empty())
+        return rabbitmq_error(404, "not_found", reason, failure.message());
+      return rabbitmq_error(404, "Object Not Found", "Not Found", failure.message());
     case Code::kContentTooLarge:
       return http::error_response(413, failure.message());
     case Code::kPreconditionFailed:

@@ -71,7 +71,14 @@ Result<std::uint64_t> parse_number(std::string_view name, std::string_view text)
 /// Sends a request that changes something. Returns 201 if it created an object, and otherwise 204.
 Reply change(Call& call, const v1::Request& request);
 
-/// Converts a failure to its HTTP status and JSON error.
-http::Response response_of(const Status& failure);
+/// Returns an error whose `error` and `reason` are RabbitMQ's, because tools compare them. `detail`
+/// is Segue's explanation.
+http::Response rabbitmq_error(int status, std::string_view error, std::string_view reason,
+                              std::string_view detail);
+
+/// Converts a failure to its HTTP status and JSON error. RabbitMQ's wording can depend on the
+/// `route` and `vhost` of the request.
+http::Response response_of(const Status& failure, const Route& route = {},
+                           std::string_view vhost = {});
 
 }  // namespace segue::router::api

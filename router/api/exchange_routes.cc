@@ -53,8 +53,8 @@ Reply put_exchange(Call& call) {
   v1::Request request;
   v1::ExchangeDeclare& declare = *request.mutable_exchange_declare();
   declare.set_name(exchange_in_path(call));
-  declare.set_type(members.text("type"));
-  declare.set_durable(members.boolean("durable", true));
+  declare.set_type(members.text("type", "direct"));
+  declare.set_durable(members.boolean("durable", false));
   declare.set_auto_delete(members.boolean("auto_delete", false));
   declare.set_internal(members.boolean("internal", false));
   *declare.mutable_arguments() = members.fields("arguments");

@@ -36,7 +36,7 @@ http::Response serve_file(const http::Request& request, std::string_view name) {
       {".yaml", "application/yaml"}};
   const auto file = embedded_files().find(name);
   if (file == embedded_files().end()) {
-    return http::error_response(404, "no such page; the API is under /api/");
+    return response_of(Status(Code::kNotFound, "no such page; the API is under /api/"));
   }
   if (request.method != "GET") return http::error_response(405, "files support only GET");
   const std::string tag = fmt::format("\"{:016x}\"", xxh3_64(file->second));
@@ -50,8 +50,8 @@ http::Response serve_file(const http::Request& request, std::string_view name) {
   return response;
 }
 
-http::Response refuse_login(const http::Request& request, std::string_view reason) {
-  http::Response response = http::error_response(401, reason);
+http::Response refuse_login(const http::Request& request, std::string_view detail) {
+  http::Response response = rabbitmq_error(401, "not_authorized", "Not_Authorized", detail);
   // The console has its own login form, so the browser must not show one.
   if (request.header("x-requested-with").empty()) {
     // Some tools, such as the Nagios plugins, send their password only for this realm.
@@ -63,9 +63,9 @@ http::Response refuse_login(const http::Request& request, std::string_view reaso
 
 http::Response refuse_route(const RouteMatch& match) {
   if (match.allowed_methods.empty()) {
-    return http::error_response(404,
-                                "no such resource; see /api/openapi.yaml, and write the "
-                                "virtual host / as %2F");
+    return response_of(
+        Status(Code::kNotFound,
+               "no such resource; see /api/openapi.yaml, and write the virtual host / as %2F"));
   }
   http::Response response =
       http::error_response(405, "this resource supports " + match.allowed_methods);
@@ -204,7 +204,8 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
     const Status& failure = session.status();
     if (session) {
       receive_body(job, *session);
-    } else if (failure.code() == Code::kAccessRefused) {
+    } else if (failure.code() == Code::kAccessRefused && failure.cause() == nullptr) {
+      // A refusal has a cause only if the password was correct.
       job->respond(refuse_login(
           job->request, anonymous ? "log in with Basic authentication" : failure.message()));
     } else {
@@ -261,10 +262,10 @@ http::Response ManagementServer::run(const Job& job) {
   if (call.has("vhost")) {
     const Status entered =
         call["vhost"].empty() ? no_such_object("virtual host", "") : session.enter(call["vhost"]);
-    if (!entered) return response_of(entered);
+    if (!entered) return response_of(entered, *job.match.route);
   }
   Reply reply = job.match.route->handler(call);
-  return reply ? *std::move(reply) : response_of(reply.status());
+  return reply ? *std::move(reply) : response_of(reply.status(), *job.match.route, call["vhost"]);
 }
 
 }  // namespace segue::router::api

@@ -163,12 +163,16 @@ Reply put_queue(Call& call) {
   v1::Request request;
   v1::QueueDeclare& declare = *request.mutable_queue_declare();
   declare.set_name(call["queue"]);
-  declare.set_durable(members.boolean("durable", true));
+  declare.set_durable(members.boolean("durable", false));
   declare.set_auto_delete(members.boolean("auto_delete", false));
   *declare.mutable_arguments() = members.fields("arguments");
   declare.set_ignore_unknown_arguments(true);
   SEGUE_RETURN_IF_ERROR(members.status());
   if (declare.name().empty()) return bad_request("the queue needs a name");
+  const auto type = declare.arguments().find("x-queue-type");
+  if (!declare.durable() && type != declare.arguments().end() &&
+      type->second.string_value() == "quorum")
+    return bad_request("a quorum queue must be durable; add \"durable\": true");
   return change(call, request);
 }
 

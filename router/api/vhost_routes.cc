@@ -21,6 +21,8 @@ Reply get_vhost(Call& call) {
 
 Status read_vhost_labels(const JsonValue& body, FieldMap& labels) {
   Members members(body, "body");
+  if (members.has("defaultqueuetype"))  // the older spelling
+    labels["default_queue_type"].set_string_value(members.text("defaultqueuetype", ""));
   for (const char* name : {"description", "default_queue_type"}) {
     if (members.has(name)) labels[name].set_string_value(members.text(name, ""));
   }

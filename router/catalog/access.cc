@@ -38,6 +38,13 @@ Status refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
 }
 
+/// Returns the refusal of an `action` for which the user lacks the tag `role`.
+Status lacks_role(const Rights& user, std::string_view role, std::string_view action,
+                  std::string text) {
+  return with_cause(refused(std::move(text)), Cause::NO_PERMISSION,
+                    {action, in_quotes(user.name()), role});
+}
+
 bool has_right_on(const Rights& user, const std::string& vhost, std::string_view name) {
   return user.may(vhost, Right::kRead, name) || user.may(vhost, Right::kWrite, name) ||
          user.may(vhost, Right::kConfigure, name);
@@ -86,12 +93,14 @@ class PermissionCheck {
   }
   Status administrator(const char* action) const {
     if (user_.has_role(kAdministratorTag)) return {};
-    return refused(fmt::format("{} requires an administrator, and user {} is not one", action,
-                               in_quotes(user_.name())));
+    return lacks_role(user_, kAdministratorTag, action,
+                      fmt::format("{} requires an administrator, and user {} is not one", action,
+                                  in_quotes(user_.name())));
   }
   Status role(std::string_view tag, const char* action) const {
     if (user_.has_role(tag)) return {};
-    return refused(
+    return lacks_role(
+        user_, tag, action,
         fmt::format("{} requires an administrator or the tag '{}', and user {} has neither "
                     "role",
                     action, tag, in_quotes(user_.name())));
@@ -220,12 +229,14 @@ Status check_vhost_access(const Users& users, const Principal& principal, const 
 Status check_api_access(const Users& users, const Principal& principal) {
   const Rights user(users, principal);
   if (user.has_role(kManagementTag)) return {};
-  return refused(fmt::format(
-      "user {} may not use the HTTP API or the console without the tag 'management' or "
-      "'monitoring'; {}",
-      in_quotes(user.name()),
-      principal.token != nullptr ? "the token needs a scope such as tag:management"
-                                 : "an administrator can add it (segue user change --tags)"));
+  return lacks_role(
+      user, kManagementTag, "the HTTP API",
+      fmt::format("user {} may not use the HTTP API or the console without the tag 'management' or "
+                  "'monitoring'; {}",
+                  in_quotes(user.name()),
+                  principal.token != nullptr
+                      ? "the token needs a scope such as tag:management"
+                      : "an administrator can add it (segue user change --tags)"));
 }
 
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
@@ -247,7 +258,9 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
   const auto check_route = [&]() -> Status {
     SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
     if (!header.direct_queue().empty()) {
-      SEGUE_RETURN_IF_ERROR(rights.administrator("enqueuing with a preserved route"));
+      // Drop the cause, because RabbitMQ has no wording for this refusal.
+      if (const Status allowed = rights.administrator("enqueuing with a preserved route"); !allowed)
+        return refused(allowed.message());
       return rights.publish("", header.direct_queue()).status();
     }
     if (!exchange.empty()) SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kWrite, exchange).status());

@@ -6,6 +6,7 @@ import {accessToken, forgetTokens} from './sso.js';
 const READ_TIMEOUT_MS = 20000;
 const WRITE_TIMEOUT_MS = 120000;
 const LOGIN_KEY = 'segue.login';
+const LOGIN_REFUSALS = ['Not_Authorized', 'Not management user', undefined];
 
 let changingLogin = false;
 
@@ -14,11 +15,11 @@ export const events = new EventTarget();
 
 /** A failed request. `status` is 0 if the router did not answer. */
 export class ApiError extends Error {
-  constructor(status, code, reason) {
-    super(sentence(reason));
+  constructor(status, text, reason) {
+    super(sentence(text));
     this.status = status;
-    this.forbidden = code === 'access_refused' || status === 403;
-    this.loginRefused = status === 401 && !this.forbidden;
+    this.loginRefused = status === 401 && LOGIN_REFUSALS.includes(reason);
+    this.forbidden = (status === 401 && !this.loginRefused) || status === 403;
   }
 }
 
@@ -60,7 +61,7 @@ async function requestText(method, url, body, headers = {}) {
   // A browser resolves these segments even when they are encoded. Purging the queue "." would
   // delete the queue "contents".
   if (/\/\.\.?(\/|$)/.test(url.split('?')[0])) {
-    throw new ApiError(400, '', 'A browser cannot address the names "." and "..". Use the CLI.');
+    throw new ApiError(400, 'A browser cannot address the names "." and "..". Use the CLI.');
   }
   const token = await accessToken();
   const login = sessionStorage.getItem(LOGIN_KEY);
@@ -82,14 +83,14 @@ async function requestText(method, url, body, headers = {}) {
     text = await response.text();
   } catch {
     const outcome = method === 'GET' ? '' : ' The change may or may not have been made.';
-    throw new ApiError(0, '', `The router did not answer.${outcome}`);
+    throw new ApiError(0, `The router did not answer.${outcome}`);
   }
   if (response.ok) return text;
 
   // A reverse proxy's error page is not JSON.
   const isJson = response.headers.get('Content-Type')?.includes('json');
-  const {error, reason} = isJson ? JSON.parse(text) : {};
-  const failure = new ApiError(response.status, error, reason ?? `HTTP status ${response.status}`);
+  const {reason, detail = reason} = isJson ? JSON.parse(text) : {};
+  const failure = new ApiError(response.status, detail ?? `HTTP status ${response.status}`, reason);
   if (failure.loginRefused && !changingLogin && login === sessionStorage.getItem(LOGIN_KEY)) {
     events.dispatchEvent(new Event('refused'));
   }

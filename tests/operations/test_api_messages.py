@@ -25,12 +25,12 @@ def payloads(cluster, queue):
 
 def declare_with_dead_letters(cluster, name, **arguments):
     arguments |= {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
-    cluster.api("PUT", f"queues/%2F/{name}", {"arguments": arguments})
-    cluster.api("PUT", "queues/%2F/dead")
+    cluster.api("PUT", f"queues/%2F/{name}", {"durable": True, "arguments": arguments})
+    cluster.api("PUT", "queues/%2F/dead", {"durable": True})
 
 
 def test_message_reads_back_equal(cluster):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     properties = {"content_type": "text/plain", "message_id": "m", "delivery_mode": 2, "priority": 3,
                   "timestamp": 1700000000, "headers": {"n": 1, "nested": {"list": [True, "x"]}}}
     assert publish(cluster, "q", "héllo", properties=properties) == {"routed": True}
@@ -45,7 +45,8 @@ def test_message_reads_back_equal(cluster):
 
 def test_refused_publishes(cluster):
     assert publish(cluster, "nowhere", "x") == {"routed": False}
-    cluster.api("PUT", "queues/%2F/full", {"arguments": {"x-max-length": 0, "x-overflow": "reject-publish"}})
+    cluster.api("PUT", "queues/%2F/full",
+                {"durable": True, "arguments": {"x-max-length": 0, "x-overflow": "reject-publish"}})
     publish(cluster, "full", "x", 503)
     publish(cluster, "full", "x" * (2 << 20), 413)
     publish(cluster, "full", "!", 400, payload_encoding="base64")
@@ -64,7 +65,7 @@ def test_only_a_rejection_counts_towards_the_delivery_limit(cluster):
 
 
 def test_browse_pages_without_consuming(cluster):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     bodies = [f"{i:01000}" for i in range(250)]
     cluster.segue("publish", "--queue", "q", "--lines", stdin="\n".join(bodies))
     seen, page = [], {"next": 0, "more": True}
@@ -105,7 +106,7 @@ def test_aliveness_test_leaves_no_queue(cluster):
 
 
 def test_a_stopping_router_returns_the_messages_that_it_removed(cluster):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     cluster.segue("publish", "--queue", "q", "--lines", stdin="x\n" * 20000)
     address, taken = cluster.address(), []
 
@@ -140,7 +141,7 @@ def test_waiting_publishes_do_not_block_other_requests(make_cluster):
 
 def test_a_payload_is_charged_before_it_is_encoded(make_cluster):
     cluster = make_cluster(router={"memory_limit": "64MiB"})
-    cluster.api("PUT", "queues/%2F/q", {"arguments": {"x-delivery-limit": 0}})
+    cluster.api("PUT", "queues/%2F/q", {"durable": True, "arguments": {"x-delivery-limit": 0}})
     cluster.segue("publish", "--queue", "q", "--lines", stdin="\x01" * 1_000_000)
     assert "truncate" in cluster.api("GET", "queues/%2F/q/messages", status=503).json["reason"]
     cluster.api("POST", "queues/%2F/q/get", {"ackmode": "ack_requeue_false"}, 503)

@@ -26,14 +26,14 @@ def test_queue_lifecycle(cluster):
                                  "type": "classic", "state": "running", "messages": 0, "consumers": 0})
     assert read["node"] in ("n1", "n2")
     cluster.api("DELETE", path, status=204)
-    assert cluster.api("DELETE", path, status=404).json["error"] == "not_found"
+    assert cluster.api("DELETE", path, status=404).json["error"] == "Object Not Found"
     cluster.api("GET", path, status=404)
     cluster.api("PUT", "queues/missing/q", {}, 404)
     cluster.api("PUT", "queues//q", {}, 404)
 
 
 def test_conditional_delete_and_purge(cluster):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     cluster.segue("publish", "--queue", "q", "--body", "x")
     cluster.api("DELETE", "queues/%2F/q?if-empty=true", status=400)
     cluster.api("DELETE", "queues/%2F/q/contents", status=204)
@@ -55,8 +55,8 @@ def test_exchanges(cluster):
 
 
 def test_bindings_are_addressed_by_their_location(cluster):
-    cluster.api("PUT", "queues/%2F/q")
-    cluster.api("PUT", "exchanges/%2F/e", {"type": "headers"})
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
+    cluster.api("PUT", "exchanges/%2F/e", {"durable": True, "type": "headers"})
     wanted = [{"routing_key": key, "arguments": arguments}
               for key in ("", "~", "a.#/%") for arguments in ({}, {"x-match": "any", "n": 1})]
     for parent, destination in (("bindings/%2F/e/e/q/", "q"), ("bindings/%2F/e/e/e/", "amq.topic")):
@@ -80,7 +80,7 @@ def test_policies_show_on_queues(cluster):
     cluster.api("PUT", "policies/%2F/p", policy, 201)
     cluster.api("PUT", "policies/%2F/p", policy, 204)
     assert cluster.get("policies") == [policy | {"name": "p", "vhost": "/"}]
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     assert subset(cluster.get("queues/%2F/q"),
                   {"policy": "p", "effective_policy_definition": {"max-length": 7}})
     cluster.api("PUT", "policies/%2F/bad", policy | {"pattern": "("}, 400)
@@ -161,8 +161,8 @@ def test_queue_of_a_lost_node_never_looks_empty(cluster):
 def test_definitions_round_trip(make_cluster):
     source, target = make_cluster(), make_cluster(nodes=1)
     source.api("PUT", "vhosts/a", {"description": "d", "limits": {"max-queues": 9, "max-bytes": 99}})
-    source.api("PUT", "queues/a/q", {"arguments": {"x-message-ttl": 5}})
-    source.api("PUT", "exchanges/a/e", {"type": "fanout"})
+    source.api("PUT", "queues/a/q", {"durable": True, "arguments": {"x-message-ttl": 5}})
+    source.api("PUT", "exchanges/a/e", {"durable": True, "type": "fanout"})
     source.api("POST", "bindings/a/e/e/q/q", {"routing_key": "k"})
     source.api("PUT", "policies/a/p", {"pattern": "", "definition": {"max-length": 1}})
     source.api("PUT", "users/root", {"password": "secret", "tags": "administrator,x"})
@@ -190,7 +190,7 @@ def test_import_reports_what_it_cannot_create(cluster):
 
 def test_connections_and_consumers(make_cluster):
     cluster = make_cluster(settings={"limits": {"max_sessions": 1}})
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     cluster.spawn("consume", "q", "--prefetch", 7)
     [consumer] = eventually(lambda: cluster.get("consumers/%2F?queue=q"))
     [connection] = cluster.get("connections")
@@ -207,7 +207,7 @@ def test_connections_and_consumers(make_cluster):
 
 
 def test_shards_moves_and_garbage_collection(cluster):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     cluster.segue("publish", "--queue", "q", "--body", "x")
     queue = cluster.get("queues/%2F/q")
     move = {"shard": queue["shard"], "target": "n1" if queue["node"] == "n2" else "n2"}

@@ -37,7 +37,7 @@ def exchange_bytes(cluster, request):
 def test_login(secured):
     for login in (None, ("root", "wrong"), ("nobody", "secret"), ("root", "")):
         response = secured.api("GET", "overview", status=401, login=login)
-        assert response.json["error"] == "not_authorised"
+        assert response.json["error"] == "not_authorized"
         assert response.headers["WWW-Authenticate"].startswith("Basic")
     for value in ("Bearer x", "Basic", "Basic !", "Basic cm9vdA=="):
         secured.api("GET", "overview", status=401, login=None, headers={"Authorization": value})
@@ -51,7 +51,7 @@ def test_login(secured):
 def test_permissions_are_those_of_clients(secured):
     secured.api("PUT", "vhosts/other")
     for path in ("queues/%2F/secret", "queues/other/app"):
-        secured.api("PUT", path)
+        secured.api("PUT", path, {"durable": True})
     secured.spawn("consume", "secret")
     [connection] = eventually(lambda: secured.get("connections"))
     secured.api("PUT", "queues/%2F/app", status=201, login=APP)
@@ -72,7 +72,7 @@ def test_permissions_are_those_of_clients(secured):
         ("PUT", "policies/%2F/p", {"pattern": "", "definition": {"max-length": 1}}),
         ("POST", "moves", {"rebalance": True}), ("POST", "gc", {"action": "pause"}),
     ]:
-        assert secured.api(method, path, body, 401, login=APP).json["error"] == "access_refused"
+        assert secured.api(method, path, body, 401, login=APP).json["error"] == "not_authorised"
     secured.api("DELETE", "queues/%2F/app", login=APP)
     secured.wait_for_log("r1", "audit_change user=app address=127.0.0.1 .*queue_delete")
 
@@ -115,7 +115,8 @@ def test_malformed_requests_get_json_errors(cluster):
         (400, put + b"Transfer-Encoding: chunked\r\n\r\n1;" + b"a" * 40000),
     ]:
         answered, body = exchange_bytes(cluster, request)
-        assert (answered, sorted(body)) == (status, ["error", "reason"]), request[:60]
+        fields = ["detail", "error", "reason"] if status == 404 else ["error", "reason"]
+        assert (answered, sorted(body)) == (status, fields), request[:60]
     for body in ("{", "[]", "[" * 1000, '{"durable": 1}', '{"arguments": 1}',
                  '{"arguments": {"x-expires": 0}}'):
         cluster.api("PUT", "queues/%2F/q", body, 400)

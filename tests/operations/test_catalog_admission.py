@@ -29,7 +29,7 @@ def small_cluster(make_cluster, nodes):
     cluster.config["nodes"][-1]["memory_limit"] = "128MiB"
     cluster.write_config()
     cluster.start_all()
-    cluster.api("PUT", "queues/%2F/neighbor", {})
+    cluster.api("PUT", "queues/%2F/neighbor", {"durable": True})
     return cluster, tenant(cluster)
 
 
@@ -107,7 +107,7 @@ def test_policies_are_limited_like_arguments(make_cluster):
     set_policy(cluster, {"ha-invented": 1}, status=400)
     fill_with_policies(cluster)
 
-    cluster.api("PUT", "queues/%2F/second", {})
+    cluster.api("PUT", "queues/%2F/second", {"durable": True})
     set_policy(cluster, {"ha-params": "x" * 6000}, kind="operator-policies")
     cluster.api("PUT", "vhosts/v", {"description": "x" * 2000, "limits": {"max-queues": 1}})
     set_policy(cluster, {"max-length": 1}, name="p60000-0")

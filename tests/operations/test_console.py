@@ -73,6 +73,7 @@ def test_every_page_loads_from_the_router_alone(console):
 
     console.open("queues", "/", "missing")
     console.find(".notice", "Not found")
+    console.find(".notice", "No queue 'missing'")
     console.open("nowhere")
     console.find(".notice", "No such page")
 

@@ -225,7 +225,7 @@ def test_the_default_queue_type_applies_to_new_durable_queues(cluster, channel):
     channel.declare("transient", durable=False)
     channel.declare("exclusive", exclusive=True)
     channel.declare("temporary", auto_delete=True)
-    cluster.api("PUT", "queues/%2F/http", {})
+    cluster.api("PUT", "queues/%2F/http", {"durable": True})
     cluster.segue("queue", "declare", "native")
     assert {name for name, kind in types(cluster).items() if kind == "quorum"} == {"amqp", "http", "native"}
     assert deliveries(channel, "amqp") == 21
@@ -235,13 +235,13 @@ def test_the_default_queue_type_applies_to_new_durable_queues(cluster, channel):
 
 def test_exports_keep_the_default_queue_type_and_the_older_classic_queues(cluster):
     cluster.api("PUT", "vhosts/shop", {"description": "kept"})
-    cluster.api("PUT", "queues/shop/old", {})
+    cluster.api("PUT", "queues/shop/old", {"durable": True})
     cluster.segue("vhost", "create", "shop", "--update", "--default-queue-type", "quorum")
     assert cluster.get("vhosts/shop")["description"] == "kept"
     for exported in cluster.segue("definitions", "export", "--all-vhosts"), json.dumps(cluster.get("definitions")):
         cluster.segue("vhost", "delete", "shop")
         cluster.segue("definitions", "import", "--all-vhosts", stdin=exported)
-        cluster.api("PUT", "queues/shop/new", {})
+        cluster.api("PUT", "queues/shop/new", {"durable": True})
         assert types(cluster, "shop") == {"old": "classic", "new": "quorum"}
 
 

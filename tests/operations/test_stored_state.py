@@ -141,7 +141,7 @@ def test_a_node_that_missed_changes_loads_a_snapshot_beside_its_catalog(make_clu
     cluster.stop("n2")
     missed = [f"missed{number}" for number in range(8)]
     for name in missed:
-        cluster.api("PUT", f"exchanges/%2F/{name}", {"type": "fanout"})
+        cluster.api("PUT", f"exchanges/%2F/{name}", {"durable": True, "type": "fanout"})
     cluster.restart("n1")  # which empties its cache of recent changes
     cluster.start("n2")
     cluster.wait_for_log("n2", "event=catalog_replaced")

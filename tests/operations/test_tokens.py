@@ -128,7 +128,7 @@ def test_scopes_grant_rights(cluster, provider):
 
 
 def test_the_administrator_tag_opens_no_queue(cluster, provider):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     route = properties(headers={"x-segue-route": ["", "key", False]})
     for scope, expected in ("segue.read:*/*", False), ("segue.write:*/q", True):
         connection = connect(cluster, provider.token(scope + " segue.tag:administrator"))
@@ -163,7 +163,7 @@ def test_a_token_is_not_the_local_user_of_the_same_name(cluster, provider):
 def test_the_logs_tell_a_token_from_the_local_user(make_broker, provider):
     cluster = make_broker(preferred_username_claims=["name"])
     cluster.api("PUT", "users/ann", {"password": "secret", "tags": "administrator"})
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
 
     def token(subject):
         return provider.token("segue.read:*/* segue.tag:management", name="ann", sub=subject)
@@ -308,7 +308,7 @@ def test_a_bad_replacement_closes_the_connection(cluster, provider):
 
 
 def test_a_native_session_needs_a_new_token_after_the_expiry(cluster, provider, tmp_path):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     (tmp_path / "token").write_text(provider.token(seconds=4))
     consumer = cluster.spawn("consume", "q", "--count", 1, "--password-file", tmp_path / "token")
     cluster.wait_for_log("r1", "audit_login_failed .*the token has expired")
@@ -384,7 +384,7 @@ def test_a_silent_provider_does_not_delay_logins_with_known_keys(cluster, provid
 
 def test_single_sign_on_in_the_console(make_broker, provider):
     cluster = make_broker(client_id="console")
-    cluster.api("PUT", "queues/%2F/jobs")
+    cluster.api("PUT", "queues/%2F/jobs", {"durable": True})
     with start_chromium() as driver:
         console = Console(driver, f"http://{cluster.address()}/")
         driver.get(console.url + "?code=forged&state=forged")

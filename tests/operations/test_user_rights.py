@@ -39,7 +39,7 @@ def publish_confirmed(channel, *arguments, **options):
 
 def test_a_user_without_a_tag_cannot_use_the_api(cluster):
     login = add_user(cluster, "app", "impersonator,label")
-    assert "'management'" in cluster.api("GET", "whoami", status=401, login=login).json["reason"]
+    assert "'management'" in cluster.api("GET", "whoami", status=401, login=login).json["detail"]
     open_channel(cluster, login).declare("q")
     cluster.segue("user", "change", "app", "--tags", "management")
     assert cluster.get("whoami", login=login) == {"name": "app", "is_internal_user": True, "tags": ["management"]}
@@ -60,7 +60,7 @@ def test_a_monitoring_user_sees_all_counts_and_no_bodies(cluster):
         ("PUT", "policies/%2F/p", POLICY), ("GET", "definitions", None),
         ("DELETE", "connections/" + connection["name"], None),
     ]:
-        assert cluster.api(method, path, body, 401, login=login).json["error"] == "access_refused"
+        assert cluster.api(method, path, body, 401, login=login).json["error"] == "not_authorised"
     with pytest.raises(Closed, match="530"):
         open_channel(cluster, login, vhost="other")
 
@@ -86,7 +86,7 @@ def test_a_policymaker_changes_only_the_policies_of_its_virtual_hosts(cluster):
 
 
 def test_only_an_impersonator_sets_another_user_id(cluster):
-    cluster.api("PUT", "queues/%2F/q")
+    cluster.api("PUT", "queues/%2F/q", {"durable": True})
     forged = properties(user_id="someone")
     for login in ROOT, add_user(cluster, "app"):
         with pytest.raises(Closed, match="406"):
