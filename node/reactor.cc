@@ -1,6 +1,9 @@
 #include "node/reactor.h"
 
 #include <algorithm>
+#include <thread>
+
+#include "common/process/descriptor_limit.h"
 
 namespace segue::node {
 namespace {
@@ -109,6 +112,9 @@ void Reactor::report_state() {
   v1::NodeState state = parts_.memory.state();
   state.set_uptime_ms(static_cast<std::uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(now_ - started_).count()));
+  static const unsigned kProcessors = std::thread::hardware_concurrency();
+  state.mutable_capacity()->set_processors(kProcessors);
+  state.mutable_capacity()->set_descriptors(descriptors_for_connections(/*reserved=*/0));
   reported_blocked_ = parts_.memory.blocked();
   for (const std::string& router : parts_.links.connected_routers()) state.add_routers(router);
   parts_.links.lost_routers().describe(parts_.catalog.state().routers(), now_, state);

@@ -48,6 +48,7 @@ class RouterProcess final : private ClientOutput {
   std::uint64_t received_bytes(const std::string& peer) override {
     return clients_.received_bytes(peer);
   }
+  SocketEnds ends(std::string_view peer) override { return clients_.ends(peer); }
   std::uint64_t unsent_bytes(std::string_view peer) override { return clients_.unsent_bytes(peer); }
   void disconnect(std::string_view peer) override { clients_.close(peer); }
   void set_logged_in(std::string_view peer, bool logged_in) override {

@@ -42,6 +42,8 @@ class ClientSocket {
 
   /// Returns the address in the PROXY header, or else that of the peer.
   const IpAddress& address() const { return address_; }
+  /// Returns the client's port in the PROXY header, or 0.
+  std::uint16_t client_port() const { return client_port_; }
   /// Returns true if a PROXY header has declared that address() is not the source of the input.
   bool is_anonymous() const { return anonymous_; }
   const SSL* tls() const { return io_->tls(); }
@@ -62,6 +64,7 @@ class ClientSocket {
       if (!*parsed) return read_proxy_header(std::move(report), std::move(seen));
       const ProxyHeader& header = **parsed;
       address_ = header.client.value_or(address_);
+      client_port_ = header.client_port;
       anonymous_ = header.bytes > 0 && !header.client;
       if (seen.size() > header.bytes) before_read_ = Next::kNothing;
       io_->put_back(seen.substr(header.bytes));
@@ -118,6 +121,7 @@ class ClientSocket {
   Socket socket_;
   std::unique_ptr<SocketIo> io_;
   IpAddress address_;
+  std::uint16_t client_port_ = 0;
   Next before_read_ = Next::kReadable;
   bool anonymous_ = false;
   bool open_ = true;

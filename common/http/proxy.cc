@@ -1,6 +1,7 @@
 #include "common/http/proxy.h"
 
 #include <algorithm>
+#include <charconv>
 
 namespace segue::http {
 namespace {
@@ -32,7 +33,10 @@ Result<Parsed> parse_text(std::string_view input) {
   const std::string_view fields = line.substr(line.find(' ') + 1);
   const std::optional<IpAddress> client = IpAddress::parse(fields.substr(0, fields.find(' ')));
   if (!client) return malformed("has an invalid source address");
-  return Parsed(ProxyHeader{end + 2, client});
+  ProxyHeader header{end + 2, client};
+  const std::string_view ports = fields.substr(fields.find(' ', fields.find(' ') + 1) + 1);
+  std::from_chars(ports.data(), ports.data() + ports.size(), header.client_port);
+  return Parsed(header);
 }
 
 /// Parses the signature, a command, an address family, a length, two addresses and two ports.
@@ -56,7 +60,9 @@ Result<Parsed> parse_binary(std::string_view input) {
   const std::size_t width = family == kTcp4 ? 4 : 16;
   if (bytes < kBinaryPrefixBytes + 2 * width + 4)
     return malformed("is too short for its addresses");
-  return Parsed(ProxyHeader{bytes, IpAddress::from_bytes(input.substr(kBinaryPrefixBytes, width))});
+  const std::size_t port = kBinaryPrefixBytes + 2 * width;
+  return Parsed(ProxyHeader{bytes, IpAddress::from_bytes(input.substr(kBinaryPrefixBytes, width)),
+                            static_cast<std::uint16_t>(byte(port) << 8 | byte(port + 1))});
 }
 
 /// Parses an element of X-Forwarded-For. Some proxies add the client's port.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -36,6 +37,7 @@ struct ProxyHeader {
   /// The address of the client behind the proxy. Empty if the proxy sent none, as it does for its
   /// own health checks and for clients that do not use IP.
   std::optional<IpAddress> client = {};
+  std::uint16_t client_port = 0;
 };
 
 /// Parses the start of a connection as a header of version 1 or 2. Returns nullopt if it needs more

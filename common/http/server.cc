@@ -497,7 +497,10 @@ Result<std::string> Server::listen_for_streams(const std::string& address, Strea
     running.entrance.open(
         *socket, {transport, client_certificate},
         [&streams, id, socket](const Status& header) {
-          streams.report(header ? StreamEvent{Type::kProxied, id, socket->address().text()}
+          streams.report(header ? StreamEvent{.type = Type::kProxied,
+                                              .id = id,
+                                              .text = socket->address().text(),
+                                              .client_port = socket->client_port()}
                                 : StreamEvent{Type::kBadProxy, id, header.message()});
         },
         [&streams, &running, id, socket](const std::optional<std::string>& failure) {

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/base/status.h"
+#include "common/net/borrowed_socket.h"
 
 namespace segue::http {
 
@@ -27,6 +28,8 @@ class Stream {
   virtual void close(bool end_output) = 0;
   /// Closes the connection at once.
   virtual void abort() = 0;
+  /// Returns the addresses of the socket, which is a proxy's if there is one.
+  virtual SocketEnds ends() const { return {}; }
 };
 
 struct StreamEvent {
@@ -47,6 +50,7 @@ struct StreamEvent {
   std::shared_ptr<Stream> stream = {};  // set in kOpened
   /// Set in kSecured if the client has a certificate. Checks that it is still valid.
   std::function<Status()> verify_certificate = {};
+  std::uint16_t client_port = 0;  // set in kProxied if the header names a client
 };
 
 }  // namespace segue::http

@@ -58,6 +58,10 @@ class StreamSet::Connection final : public Stream {
     schedule();
   }
 
+  SocketEnds ends() const override {
+    return socket_ == nullptr ? SocketEnds() : socket_ends(socket_->descriptor());
+  }
+
   void start(std::shared_ptr<OpenSocket> socket) {
     if (ended_) return;
     socket_ = std::move(socket);

@@ -20,7 +20,28 @@ std::uint64_t socket_inode(int descriptor) {
   return fstat(descriptor, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
 }
 
+/// Returns the IP address and port that `query`, getpeername() or getsockname(), reports.
+std::pair<std::string, std::uint16_t> socket_end(int descriptor,
+                                                 int (*query)(int, sockaddr*, socklen_t*)) {
+  sockaddr_storage storage{};
+  auto* address = reinterpret_cast<sockaddr*>(&storage);
+  socklen_t size = sizeof storage;
+  if (query(descriptor, address, &size) != 0) return {};
+  if (storage.ss_family == AF_UNIX) return {std::string(kLocalAddress), 0};
+  char host[NI_MAXHOST];
+  char port[NI_MAXSERV];
+  constexpr int kNumeric = NI_NUMERICHOST | NI_NUMERICSERV;
+  if (getnameinfo(address, size, host, sizeof host, port, sizeof port, kNumeric) != 0) return {};
+  return {unmapped_address(host), static_cast<std::uint16_t>(std::stoi(port))};
+}
+
 }  // namespace
+
+SocketEnds socket_ends(int descriptor) {
+  const auto [address, port] = socket_end(descriptor, getsockname);
+  if (port == 0) return {};
+  return {socket_end(descriptor, getpeername).second, address, port};
+}
 
 std::string unmapped_address(std::string_view address) {
   constexpr std::string_view kPrefix = "::ffff:";
@@ -36,14 +57,7 @@ bool BorrowedSocket::is_open() const {
 }
 
 std::string BorrowedSocket::peer_address() const {
-  sockaddr_storage storage{};
-  auto* address = reinterpret_cast<sockaddr*>(&storage);
-  socklen_t size = sizeof storage;
-  if (getpeername(descriptor_, address, &size) != 0) return {};
-  if (storage.ss_family == AF_UNIX) return std::string(kLocalAddress);
-  char host[NI_MAXHOST];
-  if (getnameinfo(address, size, host, sizeof host, nullptr, 0, NI_NUMERICHOST) != 0) return {};
-  return unmapped_address(host);
+  return socket_end(descriptor_, getpeername).first;
 }
 
 std::uint64_t BorrowedSocket::received_bytes() const {

@@ -13,6 +13,14 @@ inline constexpr std::string_view kLocalAddress = "local";
 /// address unchanged.
 std::string unmapped_address(std::string_view address);
 
+/// The addresses of a TCP connection, except for the peer's IP address. Empty for other sockets.
+struct SocketEnds {
+  std::uint16_t peer_port = 0;
+  std::string local_address = {};
+  std::uint16_t local_port = 0;
+};
+SocketEnds socket_ends(int descriptor);
+
 /// A kernel socket that belongs to ZeroMQ's I/O thread. That thread may close the descriptor at any
 /// time, and its number may then be reused. This class detects reuse by comparing inode numbers.
 class BorrowedSocket {
@@ -23,6 +31,7 @@ class BorrowedSocket {
   bool is_open() const;
   /// Returns the peer's IP address, kLocalAddress, or an empty string if the peer has disconnected.
   std::string peer_address() const;
+  SocketEnds ends() const { return is_open() ? socket_ends(descriptor_) : SocketEnds(); }
   /// Returns the number of bytes received so far, or 0 for a Unix socket or a closed socket.
   std::uint64_t received_bytes() const;
 

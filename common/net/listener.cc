@@ -287,6 +287,11 @@ std::uint64_t Listener::received_bytes(std::string_view peer) const {
   return found == connections_.end() ? 0 : found->second.socket.received_bytes();
 }
 
+SocketEnds Listener::ends(std::string_view peer) const {
+  const auto found = connections_.find(id_of_peer(peer));
+  return found == connections_.end() ? SocketEnds() : found->second.socket.ends();
+}
+
 std::uint64_t Listener::unsent_bytes(std::string_view peer) const {
   const auto found = connections_.find(id_of_peer(peer));
   if (found == connections_.end()) return 0;

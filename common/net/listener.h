@@ -75,6 +75,7 @@ class Listener final : private ConnectionGuard::Host {
   /// Returns the bytes received from the peer, including unfinished messages. Makes system calls.
   /// Returns 0 on a Unix socket.
   std::uint64_t received_bytes(std::string_view peer) const;
+  SocketEnds ends(std::string_view peer) const;
   /// Returns the memory used by messages that are queued for the peer.
   std::uint64_t unsent_bytes(std::string_view peer) const;
 

@@ -694,6 +694,7 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_memory_shortage(memory_shortage());
   state.set_memory_limit(parts.memory.limit());
   state.set_disk_free_bytes(disk.free_bytes);
+  state.mutable_capacity()->set_free_disk_limit_bytes(parts.gate.free_disk_limit());
   state.set_wal_bytes(disk.wal_bytes);
   state.set_publish_limit_bytes_per_second(disk.gc.publish_limit_bytes_per_second);
   state.set_quarantined(disk.quarantined);

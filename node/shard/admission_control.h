@@ -32,6 +32,7 @@ class AdmissionControl {
                    std::uint64_t wal_limit)
       : memory_(memory), free_disk_limit_(free_disk_limit), wal_limit_(wal_limit) {}
 
+  std::uint64_t free_disk_limit() const { return free_disk_limit_; }
   void set_free_disk_limit(std::uint64_t bytes) { free_disk_limit_ = bytes; }
 
   /// Returns why publishes are blocked, or an empty string if they are accepted.

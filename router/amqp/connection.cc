@@ -54,6 +54,7 @@ void Connection::on_stream_event(http::StreamEvent& event) {
     on_written(event.bytes);
   } else if (event.type == Type::kProxied) {
     context_.client.credentials.address = std::move(event.text);
+    proxied_port_ = event.client_port;
   } else if (event.type == Type::kSecured) {
     certificate_name_ = std::move(event.text);
     verify_certificate_ = std::move(event.verify_certificate);
@@ -361,6 +362,8 @@ void Connection::log_in() {
   if (!only_authenticate) {
     identity.client_properties = std::move(client.properties);
     identity.mechanism = client.mechanism;
+    identity.ends = stream_->ends();
+    if (proxied_port_ != 0) identity.ends.peer_port = proxied_port_;
     identity.producer_id = fmt::format("{}-{:x}", services_.options.producer_prefix, id_);
   }
   const std::chrono::seconds heartbeat(tuning_.heartbeat_seconds);

@@ -106,6 +106,7 @@ class Connection final : private SessionLink::Owner {
   ChannelTable channels_{context_};
   FrameReader input_;
   Tuning tuning_;
+  std::uint16_t proxied_port_ = 0;  // the client's port according to a proxy
   std::string certificate_name_;
   std::function<Status()> verify_certificate_;
   std::set<std::uint32_t> blocked_shards_;

@@ -9,6 +9,7 @@ std::uint64_t DeliveryTags::add(std::uint64_t consumer, NumberRange tags, bool n
   const std::uint64_t first = last_tag_ + 1;
   last_tag_ += tags.count();
   if (!needs_ack) return first;
+  unacked_ += tags.count();
   open_.emplace_hint(open_.end(), last_tag_, Run{consumer, tags, last_tag_});
   return first;
 }
@@ -29,11 +30,13 @@ bool DeliveryTags::mark(std::uint64_t tag, bool multiple, v1::Outcome outcome) {
   if (multiple) {
     for (auto run = open_.begin(); run != end; run = open_.erase(run)) {
       marked_.emplace_back(run->second).outcome = outcome;
+      unacked_ -= run->second.tags.count();
     }
   } else if (head->tags.count() > 1) {
     open_.emplace(tag - 1, Run{head->consumer, {head->tags.first, head->tags.last - 1}, tag - 1});
     head->tags.first = head->tags.last;
   }
+  if (head) unacked_ -= head->tags.count();
   if (head) marked_.push_back(*head);
   return true;
 }
@@ -47,11 +50,13 @@ bool DeliveryTags::contains(std::uint64_t consumer, std::uint64_t tag) const {
 }
 
 void DeliveryTags::unmark() {
+  for (const Run& run : marked_) unacked_ += run.tags.count();
   for (const Run& run : std::exchange(marked_, {})) open_.emplace(run.last_tag, run);
 }
 
 std::vector<DeliveryTags::Run> DeliveryTags::take_unmarked() {
   std::vector<Run> runs;
+  unacked_ = 0;
   for (const auto& [last_tag, run] : std::exchange(open_, {})) runs.push_back(run);
   return runs;
 }

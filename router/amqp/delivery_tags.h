@@ -36,10 +36,13 @@ class DeliveryTags {
 
   /// Returns true if the delivery with the consumer's own `tag` has not been taken.
   bool contains(std::uint64_t consumer, std::uint64_t tag) const;
+  /// Returns the number of deliveries that are not marked.
+  std::uint64_t unacked() const { return unacked_; }
   std::uint64_t memory_bytes() const { return 2 * sizeof(Run) * (open_.size() + marked_.size()); }
 
  private:
   std::uint64_t last_tag_ = 0;
+  std::uint64_t unacked_ = 0;          // the deliveries in `open_`
   std::map<std::uint64_t, Run> open_;  // by last_tag
   std::vector<Run> marked_;
 };

@@ -271,6 +271,7 @@ v1::ChannelDescription OpenChannel::describe() const {
   description.set_confirm(publisher_.mode() == Publisher::Mode::kConfirm);
   description.set_transactional(publisher_.mode() == Publisher::Mode::kTransaction);
   description.set_unconfirmed(publisher_.unanswered_count());
+  description.set_unacked(tags_.unacked());
   consumers_.describe(description);
   return description;
 }

@@ -98,6 +98,11 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("mem_alarm", node.blocked_by() == v1::ALARM_MEMORY);
   json.field("disk_free", node.disk_free_bytes());
   json.field("disk_free_alarm", node.blocked_by() == v1::ALARM_DISK);
+  json.field("disk_free_limit", node.capacity().free_disk_limit_bytes());
+  json.field("processors", node.capacity().processors());
+  json.field("fd_total", node.capacity().descriptors()).field("rates_mode", "basic");
+  // These describe the Erlang runtime, but rabbitmqadmin requires them.
+  json.field("run_queue", 0).field("proc_total", 0).key("enabled_plugins").raw("[]");
   json.field("wal_bytes", node.wal_bytes());
   json.field("blocked_reason", node.blocked_reason()).field("quarantined", node.quarantined());
   json.field("etcd_problem", node.etcd_problem());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <map>
 
 #include "common/base/utf8.h"
 #include "common/protocol/field_json.h"
@@ -19,10 +20,11 @@ std::string channel_name(const Connection& connection, std::uint32_t number) {
 }
 
 /// Returns the single channel that represents a native session.
-v1::ChannelDescription native_channel(const Connection& connection) {
+v1::ChannelDescription native_channel(const Connection& connection, std::uint64_t unacked) {
   v1::ChannelDescription channel;
   channel.set_number(1);
   channel.set_confirm(true);
+  channel.set_unacked(unacked);
   channel.set_consumers(connection.consumers());
   channel.set_unconfirmed(connection.unconfirmed());
   return channel;
@@ -35,6 +37,8 @@ JsonWriter begin_connection(const std::string& name, const Connection& connectio
       .field("node", connection.router())
       .field("user", connection.user());
   json.field("vhost", connection.vhost()).field("peer_host", connection.address());
+  json.field("peer_port", connection.port()).field("host", connection.local_address());
+  json.field("port", connection.local_port());
   return json;
 }
 
@@ -61,10 +65,12 @@ std::string channel_json(const Connection& connection, const v1::ChannelDescript
   json.field("confirm", channel.confirm()).field("transactional", channel.transactional());
   json.field("consumer_count", channel.consumers());
   json.field("messages_unconfirmed", channel.unconfirmed());
+  json.field("messages_unacknowledged", channel.unacked());
   json.field("prefetch_count", channel.prefetch_count());
   json.field("global_prefetch_count", channel.global_prefetch_count());
   json.key("connection_details").begin_object().field("name", std::to_string(connection.id()));
-  return json.field("peer_host", connection.address()).end_object().end_object().take();
+  json.field("peer_host", connection.address()).field("peer_port", connection.port());
+  return json.end_object().end_object().take();
 }
 
 std::string consumer_json(const v1::ConsumerDescription& consumer) {
@@ -84,6 +90,7 @@ std::string consumer_json(const v1::ConsumerDescription& consumer) {
   json.field("exclusive", consumer.exclusive()).field("active", consumer.active());
   json.field("activity_status", consumer.active() ? "up" : "suspected_down");
   json.field("delivered", consumer.delivered()).field("unacked", consumer.unacked());
+  json.field("consumer_timeout", consumer.timeout_ms());
   json.field("held_ms", consumer.held_ms())
       .field("stalled", consumer.held_ms() >= kStalledConsumerMs);
   write_fields(json.key("arguments"), consumer.arguments().fields());
@@ -119,13 +126,23 @@ Status add_connections(Call& call, const AddRow& add) {
 }
 
 Status add_channels(Call& call, const AddRow& add) {
+  std::map<std::uint64_t, std::uint64_t> unacked;  // by connection; filled only if it is needed
+  const auto count_unacked = [&](const v1::ConsumerDescription& consumer) {
+    unacked[consumer.session().id()] += consumer.unacked();
+    return Status();
+  };
   return each_connection(call, /*with_channels=*/true, [&](const Connection& connection) {
     const auto add_channel = [&](const v1::ChannelDescription& channel) {
       if (call.has("channel") && channel_name(connection, channel.number()) != call["channel"])
         return Status();
       return add(search_text(connection), channel_json(connection, channel));
     };
-    if (connection.protocol() != "amqp") return add_channel(native_channel(connection));
+    if (connection.protocol() != "amqp") {
+      if (unacked.empty() && connection.consumers() > 0)
+        SEGUE_RETURN_IF_ERROR(each_consumer(call.session, {}, count_unacked));
+      const auto found = unacked.find(connection.id());
+      return add_channel(native_channel(connection, found == unacked.end() ? 0 : found->second));
+    }
     for (const v1::ChannelDescription& channel : connection.channel_details())
       SEGUE_RETURN_IF_ERROR(add_channel(channel));
     return Status();

@@ -126,7 +126,7 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   if (!queue.available()) return json.end_object().take();
   write_queue_policies(json, queue.policies());
   write_message_counts(json, queue.ready(), queue.unacked());
-  json.field("paused", queue.paused());
+  json.field("paused", queue.paused()).field("recent_gets", queue.recent_gets());
   if (queue.has_stream()) write_stream(json, queue.stream());
   json.field("messages_delayed", queue.delayed()).field("consumers", queue.consumers());
   json.field("message_bytes", queue.bytes()).field("disk_bytes", queue.disk_bytes());

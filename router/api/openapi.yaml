@@ -1356,7 +1356,7 @@ components:
       name: skip_unsupported
       in: query
       schema: {type: boolean}
-      description: Imports the rest of a document that has objects or settings which Segue lacks.
+      description: Imports the rest of a document that has objects or settings which Segue lacks or refuses.
     segment_after:
       name: after
       in: query
@@ -1587,7 +1587,8 @@ components:
       required: [error, reason]
       properties:
         error: {type: string}
-        reason: {type: string}
+        reason: {type: string, description: "An explanation. With status 401 or 404, RabbitMQ's text instead."}
+        detail: {type: string, description: "Segue's explanation of status 401 or 404."}
     Page:
       type: object
       properties:
@@ -1715,6 +1716,13 @@ components:
         mem_used: {type: integer}
         mem_limit: {type: integer}
         disk_free: {type: integer}
+        disk_free_limit: {type: integer}
+        processors: {type: integer, description: "The CPUs of the node's host."}
+        fd_total: {type: integer, description: "The limit on open files."}
+        rates_mode: {enum: [basic]}
+        run_queue: {type: integer, description: "Always 0."}
+        proc_total: {type: integer, description: "Always 0."}
+        enabled_plugins: {type: array, items: {type: string}, description: "Always empty."}
         wal_bytes: {type: integer}
         mem_alarm: {type: boolean}
         disk_free_alarm: {type: boolean}
@@ -1741,7 +1749,7 @@ components:
     QueueSettings:
       type: object
       properties:
-        durable: {type: boolean, description: "Defaults to true."}
+        durable: {type: boolean, description: "Defaults to false."}
         auto_delete: {type: boolean}
         arguments: {$ref: "#/components/schemas/Table"}
     Queue:
@@ -1770,6 +1778,7 @@ components:
         consumers: {type: integer}
         message_bytes: {type: integer}
         paused: {type: boolean, description: "True if an operator or a policy has stopped deliveries."}
+        recent_gets: {type: boolean, description: "True if a client has sent a get in the last 10 seconds."}
         partitions:
           type: array
           description: Only for a partitioned queue. A partition whose node is down has no counts.
@@ -1936,9 +1945,8 @@ components:
         dropped_bytes: {type: integer}
     ExchangeSettings:
       description: >-
-        `durable` defaults to true.
+        `type` defaults to direct, and `durable` to false.
       type: object
-      required: [type]
       properties:
         type: {type: string}
         durable: {type: boolean}
@@ -1979,6 +1987,9 @@ components:
         user: {type: string}
         vhost: {type: string}
         peer_host: {type: string}
+        peer_port: {type: integer, description: "0 for an IPC connection."}
+        host: {type: string, description: "The router's end of the connection. Empty for an IPC connection."}
+        port: {type: integer}
         state: {type: string}
         protocol: {type: string}
         channels: {type: integer}
@@ -1999,10 +2010,14 @@ components:
         user: {type: string}
         vhost: {type: string}
         peer_host: {type: string}
+        peer_port: {type: integer, description: "0 for an IPC connection."}
+        host: {type: string, description: "The router's end of the connection. Empty for an IPC connection."}
+        port: {type: integer}
         state: {type: string}
         number: {type: integer}
         consumer_count: {type: integer}
         messages_unconfirmed: {type: integer}
+        messages_unacknowledged: {type: integer, description: "For a native client, excludes fetched messages."}
         confirm: {type: boolean}
         transactional: {type: boolean}
         prefetch_count: {type: integer}
@@ -2014,11 +2029,12 @@ components:
         consumer_tag: {type: string}
         client_name: {type: string}
         queue: {type: object, description: "Has name and vhost."}
-        channel_details: {type: object, description: "Has connection_name, number, user and peer_host."}
+        channel_details: {type: object, description: "Has connection_name, number, user, peer_host and peer_port."}
         priority: {type: integer}
         prefetch_count: {type: integer}
         delivered: {type: integer}
         unacked: {type: integer}
+        consumer_timeout: {type: integer, description: "In milliseconds. 0 means no limit."}
         held_ms: {type: integer, description: "How long the consumer has held messages without settling any."}
         stalled: {type: boolean, description: "True once held_ms reaches one minute."}
         ack_required: {type: boolean}
@@ -2039,6 +2055,7 @@ components:
       properties:
         description: {type: string}
         default_queue_type: {type: string, description: "classic or quorum, for durable queues declared without a type."}
+        defaultqueuetype: {type: string, description: "The older spelling of default_queue_type."}
         tags: {type: [array, string], items: {type: string}}
         limits: {$ref: "#/components/schemas/VhostLimits"}
     Vhost:

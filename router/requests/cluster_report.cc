@@ -170,6 +170,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_memory_bytes(state.memory_bytes());
     description.set_memory_limit(state.memory_limit());
     description.set_disk_free_bytes(state.disk_free_bytes());
+    *description.mutable_capacity() = state.capacity();
     description.set_wal_bytes(state.wal_bytes());
     description.set_blocked_reason(state.blocked_reason());
     description.set_blocked_by(state.blocked_by());

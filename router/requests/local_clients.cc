@@ -9,6 +9,8 @@
 #include "common/catalog/catalog_memory.h"
 #include "common/catalog/cluster_health.h"
 #include "common/protocol/error_cause.h"
+#include "common/rules/queue_arguments.h"
+#include "common/rules/queue_policies.h"
 
 namespace segue::router {
 
@@ -16,6 +18,19 @@ namespace {
 
 constexpr std::size_t kMaxSessionPage = 1000;
 constexpr int kMaxDetailsPerPage = 4000;
+// Limits the matching of policies for one page to about 20 ms.
+constexpr std::uint64_t kMaxPolicyWorkPerPage = 2'000'000;
+
+/// Returns the queue's consumer timeout in milliseconds, or 0. Adds its cost to `work`.
+std::uint64_t consumer_timeout_of(const v1::QueueDefinition& queue, const Policies& policies,
+                                  std::uint64_t& work) {
+  Policies::Matches matches;
+  policies.match(policy_target(queue), queue.vhost(), queue.name(), matches);
+  work += policies.size(queue.vhost()).steps * queue.name().size() +
+          static_cast<std::uint64_t>(matches.work.total);
+  return static_cast<std::uint64_t>(
+      number_of(with_policies(queue, matches), kConsumerTimeout).value_or(0));
+}
 
 /// Reduces `found` to the first page in id order. Returns true if it removed any.
 template <typename Object, typename Id>
@@ -174,6 +189,7 @@ v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
   description.set_delivered(consumer.last_tag());
   description.set_unacked(consumer.unsettled());
   description.set_held_ms(held_ms(consumer));
+  description.set_timeout_ms(settings.ack_timeout_ms());
   return description;
 }
 
@@ -196,7 +212,17 @@ v1::ListConsumersOk LocalClients::list_consumers(const v1::RouterQuery& query) c
   });
   v1::ListConsumersOk page;
   page.set_more(keep_first_page(found, request.limit(), &Consumer::id));
-  for (const Consumer* consumer : found) *page.add_consumers() = describe(*consumer);
+  std::uint64_t work = 0;
+  for (const Consumer* consumer : found) {
+    if (work >= kMaxPolicyWorkPerPage) {
+      page.set_more(true);
+      break;
+    }
+    v1::ConsumerDescription& description = *page.add_consumers() = describe(*consumer);
+    if (description.timeout_ms() != 0) continue;
+    description.set_timeout_ms(consumer_timeout_of(*catalog_.state().find_queue(consumer->queue()),
+                                                   catalog_.state().policies(), work));
+  }
   return page;
 }
 

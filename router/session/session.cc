@@ -17,6 +17,9 @@ v1::SessionDescription Session::describe() const {
   description.set_user(user());
   description.set_vhost(identity_.vhost);
   description.set_address(identity_.address);
+  description.set_port(identity_.ends.peer_port);
+  description.set_local_address(identity_.ends.local_address);
+  description.set_local_port(identity_.ends.local_port);
   description.set_protocol(identity_.protocol);
   description.set_opened_ms(opened_ms_);
   return description;

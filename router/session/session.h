@@ -12,6 +12,7 @@
 #include "common/base/bytes.h"
 #include "common/base/loop_time.h"
 #include "common/base/status.h"
+#include "common/net/borrowed_socket.h"
 #include "router/base/ids.h"
 #include "router/session/principal.h"
 #include "router/session/publish_ledger.h"
@@ -60,6 +61,7 @@ class Session {
     /// See SessionDescription. The properties are a serialized FieldTable.
     std::string client_properties = {};
     std::string mechanism = {};
+    SocketEnds ends = {};
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;

@@ -183,6 +183,7 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
   Session::Identity identity;
   identity.protocol = "segue";
   identity.address = message.address;
+  identity.ends = shared_.output.ends(peer);
   identity.client_name = std::move(*hello.mutable_client_name());
   identity.vhost =
       hello.vhost().empty() ? std::string(kDefaultVhost) : std::move(*hello.mutable_vhost());

@@ -13,13 +13,13 @@
            cluster_state, "*_tags"]
 - reason: The same, for a node.
   routes: [nodes*]
-  fields: [applications, cluster_links, context_switches*, enabled_plugins, gc_*, io_*, mnesia_*, msg_store_*,
-           queue_index_*, metrics_gc_queue_length, net_ticktime, proc_*, ra_open_file_metrics, run_queue, memory.*,
+  fields: [applications, cluster_links, context_switches*, "enabled_plugins[]", gc_*, io_*, mnesia_*, msg_store_*,
+           queue_index_*, metrics_gc_queue_length, net_ticktime, proc_used*, ra_open_file_metrics, memory.*,
            mem_calculation_strategy]
 
 - reason: Clients connect to routers, so a node has none of these.
   routes: [nodes, "nodes/{name}"]
-  fields: [auth_mechanisms, exchange_types, channel_*, connection_*, sockets_*, rates_mode, rabbitmq_version]
+  fields: [auth_mechanisms, exchange_types, channel_*, connection_*, sockets_*, rabbitmq_version]
 
 - reason: The audit log records who made a change, and failed logins.
   routes: ["*"]
@@ -67,15 +67,12 @@
 - reason: Virtual hosts have no message or traffic counts, and no protection from deletion.
   routes: [vhosts, "vhosts/{name}"]
   fields: [messages*, recv_oct*, send_oct*, protected_from_deletion]
-- reason: A router does not report the socket, the tuning or the traffic of a connection.
+- reason: A router does not report the encryption, the tuning or the traffic of a connection.
   routes: ["*connections*", "*channel*", consumers*, queues*]
-  fields: ["*peer_port", host, port, ssl*, peer_cert_*, channel_max, frame_max, timeout, recv_*, send_*]
-- reason: A channel's deliveries and transaction are not reported. `consumers` has the deliveries per consumer.
+  fields: [ssl*, peer_cert_*, channel_max, frame_max, timeout, recv_*, send_*]
+- reason: A channel's transaction and consumers are not reported. `consumers` has the channel of each consumer.
   routes: ["*channel*"]
-  fields: [acks_uncommitted, messages_uncommitted, messages_unacknowledged, consumer_details]
-- reason: A consumer's timeout is in its queue's arguments or policy.
-  routes: [consumers*, queues*]
-  fields: ["*consumer_timeout"]
+  fields: [acks_uncommitted, messages_uncommitted, consumer_details]
 - reason: A node's process and files are described by its metrics and its configuration.
   routes: [nodes, "nodes/{name}"]
-  fields: [fd_*, processors, disk_free_limit, db_dir, config_files, log_files]
+  fields: [fd_used*, db_dir, config_files, log_files]

@@ -23,7 +23,7 @@ def version_1(client):
 
 
 def version_2(client):
-    rest = socket.inet_pton(socket.AF_INET6, client) + bytes(20) + b"\x04\0\x02ok"
+    rest = socket.inet_pton(socket.AF_INET6, client) + bytes(16) + struct.pack(">HH", 40000, 5672) + b"\x04\0\x02ok"
     return SIGNATURE + struct.pack(">BBH", 0x21, 0x21, len(rest)) + rest
 
 
@@ -61,7 +61,8 @@ def test_amqp_clients_have_the_address_in_the_header(cluster):
         for header, client in [(version_1("192.0.2.1"), "192.0.2.1"), (version_2("2001:db8::1"), "2001:db8::1"),
                                (b"PROXY UNKNOWN\r\n", PROXY), (LOCAL, PROXY), (b"", PROXY)]:
             connection = Connection(cluster.address(listener=listener), tls=tls, preamble=header, login=LOGIN)
-            assert [listed["peer_host"] for listed in cluster.get("connections")] == [client]
+            port = connection.socket.getsockname()[1] if client == PROXY else 40000
+            assert [(one["peer_host"], one["peer_port"]) for one in cluster.get("connections")] == [(client, port)]
             connection.close()
     cluster.wait_for_log("r1", "audit_login user=root address=2001:db8::1")
 
