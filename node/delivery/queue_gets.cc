@@ -32,6 +32,7 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
   }
   consumer->set_get_session(get.session());
   unused_.touch(queue);
+  queue.last_get_seconds = static_cast<std::uint32_t>(clock_.wall_ms / 1000);
   queues_.make_readers(queue).gets.push_back(
       {peer, request_id, get.consumer(), get.no_ack(), get.session()});
   if (!serve(queue) && queues_.scans().exhausted()) queues_.wake(queue);

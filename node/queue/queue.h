@@ -109,6 +109,7 @@ struct Queue : Lane {
   std::uint32_t ready_slot = kNoSlot;
   std::uint32_t over_length_slot = kNoSlot;
   std::uint32_t dedupe_slot = kNoSlot;
+  std::uint32_t last_get_seconds = 0;  // in Unix time
   std::int64_t rate_turn = 0;  // the last turn that the partition has used; see DeliveryRates
   std::string name;
   QueueSettings settings;

@@ -53,6 +53,7 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
   sum.set_consumer_capacity(capacity);
   sum.set_head_age_ms(age_ms);
   sum.set_consumers(std::max(sum.consumers(), part.consumers()));
+  sum.set_recent_gets(sum.recent_gets() || part.recent_gets());
   for (const v1::DiscardCount& count : part.discards()) {
     auto& discards = *sum.mutable_discards();
     const auto known = std::ranges::find(discards, count.reason(), &v1::DiscardCount::reason);
