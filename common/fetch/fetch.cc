@@ -65,16 +65,27 @@ Result<std::string> fetch_url(const std::string& url, const FetchOptions& option
     set(CURLOPT_SSLCERT, options.certificate_file.c_str());
     set(CURLOPT_SSLKEY, options.key_file.c_str());
   }
+  const std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers(
+      curl_slist_append(nullptr, "Content-Type: application/json"), curl_slist_free_all);
+  if (options.method != "GET") set(CURLOPT_CUSTOMREQUEST, options.method.c_str());
+  if (!options.json.empty()) {
+    set(CURLOPT_HTTPHEADER, headers.get());
+    set(CURLOPT_POSTFIELDS, options.json.c_str());
+  }
   if (code == CURLE_OK) code = curl_easy_perform(curl.get());
   long status = 0;
   curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &status);
-  if (code == CURLE_OK && status == 200) return std::move(body.text);
+  if (code == CURLE_OK && status / 100 == 2) return std::move(body.text);
+  if (code == CURLE_OK && status == 400 && options.method != "GET")
+    return Status(Code::kPreconditionFailed, std::move(body.text));
   std::string reason = error[0] == '\0' ? curl_easy_strerror(code) : error.data();
   if (code == CURLE_OK) reason = fmt::format("HTTP status {}", status);
   if (code == CURLE_WRITE_ERROR)
     reason = fmt::format("the response exceeds {} bytes", body.max_bytes);
-  return Status(status == 401 ? Code::kAccessRefused : Code::kIoError,
-                printable(fmt::format("cannot read {}: {}", url.substr(0, url.find('?')), reason)));
+  return Status(
+      status == 401 ? Code::kAccessRefused : Code::kIoError,
+      printable(fmt::format("cannot {} {}: {}", options.method == "GET" ? "read" : "change",
+                            url.substr(0, url.find('?')), reason)));
 }
 
 }  // namespace segue

@@ -1,7 +1,5 @@
 #include <fmt/core.h>
-#include <unistd.h>
 
-#include <array>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -75,7 +73,8 @@ class ForceLeader final : public DiagnosticCommand {
     console.write(forced_leaders_text(*plan, SystemClock().wall_ms()));
     console.flush();
     if (!yes_) {
-      if (!ask(console)) return console.stop_requested() ? kExitInterrupted : kExitRefused;
+      if (!console.confirm("accept the loss"))
+        return console.stop_requested() ? kExitInterrupted : kExitRefused;
       cluster = shard_status(admin);
       if (!cluster) return report(console, kAction, cluster.error());
     }
@@ -117,23 +116,6 @@ class ForceLeader final : public DiagnosticCommand {
     console.end_progress();
     console.write(served);
     return {};
-  }
-
-  /// Returns true if the operator confirms at a terminal.
-  static bool ask(Console& console) {
-    if (::isatty(console.input()) == 1) {
-      console.note("Type yes to continue:");
-      std::array<char, 64> line{};
-      if (console.wait_readable(console.input(), -1) &&
-          ::read(console.input(), line.data(), line.size() - 1) > 0 &&
-          std::string_view(line.data()) == "yes\n") {
-        return true;
-      }
-      console.note("segue: nothing was changed");
-      return false;
-    }
-    console.note("segue: nothing was changed; add --yes to accept the loss");
-    return false;
   }
 
   std::string shard_text_;

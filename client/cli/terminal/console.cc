@@ -4,6 +4,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <utility>
@@ -133,6 +134,21 @@ bool Console::stop_requested() {
 bool Console::stop_again() {
   if (!stopped_again_) take_stop();
   return stopped_again_;
+}
+
+bool Console::confirm(std::string_view purpose) {
+  flush();
+  if (::isatty(input()) != 1) {
+    note("segue: nothing was changed; add --yes to " + std::string(purpose));
+    return false;
+  }
+  note("Type yes to continue:");
+  std::array<char, 64> line{};
+  const bool agrees = wait_readable(input(), -1) &&
+                      ::read(input(), line.data(), line.size() - 1) > 0 &&
+                      std::string_view(line.data()) == "yes\n";
+  if (!agrees) note("segue: nothing was changed");
+  return agrees;
 }
 
 bool Console::wait_readable(int fd, int timeout_ms) {

@@ -58,6 +58,9 @@ class Console {
   /// Waits until `fd` is readable. Returns false on an interrupt or a timeout. An `fd` of -1 makes
   /// this an interruptible sleep. A negative `timeout_ms` means no timeout.
   bool wait_readable(int fd, int timeout_ms);
+  /// Returns true if the operator types "yes" at a terminal. Otherwise reports that nothing was
+  /// changed, and without a terminal advises to add --yes "to `purpose`".
+  bool confirm(std::string_view purpose);
 
  private:
   void take_stop();
