@@ -2,6 +2,7 @@
 #include <vector>
 
 #include "client/cli/args/command.h"
+#include "client/cli/shovel/broker_url.h"
 #include "client/cli/terminal/console.h"
 #include "common/net/zmq_socket.h"
 
@@ -14,5 +15,6 @@ int main(int argc, char** argv) {
          return signals.take();
        }});
   const std::vector<std::string> arguments(argv + 1, argv + argc);
+  for (int i = 1; i < argc; ++i) segue::cli::hide_password(argv[i]);
   return segue::cli::run_command(arguments, console, segue::cli::command_table());
 }

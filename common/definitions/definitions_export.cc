@@ -32,6 +32,18 @@ Status export_vhost(RequestSender& session, const ExportVisitor& visit) {
   return each_policy(session, true, {}, visit.policy);
 }
 
+v1::BindingDefinition binding_definition(const std::string& vhost,
+                                         const v1::BindingDescription& binding) {
+  v1::BindingDefinition definition;
+  definition.set_vhost(vhost);
+  definition.set_exchange(binding.exchange());
+  definition.set_queue(binding.queue());
+  definition.set_to_exchange(binding.to_exchange());
+  definition.set_routing_key(binding.routing_key());
+  *definition.mutable_arguments() = binding.arguments();
+  return definition;
+}
+
 Status collect_objects(RequestSender& session, const std::string& vhost, Definitions& to,
                        const std::function<void(const std::string&)>& skipped_queue) {
   ExportVisitor visit;
@@ -56,13 +68,7 @@ Status collect_objects(RequestSender& session, const std::string& vhost, Definit
     return Status();
   };
   visit.binding = [&](const v1::BindingDescription& binding) {
-    v1::BindingDefinition& definition = to.bindings.emplace_back();
-    definition.set_vhost(vhost);
-    definition.set_exchange(binding.exchange());
-    definition.set_queue(binding.queue());
-    definition.set_to_exchange(binding.to_exchange());
-    definition.set_routing_key(binding.routing_key());
-    *definition.mutable_arguments() = binding.arguments();
+    to.bindings.push_back(binding_definition(vhost, binding));
     return Status();
   };
   visit.policy = [&](const v1::PolicyDefinition& policy) {

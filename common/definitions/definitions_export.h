@@ -22,6 +22,8 @@ struct ExportVisitor {
 /// built-in exchanges, and exclusive and server-named queues with their bindings.
 Status export_vhost(RequestSender& session, const ExportVisitor& visit);
 
+v1::BindingDefinition binding_definition(const std::string& vhost,
+                                         const v1::BindingDescription& binding);
 /// Adds what export_vhost() visits to `to`. Requires that the session is in `vhost`.
 Status collect_objects(RequestSender& session, const std::string& vhost, Definitions& to,
                        const std::function<void(const std::string&)>& skipped_queue = {});

@@ -44,7 +44,7 @@ def measure(tool, api, kind, count, directory):
         started = time.monotonic()
         migration = None
         if tool == "migrate":
-            migration = cluster.spawn("migrate", "--from", f"http://{api}", stderr=subprocess.DEVNULL)
+            migration = cluster.spawn("migrate", "--from", f"http://{api}", "--yes", stderr=subprocess.DEVNULL)
         else:
             assert fetch(api, "PUT", "/api/parameters/shovel/%2F/s", {"value": shovel}, login=GUEST).status == 201
         while True:

@@ -54,48 +54,76 @@ def server(command, port, directory, environment=None, stop_signal=signal.SIGTER
         eventually(lambda: not is_listening(port))
 
 
-@contextlib.contextmanager
-def rabbitmq(program, directory, nodes=1, port=None, tls=None, management_port=None, stop_signal=signal.SIGTERM):
-    """Runs a RabbitMQ cluster with its default settings. Yields the port of its first node.
+class RabbitMq:
+    """A RabbitMQ cluster with its default settings, which runs within a `with` block.
 
-    `tls` is the port, the certificate file and the key file of a TLS listener. `management_port` enables the
-    management and shovel plugins. Both require a single node.
+    `ports` are the nodes' AMQP ports, of which `port` selects the first. `tls` is the port, the certificate file and the
+    key file of a TLS listener on the first node. `management_port` gives that node the management and shovel plugins.
     """
-    epmd_port, *ports = (reserve_port() for _ in range(1 + 2 * nodes))
-    ports[0] = port or ports[0]
-    names = [f"bench{number}@localhost" for number in range(nodes)]
-    plugins = "rabbitmq_management, rabbitmq_shovel" if management_port else ""
-    (directory / "enabled_plugins").write_text(f"[{plugins}].\n")
-    shared = {
-        "PATH": f"{program.parent}:{os.environ['PATH']}",
-        "HOME": str(directory),
-        "LANG": "C.UTF-8",
-        "ERL_EPMD_ADDRESS": "127.0.0.1",
-        "ERL_EPMD_PORT": str(epmd_port),
-        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}",
-        "RABBITMQ_ENABLED_PLUGINS_FILE": str(directory / "enabled_plugins"),
-        "RABBITMQ_MNESIA_BASE": str(directory / "rabbitmq"),
-        "RABBITMQ_LOG_BASE": str(directory),
-    }
-    with contextlib.ExitStack() as stack:
-        # RabbitMQ would otherwise start Erlang's port mapper as a daemon that outlives the benchmark.
-        stack.enter_context(server(["epmd"], epmd_port, directory, shared))
-        for number, name in enumerate(names):
-            config = directory / f"rabbitmq{number}.conf"
-            settings = [f"listeners.tcp.1 = 127.0.0.1:{ports[number]}"]
-            if tls:
-                settings += [f"listeners.ssl.1 = 127.0.0.1:{tls[0]}", f"ssl_options.certfile = {tls[1]}",
-                             f"ssl_options.keyfile = {tls[2]}"]
-            if management_port:
-                settings += ["management.tcp.ip = 127.0.0.1", f"management.tcp.port = {management_port}"]
-            if number > 0:
-                settings.append("cluster_formation.peer_discovery_backend = classic_config")
-                settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {names[i]}" for i in range(number + 1)]
-            config.write_text("\n".join(settings) + "\n")
-            own = {"RABBITMQ_NODENAME": name, "RABBITMQ_DIST_PORT": str(ports[nodes + number]),
-                   "RABBITMQ_CONFIG_FILE": str(config)}
-            stack.enter_context(server([program], ports[number], directory, shared | own, stop_signal))
-        yield ports[0]
+
+    def __init__(self, program, directory, nodes=1, port=None, tls=None, management_port=None,
+                 stop_signal=signal.SIGTERM):
+        self._program, self._directory, self._stop_signal = program, directory, stop_signal
+        self._tls, self._management_port = tls, management_port
+        self._epmd_port = reserve_port()
+        self.ports = [port or reserve_port(), *(reserve_port() for _ in range(nodes - 1))]
+        self._distribution_ports = [reserve_port() for _ in range(nodes)]
+        self._nodes = [contextlib.ExitStack() for _ in range(nodes)]
+        self._stack = contextlib.ExitStack()
+        self._environment = {
+            "PATH": f"{program.parent}:{os.environ['PATH']}",
+            "HOME": str(directory),
+            "LANG": "C.UTF-8",
+            "ERL_EPMD_ADDRESS": "127.0.0.1",
+            "ERL_EPMD_PORT": str(self._epmd_port),
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}",
+            "RABBITMQ_MNESIA_BASE": str(directory / "rabbitmq"),
+            "RABBITMQ_LOG_BASE": str(directory),
+        }
+
+    def __enter__(self):
+        with contextlib.ExitStack() as stack:
+            # RabbitMQ would otherwise start Erlang's port mapper as a daemon that outlives the benchmark.
+            stack.enter_context(server(["epmd"], self._epmd_port, self._directory, self._environment))
+            for number, node in enumerate(self._nodes):
+                stack.enter_context(node)
+                self.start(number)
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_):
+        self._stack.close()
+
+    def start(self, number):
+        names = [f"bench{peer}@localhost" for peer in range(number + 1)]
+        settings = [f"listeners.tcp.1 = 127.0.0.1:{self.ports[number]}"]
+        plugins = "rabbitmq_management_agent" if self._management_port else ""
+        if number > 0:
+            settings.append("cluster_formation.peer_discovery_backend = classic_config")
+            settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {name}" for i, name in enumerate(names)]
+        if number == 0 and self._tls:
+            settings += [f"listeners.ssl.1 = 127.0.0.1:{self._tls[0]}", f"ssl_options.certfile = {self._tls[1]}",
+                         f"ssl_options.keyfile = {self._tls[2]}"]
+        if number == 0 and self._management_port:
+            settings += ["management.tcp.ip = 127.0.0.1", f"management.tcp.port = {self._management_port}"]
+            plugins = "rabbitmq_management, rabbitmq_shovel"
+        config, enabled = self._directory / f"rabbitmq{number}.conf", self._directory / f"enabled_plugins{number}"
+        config.write_text("\n".join(settings) + "\n")
+        enabled.write_text(f"[{plugins}].\n")
+        own = {"RABBITMQ_NODENAME": names[-1], "RABBITMQ_DIST_PORT": str(self._distribution_ports[number]),
+               "RABBITMQ_CONFIG_FILE": str(config), "RABBITMQ_ENABLED_PLUGINS_FILE": str(enabled)}
+        self._nodes[number].enter_context(
+            server([self._program], self.ports[number], self._directory, self._environment | own, self._stop_signal))
+
+    def stop(self, number):
+        self._nodes[number].close()
+
+
+@contextlib.contextmanager
+def rabbitmq(*arguments, **options):
+    """Runs a RabbitMq. Yields the port of its first node."""
+    with RabbitMq(*arguments, **options) as cluster:
+        yield cluster.ports[0]
 
 
 def rabbitmq_version(port):

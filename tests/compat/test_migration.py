@@ -1,4 +1,4 @@
-"""Migrates from a real RabbitMQ under live traffic, while each of the three parties is killed."""
+"""Moves backlogs and streams from a real RabbitMQ, also while each of the three parties is killed."""
 
 import contextlib
 import signal
@@ -52,7 +52,7 @@ def test_one_run_moves_the_whole_backlog_of_a_quorum_queue(rabbitmq, segue):
     management_port = reserve_port()
     with rabbitmq(management_port=management_port) as address, segue() as cluster:
         fill(address, "quorum", BACKLOG)
-        report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update")
+        report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update", "--yes")
         assert f"{BACKLOG:,} messages moved, 0 counted as left" in report
 
 
@@ -65,7 +65,7 @@ def test_a_stream_is_copied_in_order_and_a_second_run_copies_only_new_messages(r
         for first, end in (0, 5000), (5000, 6500), (6500, 6500):
             for start in range(first, end, 500):
                 source.publish(range(start, start + 500), size=100)
-            report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update")
+            report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update", "--yes")
             assert f" {end - first:,} messages moved" in " ".join(["", *report.split()])
             copy = open_channel(cluster, 1000)
             copy.consume("s", arguments={OFFSET: "first"})
@@ -115,8 +115,10 @@ def test_a_kill_loses_nothing_and_duplicates_at_most_one_window(tmp_path, victim
             time.sleep(0.1)
         report = cluster.segue("migrate", "--from", f"http://{api}", "--check")
         assert "queue 'quorum': is a quorum queue, and will have a single copy" in report
+        publisher.stopping.set()
+        publisher.join()
 
-        command = "migrate", "--from", f"http://{api}", "--follow"
+        command = "migrate", "--from", f"http://{api}", "--yes", "--rate", 20_000
         migration = cluster.spawn(*command)
         cluster.login = GUEST
         moved = eventually(lambda: sum(queue["messages"] for queue in cluster.get("queues")))
@@ -134,14 +136,11 @@ def test_a_kill_loses_nothing_and_duplicates_at_most_one_window(tmp_path, victim
             for name in "r1", "n1":
                 cluster.kill(name)
             cluster.start_all()
-        before = len(publisher.confirmed)
-        eventually(lambda: len(publisher.confirmed) > before + 1000)
-        publisher.stopping.set()
-        publisher.join()
+        if migration.wait(3 * TIMEOUT) != 0:
+            # RabbitMQ may have counted a queue as empty while it recovered. The exit code says so.
+            assert victim == "rabbitmq"
+            cluster.segue(*command)
         channel = Connection(address).channel()
-        eventually(lambda: not any(map(channel.ready, QUEUES)))
-        migration.send_signal(signal.SIGINT)
-        assert migration.wait(TIMEOUT) == 0
         assert not any(map(channel.ready, QUEUES))
 
         assert cluster.get("whoami", login=("app", "app"))["tags"] == ["monitoring"]

@@ -263,7 +263,7 @@ class Cluster:
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         process = self.spawn(*arguments, **pipes)
         output, errors = process.communicate(stdin, TIMEOUT)
-        assert process.returncode == code, errors
+        assert process.returncode == code, errors + output[-5000:]
         return output
 
     def close(self):

@@ -1,85 +1,26 @@
-"""`segue migrate` and `segue shovel`. A second Segue cluster is the source; tests/compat uses RabbitMQ."""
+"""`segue shovel`, and the parts of `segue migrate` that do not depend on consumers."""
 
+import contextlib
 import json
+import os
+import re
 import signal
+import socket
+import struct
 import subprocess
+import threading
+import time
+from pathlib import Path
 
 import pytest
 from pika import spec
 
-from amqp_client import Closed, Connection, properties
+from amqp_client import HEADER, Closed, Connection, frame, properties
 from cluster import BIN, TIMEOUT, eventually, make_certificate
 from identity_provider import EVERYTHING, Provider
-from ports import reserve_port
 from processes import pause_process
-
-LOGIN = ("admin", "p@ss")
-
-
-def amqp_url(cluster, listener="amqp"):
-    return f"{listener}://admin:p%40ss@{cluster.address(listener=listener)}/%2F"
-
-
-def api_url(cluster):
-    return f"http://admin:p%40ss@{cluster.address()}"
-
-
-def open_channel(cluster, **options):
-    return Connection(cluster.address(listener="amqp"), login=LOGIN, **options).channel()
-
-
-def fill(cluster, queue, bodies, **options):
-    channel = open_channel(cluster)
-    channel.call(spec.Confirm.Select())
-    for body in bodies:
-        channel.publish(queue, body, **options)
-    assert not channel.await_confirms(range(1, len(bodies) + 1))
-    channel.connection.close()
-
-
-def numbered(count):
-    return [b"%d" % number for number in range(count)]
-
-
-def drain(cluster, queue, **options):
-    channel = open_channel(cluster, **options)
-    count = channel.ready(queue)
-    channel.consume(queue, no_ack=True)
-    return [channel.receive() for _ in range(count)]
-
-
-def bodies_in(cluster, queue):
-    return [message.body for message in drain(cluster, queue)]
-
-
-def length(cluster, queue):
-    return cluster.get(f"queues/%2F/{queue}", login=LOGIN)["messages"]
-
-
-@pytest.fixture
-def make_broker(make_cluster):
-    """Returns a function that starts a cluster with an administrator and the queue "q"."""
-    password_hash = subprocess.check_output([BIN / "segue", "user", "hash"], input=LOGIN[1], text=True).strip()
-
-    def make(settings=None, **router):
-        router["amqp_listen"] = f"127.0.0.1:{reserve_port()}"  # stays the same after a restart
-        made = make_cluster(nodes=1, router=router, settings=settings)
-        made.api("PUT", "users/admin", {"password_hash": password_hash, "tags": "administrator,impersonator"})
-        made.login = LOGIN
-        made.api("PUT", "queues/%2F/q")
-        return made
-
-    return make
-
-
-@pytest.fixture
-def source(make_broker):
-    return make_broker()
-
-
-@pytest.fixture
-def target(make_broker):
-    return make_broker()
+from two_brokers import (LOGIN, amqp_url, api_url, bodies_in, drain, fill, length, make_broker, migrate,  # noqa: F401
+                         numbered, open_channel, source, target)
 
 
 def shovel(source, target, *options):
@@ -99,12 +40,15 @@ def test_messages_keep_their_order_route_and_properties(source, cluster):
     for number, encoded in enumerate(sent):
         channel.publish(f"key.{number}", b"x" * 300_000 * (number % 2), "amq.topic", encoded)
     eventually(lambda: channel.ready("work") == len(sent))
-    channel.send(spec.Basic.Reject(channel.get("work", no_ack=False).method.delivery_tag, requeue=False))
+    channel.call(spec.Basic.Qos(prefetch_count=1))
+    tag, first = channel.consume("work"), channel.receive()
+    channel.call(spec.Basic.Cancel(tag))
+    channel.send(spec.Basic.Reject(first.method.delivery_tag, requeue=False))
     eventually(lambda: channel.ready("dead") == 1)
 
     assert "nothing was changed" in cluster.segue("migrate", "--from", api_url(source), "--check")
     assert cluster.get("queues") == []
-    assert "10 messages moved, 0 counted as left" in cluster.segue("migrate", "--from", api_url(source))
+    assert "10 messages moved, 0 counted as left" in cluster.segue(*migrate(source))
 
     assert [channel.ready(queue) for queue in ("work", "audit", "dead")] == [0, 0, 0]
     audit = drain(cluster, "audit", vhost="a b")
@@ -123,7 +67,7 @@ def test_a_migration_publishes_with_the_operators_token(source, make_cluster):
         target.login = ("", provider.token(EVERYTHING + " segue.tag:administrator"))
         target.api("PUT", "users/admin", {"password": "differs from the source's", "tags": "administrator"})
         # The exit code reports that the existing user was kept.
-        assert "1 message moved" in target.segue("migrate", "--from", api_url(source), code=1)
+        assert "1 message moved" in target.segue(*migrate(source), code=1)
         provider.shutdown()
 
 
@@ -142,7 +86,7 @@ def test_a_refused_message_stays_at_the_source(source, make_broker):
     target = make_broker(settings={"limits": {"max_message_bytes": "1KiB"}})
     large = b"x" * 2000
     fill(source, "q", [b"1", large, b"2"])
-    report = target.segue("migrate", "--from", api_url(source), code=1)
+    report = target.segue(*migrate(source), code=1)
     assert "2 messages moved, 1 counted as left" in report and "2000" in report
     assert bodies_in(source, "q") == [large]
     assert list(dict.fromkeys(bodies_in(target, "q"))) == [b"1", b"2"]
@@ -218,69 +162,11 @@ def test_a_queue_that_is_empty_after_a_reconnect_gets_time_to_recover(source, ta
     assert [body for body in bodies_in(target, "q") if body != b"old"] == numbered(recovered)
 
 
-def test_follow_moves_new_messages_and_queues_and_names_clients(source, target, tmp_path):
-    application = open_channel(source, product="billing")
-    log = tmp_path / "log"
-    with open(log, "w") as errors:
-        process = target.spawn("migrate", "--from", api_url(source), "--follow", stderr=errors, stdout=subprocess.PIPE)
-    eventually(lambda: "client 'billing' of user 'admin' at 127.0.0.1" in log.read_text())
-    application.declare("new")
-    for queue in "q", "new":
-        application.publish(queue, b"late")
-    application.connection.close()
-    eventually(lambda: [queue["messages"] for queue in target.get("queues")] == [1, 1])
-    eventually(lambda: "no client is connected" in log.read_text())
-    process.send_signal(signal.SIGINT)
-    assert "2 messages moved" in process.communicate(timeout=TIMEOUT)[0] and process.returncode == 0
-
-
-def test_follow_imports_new_objects_but_no_temporary_queues(source, target):
-    target.spawn("migrate", "--from", api_url(source), "--follow")
-    eventually(lambda: source.get("consumers"))
-    subscriber = open_channel(source)
-    subscriber.declare("temporary", auto_delete=True)
-    subscriber.consume("temporary")
-    source.api("POST", "definitions", {
-        "vhosts": [{"name": "new"}], "queues": [{"name": "n", "vhost": "new"}],
-        "exchanges": [{"name": "x", "vhost": "/", "type": "fanout"}],
-        "bindings": [{"source": "x", "vhost": "/", "destination": "q", "destination_type": "queue", "routing_key": ""}]})
-    open_channel(source, vhost="new").publish("n", b"")
-    eventually(lambda: [binding for binding in target.get("bindings") if binding["source"] == "x"])
-    eventually(lambda: {queue["name"]: queue["messages"] for queue in target.get("queues")} == {"q": 0, "n": 1})
-
-
-@pytest.mark.parametrize("limit", ["expires", "max-length", "message-ttl"])
-def test_a_queue_that_discards_messages_is_left_to_its_consumers(source, target, limit):
-    source.api("PUT", "policies/%2F/p", {"pattern": "", "definition": {limit: 600_000}})
-    fill(source, "q", numbered(5))
-    consumer = open_channel(source)
-    consumer.call(spec.Basic.Qos(prefetch_count=1))
-    consumer.consume("q")
-    assert "has 1 consumer at the source" in target.segue("migrate", "--from", api_url(source), code=1)
-    assert length(target, "q") == 0
-    target.spawn("migrate", "--from", api_url(source), "--follow")
-    consumer.connection.close()
-    eventually(lambda: length(target, "q") == 5)
-
-    consumer = open_channel(source)
-    consumer.consume("q")
-    eventually(lambda: len(source.get("consumers")) == 1)
-    consumer.publish("q", b"late")
-    assert consumer.receive().body == b"late"
-
-
-def test_messages_that_a_consumer_holds_are_reported(source, target):
-    fill(source, "q", numbered(5))
-    consumer = open_channel(source)
-    consumer.consume("q")
-    assert "has 1 consumer at the source" in target.segue("migrate", "--from", api_url(source), code=1)
-
-
 def test_headers_that_fill_a_frame_stop_no_other_message(source, target):
     fill(source, "q", [b"1"])
     fill(source, "q", [b"large"], encoded=properties(headers={"h": "x" * 131_020}))
     fill(source, "q", [b"2"])
-    assert "do not fit" in target.segue("migrate", "--from", api_url(source), code=1)
+    assert "do not fit" in target.segue(*migrate(source), code=1)
     assert (bodies_in(source, "q"), bodies_in(target, "q")) == ([b"large"], [b"1", b"2"])
 
 
@@ -306,7 +192,7 @@ def test_tls_verifies_the_certificate(source, make_broker, tmp_path):
 def test_mistakes_are_refused(source, target):
     target.segue(*shovel(source, source), code=64)
     target.segue("migrate", "--from", amqp_url(source), code=64)
-    target.segue("migrate", "--from", api_url(target), code=1)
+    target.segue(*migrate(target), code=1)
     target.segue("migrate", "--from", api_url(source).replace("p%40ss", "wrong"), code=1)
     target.segue("shovel", "--from", amqp_url(source).replace("p%40ss", "wrong"), "-q", "q", "--to", amqp_url(target), code=1)
     assert "NOT_FOUND" in target.segue(*shovel(source, target, "--queue", "missing", "--once"), code=1)
@@ -320,7 +206,7 @@ def test_both_imports_report_what_will_differ(cluster):
         "parameters": [{"component": "shovel", "name": "s", "vhost": "shop", "value": {
             "src-uri": "amqp://", "src-queue": "it's", "dest-uri": ["amqps://ann:secret@b:5671/v?verify=verify_peer"],
             "dest-exchange": "x"}}]}
-    cluster.api("PUT", "exchanges/%2F/old", {"type": "direct"})
+    cluster.api("PUT", "exchanges/%2F/old", {"type": "direct", "durable": True})
     report = cluster.api("POST", "definitions?dry_run=true", document, 200).json
     notes = report["notes"]
     printed = cluster.segue("definitions", "import", "--dry-run", "--json", stdin=json.dumps(document), code=1)
@@ -337,3 +223,192 @@ def test_a_file_without_an_administrator_loads_beside_the_first_one(make_cluster
     monkeypatch.setenv("SEGUE_ADMIN_PASSWORD", "secret")
     cluster = make_cluster(nodes=1, settings={"definitions": [str(tmp_path / "rabbit.json")]})
     assert [user["name"] for user in cluster.get("users", login=("admin", "secret"))] == ["admin", "app"]
+
+
+def test_a_selection_leaves_everything_else_alone(source, cluster):
+    for vhost in "staging", "production":
+        source.api("PUT", f"vhosts/{vhost}")
+        source.api("PUT", f"users/{vhost}", {"password": "secret", "tags": ""})
+        source.api("PUT", f"permissions/{vhost}/{vhost}", dict.fromkeys(("configure", "write", "read"), ".*"))
+        channel = open_channel(source, vhost=vhost)
+        for queue in "billing.jobs", "prebilling.jobs":
+            channel.declare(queue)
+            channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+        channel.publish("", b"", "amq.fanout")
+        eventually(lambda: channel.ready("billing.jobs") == channel.ready("prebilling.jobs") == 1)
+    report = cluster.segue(*migrate(source, "--vhost", "staging", "--queue", "billing.*"))
+    assert "'prebilling.jobs' of virtual host 'staging': is not selected" in report and "1 message moved" in report
+    cluster.login = LOGIN
+    assert [(queue["vhost"], queue["name"]) for queue in cluster.get("queues")] == [("staging", "billing.jobs")]
+    assert [user["name"] for user in cluster.get("users")] == ["admin", "staging"]
+    assert sum(queue["messages"] for queue in source.get("queues")) == 3
+
+
+def test_the_default_virtual_host_selects_too(source, target):
+    source.api("PUT", "vhosts/staging")
+    fill(source, "q", [b"1"])
+    result = subprocess.run([BIN / "segue", *migrate(source), "-r", target.endpoint()],
+                            env={"SEGUE_VHOST": "staging"}, capture_output=True, timeout=TIMEOUT)
+    assert result.returncode == 0 and length(source, "q") == 1
+
+
+def test_no_option_is_ignored(source, target):
+    fill(source, "q", [b"1"])
+    check = "migrate", "--from", api_url(source), "--check"
+    for arguments in (migrate(source, "--json"), (*check, "--rate", 5), (*check, "--yes"),
+                      migrate(source, "--to", "amqp://127.0.0.1/staging"), migrate(source, "--to", api_url(source)),
+                      ("migrate", "--to", api_url(source), "--update")):
+        target.segue(*arguments, code=64)
+    for selection in ("--vhost", "missing"), ("--queue", "q", "--queue", "missing*"):
+        target.segue(*migrate(source, *selection), code=1)
+    assert length(source, "q") == 1
+
+
+@pytest.mark.parametrize("answer, left", [(None, 1), ("no", 1), ("yes", 0)])
+def test_the_plan_needs_consent(source, target, answer, left):
+    fill(source, "q", [b"1"])
+    terminal, keyboard = os.openpty()
+    os.write(terminal, f"{answer}\n".encode())
+    process = target.spawn("migrate", "--from", api_url(source), stdin=keyboard if answer else subprocess.DEVNULL,
+                           stdout=subprocess.PIPE)
+    plan = process.communicate(timeout=TIMEOUT)[0]
+    os.close(terminal), os.close(keyboard)
+    assert re.search(r"/ +q +1 +1 B +0 +move\n", plan)
+    assert process.returncode == length(source, "q") == left
+
+
+def test_the_check_names_backlogs_and_differences(source, target):
+    channel = open_channel(source)
+    channel.declare("retry", arguments={"x-message-ttl": 600_000})
+    channel.declare("strict", arguments={"x-queue-type": "quorum", "x-delivery-limit": 1})
+    channel.declare("log", arguments={"x-queue-type": "stream"})
+    channel.declare("mqtt-subscription-sensorqos1")
+    channel.declare("cache", exclusive=True)
+    channel.call(spec.Queue.Bind(queue="cache", exchange="amq.fanout"))
+    channel.consume("q")
+    fill(source, "retry", [b"123"] * 2)
+    report = json.loads(target.segue("migrate", "--from", api_url(source), "--check", "--json", code=1))
+    assert [(queue["name"], queue["messages"], queue["message_bytes"], queue["action"]) for queue in report["queues"]] == [
+        ("log", 0, 0, "copy"), ("q", 0, 0, "skip"), ("retry", 2, 6, "move"), ("strict", 0, 0, "move")]
+    differences = {note["object"]: note["text"] for note in report["differences"]}
+    for name, word in ("retry", "time to live"), ("strict", "delivery limit"), ("log", "offsets"), ("cache", "mirrored"):
+        assert word in differences[f"queue '{name}'"]
+    assert "request and reply" in differences
+    assert [note["object"] for note in report["notes"] if note["left_out"]] == ["queue 'mqtt-subscription-sensorqos1'"]
+    assert len(target.get("queues")) == 1
+
+
+def test_the_rate_covers_all_queues(source, target):
+    open_channel(source).declare("other")
+    for queue in "q", "other":
+        fill(source, queue, numbered(100))
+    started = time.monotonic()
+    assert "200 messages moved" in target.segue(*migrate(source, "--rate", 100))
+    assert time.monotonic() - started > 1.8
+
+
+@pytest.mark.parametrize("limit", [{"max-length": 30}, {"max-length-bytes": 300}])
+def test_the_last_step_respects_the_length_limit(source, target, limit):
+    target.api("PUT", "policies/%2F/p", {"pattern": "", "definition": limit})
+    sent = [b"%010d" % number for number in range(100)]
+    fill(target, "q", sent[:10])
+    fill(source, "q", sent[10:])
+    report = target.segue(*migrate(source), code=1)
+    assert "20 messages moved, 70 counted as left" in report and "no room" in report
+    assert bodies_in(target, "q") == sent[:30]
+    left = drain(source, "q")
+    assert [message.body for message in left] == sent[30:]
+    assert "max-length-bytes" in limit or not any(message.method.redelivered for message in left)
+
+
+def test_a_queue_without_a_leader_is_not_taken_for_empty(make_broker, target):
+    source = make_broker(nodes=2)
+    channel = open_channel(source)
+    name = next(name for name in map(str, range(100))
+                if channel.declare(name) and source.get(f"queues/%2F/{name}")["node"] == "n2")
+    fill(source, name, [b"1"])
+    source.kill("n2")
+    eventually(lambda: source.get(f"queues/%2F/{name}?allow_down=true")["state"] == "down")
+    assert re.search(rf"/ +{name} +0 +- ", target.segue(*migrate(source, "--queue", name), code=1))
+
+
+def test_messages_that_a_get_holds_are_left(source, target):
+    open_channel(source).declare("a", auto_delete=True)
+    fill(source, "a", [b"1"])
+    holder = open_channel(source)
+    assert holder.get("a", no_ack=False)
+    assert "1 counted as left" in target.segue(*migrate(source), code=1)
+
+
+@contextlib.contextmanager
+def corrupting_proxy(address, corrupt):
+    """Forwards AMQP connections, and passes the header of each delivery with 77 bytes through `corrupt`."""
+
+    def upstream(client, broker):
+        with contextlib.suppress(OSError):
+            while data := client.recv(65536):
+                broker.sendall(data)
+        with contextlib.suppress(OSError), broker:
+            broker.shutdown(socket.SHUT_RDWR)
+
+    def downstream(client, broker):
+        with contextlib.suppress(OSError), client, broker.makefile("rb") as frames:
+            while len(head := frames.read(7)) == 7:
+                kind, channel, size = struct.unpack(">BHI", head)
+                payload = frames.read(size + 1)[:-1]
+                marked = kind == HEADER and payload[4:12] == struct.pack(">Q", 77)
+                client.sendall(frame(kind, channel, corrupt(payload) if marked else payload))
+
+    def serve():
+        with contextlib.suppress(OSError):
+            while True:
+                pair = listener.accept()[0], socket.create_connection(("127.0.0.1", int(address.split(":")[1])))
+                for direction in upstream, downstream:
+                    threading.Thread(target=direction, args=pair, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        yield f"amqp://127.0.0.1:{listener.getsockname()[1]}"
+
+
+def with_header(payload, value):
+    table = b"\1h" + value
+    return payload[:12] + b"\x20\0" + struct.pack(">I", len(table)) + table
+
+
+def nested_arrays(levels):
+    return b"".join(b"A" + struct.pack(">I", 5 * (levels - 1 - level)) for level in range(levels))
+
+
+@pytest.mark.parametrize("corrupt, problem", [
+    (lambda payload: payload[:4] + struct.pack(">Q", 1 << 62) + payload[12:], "is larger than"),
+    (lambda payload: with_header(payload, b"S" + struct.pack(">I", 140_000) + bytes(140_000)), "do not fit"),
+    (lambda payload: with_header(payload, nested_arrays(32_000)), "do not fit"),
+    (lambda payload: with_header(payload, b"S" + struct.pack(">I", 1 << 20) + bytes(1 << 20)), "malformed or oversized"),
+    (lambda payload: with_header(payload, b"?"), "malformed or oversized"),
+], ids=["endless body", "large header", "nested header", "huge header", "unknown type"])
+def test_an_unreadable_message_is_delivered_once_and_stops_no_other_queue(source, target, corrupt, problem):
+    open_channel(source).declare("bad", arguments={"x-queue-type": "quorum", "x-delivery-limit": 1})
+    fill(source, "bad", [bytes(77)])
+    fill(source, "q", numbered(50))
+    with corrupting_proxy(source.address(listener="amqp"), corrupt) as url:
+        report = target.segue(*migrate(source, "--rabbitmq-amqp", url), code=1)
+    assert re.search(rf"/ +bad +0 +1 .*{problem}", report)
+    assert set(bodies_in(target, "q")) == set(numbered(50))
+    eventually(lambda: open_channel(source).ready("bad") == 1)
+
+
+def test_a_password_is_not_sent_in_clear_to_another_machine(source, make_broker):
+    # The address 127.1 reaches this machine, but does not look like it.
+    target = make_broker(host="127.0.0.1")
+    fill(source, "q", [b"1"])
+    remote = "--router", target.endpoint().replace("127.0.0.1", "127.1")
+    process = target.spawn(*migrate(source, *remote), stderr=subprocess.PIPE)
+    assert "clear text" in process.communicate(timeout=TIMEOUT)[1] and length(source, "q") == 1
+    assert "1 message moved" in target.segue(*migrate(source, *remote, "--to", f"amqp://{target.address(listener='amqp')}"))
+
+
+def test_passwords_are_hidden_from_the_process_list(source, target):
+    process = target.spawn(*shovel(source, target))
+    eventually(lambda: source.get("consumers"))
+    assert "p%40ss" not in Path(f"/proc/{process.pid}/cmdline").read_text()

@@ -1,391 +1,325 @@
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
-#include <map>
 
-#include "client/cli/admin/definitions_import.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/connection/session.h"
-#include "client/cli/shovel/rabbitmq_cluster.h"
-#include "client/cli/shovel/shovel_group.h"
+#include "client/cli/migration/migration.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "client/cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/catalog/catalog_state.h"
+#include "common/config/config_values.h"
 #include "common/definitions/import_notes.h"
-#include "common/protocol/rabbitmq_names.h"
 #include "common/rules/queue_arguments.h"
-#include "common/rules/queue_policies.h"
 
 namespace segue::cli {
 
 namespace {
 
-constexpr const char* kMigrateConnectionName = "segue migrate";
-// The queues of a virtual host share this many unacknowledged messages, within the limits below.
-constexpr std::size_t kWindowPerVhost = 20'000;
-constexpr std::size_t kMinQueueWindow = 100;
-constexpr std::size_t kMaxQueueWindow = 1000;
-constexpr int kSecondsPerFollowPoll = 5;
-
 /// Returns the AMQP listener of the router that sent `cluster`, without a login. Prefers TLS.
-Result<BrokerUrl> router_amqp_url(const v1::ClusterStatusOk& cluster, const std::string& endpoint) {
+Result<BrokerUrl> router_amqp_url(const v1::ClusterStatusOk& cluster, const std::string& endpoint,
+                                  const char* option) {
   const auto router = std::ranges::find_if(cluster.routers(), &v1::RouterDescription::self);
-  for (const char* protocol : {"amqp/ssl", "amqp"}) {
+  for (const std::string_view protocol : {"amqp/ssl", "amqp"}) {
     if (router == cluster.routers().end()) break;
     const auto listener = std::ranges::find(router->listeners(), protocol, &v1::Listener::protocol);
     if (listener == router->listeners().end()) continue;
     // Use the host by which this command reached the router, which a certificate may name.
     const std::string host =
         endpoint.starts_with("tcp://") ? endpoint.substr(6, endpoint.rfind(':') - 6) : "localhost";
-    return BrokerUrl::parse(
-        fmt::format("{}://{}:{}", protocol == std::string_view("amqp") ? "amqp" : "amqps", host,
-                    listener->port()),
-        BrokerUrl::Protocol::kAmqp, "SEGUE_TO_PASSWORD");
+    const std::string url =
+        fmt::format("{}://{}:{}", protocol == "amqp" ? "amqp" : "amqps", host, listener->port());
+    if (protocol != "amqp" || is_local_endpoint(endpoint))
+      return BrokerUrl::parse(url, BrokerUrl::Protocol::kAmqp, "SEGUE_PASSWORD");
+    return usage_error(fmt::format(
+        "the router's AMQP listener has no TLS, so a password would cross the network in clear "
+        "text; set routers[].amqps_listen, or accept that with --{} {}",
+        option, url));
   }
-  return usage_error(
-      "the router has no AMQP listener; set routers[].amqp_listen, or specify one with --to");
+  return usage_error(fmt::format(
+      "the router has no AMQP listener; set routers[].amqp_listen, or specify one with --{}",
+      option));
 }
 
-/// Returns true if taking the queue's messages could harm its consumers at the source. Segue might
-/// discard the messages before a consumer arrives, or the consumers need all of them.
-bool must_yield(const v1::QueueDefinition& queue, const Policies& policies) {
-  if (is_stream(queue)) return false;
-  Policies::Matches matches;
-  policies.match(policy_target(queue), queue.vhost(), queue.name(), matches);
-  const auto has = [&](const QueueArgument& argument) {
-    const std::string key(argument.name.substr(2));  // a policy's key has no "x-"
-    return value_of(queue, argument) != nullptr ||
-           std::ranges::any_of(matches.policies, [&](const Policies::Shared& policy) {
-             return policy->definition().contains(key);
-           });
-  };
-  return queue.auto_delete() || is_set(queue, kSingleActiveConsumer) || has(kExpires) ||
-         has(kMessageTtl) || has(kMaxLength) || has(kMaxLengthBytes);
-}
-
-/// Returns the offset in RabbitMQ's stream at which to continue its copy. Each copied message keeps
-/// its offset in a header, which only browsing shows.
-client::Result<std::int64_t> resume_offset(client::Admin& admin, const std::string& name) {
-  constexpr std::uint64_t kStep = 1000;
-  const auto queue = admin.queue_status(name);
-  if (!queue) return queue.error();
-  if (!queue->stream)
-    return client::Error{client::ErrorCode::kShardUnavailable, name,
-                         "it is unavailable in Segue, or is not a stream there"};
-  std::int64_t next = 0;
-  for (std::uint64_t end = queue->stream->next_offset;
-       next == 0 && end > queue->stream->first_offset;) {
-    const std::uint64_t begin = end - std::min(end, kStep);
-    for (std::uint64_t after = begin; after < end;) {
-      const auto page = admin.browse(name, after);
-      if (!page) return page.error();
-      for (const client::Message& message : page->messages) {
-        const client::Table& headers = message.header.properties.headers;
-        const auto header = headers.find(std::string(kStreamOffset));
-        const auto* const offset =
-            header == headers.end() ? nullptr : header->second.as<std::int64_t>();
-        if (offset != nullptr && *offset < INT64_MAX) next = std::max(next, *offset + 1);
-      }
-      after = page->more ? page->through : end;
-    }
-    end = begin;
+/// Returns an error for a part of the selection that matches nothing, which is probably a typo.
+Status check_selection(const Selection& selection, const BrokerView& source) {
+  for (const std::string& vhost : selection.vhosts) {
+    if (!source.topology.vhosts.contains(vhost))
+      return usage_error("--vhost: the source has no virtual host " + in_quotes(vhost));
   }
-  return next;
-}
-
-/// Removes the selected queues and their bindings.
-template <typename Selects>
-void remove_queues(Definitions& definitions, const Selects& selects) {
-  std::erase_if(definitions.queues,
-                [&](const auto& queue) { return selects(queue.first, queue.second); });
-  std::erase_if(definitions.bindings, [&](const v1::BindingDefinition& binding) {
-    return !binding.queue().empty() &&
-           !definitions.queues.contains({binding.vhost(), binding.queue()});
-  });
-}
-
-/// Removes the objects and notes that `seen` lists, and adds the others to `seen`.
-void keep_unseen(ReadDefinitions& document, std::set<std::string>& seen) {
-  const auto keep = [&](const char* kind, auto& objects) {
-    std::erase_if(objects, [&](const auto& object) {
-      return !seen.insert(fmt::format("{} {}", kind, object.first)).second;
-    });
-  };
-  Definitions& all = document.definitions;
-  keep("vhost", all.vhosts);
-  keep("exchange", all.exchanges);
-  keep("queue", all.queues);
-  keep("policy", all.policies);
-  keep("operator policy", all.operator_policies);
-  keep("user", all.users);
-  keep("permission", all.permissions);
-  // Unlike the wire format, the text format sorts the arguments.
-  std::erase_if(all.bindings,
-                [&](const auto& binding) { return !seen.insert(binding.DebugString()).second; });
-  std::erase_if(document.notes, [&](const DefinitionNote& note) {
-    return !seen.insert(note.object + note.text).second;
-  });
+  for (const std::string& pattern : selection.queue_patterns) {
+    const Selection one{{}, {pattern}};
+    if (std::ranges::none_of(source.queues,
+                             [&](auto& queue) { return one.has_queue(queue.first); }))
+      return usage_error("--queue: no queue at the source matches " + in_quotes(pattern));
+  }
+  return {};
 }
 
 class Migrate final : public SessionCommand {
  public:
-  Status check(const OptionTable& options) override {
-    if (!options.given("from"))
-      return usage_error("specify RabbitMQ's management API with --from URL");
-    const auto parse = [](const char* option, const std::string& text, BrokerUrl::Protocol protocol,
-                          const char* variable, std::optional<BrokerUrl>& url) {
-      const Result<BrokerUrl> parsed = BrokerUrl::parse(text, protocol, variable);
-      if (parsed) url = *parsed;
-      return parsed ? Status()
-                    : usage_error(fmt::format("--{}: {}", option, parsed.status().message()));
-    };
+  Status check(const OptionTable& /*options*/) override {
+    options_.to_rabbitmq = to_.starts_with("http");
+    if (from_.starts_with("http") == options_.to_rabbitmq) {
+      return usage_error(
+          "specify RabbitMQ's management API with either --from URL or --to URL, such as "
+          "http://USER@HOST:15672");
+    }
+    if (json_ && !check_) return usage_error("--json needs --check");
+    if (update_ && options_.to_rabbitmq)
+      return usage_error("--update works only towards Segue; RabbitMQ's objects are never changed");
+    const char* const rabbitmq_option = options_.to_rabbitmq ? "to" : "from";
     using enum BrokerUrl::Protocol;
-    SEGUE_RETURN_IF_ERROR(parse("from", from_, kHttp, "SEGUE_FROM_PASSWORD", api_));
-    if (options.given("from-amqp"))
-      SEGUE_RETURN_IF_ERROR(parse("from-amqp", from_amqp_, kAmqp, "SEGUE_FROM_PASSWORD", source_));
-    return options.given("to") ? parse("to", to_, kAmqp, "SEGUE_TO_PASSWORD", destination_)
-                               : Status();
+    SEGUE_RETURN_IF_ERROR(parse(rabbitmq_option, options_.to_rabbitmq ? to_ : from_, kHttp, api_));
+    SEGUE_RETURN_IF_ERROR(parse("rabbitmq-amqp", rabbitmq_amqp_text_, kAmqp, rabbitmq_amqp_));
+    return parse(segue_option(), options_.to_rabbitmq ? from_ : to_, kAmqp, segue_amqp_);
+  }
+
+  int run(Console& console) override {
+    int exit_code = kExitOk;
+    if (!session_options_.address(console, login_, exit_code)) return exit_code;
+    // A default virtual host from the environment or the configuration file selects too.
+    if (vhosts_.empty() && !login_.vhost.empty()) vhosts_ = {login_.vhost};
+    options_.selection.vhosts = {vhosts_.begin(), vhosts_.end()};
+    session_options_.vhost = "/";
+    session_options_.password = login_.password;
+    if (session_options_.password_file == "-") session_options_.password_file.clear();
+    if (login_.password.empty() && login_.user.empty()) {
+      // A cluster without users accepts any login, and gets this user with the import.
+      login_.user = api_->user;
+      login_.password = api_->password;
+      const bool is_private =
+          !login_.router_key_file.empty() || std::ranges::all_of(login_.routers, is_local_endpoint);
+      if (is_private || (segue_amqp_ && !segue_amqp_->tls)) {
+        session_options_.user = login_.user;
+        session_options_.password = login_.password;
+      }
+    }
+    return SessionCommand::run(console);
   }
 
  protected:
   void declare_options(OptionTable& options) override {
     options.text(from_, {"from", 0, "URL",
-                         "RabbitMQ's management API, as http[s]://USER:PASSWORD@HOST:15672"});
-    options.flag(check_, {"check", 0, "", "only list what would behave differently in Segue"});
-    options.flag(follow_, {"follow", 'f', "",
-                           "keep moving new messages until interrupted, and list the clients that "
-                           "are still on RabbitMQ"});
-    options.exclusive("check", "follow");
+                         "RabbitMQ's management API, as http[s]://USER@HOST:15672; when going "
+                         "back, Segue's AMQP URL (default: the listener of the router)"});
+    options.text(to_, {"to", 0, "URL",
+                       "Segue's AMQP URL (default: the listener of the router); to go back, "
+                       "RabbitMQ's management API"});
+    options.list(vhosts_, {"vhost", 0, "NAME",
+                           "migrate only this virtual host; repeatable (default: SEGUE_VHOST, the "
+                           "configuration file, or all)"});
+    options.list(options_.selection.queue_patterns,
+                 {"queue", 'q', "PATTERN",
+                  "migrate only the queues that match, such as 'billing.*', where * stands for any "
+                  "text; repeatable"});
+    options.flag(check_, {"check", 0, "", "only list the backlogs, and what would differ"});
+    options.flag(json_, {"json", 0, "", "print the result of --check as JSON"});
+    options.flag(options_.follows,
+                 {"follow", 'f', "",
+                  "until interrupted, move messages to the consumers that have been switched"});
+    options.number(options_.rate, {"rate", 0, "N", "move at most N messages per second in total"},
+                   1, 10'000'000);
+    options.flag(yes_, {"yes", 0, "", "do not ask before the first change"});
     options.flag(update_,
                  {"update", 0, "",
                   "update objects that already exist with other settings, including passwords"});
-    options.text(from_amqp_, {"from-amqp", 0, "URL",
-                              "RabbitMQ's AMQP URL (default: the listener that its API reports)"});
-    options.text(to_, {"to", 0, "URL", "Segue's AMQP URL (default: the listener of the router)"});
+    options.text(rabbitmq_amqp_text_,
+                 {"rabbitmq-amqp", 0, "URL",
+                  "RabbitMQ's AMQP URL (default: the listener that its API reports)"});
+    options.alias("rabbitmq-amqp", "from-amqp");
+    for (const char* option : {"follow", "rate", "yes"}) options.exclusive(option, "check");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const RabbitMqCluster rabbitmq(*api_);
-    VhostSessions sessions(console, session_options_, connection, stalls_);
     const auto cluster = cluster_status(connection.admin());
     if (!cluster) return report(console, "read the cluster's status", cluster.error());
-    auto document = read_source(rabbitmq, *cluster, sessions.home());
-    if (!document) return failed(console, document.status());
-    const auto clients = rabbitmq.clients(kMigrateConnectionName);
-    if (!clients) return failed(console, clients.status());
-    int exit_code = kExitOk;
-    if (!check_ && !find_listeners(console, rabbitmq, *cluster, exit_code)) return exit_code;
-
-    for (DefinitionNote& note : client_notes(*clients, document->definitions))
-      document->notes.push_back(std::move(note));
-    ShovelGroup group(console);
-    if (!take_over(console, sessions, *std::move(document), group, exit_code)) return exit_code;
-    if (check_) return is_complete_ ? kExitOk : kExitRefused;
-
-    int seconds = 0;
-    const auto follow = [&] {
-      if (seconds++ % kSecondsPerFollowPoll != 0) return;
-      list_clients(console, rabbitmq);
-      // The shovels report an unreachable RabbitMQ, and the next poll repeats a failed import.
-      if (auto current = read_source(rabbitmq, *cluster, sessions.home()))
-        take_over(console, sessions, *std::move(current), group, exit_code);
-    };
-    group.wait(follow_ ? std::function<void()>(follow) : nullptr);
-    exit_code = group.print_results(/*must_be_unused=*/true);
-    if (console.stop_requested() && !follow_) return kExitInterrupted;
-    return exit_code == kExitOk && !is_complete_ ? kExitRefused : exit_code;
+    options_.segue_status = *cluster;
+    VhostSessions sessions(console, session_options_, connection, stalls_);
+    const Result<int> exit_code = migrate(console, sessions);
+    if (exit_code) return *exit_code;
+    const Code code = exit_code.status().code();
+    return fail(console, exit_code.status().message(),
+                console.stop_requested() && !options_.follows ? kExitInterrupted
+                : code == Code::kIoError                      ? kExitUnavailable
+                                                              : kExitRefused);
   }
 
  private:
-  static int failed(Console& console, const Status& error) {
-    return fail(console, error.message(),
-                error.code() == Code::kIoError ? kExitUnavailable : kExitRefused);
+  const char* segue_option() const { return options_.to_rabbitmq ? "from" : "to"; }
+
+  Status parse(std::string_view option, const std::string& text, BrokerUrl::Protocol protocol,
+               std::optional<BrokerUrl>& url) const {
+    if (text.empty()) return {};
+    const bool is_source = option == "from" || (option != "to" && !options_.to_rabbitmq);
+    const Result<BrokerUrl> parsed =
+        BrokerUrl::parse(text, protocol, is_source ? "SEGUE_FROM_PASSWORD" : "SEGUE_TO_PASSWORD");
+    if (!parsed) return usage_error(fmt::format("--{}: {}", option, parsed.status().message()));
+    if (protocol == BrokerUrl::Protocol::kAmqp && parsed->path != "/")
+      return usage_error(
+          fmt::format("--{}: select virtual hosts with --vhost, not in the URL", option));
+    url = *parsed;
+    return {};
   }
 
-  /// Sets `source_` and `destination_`. On failure, prints the error and sets `exit_code`.
-  bool find_listeners(Console& console, const RabbitMqCluster& rabbitmq,
-                      const v1::ClusterStatusOk& cluster, int& exit_code) {
-    client::ConnectionOptions own;
-    if (!session_options_.address(console, own, exit_code)) return false;
-    const Result<BrokerUrl> source = source_ ? *source_ : rabbitmq.amqp_url();
-    Result<BrokerUrl> destination =
-        destination_ ? *destination_ : router_amqp_url(cluster, own.routers.front());
-    if (destination && !destination_) {
-      // A cluster without users needs no login until the import, which creates the user of --from.
-      destination->user = own.password.empty() ? api_->user : own.user;
-      destination->password = own.password.empty() ? api_->password : own.password;
-    }
-    Status status = source ? destination.status() : source.status();
-    if (status && source->authority() == destination->authority())
-      status = usage_error("--from names this cluster; specify RabbitMQ");
-    if (!status) {
-      exit_code = failed(console, status);
-      return false;
-    }
-    source_ = *source;
-    destination_ = *destination;
-    return true;
-  }
-
-  /// Returns RabbitMQ's definitions, without the temporary queues of its subscribers. They declare
-  /// their own in Segue, where a copy would collect messages forever.
-  Result<ReadDefinitions> read_source(const RabbitMqCluster& rabbitmq,
-                                      const v1::ClusterStatusOk& cluster, const std::string& home) {
-    Result<ReadDefinitions> document = rabbitmq.definitions(home);
-    const auto consumed = document ? rabbitmq.consumed_queues() : document.status();
-    if (!consumed) return consumed.status();
-    const std::set<Definitions::Key> was_idle = std::exchange(idle_queues_, {});
-    remove_queues(document->definitions, [&](const auto& key, const v1::QueueDefinition& queue) {
-      if (!queue.auto_delete()) return false;
-      if (consumed->contains(key)) {
-        document->notes.push_back({false,
-                                   fmt::format("queue {} of virtual host {}", in_quotes(key.second),
-                                               in_quotes(key.first)),
-                                   "is auto-delete and in use, so its consumers empty it, and "
-                                   "declare it again in Segue"});
-        return true;
-      }
-      idle_queues_.insert(key);
-      // RabbitMQ reports the consumer of a new queue only after some seconds.
-      return !seen_.empty() && !was_idle.contains(key);
-    });
-    add_behavior_notes(*document, cluster, home);
-    return document;
-  }
-
-  /// Imports the objects that no earlier call has seen, and starts to move their messages. An
-  /// operator may have deleted the others from Segue since. Returns false after a fatal error.
-  bool take_over(Console& console, VhostSessions& sessions, ReadDefinitions document,
-                 ShovelGroup& group, int& exit_code) {
-    const CatalogState rules =
-        catalog_of({.policies = document.definitions.policies,
-                    .operator_policies = document.definitions.operator_policies});
-    std::set<std::string> seen = seen_;
-    keep_unseen(document, seen);
-    print_notes(console, document.notes);
-    console.flush();
-    is_complete_ &= std::ranges::none_of(document.notes, &DefinitionNote::left_out);
-    Definitions& added = document.definitions;
-    const bool is_new = seen_.empty() || !objects_of(added, sessions.home()).empty();
-    if (is_new && !import(console, sessions, added, exit_code)) return false;
-    seen_ = std::move(seen);
-    return check_ || start_shovels(console, sessions, group, added, rules.policies(), exit_code);
-  }
-
-  /// Creates the missing objects, or with --check predicts that. Removes the queues that could not
-  /// be created from `wanted`. Returns false after a fatal error.
-  bool import(Console& console, VhostSessions& sessions, Definitions& wanted, int& exit_code) {
-    const auto current = current_definitions(console, sessions, wanted, exit_code);
-    if (!current) return false;
-    const auto print_refusal = [&](const std::string& object, const std::string& why) {
-      console.write(fmt::format("refused   {}: {}\n", object, printable(why)));
+  /// Sets the AMQP URLs in `options_`. One without a user gets the broker's other login.
+  Status find_listeners(Console& console, const RabbitMqCluster::Overview& overview) {
+    SEGUE_ASSIGN_OR_RETURN(rabbitmq, rabbitmq_amqp_ ? *rabbitmq_amqp_ : overview.amqp);
+    SEGUE_ASSIGN_OR_RETURN(segue, segue_amqp_
+                                      ? *segue_amqp_
+                                      : router_amqp_url(options_.segue_status,
+                                                        login_.routers.front(), segue_option()));
+    if (!rabbitmq.names_user)
+      std::tie(rabbitmq.user, rabbitmq.password) = std::tie(api_->user, api_->password);
+    if (!segue.names_user)
+      std::tie(segue.user, segue.password) = std::tie(login_.user, login_.password);
+    const auto host_of = [](const BrokerUrl& url) {
+      return is_local_endpoint("tcp://" + url.authority()) ? "localhost" : url.host;
     };
-    const ImportOutcome outcome =
-        import_definitions(console, sessions, wanted, *current, {update_, check_, print_refusal});
-    is_complete_ &= outcome.refusals.empty();
-    const std::map<std::string, std::string> refused(outcome.refusals.begin(),
-                                                     outcome.refusals.end());
-    for (const DefinedObject& object : objects_of({.queues = wanted.queues}, sessions.home())) {
-      const Definitions::Key key(object.vhost, object.operation.declare_queue().queue().name());
-      if (refused.contains(object.text) && !current->queues.contains(key)) wanted.queues.erase(key);
-    }
-    console.write(fmt::format(
-        "definitions: {} {}, {} equal, {} refused{}\n", grouped(outcome.created + outcome.changed),
-        check_ ? "to create" : "created", grouped(outcome.equal), grouped(outcome.refusals.size()),
-        check_ ? "; nothing was changed" : ""));
-    console.flush();
-    if (!check_ && current->users.empty() && !wanted.users.empty() && outcome.not_done == 0) {
-      console.note(
-          "segue: the cluster now has RabbitMQ's users; set SEGUE_USER and SEGUE_PASSWORD for "
-          "further commands");
-    }
-    exit_code =
-        outcome.failure
-            ? report(console, "import the definitions", *outcome.failure)
-            : outcome.exit_code.value_or(console.stop_requested() ? kExitInterrupted : kExitOk);
-    return exit_code == kExitOk;
+    if (rabbitmq.port == segue.port && host_of(rabbitmq) == host_of(segue))
+      return usage_error("the management API belongs to this cluster; specify RabbitMQ's");
+    if (!segue_amqp_ && !segue.tls && !login_.router_key_file.empty())
+      console.note("segue: warning: the router's AMQP listener on this machine has no TLS");
+    options_.source = options_.to_rabbitmq ? segue : rabbitmq;
+    options_.destination = options_.to_rabbitmq ? rabbitmq : segue;
+    return {};
   }
 
-  /// Returns false after a fatal error.
-  bool start_shovels(Console& console, VhostSessions& sessions, ShovelGroup& group,
-                     const Definitions& definitions, const Policies& policies, int& exit_code) {
-    std::map<std::string, std::vector<ShovelRoute>> routes;  // by virtual host
-    for (const auto& [key, queue] : definitions.queues) {
-      routes[key.first].push_back({key.second,
-                                   {"", key.second, /*keeps_route=*/true},
-                                   /*pulls=*/queue.auto_delete(),
-                                   must_yield(queue, policies)});
-      if (!is_stream(queue)) continue;
-      client::Connection* const connection = sessions.in(key.first, exit_code);
-      if (connection == nullptr) return false;
-      const auto offset = resume_offset(connection->admin(), key.second);
-      if (offset) {
-        routes[key.first].back().offset = *offset;
-      } else {
-        exit_code = report(console, "copy stream " + in_quotes(key.second), offset.error());
-        return false;
-      }
+  Result<int> migrate(Console& console, VhostSessions& sessions) {
+    RabbitMqCluster rabbitmq(console, *api_);
+    SegueCluster segue(console, sessions, update_);
+    SEGUE_ASSIGN_OR_RETURN(overview, rabbitmq.overview());
+    options_.rabbitmq_name = overview.name;
+    const Status listeners = find_listeners(console, overview);
+    if (!listeners && !check_) return listeners;
+    Migration migration(console, rabbitmq, segue, options_);
+    SEGUE_ASSIGN_OR_RETURN(
+        source, listeners && !yes_ ? migration.read_current_source() : migration.read_source());
+    SEGUE_RETURN_IF_ERROR(check_selection(options_.selection, source));
+
+    std::vector<DefinitionNote>& notes = source.document.notes;
+    std::vector<DefinitionNote> differences = find_differences(source, options_.to_rabbitmq);
+    if (!listeners) notes.push_back({true, "all messages", listeners.message()});
+    if (!options_.to_rabbitmq) {
+      SEGUE_ASSIGN_OR_RETURN(clients, rabbitmq.clients(options_.selection));
+      std::ranges::move(client_notes(clients, source.topology), std::back_inserter(notes));
+      std::ranges::move(overview.protocol_notes, std::back_inserter(differences));
     }
-    for (const auto& [vhost, queues] : routes) {
-      const std::size_t window =
-          std::clamp(kWindowPerVhost / queues.size(), kMinQueueWindow, kMaxQueueWindow);
-      Shovel::Options options{*source_,
-                              *destination_,
-                              kMigrateConnectionName,
-                              queues,
-                              static_cast<std::uint16_t>(window),
-                              /*once=*/!follow_};
-      options.source.path = options.destination.path = vhost;
-      group.start(std::move(options));
+    Imported predicted;
+    if (!yes_) {
+      SEGUE_ASSIGN_OR_RETURN(
+          trial, migration.destination().import(source.document.definitions, /*dry_run=*/true));
+      predicted = std::move(trial);
+      std::ranges::move(std::exchange(predicted.notes, {}), std::back_inserter(notes));
     }
-    return true;
+    const int check_code =
+        predicted.refusals.empty() && std::ranges::none_of(notes, &DefinitionNote::left_out)
+            ? kExitOk
+            : kExitRefused;
+    if (json_) {
+      console.write(plan_json(source, differences, predicted));
+      return check_code;
+    }
+    migration.print_new(notes);
+    for (const DefinitionNote& note : differences)
+      console.write(fmt::format("differs   {}: {}\n", note.object, note.text));
+    if (!yes_) {
+      console.write(plan_table(source));
+      migration.print_import(predicted, /*dry_run=*/true);
+    }
+    if (check_) {
+      console.write("nothing was changed\n");
+      return check_code;
+    }
+    if (yes_ || console.confirm("carry out this plan")) return migration.run();
+    return console.stop_requested() ? kExitInterrupted : kExitRefused;
   }
 
-  /// Prints RabbitMQ's clients if they have changed. The shovels report an unreachable RabbitMQ.
-  void list_clients(Console& console, const RabbitMqCluster& rabbitmq) {
-    const auto clients = rabbitmq.clients(kMigrateConnectionName);
-    if (!clients || std::exchange(listed_clients_, *clients) == *clients) return;
-    console.note(
-        clients->empty()
-            ? "segue: no client is connected to RabbitMQ; press Ctrl-C when none will return"
-            : "segue: still on RabbitMQ:");
-    for (const RabbitMqCluster::Client& client : *clients) console.note("  " + client.label);
+  /// Calls visit(key, state, action, reason) for each selected queue.
+  template <typename Visit>
+  void each_action(const BrokerView& source, const Visit& visit) const {
+    auto obstacles = find_obstacles(source);
+    if (options_.follows) obstacles.clear();
+    for (const auto& [key, queue] : source.document.definitions.queues) {
+      const char* const action = obstacles.contains(key) ? "skip"
+                                 : is_stream(queue)      ? "copy"
+                                 : options_.follows      ? "follow its consumers"
+                                                         : "move";
+      visit(key, source.state(key), std::string(action), obstacles[key]);
+    }
+  }
+
+  std::string plan_table(const BrokerView& source) const {
+    constexpr auto kRight = Table::Align::kRight;
+    Table table({{"VHOST"},
+                 {"QUEUE"},
+                 {"MESSAGES", kRight},
+                 {"BYTES", kRight},
+                 {"CONSUMERS", kRight},
+                 {check_ ? "WITHOUT --follow" : "PLAN"}});
+    each_action(source, [&](const auto& key, const QueueState& state, auto action, auto reason) {
+      table.add({key.first, key.second, state.messages ? grouped(*state.messages) : "-",
+                 human_bytes(state.bytes), grouped(state.consumers),
+                 reason.empty() ? action : action + ": " + reason});
+    });
+    return table.text();
+  }
+
+  std::string plan_json(const BrokerView& source, const std::vector<DefinitionNote>& differences,
+                        const Imported& predicted) const {
+    JsonWriter json;
+    json.begin_object().key("queues").begin_array();
+    each_action(source, [&](const auto& key, const QueueState& state, auto action, auto reason) {
+      json.begin_object().field("vhost", key.first).field("name", key.second).key("messages");
+      state.messages ? json.value(*state.messages) : json.null();
+      json.field("message_bytes", state.bytes).field("consumers", state.consumers);
+      json.field("action", action).field("reason", reason).end_object();
+    });
+    json.end_array().key("differences").begin_array();
+    for (const DefinitionNote& note : differences)
+      json.begin_object().field("object", note.object).field("text", note.text).end_object();
+    json.end_array().key("refusals").begin_array();
+    for (const auto& [object, reason] : predicted.refusals)
+      json.begin_object().field("object", object).field("reason", reason).end_object();
+    write_notes(json.end_array(), source.document);
+    json.field("to_create", std::uint64_t{predicted.created});
+    return json.end_object().take() + "\n";
   }
 
   std::string from_;
-  std::string from_amqp_;
   std::string to_;
+  std::string rabbitmq_amqp_text_;
+  std::vector<std::string> vhosts_;
   bool check_ = false;
-  bool follow_ = false;
+  bool json_ = false;
+  bool yes_ = false;
   bool update_ = false;
   std::optional<BrokerUrl> api_;
-  std::optional<BrokerUrl> source_;
-  std::optional<BrokerUrl> destination_;
-  bool is_complete_ = true;     // no object or client is left out or refused
-  std::set<std::string> seen_;  // see keep_unseen()
-  /// The auto-delete queues that had no consumer at the last poll.
-  std::set<Definitions::Key> idle_queues_;
-  std::optional<std::set<RabbitMqCluster::Client>> listed_clients_;
+  std::optional<BrokerUrl> rabbitmq_amqp_;
+  std::optional<BrokerUrl> segue_amqp_;
+  client::ConnectionOptions login_;  // Segue's routers and credentials
+  Migration::Options options_;
 };
 
 }  // namespace
 
 CommandEntry migrate_command() {
   return {
-      "migrate", "import the definitions and messages of a running RabbitMQ",
-      "Imports all virtual hosts, users and other definitions, and then moves each queue's "
-      "messages into the queue of the same name. They keep their order, exchange, routing key and "
-      "properties. A message is removed from RabbitMQ only after Segue has confirmed it. Run the "
-      "command again to continue after an interruption.\n\n"
-      "Both users must be administrators, and RabbitMQ's user needs read permission in every "
-      "virtual host. A URL without a password takes it from SEGUE_FROM_PASSWORD or "
-      "SEGUE_TO_PASSWORD. Exits with 1 if an object, a client or a message is left out, or if a "
-      "queue still has consumers on RabbitMQ.\n\n"
+      "migrate", "move definitions and messages from RabbitMQ, or back",
+      "Creates the missing definitions at the destination, and moves each queue's messages into "
+      "the queue of the same name. A message is removed from the source only after the "
+      "destination has confirmed it. Shows its plan and asks first.\n\n"
+      "With --follow, it takes messages from a queue only while that has a consumer at the "
+      "destination and none at the source. A run in each direction can be active at once. A run "
+      "without --follow is the last step. It moves the remaining messages, but skips a queue that "
+      "has a consumer at the source, or whose dead letters can reach one.\n\n"
+      "Both users must be administrators. A URL without a password takes it from "
+      "SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. Exits with 0 only if nothing selected is left.\n\n"
       "Examples:\n"
-      "  segue migrate --from http://admin@rabbit:15672 --check\n"
-      "  segue migrate --from http://admin@rabbit:15672 --follow\n",
+      "  segue migrate --from http://admin@rabbit:15672 --vhost shop --check\n"
+      "  segue migrate --from http://admin@rabbit:15672 --vhost shop --follow\n"
+      "  segue migrate --to http://admin@rabbit:15672 --vhost shop --follow\n"
+      "  segue migrate --from http://admin@rabbit:15672 --vhost shop --queue 'billing.*'\n",
       make_command<Migrate>};
 }
 

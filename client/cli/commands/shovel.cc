@@ -60,8 +60,8 @@ class ShovelCommand final : public Command {
     if (!source) return usage_error("--from: " + source.status().message());
     const auto destination = BrokerUrl::parse(to_, BrokerUrl::Protocol::kAmqp, "SEGUE_TO_PASSWORD");
     if (!destination) return usage_error("--to: " + destination.status().message());
-    shovel_ = {*source, *destination, "segue shovel", {}, static_cast<std::uint16_t>(window_),
-               once_};
+    shovel_ = {
+        .source = *source, .destination = *destination, .name = "segue shovel", .once = once_};
     for (const std::string& queue : queues_) {
       const AmqpTarget target = to_queue ? AmqpTarget{"", to_queue_.value_or(queue), keep_route_}
                                          : AmqpTarget{to_exchange_, routing_key_};
@@ -71,6 +71,7 @@ class ShovelCommand final : public Command {
           return usage_error("names and routing keys have at most 255 bytes");
       }
       ShovelRoute& route = shovel_.routes.emplace_back(ShovelRoute{queue, target});
+      route.window = static_cast<std::uint16_t>(window_);
       if (pull_ || offset_) route.pulls = pull_;
       if (offset_) route.offset = static_cast<std::int64_t>(*offset_);
     }
@@ -82,11 +83,11 @@ class ShovelCommand final : public Command {
     if (!write_metrics(group))
       return fail(console, fmt::format("cannot write the metrics to '{}'", metrics_file_),
                   kExitInputOutput);
-    group.start(shovel_);
+    group.set_routes(shovel_);
     // Keep moving messages if a later write fails. Monitoring sees that the file is out of date.
     group.wait([&] { write_metrics(group); });
     write_metrics(group);
-    const int exit_code = group.print_results(/*must_be_unused=*/false);
+    const int exit_code = group.print_results(group.results());
     return once_ && console.stop_requested() ? kExitInterrupted : exit_code;
   }
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <condition_variable>
 #include <mutex>
 #include <thread>
@@ -95,8 +96,12 @@ void SessionOptions::declare(OptionTable& options, const std::string& limits) {
                {"router", 'r', "ENDPOINT",
                 "a router at tcp://host:port, host:port or ipc://path; repeatable (default: "
                 "SEGUE_ROUTER, the configuration file, or tcp://127.0.0.1:5680)"});
-  options.text(vhost, {"vhost", 0, "NAME",
-                       "the virtual host (default: SEGUE_VHOST, the configuration file, or '/')"});
+  // A command that works on several virtual hosts declares the option itself.
+  if (std::ranges::count(options.options(), "vhost", &OptionTable::Entry::name) == 0) {
+    options.text(vhost,
+                 {"vhost", 0, "NAME",
+                  "the virtual host (default: SEGUE_VHOST, the configuration file, or '/')"});
+  }
   options.text(user, {"user", 0, "NAME",
                       "the user to log in as (default: SEGUE_USER or the configuration file)"});
   options.text(password_file, {"password-file", 0, "FILE",
@@ -180,11 +185,11 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
                                                 int& exit_code) const {
   Result<Endpoint> endpoint = choose_endpoint(routers, system_lookup());
   if (endpoint && !password_file.empty()) {
-    Result<std::string> password = read_password(console, password_file);
-    if (password) {
-      endpoint->password = *std::move(password);
+    Result<std::string> read = read_password(console, password_file);
+    if (read) {
+      endpoint->password = *std::move(read);
     } else {
-      endpoint = password.status();
+      endpoint = read.status();
     }
   }
   if (!endpoint) {
@@ -201,6 +206,7 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
   const bool same_user =
       !password_file.empty() || endpoint->user.empty() || to.user == endpoint->user;
   if (same_user) to.password = endpoint->password;
+  if (password) to.password = *password;
   if (is_token(to.password) && !password_file.empty() && password_file != "-") {
     // Another program can renew the token in the file while this command runs.
     to.token = [path = password_file, first = to.password] {

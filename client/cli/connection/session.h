@@ -18,6 +18,7 @@ struct SessionOptions {
   std::optional<std::string> vhost;
   std::optional<std::string> user;
   std::string password_file;
+  std::optional<std::string> password;  // set by a command, never by an option
   std::optional<std::string> router_key_file;
   std::optional<std::string> client_key_file;
   std::chrono::milliseconds timeout{std::chrono::seconds(10)};

@@ -21,7 +21,10 @@ namespace segue::cli {
 
 namespace {
 
-constexpr std::string_view kConsumerTag = "segue-shovel";
+constexpr std::string_view kOriginHeader = "x-segue-origin";
+// RabbitMQ adds headers to a message without regard for the negotiated frame size. A much larger
+// frame could hold tables that are nested deeply enough to overflow the library's stack.
+constexpr int kMaxReceivedFrameBytes = 160 << 10;
 constexpr int kHeartbeatSeconds = 30;
 constexpr std::size_t kHeaderFrameOverhead = 20;
 constexpr std::size_t kMaxRouteHeaderBytes = 1024;
@@ -134,11 +137,13 @@ AmqpLink::~AmqpLink() {
 }
 
 Result<std::unique_ptr<AmqpLink>> AmqpLink::open(const BrokerUrl& url, const std::string& name,
-                                                 bool heartbeats) {
+                                                 bool publishes) {
   std::unique_ptr<AmqpLink> link(new AmqpLink());
   SEGUE_RETURN_IF_ERROR(link->connect(url));
-  SEGUE_RETURN_IF_ERROR(link->log_in(url, name, heartbeats));
-  if (heartbeats) return link;
+  SEGUE_RETURN_IF_ERROR(link->log_in(url, name, /*heartbeats=*/publishes));
+  if (publishes) return link;
+  link->check(amqp_tune_connection(link->connection_, amqp_get_channel_max(link->connection_),
+                                   kMaxReceivedFrameBytes, 0));
   // Ends the connection when the peer's host has been silent for a minute.
   for (const auto& [option, value] : {std::pair(TCP_KEEPIDLE, 20), std::pair(TCP_KEEPINTVL, 10),
                                       std::pair(TCP_USER_TIMEOUT, 60'000)}) {
@@ -204,13 +209,23 @@ void AmqpLink::close() {
 
 // ---- receiving
 
-std::optional<std::int64_t> AmqpMessage::stream_offset() const {
+std::optional<std::int64_t> AmqpMessage::number(std::string_view header) const {
   const DecodedProperties decoded(properties);
-  for (const amqp_table_entry_t& header : decoded.headers()) {
-    if (view_of(header.key) == kStreamOffset && header.value.kind == AMQP_FIELD_KIND_I64)
-      return header.value.value.i64;
+  for (const amqp_table_entry_t& entry : decoded.headers()) {
+    if (view_of(entry.key) != header) continue;
+    if (entry.value.kind == AMQP_FIELD_KIND_I64) return entry.value.value.i64;
+    if (entry.value.kind == AMQP_FIELD_KIND_I32) return entry.value.value.i32;
   }
   return std::nullopt;
+}
+
+std::string AmqpMessage::origin() const {
+  const DecodedProperties decoded(properties);
+  for (const amqp_table_entry_t& entry : decoded.headers()) {
+    if (view_of(entry.key) == kOriginHeader && entry.value.kind == AMQP_FIELD_KIND_UTF8)
+      return std::string(view_of(entry.value.value.bytes));
+  }
+  return "";
 }
 
 std::optional<AmqpLink::Event> AmqpLink::next_event() {
@@ -219,15 +234,18 @@ std::optional<AmqpLink::Event> AmqpLink::next_event() {
     const timeval no_wait{0, 0};
     const int result = amqp_simple_wait_frame_noblock(connection_, &frame, &no_wait);
     if (result != AMQP_STATUS_TIMEOUT) check(result);
+    if (result == AMQP_STATUS_BAD_AMQP_DATA && partial_.contains(last_channel_))
+      return Event{Event::Type::kUnreadable, last_channel_};
     if (result != AMQP_STATUS_OK) break;
+    last_channel_ = frame.channel;
     std::optional<Event> event;
     if (frame.frame_type == AMQP_FRAME_METHOD) {
       event = on_method(frame.channel, frame.payload.method.id, frame.payload.method.decoded);
     } else if (const auto partial = partial_.find(frame.channel); partial != partial_.end()) {
       AmqpMessage& message = partial->second.event.message;
       if (frame.frame_type == AMQP_FRAME_HEADER) {
-        message.properties = view_of(frame.payload.properties.raw);
-        partial->second.body_size = frame.payload.properties.body_size;
+        message.lacks_body = !on_header(partial->second, view_of(frame.payload.properties.raw),
+                                        frame.payload.properties.body_size);
       } else {
         message.body += view_of(frame.payload.body_fragment);
       }
@@ -238,6 +256,18 @@ std::optional<AmqpLink::Event> AmqpLink::next_event() {
     if (event) return event;
   }
   return std::nullopt;
+}
+
+bool AmqpLink::on_header(Partial& partial, std::string_view properties, std::uint64_t body_size) {
+  // A broker may interleave the messages of different channels, so they share the limit.
+  partial.body_size = 0;
+  std::uint64_t room = kMaxBodyBytes;
+  for (const auto& [channel, other] : partial_) room -= other.body_size;
+  partial.event.message.properties = properties;
+  if (body_size > room) return false;
+  partial.body_size = body_size;
+  partial.event.message.body.reserve(body_size);
+  return true;
 }
 
 std::optional<AmqpLink::Event> AmqpLink::on_method(Channel channel, std::uint32_t method,
@@ -322,21 +352,23 @@ void AmqpLink::probe(Channel channel, const std::string& queue) {
   send(channel, AMQP_QUEUE_DECLARE_METHOD, &fields);
 }
 
-void AmqpLink::consume(Channel channel, const std::string& queue, std::uint16_t prefetch,
-                       std::optional<std::int64_t> offset) {
+void AmqpLink::consume(Channel channel, const std::string& queue, const std::string& tag,
+                       std::uint16_t prefetch, std::optional<std::int64_t> offset,
+                       bool stores_position) {
   amqp_basic_qos_t qos{0, prefetch, 0};
   send(channel, AMQP_BASIC_QOS_METHOD, &qos);
   amqp_basic_consume_t fields{};
   fields.queue = amqp_bytes_of(queue);
-  fields.consumer_tag = amqp_bytes_of(kConsumerTag);
-  amqp_table_entry_t start{amqp_bytes_of(kStreamOffset),
-                           {AMQP_FIELD_KIND_I64, {.i64 = offset.value_or(0)}}};
-  if (offset) fields.arguments = {1, &start};
+  fields.consumer_tag = amqp_bytes_of(tag);
+  std::array<amqp_table_entry_t, 2> start = {
+      {{amqp_bytes_of(kStreamOffset), {AMQP_FIELD_KIND_I64, {.i64 = offset.value_or(0)}}},
+       {amqp_bytes_of("x-stream-automatic-offset-tracking"), amqp_boolean(true)}}};
+  if (offset) fields.arguments = {stores_position ? 2 : 1, start.data()};
   send(channel, AMQP_BASIC_CONSUME_METHOD, &fields);
 }
 
-void AmqpLink::cancel(Channel channel) {
-  amqp_basic_cancel_t fields{amqp_bytes_of(kConsumerTag), 0};
+void AmqpLink::cancel(Channel channel, const std::string& tag) {
+  amqp_basic_cancel_t fields{amqp_bytes_of(tag), 0};
   send(channel, AMQP_BASIC_CANCEL_METHOD, &fields);
 }
 
@@ -348,6 +380,11 @@ void AmqpLink::get(Channel channel, const std::string& queue) {
 void AmqpLink::ack(Channel channel, std::uint64_t tag, bool multiple) {
   amqp_basic_ack_t fields{tag, multiple ? 1 : 0};
   send(channel, AMQP_BASIC_ACK_METHOD, &fields);
+}
+
+void AmqpLink::requeue_all(Channel channel) {
+  amqp_basic_nack_t fields{0, /*multiple=*/1, /*requeue=*/1};
+  send(channel, AMQP_BASIC_NACK_METHOD, &fields);
 }
 
 bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target) {
@@ -362,11 +399,17 @@ bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
   const std::size_t count = headers.size();
   std::erase_if(headers, [&](const amqp_table_entry_t& header) {
     const std::string_view name = view_of(header.key);
-    return (name == "x-delivery-count" && message.redelivered) ||
+    return (name == kDeliveryCountHeader && message.redelivered) ||
+           (name == kOriginHeader && !target.origin.empty()) ||
+           (name == kStreamOffset && !target.origin.empty() && !target.keeps_route) ||
            (name == "CC" && exchange.empty()) ||
            (name == kOriginalRouteHeader && target.keeps_route);
   });
   if (count > 0 && headers.empty()) properties._flags &= ~AMQP_BASIC_HEADERS_FLAG;
+  if (!target.origin.empty()) {
+    headers.push_back({amqp_bytes_of(kOriginHeader), amqp_text(target.origin)});
+    properties._flags |= AMQP_BASIC_HEADERS_FLAG;
+  }
   std::array route = {amqp_text(message.exchange), amqp_text(message.routing_key),
                       amqp_boolean((properties._flags & AMQP_BASIC_HEADERS_FLAG) != 0)};
   if (target.keeps_route) {

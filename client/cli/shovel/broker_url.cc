@@ -3,6 +3,7 @@
 #include <curl/curl.h>
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <memory>
 #include <sstream>
 
@@ -64,7 +65,8 @@ Result<BrokerUrl> BrokerUrl::parse(const std::string& text, Protocol protocol,
   }
   url.user = url_part(parts.get(), CURLUPART_USER);
   url.password = url_part(parts.get(), CURLUPART_PASSWORD);
-  if (url.user.empty()) url.user = kGuestUser;
+  url.names_user = !url.user.empty();
+  if (!url.names_user) url.user = kGuestUser;
   if (url.password.empty())
     url.password = environment(password_variable).value_or(url.user == kGuestUser ? url.user : "");
   url.host = url_part(parts.get(), CURLUPART_HOST);
@@ -86,13 +88,37 @@ std::string BrokerUrl::authority() const {
                                              : fmt::format("[{}]:{}", host, port);
 }
 
-Result<std::string> read_management_api(const BrokerUrl& api, const std::string& path) {
+std::string path_segment(const std::string& name) {
+  const std::unique_ptr<char, void (*)(void*)> escaped(
+      curl_easy_escape(nullptr, name.c_str(), static_cast<int>(name.size())), curl_free);
+  return escaped.get();
+}
+
+void hide_password(char* argument) {
+  const std::string_view text = argument;
+  const std::size_t scheme_end = text.find("://");
+  if (scheme_end == std::string_view::npos) return;
+  const std::size_t colon = text.find(':', scheme_end + 1);
+  const std::size_t at = text.rfind('@');
+  if (at != std::string_view::npos && colon < at)
+    std::fill(argument + colon + 1, argument + at, '*');
+}
+
+Result<std::string> call_management_api(const BrokerUrl& api, const std::string& path,
+                                        const char* method, std::string json) {
   const std::string url =
       fmt::format("{}://{}{}/api/{}", api.tls ? "https" : "http", api.authority(), api.path, path);
-  Result<std::string> body =
-      fetch_url(url, {std::chrono::minutes(2), kMaxApiResponseBytes, api.user, api.password,
-                      api.ca_file, api.certificate_file, api.key_file});
-  if (body) return body;
+  Result<std::string> body = fetch_url(url, {std::chrono::minutes(2),
+                                             kMaxApiResponseBytes,
+                                             api.user,
+                                             api.password,
+                                             api.ca_file,
+                                             api.certificate_file,
+                                             api.key_file,
+                                             {},
+                                             method,
+                                             std::move(json)});
+  if (body || body.status().code() == Code::kPreconditionFailed) return body;
   const Status& error = body.status();
   return Status(
       error.code(),

@@ -23,6 +23,7 @@ struct BrokerUrl {
   std::string authority() const;
 
   bool tls = false;
+  bool names_user = false;
   std::string user;
   std::string password;
   std::string host;
@@ -33,8 +34,14 @@ struct BrokerUrl {
   std::string key_file;
 };
 
-/// Reads `path`, which is relative to /api/, from a management API. Blocks for up to two minutes.
-/// Returns ACCESS_REFUSED if the login fails, and otherwise IO_ERROR.
-Result<std::string> read_management_api(const BrokerUrl& api, const std::string& path);
+/// Requests `path`, which is relative to /api/, from a management API. Blocks for up to two
+/// minutes. Fails as fetch_url() does.
+Result<std::string> call_management_api(const BrokerUrl& api, const std::string& path,
+                                        const char* method = "GET", std::string json = "");
+/// Percent-encodes a name for use in a path.
+std::string path_segment(const std::string& name);
+/// Overwrites the password if `argument` is a URL, or an option with a URL, so that other users do
+/// not see it in the list of processes.
+void hide_password(char* argument);
 
 }  // namespace segue::cli

@@ -15,7 +15,10 @@ namespace segue::cli {
 namespace {
 
 constexpr Duration kShovelTick = std::chrono::seconds(1);
-constexpr int kPollMilliseconds = 100;
+constexpr int kPollMilliseconds = 25;
+constexpr AmqpLink::Channel kFirstQueueChannel = ShovelOutput::kChannel + 1;
+// Counting thousands of empty queues every second would keep the source busy.
+constexpr Duration kIdleIntervalPerQueue = std::chrono::milliseconds(10);
 // The source is not read while the messages in memory exceed this size.
 constexpr std::size_t kMaxHeldBytes = 256 << 20;
 // Sending starts after this many deliveries, so that both brokers work at the same time.
@@ -32,17 +35,55 @@ Shovel::Shovel(Options options)
       output_([this](ShovelOutput::Message message, ShovelOutput::Outcome outcome,
                      const std::string& reason) {
         progress_at_ = clock_.now();
-        SourceQueue& queue = queues_[message.channel - 1];
+        SourceQueue& queue = *queue_of(message.channel);
         queue.on_outcome(std::move(message), outcome, reason);
       }),
       progress_at_(clock_.now()) {
-  SEGUE_CHECK(options_.routes.size() <= kMaxRoutes);
-  for (const ShovelRoute& route : options_.routes) {
-    queues_.emplace_back(route, static_cast<AmqpLink::Channel>(queues_.size() + 1), options_.window,
-                         output_);
-    report_.queues.push_back(queues_.back().progress());
-  }
+  set_routes(options_.routes);
+  apply_routes();
+  publish_report(/*finished=*/false);
   thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+}
+
+void Shovel::set_routes(std::vector<ShovelRoute> routes) {
+  SEGUE_CHECK(routes.size() <= kMaxRoutes);
+  const std::lock_guard lock(mutex_);
+  new_routes_ = std::move(routes);
+}
+
+void Shovel::apply_routes() {
+  std::map<std::string, ShovelRoute> routes;
+  {
+    const std::lock_guard lock(mutex_);
+    if (!new_routes_) return;
+    for (ShovelRoute& route : *new_routes_) routes[route.queue] = route;
+    new_routes_.reset();
+  }
+  for (SourceQueue& queue : queues_) {
+    auto kept = routes.extract(queue.progress().queue);
+    kept ? queue.set_route(std::move(kept.mapped())) : queue.retire();
+  }
+  for (auto& [name, route] : routes) {
+    const auto unused = std::ranges::find_if(queues_, &SourceQueue::is_reusable);
+    if (unused != queues_.end()) {
+      unused->set_route(std::move(route));
+    } else if (queues_.size() < 2 * kMaxRoutes) {  // otherwise it waits for the next call
+      const auto channel = static_cast<AmqpLink::Channel>(kFirstQueueChannel + queues_.size());
+      SourceQueue& queue = queues_.emplace_back(std::move(route), channel, output_);
+      queue.destination().set_link(destination_.link.get());
+      queue.set_link(source_.link.get());
+    }
+  }
+}
+
+SourceQueue* Shovel::queue_of(AmqpLink::Channel channel) {
+  const std::size_t position = static_cast<std::size_t>(channel) - kFirstQueueChannel;
+  return position < queues_.size() ? &queues_[position] : nullptr;
+}
+
+void Shovel::set_destination(AmqpLink* link) {
+  output_.set_link(link);
+  for (SourceQueue& queue : queues_) queue.destination().set_link(link);
 }
 
 Shovel::Report Shovel::report() const {
@@ -53,10 +94,13 @@ Shovel::Report Shovel::report() const {
 void Shovel::run(const std::stop_token& stop) {
   for (TimePoint next_tick; failure_ && !stop.stop_requested(); poll()) {
     if (options_.once && std::ranges::all_of(queues_, &SourceQueue::is_drained)) break;
+    apply_routes();
     if (clock_.now() < next_tick) continue;
     on_tick();
     next_tick = clock_.now() + kShovelTick;
   }
+  if (!failure_ && !options_.once) options_.log("giving up: " + failure_.message());
+  is_interrupted_ = stop.stop_requested();
   for (SourceQueue& queue : queues_) queue.stop();
   progress_at_ = clock_.now();
   while (!std::ranges::all_of(queues_, &SourceQueue::is_stopped) && destination_.link != nullptr &&
@@ -76,20 +120,26 @@ void Shovel::run(const std::stop_token& stop) {
 
 void Shovel::poll() {
   bool has_work = false;
+  const TimePoint now = clock_.now();
   if (source_.link != nullptr && has_room()) {
-    const TimePoint now = clock_.now();
     int events = 0;
     for (; events < kEventsPerPoll && output_.bytes() < kMaxHeldBytes; ++events) {
       std::optional<AmqpLink::Event> event = source_.link->next_event();
       if (!event) break;
-      if (event->channel >= 1 && event->channel <= queues_.size())
-        queues_[event->channel - 1].on_event(*event, now);
+      if (SourceQueue* queue = queue_of(event->channel)) queue->on_event(*event, now);
     }
     has_work = events > 0;
   }
-  has_work |= output_.poll();
-  for (SourceQueue& queue : queues_) queue.flush();
-  if (is_lost(destination_)) output_.set_link(nullptr);
+  if (destination_.link != nullptr) {
+    while (const auto event = destination_.link->next_event()) {
+      SourceQueue* const queue = queue_of(event->channel);
+      queue != nullptr ? queue->destination().on_event(*event) : output_.on_event(*event);
+    }
+    // An interrupt does not wait for the rate limit, which could take minutes.
+    has_work |= output_.send(is_interrupted_ ? nullptr : options_.rate.get(), now);
+  }
+  for (SourceQueue& queue : queues_) queue.flush(now);
+  if (is_lost(destination_)) set_destination(nullptr);
   if (is_lost(source_)) {
     for (SourceQueue& queue : queues_) queue.set_link(nullptr);
   }
@@ -109,13 +159,18 @@ bool Shovel::has_room() const {
 }
 
 void Shovel::on_tick() {
-  if (connect(destination_)) output_.set_link(destination_.link.get());
+  if (connect(destination_)) set_destination(destination_.link.get());
   // Taking messages without a destination would only use up their delivery limit.
   if (destination_.link != nullptr && connect(source_)) {
     for (SourceQueue& queue : queues_) queue.set_link(source_.link.get());
   }
   const TimePoint now = clock_.now();
-  for (SourceQueue& queue : queues_) queue.on_tick(now, /*retries=*/!options_.once);
+  // The refused messages of one queue must not stop the others.
+  const bool is_short_of_memory = !has_room() && output_.bytes() < kMaxHeldBytes / 2;
+  for (SourceQueue& queue : queues_) {
+    if (is_short_of_memory) queue.free_refused();
+    queue.on_tick(now, /*retries=*/!options_.once, kIdleIntervalPerQueue * queues_.size());
+  }
   if (options_.once && failure_ && now - progress_at_ > kGiveUpAfter) {
     failure_ =
         Status(Code::kTimeout, "no message has been confirmed for a minute; check both brokers");
@@ -126,7 +181,7 @@ void Shovel::on_tick() {
 bool Shovel::connect(Peer& peer) {
   if (peer.link != nullptr) return false;
   // Writing to the destination can block, during which the source would miss heartbeats.
-  auto link = AmqpLink::open(peer.url, options_.name, /*heartbeats=*/&peer == &destination_);
+  auto link = AmqpLink::open(peer.url, options_.name, /*publishes=*/&peer == &destination_);
   if (!link) {
     const Status& error = link.status();
     if (!peer.has_connected && (options_.once || error.code() == Code::kAccessRefused)) {
@@ -166,9 +221,14 @@ void Shovel::publish_report(bool finished) {
               failure_,
               finished};
   for (const SourceQueue& queue : queues_) {
-    const ShovelProgress& progress = next.queues.emplace_back(queue.progress());
-    // Only this thread writes report_, so it may read it without the lock.
-    if (progress.problem == report_.queues[next.queues.size() - 1].problem) continue;
+    const ShovelProgress& progress = queue.progress();
+    if (queue.is_retired()) {
+      logged_problems_.erase(progress.queue);
+      continue;
+    }
+    next.queues.push_back(progress);
+    if (std::exchange(logged_problems_[progress.queue], progress.problem) == progress.problem)
+      continue;
     options_.log(fmt::format("queue {} of virtual host {}: {}", in_quotes(progress.queue),
                              in_quotes(options_.source.path),
                              progress.problem.empty()

@@ -3,8 +3,10 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -28,14 +30,14 @@ class Shovel {
     BrokerUrl destination;
     std::string name;  // of the connections
     std::vector<ShovelRoute> routes = {};
-    std::uint16_t window = 1000;  // the most unacknowledged messages per queue
+    std::shared_ptr<PublishRate> rate = {};  // null for no limit
     /// If true, ends when the backlog at the start has been moved, and does not retry a refusal.
     bool once = false;
     /// Receives a line when a connection or a queue fails or recovers. Runs on the shovel's thread.
     std::function<void(const std::string&)> log = {};
   };
   struct Report {
-    std::vector<ShovelProgress> queues;  // in the order of Options::routes
+    std::vector<ShovelProgress> queues;
     bool source_connected = false;
     bool destination_connected = false;
     std::uint64_t connection_failures = 0;
@@ -46,6 +48,8 @@ class Shovel {
   /// Starts the thread. Requires at most kMaxRoutes routes.
   explicit Shovel(Options options);
 
+  /// Replaces the routes. Messages that were taken for a removed route are still moved.
+  void set_routes(std::vector<ShovelRoute> routes);
   /// Stops taking messages, and finishes those that it has. The destructor does that too, and
   /// waits.
   void stop() { thread_.request_stop(); }
@@ -65,6 +69,9 @@ class Shovel {
   /// Handles the input of both connections, and waits briefly for more.
   void poll();
   void on_tick();
+  void apply_routes();
+  SourceQueue* queue_of(AmqpLink::Channel channel);
+  void set_destination(AmqpLink* link);
   bool connect(Peer& peer);
   bool is_lost(Peer& peer);
   void log_problem(Peer& peer, const Status& problem);
@@ -76,12 +83,16 @@ class Shovel {
   Peer source_{"source", options_.source};
   Peer destination_{"destination", options_.destination};
   ShovelOutput output_;
-  std::deque<SourceQueue> queues_;  // the channel number is the position plus 1
+  std::deque<SourceQueue> queues_;  // in the order of their channels
   TimePoint progress_at_;           // when a message last had an outcome
   std::uint64_t connection_failures_ = 0;
   Status failure_;
+  bool is_interrupted_ = false;
 
-  mutable std::mutex mutex_;  // guards report_, which other threads read
+  std::map<std::string, std::string> logged_problems_;  // by queue
+
+  mutable std::mutex mutex_;  // guards the two members below, which other threads use
+  std::optional<std::vector<ShovelRoute>> new_routes_;
   Report report_;
   std::jthread thread_;
 };

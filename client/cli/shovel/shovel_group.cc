@@ -29,13 +29,34 @@ std::string label_value(const std::string& text) {
 
 }  // namespace
 
-void ShovelGroup::start(Shovel::Options options) {
+void ShovelGroup::set_routes(Shovel::Options options) {
   options.log = [this](const std::string& line) { console_.note("segue: " + line); };
-  const std::vector<ShovelRoute> routes = std::move(options.routes);
-  for (auto first = routes.begin(); first != routes.end();) {
-    const auto last = first + std::min<std::ptrdiff_t>(routes.end() - first, Shovel::kMaxRoutes);
-    options.routes.assign(std::exchange(first, last), last);
-    members_.emplace_back(options);
+  std::map<std::string, ShovelRoute> wanted;
+  for (const ShovelRoute& route : options.routes) wanted[route.queue] = route;
+  // A queue stays with its shovel, which may hold its messages.
+  std::map<Member*, std::vector<ShovelRoute>> assigned;
+  for (Member& member : members_) {
+    if (member.vhost != options.source.path) continue;
+    std::vector<ShovelRoute>& routes = assigned[&member];
+    for (const std::string& queue : std::exchange(member.queues, {})) {
+      if (auto kept = wanted.extract(queue)) routes.push_back(std::move(kept.mapped()));
+    }
+  }
+  const auto fill = [&](std::vector<ShovelRoute>& routes) {
+    while (!wanted.empty() && routes.size() < Shovel::kMaxRoutes)
+      routes.push_back(std::move(wanted.extract(wanted.begin()).mapped()));
+  };
+  for (auto& [member, routes] : assigned) {
+    fill(routes);
+    member->shovel.set_routes(routes);
+  }
+  while (!wanted.empty()) {
+    options.routes.clear();
+    fill(options.routes);
+    assigned[&members_.emplace_back(options)] = options.routes;
+  }
+  for (const auto& [member, routes] : assigned) {
+    for (const ShovelRoute& route : routes) member->queues.insert(route.queue);
   }
 }
 
@@ -62,9 +83,9 @@ void ShovelGroup::wait(const std::function<void()>& on_second) {
     if (finished && (!members_.empty() || !on_second || console_.stop_requested())) break;
     if (clock.now() < next_second || console_.stop_requested()) continue;
     next_second = clock.now() + std::chrono::seconds(1);
-    const std::string line =
-        fmt::format("{} moved, {} per second, {} waiting at the source", counted(moved, "message"),
-                    grouped(moved - std::exchange(moved_before, moved)), grouped(ready));
+    const std::string line = fmt::format(
+        "{} moved, {} per second, {} waiting at the source", counted(moved, "message"),
+        grouped(moved - std::min(moved, std::exchange(moved_before, moved))), grouped(ready));
     console_.progress(line);
     if (++seconds % kSecondsPerProgressLine == 0 && !console_.error_is_terminal() &&
         std::exchange(moved_at_last_line, moved) != moved) {
@@ -75,34 +96,43 @@ void ShovelGroup::wait(const std::function<void()>& on_second) {
   console_.end_progress();
 }
 
-int ShovelGroup::print_results(bool must_be_unused) const {
+ShovelGroup::Results ShovelGroup::results() const {
+  Results results;
+  for (const Member& member : members_) {
+    for (const ShovelProgress& queue : member.shovel.report().queues)
+      results[{member.vhost, queue.queue}] = queue;
+  }
+  return results;
+}
+
+Status ShovelGroup::failure() const {
+  for (const Member& member : members_) {
+    const Status status = member.shovel.report().failure;
+    if (status) continue;
+    return Status(status.code(), fmt::format("cannot move the messages of virtual host {}: {}",
+                                             in_quotes(member.vhost), status.message()));
+  }
+  return {};
+}
+
+int ShovelGroup::print_results(const Results& results) const {
+  int exit_code = kExitOk;
+  if (const Status status = failure(); !status) {
+    console_.note("segue: " + status.message());
+    exit_code = status.code() == Code::kAccessRefused ? kExitRefused : kExitUnavailable;
+  }
   constexpr auto kRight = Table::Align::kRight;
   Table table({{"VHOST"}, {"QUEUE"}, {"MOVED", kRight}, {"LEFT", kRight}, {"PROBLEM"}});
-  int exit_code = kExitOk;
   std::uint64_t moved = 0;
   std::uint64_t left = 0;
   bool has_refusals = false;
-  for (const Member& member : members_) {
-    const Shovel::Report report = member.shovel.report();
-    if (!report.failure) {
-      console_.note(fmt::format("segue: cannot move the messages of virtual host {}: {}",
-                                in_quotes(member.vhost), report.failure.message()));
-      exit_code = report.failure.code() == Code::kAccessRefused ? kExitRefused : kExitUnavailable;
-    }
-    for (ShovelProgress queue : report.queues) {
-      if (must_be_unused && queue.other_consumers > 0 && queue.problem.empty()) {
-        queue.problem = fmt::format(
-            "has {} at the source, whose unacknowledged messages are not counted; switch the "
-            "consumers, and run the command again",
-            counted(queue.other_consumers, "consumer"));
-      }
-      moved += queue.moved;
-      left += queue.ready ? *queue.ready + queue.refused : 0;
-      has_refusals |= queue.ready && queue.refused > 0;
-      if (!queue.problem.empty() && exit_code == kExitOk) exit_code = kExitRefused;
-      table.add({member.vhost, queue.queue, grouped(queue.moved),
-                 queue.ready ? grouped(*queue.ready + queue.refused) : "-", queue.problem});
-    }
+  for (const auto& [key, queue] : results) {
+    moved += queue.moved;
+    left += queue.ready ? *queue.ready + queue.refused : 0;
+    has_refusals |= queue.ready && queue.refused > 0;
+    if (!queue.problem.empty() && exit_code == kExitOk) exit_code = kExitRefused;
+    table.add({key.first, queue.queue, grouped(queue.moved),
+               queue.ready ? grouped(*queue.ready + queue.refused) : "-", queue.problem});
   }
   console_.write(table.text());
   console_.write(fmt::format("{} moved, {} counted as left at the source\n",

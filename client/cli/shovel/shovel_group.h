@@ -2,6 +2,8 @@
 
 #include <functional>
 #include <list>
+#include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -15,14 +17,20 @@ class ShovelGroup {
  public:
   explicit ShovelGroup(Console& console) : console_(console) {}
 
-  /// Starts as many shovels as the routes need. `options.log` is ignored.
-  void start(Shovel::Options options);
+  /// Makes `options.routes` the routes of the source's virtual host, and starts as many shovels as
+  /// they need. Shovels that are already running keep their other options. `options.log` is
+  /// ignored.
+  void set_routes(Shovel::Options options);
   /// Waits until all shovels have finished. An interrupt stops them, and a second one ends the
   /// process. `on_second` runs once per second until then.
   void wait(const std::function<void()>& on_second = {});
-  /// Prints the counts and problems of each queue. Returns the exit code for them. With
-  /// `must_be_unused`, another consumer at the source is a problem.
-  int print_results(bool must_be_unused) const;
+  /// The progress of each queue, by virtual host and name.
+  using Results = std::map<std::pair<std::string, std::string>, ShovelProgress>;
+  Results results() const;
+  /// Returns why the first shovel that has given up did so.
+  Status failure() const;
+  /// Prints the counts and problems of `results`, and the shovels' failures. Returns the exit code.
+  int print_results(const Results& results) const;
   /// Returns the counts in Prometheus's text format.
   std::string metrics() const;
 
@@ -31,6 +39,7 @@ class ShovelGroup {
     explicit Member(Shovel::Options options)
         : vhost(options.source.path), shovel(std::move(options)) {}
     const std::string vhost;
+    std::set<std::string> queues;
     Shovel shovel;
   };
 

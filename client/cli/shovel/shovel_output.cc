@@ -1,16 +1,23 @@
 #include "client/cli/shovel/shovel_output.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace segue::cli {
 
 namespace {
 
-constexpr AmqpLink::Channel kOutputChannel = 1;
 // Confirms are read after sending this much, so that the source's window stays open.
 constexpr std::size_t kBytesPerPoll = 256 << 10;
 
 }  // namespace
+
+TimePoint PublishRate::reserve(TimePoint now) {
+  // A shovel sleeps between its turns, so it may use those that have passed meanwhile.
+  constexpr Duration kMaxBurst = std::chrono::milliseconds(100);
+  const std::lock_guard lock(mutex_);
+  return last_ = std::max(last_ + interval_, now - kMaxBurst);
+}
 
 void ShovelOutput::set_link(AmqpLink* link) {
   link_ = link;
@@ -19,7 +26,7 @@ void ShovelOutput::set_link(AmqpLink* link) {
     refuse_first("the connection to the destination ends when the message is sent");
   for (auto& [number, message] : in_flight_) message.alone |= std::exchange(message.resent, true);
   resend_in_flight(/*alone=*/false);
-  if (link_ != nullptr) link_->open_channel(kOutputChannel);
+  if (link_ != nullptr) link_->open_channel(kChannel);
 }
 
 void ShovelOutput::add(Message message) {
@@ -35,13 +42,14 @@ void ShovelOutput::forget(AmqpLink::Channel channel) {
   for (auto& [number, message] : in_flight_) message.forgotten |= message.channel == channel;
 }
 
-bool ShovelOutput::poll() {
-  if (link_ == nullptr) return false;
-  while (const auto event = link_->next_event()) on_event(*event);
+bool ShovelOutput::send(PublishRate* rate, TimePoint now) {
   for (std::size_t sent = 0; sent < kBytesPerPoll && can_send(); waiting_.pop_front()) {
+    if (rate != nullptr && !turn_) turn_ = rate->reserve(now);
+    if (rate != nullptr && now < *turn_) return false;
+    turn_.reset();
     Message& message = waiting_.front();
     sent += message.content.bytes();
-    if (link_->publish(kOutputChannel, message.content, *message.target)) {
+    if (link_->publish(kChannel, message.content, *message.target)) {
       in_flight_[++published_] = std::move(message);
     } else {
       finish(std::move(message), Outcome::kRefused, "its headers do not fit in an AMQP frame");
@@ -58,7 +66,7 @@ bool ShovelOutput::can_send() const {
 void ShovelOutput::on_event(const AmqpLink::Event& event) {
   using enum AmqpLink::Event::Type;
   if (event.type == kOpened) {
-    link_->select_confirms(kOutputChannel);
+    link_->select_confirms(kChannel);
   } else if (event.type == kConfirming) {
     confirming_ = true;
   } else if (event.type == kReturned) {
@@ -77,7 +85,7 @@ void ShovelOutput::on_event(const AmqpLink::Event& event) {
   } else if (event.type == kClosed) {
     if (in_flight_.size() == 1) refuse_first("the destination refused: " + event.reason);
     resend_in_flight(/*alone=*/true);
-    link_->open_channel(kOutputChannel);
+    link_->open_channel(kChannel);
   }
 }
 

@@ -5,11 +5,29 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <string>
 
 #include "client/cli/shovel/amqp_link.h"
+#include "common/base/clock.h"
 
 namespace segue::cli {
+
+/// Spaces the publishes of several shovels evenly. Thread-safe.
+class PublishRate {
+ public:
+  explicit PublishRate(std::uint64_t per_second)
+      : interval_(Duration(std::chrono::seconds(1)) / static_cast<std::int64_t>(per_second)) {}
+
+  /// Reserves the next turn, and returns the time from which it may be used.
+  TimePoint reserve(TimePoint now);
+
+ private:
+  const Duration interval_;
+  std::mutex mutex_;  // guards last_
+  TimePoint last_{};
+};
 
 /// The publishing half of a shovel. Keeps each message until the destination has confirmed or
 /// refused it, and sends it again after a reconnect. The source therefore sees no redelivery, which
@@ -39,6 +57,9 @@ class ShovelOutput {
   using OnOutcome =
       std::function<void(Message message, Outcome outcome, const std::string& reason)>;
 
+  /// The channel of the destination's connection on which messages are published.
+  static constexpr AmqpLink::Channel kChannel = 1;
+
   explicit ShovelOutput(OnOutcome on_outcome) : on_outcome_(std::move(on_outcome)) {}
 
   /// Starts to publish on `link`, which must stay valid until the next call. Null means that the
@@ -47,16 +68,16 @@ class ShovelOutput {
   void add(Message message);
   /// Drops the messages of a source channel that has closed. They get no outcome.
   void forget(AmqpLink::Channel channel);
-  /// Handles the events that have arrived, and sends some messages. Returns true if it can send
-  /// more.
-  bool poll();
+  void on_event(const AmqpLink::Event& event);
+  /// Sends some messages, as far as `rate` allows, which may be null. Returns true if it can send
+  /// more at once.
+  bool send(PublishRate* rate, TimePoint now);
 
   bool empty() const { return waiting_.empty() && in_flight_.empty(); }
   /// Returns the size of the messages that have no outcome yet.
   std::size_t bytes() const { return bytes_; }
 
  private:
-  void on_event(const AmqpLink::Event& event);
   void on_answer(Message message, bool confirmed);
   void refuse_first(const std::string& reason);
   void resend_in_flight(bool alone);
@@ -70,6 +91,7 @@ class ShovelOutput {
   std::map<std::uint64_t, Message> in_flight_;  // by the number of the publish
   std::uint64_t published_ = 0;
   std::size_t bytes_ = 0;
+  std::optional<TimePoint> turn_;  // reserved for the next message
 };
 
 }  // namespace segue::cli

@@ -1,7 +1,12 @@
 #include "client/cli/shovel/source_queue.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
+
+#include "common/protocol/rabbitmq_names.h"
+#include "common/text/number_format.h"
 
 namespace segue::cli {
 
@@ -11,8 +16,13 @@ namespace {
 constexpr Duration kStarvedAfter = std::chrono::seconds(10);
 // A stream keeps its messages, so only a pause in its deliveries shows that none are left.
 constexpr Duration kStreamEndedAfter = std::chrono::seconds(3);
-// Thousands of empty queues would otherwise keep the source busy.
-constexpr Duration kIdleCountInterval = std::chrono::seconds(10);
+// A quorum queue requeues the deliveries that cross a cancellation, so let them arrive first.
+constexpr Duration kQuietBeforeCancel = std::chrono::milliseconds(200);
+// Acknowledgements wait this long for room at the destination. The consumer is then cancelled.
+constexpr Duration kMaxAckDelay = std::chrono::seconds(1);
+// A shovel that runs once leaves a queue whose destination has had no room for this long.
+constexpr Duration kFullAfter = std::chrono::seconds(3);
+constexpr const char* kNoRoomProblem = "the length limit at the destination has no room for more";
 // After a crash, RabbitMQ accepts connections while a quorum queue still replays its log. The queue
 // first counts as empty, then reports its backlog, and then requeues the lost connection's
 // deliveries. A consumer that subscribes before that last step receives later messages first.
@@ -30,28 +40,76 @@ bool may_be_auto_delete(const std::string& refusal) {
 
 }  // namespace
 
+void SourceQueue::set_route(ShovelRoute route) {
+  const bool is_new = route.queue != route_.queue;
+  if (!is_new) {
+    route.pulls = route_.pulls;
+    route.offset = route_.offset;
+  }
+  const bool starts =
+      std::exchange(retired_, false) || route.takes_messages > route_.takes_messages;
+  route_ = std::move(route);
+  if (is_new) progress_ = {route_.queue};
+  if (!starts || state_ != State::kMoving || subscribed_) return;
+  // The counts are old, and may hide a consumer.
+  destination_.forget_count();
+  state_ = State::kOpening;
+  count();
+}
+
+void SourceQueue::retire() {
+  retired_ = true;
+  route_.takes_messages = false;
+}
+
+bool SourceQueue::is_reusable() const {
+  return retired_ && !abandoned_ && !subscribed_ && !awaits_get_ && unacked_.empty() &&
+         awaited_counts_ == 0 && (state_ == State::kMoving || state_ == State::kClosed);
+}
+
 void SourceQueue::set_link(AmqpLink* link) {
   const bool interrupts_backlog = subscribed_ && !route_.offset && progress_.ready > 0u;
   if (interrupts_backlog) recovery_ticks_ = kTicksUntilBacklog;
-  forget_deliveries();
+  forget_channel();
   link_ = link;
-  if (link_ == nullptr || abandoned_) return;
+  failed_ = abandoned_ || retired_;
+  if (link_ == nullptr || failed_) return;
   progress_.refused = 0;
-  failed_ = false;
   state_ = State::kOpening;
   link_->open_channel(channel_);
 }
 
+std::int64_t SourceQueue::returns_left() const {
+  std::int64_t most = -1;
+  for (const ShovelOutput::Message& message : refused_) {
+    const std::optional<std::int64_t> count = message.content.number(kDeliveryCountHeader);
+    most = std::max(most, message.content.redelivered ? count.value_or(0) : 0);
+  }
+  return most < 0 ? INT64_MAX : route_.delivery_limit - most;
+}
+
 void SourceQueue::forget_deliveries() {
+  // After the next delivery, the message could not be returned again.
+  if (returns_left() <= 1) {
+    abandoned_ = true;
+    progress_.problem += "; a refused message has used up its delivery limit at the source";
+  }
   if (!unacked_.empty()) {
     output_.forget(channel_);
     route_.offset = unacked_.begin()->second;
   }
   unacked_.clear();
+  confirmed_.clear();
   refused_.clear();
-  refused_bytes_ = ack_through_ = 0;
+  refused_bytes_ = 0;
+  blocked_ = false;
+}
+
+void SourceQueue::forget_channel() {
+  forget_deliveries();
+  destination_.forget_count();
   awaited_counts_ = 0;
-  subscribed_ = cancelling_ = awaits_get_ = found_empty_ = blocked_ = false;
+  subscribed_ = cancelling_ = awaits_get_ = found_empty_ = false;
   backlog_.reset();
   state_ = State::kClosed;
 }
@@ -68,10 +126,19 @@ void SourceQueue::on_event(AmqpLink::Event& event, TimePoint now) {
     awaits_get_ = false;
     found_empty_ = true;
   } else if (event.type == kCancelled) {
-    // If the broker has cancelled the consumer, the queue has a new leader or was deleted.
+    // If the broker has cancelled the consumer, the queue has a new leader or was deleted. The
+    // count finds out which, before a new subscription is tried.
+    if (!cancelling_) count();
     subscribed_ = cancelling_ = false;
+    acked_at_ = now;
   } else if (event.type == kClosed) {
     on_closed(event);
+  } else if (event.type == kUnreadable) {
+    progress_.problem =
+        "a message has malformed or oversized properties; remove it at the source, and run the "
+        "command again";
+    failed_ = abandoned_ = true;
+    forget_channel();
   }
 }
 
@@ -92,8 +159,8 @@ void SourceQueue::on_closed(AmqpLink::Event& event) {
   }
   progress_.other_consumers = 0;
   failed_ = true;
-  abandoned_ = progress_.refused > 0;
-  forget_deliveries();
+  abandoned_ = progress_.refused > 0 && event.number != kNotFoundCode;
+  forget_channel();
 }
 
 void SourceQueue::count() {
@@ -124,25 +191,49 @@ void SourceQueue::on_counted(std::uint64_t ready, std::uint32_t consumers, TimeP
   if (!backlog_ || is_recovering() || (ready == 0 && progress_.ready == 0u)) backlog_ = ready;
   progress_.ready = ready;
   if (ready > 0) recovery_ticks_ = std::min(recovery_ticks_, kTicksUntilRequeue);
-  const std::uint32_t others = consumers - (subscribed_ && consumers > 0 ? 1 : 0);
-  // A quorum queue can still count a consumer that has just been cancelled.
-  progress_.other_consumers =
-      state_ > State::kMoving ? std::min(progress_.other_consumers, others) : others;
+  const bool is_counted_itself =
+      subscribed_ ||
+      (route_.counts_cancelled_consumer && (!unacked_.empty() || now - acked_at_ < kMaxAckDelay));
+  const std::uint32_t known = route_.tolerated_consumers.value_or(0) + (is_counted_itself ? 1 : 0);
+  progress_.other_consumers = consumers - std::min(consumers, known);
   counted_at_ = now;
-  if (ready == 0 && progress_.refused == 0) progress_.problem.clear();
+  if (ready == 0 && progress_.refused == 0 && !abandoned_) progress_.problem.clear();
   if (state_ == State::kCounting && awaited_counts_ == 0) state_ = State::kStopped;
   if (state_ != State::kOpening) return;
   state_ = State::kMoving;
-  active_at_ = flowing_at_ = now;
+  active_at_ = flowing_at_ = had_room_at_ = now;
 }
 
-void SourceQueue::update_subscription() {
-  const bool wanted =
-      state_ == State::kMoving && route_.pulls == false && !is_yielding() && !is_recovering();
+bool SourceQueue::wants_messages() const {
+  return state_ == State::kMoving && route_.takes_messages && !is_yielding() && !is_recovering() &&
+         !abandoned_;
+}
+
+std::uint64_t SourceQueue::room() const {
+  if (!wants_messages()) return 0;
+  if (!route_.limits) return UINT64_MAX;
+  const std::uint64_t allowed = destination_.allowed(*route_.limits);
+  return allowed - std::min(allowed, progress_.moved);
+}
+
+void SourceQueue::update_subscription(TimePoint now) {
   // A count that is under way must see the subscription that on_counted() assumes.
-  if (wanted == subscribed_ || cancelling_ || awaited_counts_ > 0) return;
-  wanted ? link_->consume(channel_, route_.queue, window_, route_.offset) : link_->cancel(channel_);
-  (wanted ? subscribed_ : cancelling_) = true;
+  if (route_.pulls != false || cancelling_ || awaited_counts_ > 0) return;
+  if (subscribed_) {
+    const bool is_quiet = unacked_.size() >= slots_ || now - acked_at_ >= kQuietBeforeCancel;
+    cancelling_ = wants_messages() ? now - had_room_at_ >= kMaxAckDelay : is_quiet;
+    if (cancelling_) link_->cancel(channel_, route_.consumer_tag);
+    return;
+  }
+  slots_ = std::min<std::uint64_t>(route_.window, room());
+  // A small prefetch limit would stay, and slow down a consumer that has only paused.
+  const bool is_too_small = route_.limits && route_.limits->follows && slots_ < route_.window;
+  if (slots_ <= unacked_.size() || is_too_small) return;
+  subscribed_ = true;
+  had_room_at_ = acked_at_ = now;
+  link_->consume(channel_, route_.queue, route_.consumer_tag,
+                 static_cast<std::uint16_t>(slots_ - unacked_.size()), route_.offset,
+                 route_.stores_position);
 }
 
 void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
@@ -151,15 +242,24 @@ void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
   active_at_ = flowing_at_ = now;
   std::optional<std::int64_t> offset;
   if (route_.offset) {
-    offset = delivery.message.stream_offset().value_or(*route_.offset);
-    route_.offset = *offset + 1;
+    offset = delivery.message.number(kStreamOffset).value_or(*route_.offset);
+    route_.offset = std::min<std::int64_t>(*offset, INT64_MAX - 1) + 1;
   } else if (backlog_ > 0u) {
     --*backlog_;
   }
+  if (!route_.skipped_origin.empty() && delivery.message.origin() == route_.skipped_origin)
+    return link_->ack(channel_, delivery.number, /*multiple=*/false);
+  if (delivery.message.lacks_body)
+    progress_.problem = "a message is larger than " + human_bytes(AmqpLink::kMaxBodyBytes);
   unacked_.emplace_hint(unacked_.end(), delivery.number, offset);
-  ShovelOutput::Message message{channel_, delivery.number, &route_.target,
-                                std::move(delivery.message)};
-  blocked_ ? hold(std::move(message)) : output_.add(std::move(message));
+  forward({channel_, delivery.number, &route_.target, std::move(delivery.message)});
+}
+
+void SourceQueue::forward(ShovelOutput::Message message) {
+  if (blocked_ || message.content.lacks_body) return hold(std::move(message));
+  if (!route_.limits || destination_.reserve(*route_.limits, message.content.body.size()))
+    return output_.add(std::move(message));
+  on_outcome(std::move(message), ShovelOutput::Outcome::kRejected, kNoRoomProblem);
 }
 
 void SourceQueue::hold(ShovelOutput::Message message) {
@@ -175,66 +275,117 @@ void SourceQueue::on_outcome(ShovelOutput::Message message, ShovelOutput::Outcom
     blocked_ |= outcome == ShovelOutput::Outcome::kRejected;
     return hold(std::move(message));
   }
-  if (message.tag == unacked_.begin()->first) {
-    ack_through_ = message.tag;
-  } else {
-    link_->ack(channel_, message.tag, /*multiple=*/false);
-  }
-  unacked_.erase(message.tag);
-  ++progress_.moved;
+  confirmed_.push_back(message.tag);
   if (message.retried) --progress_.refused;
   if (progress_.refused == 0) progress_.problem.clear();
 }
 
-void SourceQueue::flush() {
-  if (ack_through_ != 0) link_->ack(channel_, std::exchange(ack_through_, 0), /*multiple=*/true);
-  update_subscription();
-  if (state_ == State::kMoving && route_.pulls == true && !is_yielding()) pull();
-  if (state_ == State::kSettling && !subscribed_ && !awaits_get_ &&
-      unacked_.size() == refused_.size()) {
+void SourceQueue::acknowledge(TimePoint now) {
+  // Each acknowledgement lets the source deliver another message to the subscription.
+  const auto may_ack = [&] { return !subscribed_ || route_.offset || room() > slots_; };
+  std::uint64_t through = 0;
+  for (; !confirmed_.empty() && may_ack(); confirmed_.pop_front()) {
+    const std::uint64_t tag = confirmed_.front();
+    if (unacked_.erase(tag) == 0) continue;  // the source has used the tag twice
+    if (unacked_.empty() || tag < unacked_.begin()->first) {
+      through = tag;
+    } else {
+      link_->ack(channel_, tag, /*multiple=*/false);
+    }
+    ++progress_.moved;
+    acked_at_ = now;
+    if (subscribed_) had_room_at_ = now;
+  }
+  if (through != 0) link_->ack(channel_, through, /*multiple=*/true);
+  if (subscribed_ ? confirmed_.empty() && room() >= slots_ : room() > unacked_.size())
+    had_room_at_ = now;
+}
+
+void SourceQueue::flush(TimePoint now) {
+  acknowledge(now);
+  // An idle subscription needs a count only as often as the source is counted.
+  const bool needs_count = !subscribed_ || !confirmed_.empty() || awaited_counts_ > 0;
+  if (route_.limits && wants_messages() && needs_count) {
+    const bool is_waiting = !confirmed_.empty() || (!subscribed_ && now - acked_at_ < kMaxAckDelay);
+    destination_.count(*route_.target.routing_key, progress_.moved + confirmed_.size(), is_waiting,
+                       now);
+  }
+  update_subscription(now);
+  if (route_.pulls == true) pull();
+  if (subscribed_ || awaits_get_ || unacked_.size() != refused_.size()) return;
+  if (state_ == State::kSettling) {
+    if (returns_left() <= 0)
+      progress_.problem += "; a refused message has used up its delivery limit at the source";
     state_ = State::kCounting;
     count();
+  } else if (is_yielding() && !refused_.empty() && returns_left() > 0) {
+    // The consumer that has returned to the source may be able to process the refused messages.
+    link_->requeue_all(channel_);
+    progress_.refused = 0;
+    forget_deliveries();
   }
 }
 
 void SourceQueue::pull() {
-  if (awaits_get_ || found_empty_ || unacked_.size() >= window_) return;
+  if (awaits_get_ || found_empty_ ||
+      unacked_.size() >= std::min<std::uint64_t>(route_.window, room()))
+    return;
   awaits_get_ = true;
   link_->get(channel_, route_.queue);
 }
 
-void SourceQueue::on_tick(TimePoint now, bool retries) {
+void SourceQueue::on_tick(TimePoint now, bool retries, Duration idle_interval) {
   if (failed_ && retries) return set_link(link_);
   if (state_ != State::kMoving) return;
   if (is_recovering()) --recovery_ticks_;
-  const bool is_busy =
-      took_since_count_ || progress_.ready > 0u || backlog_ > 0u || is_recovering();
-  if (awaited_counts_ == 0 && (is_busy || now - counted_at_ >= kIdleCountInterval)) count();
+  const bool is_busy = took_since_count_ || progress_.ready > 0u || backlog_ > 0u ||
+                       is_recovering() || is_yielding();
+  const bool is_watched = route_.takes_messages || !refused_.empty();
+  if (awaited_counts_ == 0 && is_watched && (is_busy || now - counted_at_ >= idle_interval))
+    count();
   found_empty_ = false;
   if (!unacked_.empty()) flowing_at_ = now;
-  if (!unacked_.empty() || progress_.ready == 0u || is_yielding()) active_at_ = now;
+  if (!unacked_.empty() || progress_.ready == 0u || !wants_messages() ||
+      (!subscribed_ && route_.pulls == false) || room() == 0)
+    active_at_ = now;
   if (now - active_at_ >= kStarvedAfter) {
     progress_.problem =
         "the source delivers only to other consumers, such as a single active consumer";
     backlog_ = 0;
   }
+  if (route_.limits && wants_messages() && progress_.ready > 0u && destination_.has_answered() &&
+      now - had_room_at_ >= kFullAfter && refused_.empty()) {
+    const std::string& refusal = destination_.refusal();
+    if (!retries || !refusal.empty())
+      progress_.problem = refusal.empty() ? kNoRoomProblem : "the destination refused: " + refusal;
+    is_full_ = true;
+  }
   // Rejected messages wait for the outcomes of all others, which keeps them in order.
-  if (!retries || (blocked_ && unacked_.size() != refused_.size())) return;
+  if (!retries || (blocked_ && unacked_.size() != refused_.size() + confirmed_.size())) return;
   std::ranges::sort(refused_, {}, &ShovelOutput::Message::tag);
-  for (ShovelOutput::Message& message : std::exchange(refused_, {}))
-    output_.add(std::move(message));
   refused_bytes_ = 0;
   blocked_ = false;
+  for (ShovelOutput::Message& message : std::exchange(refused_, {})) forward(std::move(message));
+}
+
+void SourceQueue::free_refused() {
+  if (blocked_) return;
+  for (ShovelOutput::Message& message : refused_) {
+    refused_bytes_ -= message.content.body.size();
+    std::string().swap(message.content.body);
+    message.content.lacks_body = true;
+  }
 }
 
 void SourceQueue::stop() {
-  if (state_ == State::kOpening) state_ = State::kStopped;
+  if (state_ == State::kOpening || is_reusable()) state_ = State::kStopped;
   if (state_ == State::kMoving) state_ = State::kSettling;
 }
 
 bool SourceQueue::is_drained() const {
-  const bool is_stuck = blocked_ || refused_.size() >= window_;
-  return failed_ || is_stuck || (!is_recovering() && (backlog_ == 0u || is_yielding()));
+  const bool is_stuck = blocked_ || is_full_ || refused_.size() >= route_.window;
+  const bool is_finished = backlog_ == 0u || is_yielding() || (backlog_ && !route_.takes_messages);
+  return failed_ || is_stuck || (!is_recovering() && is_finished);
 }
 
 }  // namespace segue::cli

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <string>
+
+#include "client/cli/admin/cluster_definitions.h"
+#include "client/cli/migration/broker.h"
+#include "segue/v1/client.pb.h"
+
+namespace segue::cli {
+
+/// The Segue cluster of a migration, reached through the native protocol.
+class SegueCluster final : public Broker {
+ public:
+  /// The references must outlive this object. With `update`, an import changes existing objects.
+  SegueCluster(Console& console, VhostSessions& sessions, bool update)
+      : console_(console), sessions_(sessions), update_(update) {}
+
+  Result<BrokerView> read(const Selection& selection) override;
+  Result<Imported> import(const Definitions& wanted, bool dry_run) override;
+  Status unbind(const v1::BindingDefinition& binding) override;
+  Status delete_queue(const Definitions::Key& queue) override;
+
+  /// Returns the offset in RabbitMQ's stream at which to continue its copy.
+  Result<std::int64_t> resume_offset(const Definitions::Key& stream);
+
+ private:
+  Result<client::Connection*> session(const std::string& vhost);
+  Status request(const std::string& vhost, v1::Request request);
+
+  Console& console_;
+  VhostSessions& sessions_;
+  const bool update_;
+};
+
+}  // namespace segue::cli

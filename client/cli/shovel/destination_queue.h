@@ -1,0 +1,66 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "client/cli/shovel/amqp_link.h"
+#include "common/base/clock.h"
+
+namespace segue::cli {
+
+/// How much a shovel may leave waiting in a queue at the destination.
+struct DestinationLimits {
+  std::uint64_t messages = UINT32_MAX;
+  std::uint64_t bytes = UINT64_MAX;  // of the bodies
+  std::uint64_t used_bytes = 0;      // by the messages that were already there
+  /// If true, the messages are meant for a consumer, which will make room for more.
+  bool follows = false;
+  /// If true, there is no room while the queue has no subscribed consumer.
+  bool needs_consumer = false;
+};
+
+/// Counts a queue at the destination with passive declares, to find out how many more messages fit.
+/// It has its own channel, because the declare of a missing queue closes it. Not thread-safe.
+class DestinationQueue {
+ public:
+  explicit DestinationQueue(AmqpLink::Channel channel) : channel_(channel) {}
+
+  /// `link` must stay valid until the next call. Null means that the connection is lost.
+  void set_link(AmqpLink* link);
+  void on_event(const AmqpLink::Event& event);
+  /// Starts a count if one is due: about once per second, or much sooner if the caller
+  /// `is_waiting`. `confirmed` is the number of the shovel's messages that the queue has accepted
+  /// so far.
+  void count(const std::string& queue, std::uint64_t confirmed, bool is_waiting, TimePoint now);
+  /// Allows no messages until the next count.
+  void forget_count();
+
+  /// Returns the value that `confirmed` may reach before the queue is full.
+  std::uint64_t allowed(const DestinationLimits& limits) const;
+  /// Adds a message to the estimate of the queue's bytes. Returns false if it does not fit.
+  bool reserve(const DestinationLimits& limits, std::uint64_t bytes);
+  bool has_answered() const { return is_counted_ || !refusal_.empty(); }
+  /// Returns why the last count failed, or "".
+  const std::string& refusal() const { return refusal_; }
+
+ private:
+  enum class State { kClosed, kOpening, kIdle, kCounting, kDiscarding };
+
+  const AmqpLink::Channel channel_;
+  AmqpLink* link_ = nullptr;
+  State state_ = State::kClosed;
+  std::string refusal_;
+  TimePoint asked_at_{};
+  std::uint64_t asked_confirmed_ = 0;  // `confirmed` at the start of the newest count
+  // The result of the last count.
+  bool is_counted_ = false;
+  std::uint64_t confirmed_ = 0;
+  std::uint64_t ready_ = 0;
+  std::uint32_t consumers_ = 0;
+  // AMQP reports no sizes, so the shovel keeps an upper bound for its own messages.
+  std::uint64_t own_bytes_ = 0;
+  std::uint64_t largest_bytes_ = 0;
+  std::uint64_t reserved_ = 0;  // the number of messages
+};
+
+}  // namespace segue::cli
