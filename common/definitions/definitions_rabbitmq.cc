@@ -211,13 +211,18 @@ class RabbitReader {
                : "federation is not supported; link the sites with `segue shovel`");
       return members.status();
     }
-    if (component != "vhost-limits" || options_.from_vhost) {
+    if (component != "vhost-limits") {
       ++other_parameters_;
       return {};
     }
     const std::optional<std::string> vhost = destination(members);
     // The value is an empty list once the last limit has been cleared.
     if (!members.status() || !vhost || value->empty()) return members.status();
+    if (options_.from_vhost) {
+      note(true, fmt::format("the limits of virtual host '{}'", printable(*vhost)),
+           "are not set by this import of its contents; use segue vhost create --update");
+      return {};
+    }
     return take_limits(*vhost, *value, path + ".value");
   }
   Status global_parameter(const JsonValue& item, const std::string& path) {
@@ -360,6 +365,14 @@ class RabbitReader {
     // Bindings of the default exchange are implicit.
     if (!members.status() || !vhost || binding.exchange().empty()) return members.status();
     binding.set_vhost(*vhost);
+    // `rabbitmqctl export_definitions` omits exclusive queues, but not their bindings.
+    if (to_queue && find_member(document_, "rabbitmq_version") != nullptr &&
+        !to_.definitions.queues.contains({*vhost, to}) &&
+        !left_out_queues_.contains({*vhost, to})) {
+      note(false, binding_text(binding) + where(*vhost),
+           "belongs to an exclusive queue, whose client binds it again");
+      return {};
+    }
     *binding.mutable_arguments() = members.fields("arguments");
     const Status valid = members.status() ? check_imported(operation) : members.status();
     if (valid) {
@@ -551,7 +564,8 @@ class RabbitReader {
         std::string_view("bindings"),  std::string_view("vhosts"),
         std::string_view("policies"),  std::string_view("global_parameters")};
     for (const auto& [name, value] : document_.items()) {
-      if (contains(kRead, name) || !(value.is_array() || name == "limits")) continue;
+      // The export of one virtual host repeats its parameter "vhost-limits" as "limits".
+      if (contains(kRead, name) || !value.is_array()) continue;
       std::size_t number = value.size();
       if (name == "users" || name == "permissions" || name == "topic_permissions") {
         if (options_.from_vhost && number > 0) {

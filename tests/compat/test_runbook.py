@@ -263,3 +263,16 @@ def test_gets_on_rabbitmq_count_as_a_consumer(rabbitmq, segue):
         new.declare("q")
         new.publish("q", b"1")
         assert eventually(lambda: old.get("q")).body == b"1"
+
+
+def test_a_byte_limit_on_rabbitmq_holds_although_its_statistics_lag(rabbitmq, segue):
+    management_port = reserve_port()
+    with rabbitmq(management_port=management_port) as address, segue() as cluster:
+        old, new = (Connection(one).channel() for one in (address, cluster.address(listener="amqp")))
+        for channel in new, old:
+            channel.declare("q", arguments={"x-max-length-bytes": 10_000})
+            for _ in range(80):
+                channel.publish("q", bytes(100))
+            eventually(lambda: channel.ready("q") == 80)
+        cluster.segue("migrate", "--to", f"http://127.0.0.1:{management_port}", "--yes", code=1)
+        assert old.ready("q") + new.ready("q") == 160

@@ -412,3 +412,17 @@ def test_passwords_are_hidden_from_the_process_list(source, target):
     process = target.spawn(*shovel(source, target))
     eventually(lambda: source.get("consumers"))
     assert "p%40ss" not in Path(f"/proc/{process.pid}/cmdline").read_text()
+
+
+def test_a_selected_queue_keeps_its_dead_letter_queue(source, target):
+    channel = open_channel(source)
+    channel.declare("jobs", arguments={"x-dead-letter-exchange": "amq.fanout"})
+    channel.declare("dead")
+    channel.call(spec.Queue.Bind(queue="dead", exchange="amq.fanout"))
+    for queue in "jobs", "dead":
+        fill(source, queue, [queue.encode()])
+    target.segue(*migrate(source, "--queue", "jobs"))
+    worker = open_channel(target)
+    worker.send(spec.Basic.Reject(worker.get("jobs", no_ack=False).method.delivery_tag, requeue=False))
+    eventually(lambda: [queue["name"] for queue in target.get("queues") if queue["messages"]] == ["dead"])
+    assert (bodies_in(source, "dead"), bodies_in(target, "dead")) == ([b"dead"], [b"jobs"])

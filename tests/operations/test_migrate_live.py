@@ -1,5 +1,6 @@
 """`segue migrate` beside running applications: messages follow the consumers, in both directions."""
 
+import re
 import signal
 import subprocess
 
@@ -319,3 +320,36 @@ def test_a_later_permission_is_not_imported_without_its_restriction(source, targ
     eventually(lambda: len(target.get("users")) == 3)
     Probe(source, target)()
     assert not target.get("users/app/permissions") or target.get("topic-permissions") == [restriction]
+
+
+def test_a_consumer_gets_its_messages_back_while_the_destination_is_down(source, target):
+    consume(target, "q")
+    follow(source, target)
+    eventually(lambda: migration_consumers(source, "q"))
+    target.pause("r1")
+    fill(source, "q", numbered(300))
+    assert sorted(bodies(take(consume(source, "q"), 300))) == sorted(numbered(300))
+    target.resume("r1")
+
+
+def test_the_last_step_leaves_a_stream_to_the_run_that_follows(source, target):
+    open_channel(source).declare("s", arguments={"x-queue-type": "stream"})
+    follow(source, target)
+    eventually(lambda: migration_consumers(source, "s"))
+    assert not re.search(r"^/ +s ", target.segue(*migrate(source)), re.MULTILINE)
+
+
+def test_a_deleted_object_is_not_copied_back(source, target):
+    forward, back = Probe(source, target), Probe(target, source, "probe-back")
+    follow(source, target)
+    forward()
+    other_direction = follow(source, target, back=True)
+    back()
+    channel = open_channel(source)
+    for name in "abc":
+        channel.declare(name)
+        eventually(lambda: any(queue["name"] == name for queue in target.get("queues")))
+        channel.call(spec.Queue.Delete(queue=name))
+    open_channel(target).declare("marker")
+    names = eventually(lambda: "marker" in (listed := [queue["name"] for queue in source.get("queues")]) and listed)
+    assert not set(names) & set("abc") and other_direction.poll() is None

@@ -157,3 +157,17 @@ def test_an_http_import_can_continue_after_a_refusal(cluster):
                 "queues": [{"name": name, "vhost": "v"} for name in "ab"]}
     assert "queue 'b'" in cluster.api("POST", "definitions?skip_unsupported=true", document, 503).json["reason"]
     cluster.get("users/new")
+
+
+def test_the_bindings_of_exclusive_queues_are_ignored(cluster):
+    document = {"rabbitmq_version": "4.2.5", "queues": [], "bindings": [binding("amq.fanout", "amq.gen-1")]}
+    assert "exclusive queue" in cluster.segue("definitions", "import", stdin=json.dumps(document))
+
+
+def test_the_export_of_one_virtual_host_keeps_its_limits(cluster):
+    limits = {"max-queues": 50}
+    document = {"rabbitmq_version": "4.2.5", "limits": limits, "queues": [{"name": "q"}],
+                "parameters": [{"component": "vhost-limits", "name": "limits", "value": limits}]}
+    cluster.api("PUT", "vhosts/v")
+    cluster.api("POST", "definitions/v", document)
+    assert cluster.get("vhost-limits/v")[0]["value"] == limits and cluster.get("queues/v/q")

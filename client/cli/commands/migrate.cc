@@ -208,7 +208,7 @@ class Migrate final : public SessionCommand {
     Imported predicted;
     if (!yes_) {
       SEGUE_ASSIGN_OR_RETURN(
-          trial, migration.destination().import(source.document.definitions, /*dry_run=*/true));
+          trial, migration.destination().import(needed_definitions(source), /*dry_run=*/true));
       predicted = std::move(trial);
       std::ranges::move(std::exchange(predicted.notes, {}), std::back_inserter(notes));
     }

@@ -39,6 +39,7 @@ struct QueueState {
   /// Includes unacknowledged and delayed messages. Unset until the queue has reported statistics.
   std::optional<std::uint64_t> messages = 0;
   std::uint64_t bytes = 0;
+  std::uint64_t ready = 0;
   std::uint64_t ready_bytes = 0;
   bool recent_gets = false;
   std::uint32_t consumers = 0;  // of applications

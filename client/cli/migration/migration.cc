@@ -31,11 +31,15 @@ constexpr Duration kClientListInterval = std::chrono::seconds(5);
 // RabbitMQ updates a queue's statistics every 5 seconds by default.
 constexpr Duration kMaxStatisticsAge = std::chrono::seconds(15);
 
-/// Removes the objects that `seen` lists, and adds the others to `seen`.
-void keep_unseen(Definitions& all, std::set<std::string>& seen) {
+// While following, a new object is copied once this many reads have found it. A run in the other
+// direction has then seen it too, and will not copy it back after its deletion.
+constexpr int kReadsBeforeCopy = 3;
+
+/// Keeps the objects for which `is_wanted` returns true. It receives a text that identifies each.
+void keep_objects(Definitions& all, const std::function<bool(std::string)>& is_wanted) {
   const auto keep = [&](const char* kind, auto& objects) {
     std::erase_if(objects, [&](const auto& object) {
-      return !seen.insert(fmt::format("{} {}", kind, object.first)).second;
+      return !is_wanted(fmt::format("{} {}", kind, object.first));
     });
   };
   keep("vhost", all.vhosts);
@@ -49,12 +53,11 @@ void keep_unseen(Definitions& all, std::set<std::string>& seen) {
   for (const auto& [key, permission] : all.permissions) permitted.insert(permission.user());
   std::erase_if(all.users, [&](const auto& user) {
     const int topics = user.second.topic_permissions_size();
-    const bool is_new = seen.insert(fmt::format("user {} {}", topics, user.first)).second;
-    return !is_new && !permitted.contains(user.first);
+    return !is_wanted(fmt::format("user {} {}", topics, user.first)) &&
+           !permitted.contains(user.first);
   });
-  std::erase_if(all.bindings, [&](const auto& binding) {
-    return !seen.insert(binding_identity(binding)).second;
-  });
+  std::erase_if(all.bindings,
+                [&](const auto& binding) { return !is_wanted(binding_identity(binding)); });
 }
 
 }  // namespace
@@ -151,15 +154,22 @@ void Migration::print_import(const Imported& imported, bool dry_run) {
   console_.flush();
 }
 
-Status Migration::import_new(const Definitions& definitions) {
-  Definitions added = definitions;
-  std::set<std::string> seen = imported_;
-  keep_unseen(added, seen);
-  if (seen.size() == imported_.size()) return {};
-  SEGUE_ASSIGN_OR_RETURN(imported, destination_.import(added, /*dry_run=*/false));
+Status Migration::import_new(Definitions definitions) {
+  std::set<std::string> added;
+  std::map<std::string, int> reads;
+  keep_objects(definitions, [&](std::string object) {
+    if (imported_.contains(object)) return false;
+    const int count = reads[object] = reads_[object] + 1;
+    if (!imported_.empty() && count < kReadsBeforeCopy) return false;
+    added.insert(std::move(object));
+    return true;
+  });
+  reads_ = std::move(reads);
+  if (added.empty()) return {};
+  SEGUE_ASSIGN_OR_RETURN(imported, destination_.import(definitions, /*dry_run=*/false));
   if (imported_.empty() || imported.created > 0 || !imported.refusals.empty())
     print_import(imported, /*dry_run=*/false);
-  imported_ = std::move(seen);
+  imported_.merge(added);
   return {};
 }
 
@@ -187,6 +197,8 @@ ShovelRoute Migration::queue_route(const QueueState& source, const QueueState& d
       source.migration_tags, [&](const std::string& tag) { return tag != consumer_tag_; }));
   route.counts_cancelled_consumer = is_quorum(from) && !options_.to_rabbitmq;
   route.delivery_limit = redeliveries_of(from);
+  // With a full window, no delivery can cross a cancellation and be discarded.
+  if (route.counts_cancelled_consumer && route.delivery_limit <= 1) route.window = 1;
 
   const std::optional<std::int64_t> length = number_of(to, kMaxLength);
   const std::optional<std::int64_t> bytes = number_of(to, kMaxLengthBytes);
@@ -194,7 +206,8 @@ ShovelRoute Migration::queue_route(const QueueState& source, const QueueState& d
   if (destination.exclusive || (!options_.follows && !length && !bytes)) return route;
   DestinationLimits& limits = route.limits.emplace();
   limits.messages = std::min<std::uint64_t>(length.value_or(UINT32_MAX), UINT32_MAX);
-  limits.bytes = bytes.value_or(INT64_MAX);
+  if (bytes) limits.bytes = static_cast<std::uint64_t>(*bytes);
+  limits.used_messages = destination.ready;
   limits.used_bytes = destination.ready_bytes;
   if (!options_.follows) return route;
   limits.follows = true;
@@ -225,8 +238,10 @@ Result<ShovelRoute> Migration::stream_route(const Definitions::Key& key) {
 Status Migration::update() {
   SEGUE_ASSIGN_OR_RETURN(source, read_current_source());
   print_new(source.document.notes);
-  SEGUE_RETURN_IF_ERROR(import_new(source.document.definitions));
+  SEGUE_RETURN_IF_ERROR(import_new(needed_definitions(source)));
   SEGUE_ASSIGN_OR_RETURN(destination, destination_.read(options_.selection));
+  keep_objects(destination.document.definitions,
+               [&](std::string object) { return imported_.insert(std::move(object)).second; });
   const auto& queues = source.document.definitions.queues;
   queue_count_ = queues.size();
   std::erase_if(stream_offsets_, [&](const auto& copy) { return !queues.contains(copy.first); });
@@ -247,6 +262,13 @@ Status Migration::update() {
       obstacles_[key] = "does not exist at the destination";
     } else if (!destination.state(key).is_available) {
       obstacles_[key] = "has no leader at the destination";
+    }
+    if (is_stream(queue) && !stream_offsets_.contains(key) &&
+        !source.state(key).migration_tags.empty()) {
+      if (printed_.insert(queue_label(key)).second)
+        console_.note("segue: another run is copying " + queue_label(key) +
+                      ", so this one does not");
+      continue;
     }
     Result<ShovelRoute> route = is_stream(queue)
                                     ? stream_route(key)
@@ -307,6 +329,8 @@ bool Migration::check_results(const BrokerView& source, ShovelGroup::Results& re
                 [](const auto& row) { return row.first.second.starts_with(kMirrorPrefix); });
   bool is_final = true;
   for (const auto& [key, queue] : source.document.definitions.queues) {
+    if (is_stream(queue) && !results.contains(key) && !source.state(key).migration_tags.empty())
+      continue;  // another run is copying it
     ShovelProgress& result = results.try_emplace(key, key.second).first->second;
     QueueState state = is_stream(queue) ? QueueState() : source.state(key);
     // The shovel's count is newer than the statistics.

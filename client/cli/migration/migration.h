@@ -54,7 +54,7 @@ class Migration {
   Status update();
   /// Updates the counts in `source`. Returns false if it has lacked a consumer.
   Result<bool> recount(BrokerView& source);
-  Status import_new(const Definitions& definitions);
+  Status import_new(Definitions definitions);
   ShovelRoute route_to(const std::string& queue) const;
   /// Returns the route of a queue that is no stream. `from` and `to` have its effective settings.
   ShovelRoute queue_route(const QueueState& source, const QueueState& destination,
@@ -81,8 +81,9 @@ class Migration {
 
   bool is_complete_ = true;  // no object or client is left out or refused
   std::set<std::string> printed_;
-  /// The objects that were imported. An operator may have deleted them at the destination since.
+  /// The objects that the destination has had. An application may have deleted them there since.
   std::set<std::string> imported_;
+  std::map<std::string, int> reads_;  // how many consecutive reads have found each other object
   /// Since when each auto-delete queue has been without a consumer. Unset before the first read.
   std::optional<std::map<Definitions::Key, TimePoint>> idle_since_;
   std::map<Definitions::Key, std::int64_t> stream_offsets_;  // where each copy has started

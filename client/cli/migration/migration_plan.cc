@@ -17,6 +17,7 @@ namespace {
 
 // Below this limit, a few interruptions of a migration could use up a message's deliveries.
 constexpr std::int64_t kLowDeliveryLimit = 5;
+constexpr std::int64_t kShortTtlMs = 10'000;
 
 /// Searches the paths that dead letters can take. Where it cannot know the routing key or the
 /// headers, it assumes that every binding matches.
@@ -27,12 +28,10 @@ class DeadLetterPaths {
       bindings_[{binding.vhost(), binding.exchange()}].push_back(&binding);
   }
 
-  /// Returns the name of a queue with a consumer that the dead letters of `queue` can reach, or "".
-  std::string consumed_target(const Definitions::Key& queue) {
-    const std::optional<Hop> first = dead_letter_hop(queue, std::nullopt);
-    if (!first) return "";
-    const auto [known, is_new] = targets_.try_emplace(*first);
-    if (is_new) known->second = search(*first);
+  /// Returns the names of the queues that the dead letters of `queue` can reach.
+  const std::set<std::string>& targets(const Definitions::Key& queue) {
+    const auto [known, is_new] = targets_.try_emplace(dead_letter_hop(queue, std::nullopt));
+    if (is_new && known->first) known->second = search(*known->first);
     return known->second;
   }
 
@@ -48,9 +47,10 @@ class DeadLetterPaths {
                sets_key ? text_of(effective, kDeadLetterRoutingKey) : key};
   }
 
-  std::string search(const Hop& first) {
+  std::set<std::string> search(const Hop& first) {
     const std::string& vhost = first.first.first;
     std::set<Hop> seen;
+    std::set<std::string> reached;
     for (std::vector<Hop> open = {first}; !open.empty();) {
       const Hop hop = open.back();
       open.pop_back();
@@ -66,12 +66,11 @@ class DeadLetterPaths {
       if (std::string alternate = settings_.alternate_exchange(exchange); !alternate.empty())
         open.push_back({{vhost, std::move(alternate)}, key});
       for (const std::string& queue : queues) {
-        const QueueState& state = view_.state({vhost, queue});
-        if (state.is_consumed() || state.exclusive) return queue;
+        reached.insert(queue);
         if (const auto next = dead_letter_hop({vhost, queue}, key)) open.push_back(*next);
       }
     }
-    return "";
+    return reached;
   }
 
   std::vector<std::string> default_targets(const std::string& vhost, const RoutingKey& key) const {
@@ -102,7 +101,7 @@ class DeadLetterPaths {
   const BrokerView& view_;
   const EffectiveSettings settings_;
   std::map<Definitions::Key, std::vector<const v1::BindingDefinition*>> bindings_;  // by exchange
-  std::map<Hop, std::string> targets_;  // the results of search()
+  std::map<std::optional<Hop>, std::set<std::string>> targets_;  // the results of search()
 };
 
 /// Adds a note about all of `queues` at once, which names the first.
@@ -160,13 +159,40 @@ std::map<Definitions::Key, std::string> find_obstacles(const BrokerView& source)
       continue;
     } else if (state.is_consumed()) {
       obstacles[key] = consumers_text(state);
-    } else if (const std::string target = paths.consumed_target(key); !target.empty()) {
-      obstacles[key] =
-          fmt::format("its dead letters can reach queue {}, which is consumed at the source",
-                      in_quotes(target));
+    } else {
+      for (const std::string& name : paths.targets(key)) {
+        const QueueState& target = source.state({key.first, name});
+        if (!target.is_consumed() && !target.exclusive) continue;
+        obstacles[key] =
+            fmt::format("its dead letters can reach queue {}, which is consumed at the source",
+                        in_quotes(name));
+        break;
+      }
     }
   }
   return obstacles;
+}
+
+Definitions needed_definitions(const BrokerView& source) {
+  Definitions needed = source.document.definitions;
+  std::set<Definitions::Key> unselected;
+  for (const auto& [key, queue] : source.topology.queues) {
+    if (!queue.auto_delete() && !key.second.starts_with(kMirrorPrefix) &&
+        !needed.queues.contains(key))
+      unselected.insert(key);
+  }
+  if (unselected.empty()) return needed;
+  DeadLetterPaths paths(source);
+  std::set<Definitions::Key> added;
+  for (const auto& [key, queue] : source.document.definitions.queues) {
+    for (const std::string& name : paths.targets(key))
+      added.insert(unselected.extract({key.first, name}));
+  }
+  for (const Definitions::Key& key : added) needed.queues[key] = source.topology.queues.at(key);
+  for (const v1::BindingDefinition& binding : source.topology.bindings) {
+    if (added.contains({binding.vhost(), binding.queue()})) needed.bindings.push_back(binding);
+  }
+  return needed;
 }
 
 std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq) {
@@ -186,11 +212,17 @@ std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_r
     if (const auto ttl = number_of(effective, kMessageTtl))
       note(fmt::format("its time to live of {} ms starts again for each moved message",
                        grouped(*ttl)));
-    if (const std::int64_t limit = redeliveries_of(effective); limit < kLowDeliveryLimit) {
+    if (number_of(effective, kMessageTtl).value_or(INT64_MAX) < kShortTtlMs &&
+        source.state(key).is_consumed()) {
       note(
-          fmt::format("has a delivery limit of {}, and each crash of the migration counts as a "
-                      "delivery of the messages in transit; raise the limit first",
-                      limit));
+          "a switch of its consumers can pause it for longer than its time to live; start the new "
+          "consumers 10 seconds before you stop the old ones");
+    }
+    if (const std::int64_t limit = redeliveries_of(effective); limit < kLowDeliveryLimit) {
+      note(fmt::format(
+          "has a delivery limit of {}, and a crash of the migration or a switch of the consumers "
+          "can count as a delivery of the messages in transit; raise the limit first",
+          limit));
     }
   }
   std::set<Definitions::Key> bound;
@@ -229,6 +261,7 @@ std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_r
   notes.push_back({false, "routes",
                    "RabbitMQ cannot keep a message's exchange and routing key; consumers see the "
                    "default exchange and the queue's name"});
+  notes.push_back({false, "retried messages", "RabbitMQ 4 starts the counts in x-death again"});
   notes.push_back({false, "messages with a user_id",
                    "RabbitMQ refuses them unless the migration's user has the tag 'impersonator'"});
   return notes;

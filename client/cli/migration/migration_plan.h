@@ -38,6 +38,10 @@ std::string consumers_text(const QueueState& queue);
 /// queue. A retry queue is of that kind: its messages belong to the consumer of its work queue.
 std::map<Definitions::Key, std::string> find_obstacles(const BrokerView& source);
 
+/// Returns the selected definitions, and the other queues that dead letters of the selected queues
+/// can reach. Without those, a message that expires at the destination would vanish.
+Definitions needed_definitions(const BrokerView& source);
+
 /// Returns what the applications will notice about moved messages.
 std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq);
 

@@ -122,7 +122,7 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
   SEGUE_ASSIGN_OR_RETURN(
       queues, get("queues?allow_down=true&msg_rates_age=10&msg_rates_incr=5&columns=vhost,name,"
                   "state,exclusive,auto_delete,messages,messages_delayed,message_bytes,"
-                  "message_bytes_ready,recent_gets,message_stats.get_details,"
+                  "messages_ready,message_bytes_ready,recent_gets,message_stats.get_details,"
                   "message_stats.get_no_ack_details,message_stats.get_empty_details"));
   for (const JsonValue& item : queues) {
     Members queue(item, "");
@@ -135,6 +135,7 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
         .auto_delete = queue.boolean("auto_delete", false),
         .messages = messages ? *messages + queue.limit("messages_delayed").value_or(0) : messages,
         .bytes = queue.limit("message_bytes").value_or(0),
+        .ready = queue.limit("messages_ready").value_or(0),
         .ready_bytes = queue.limit("message_bytes_ready").value_or(0),
         .recent_gets = has_recent_gets(item)};
   }

@@ -31,6 +31,7 @@ Status read_vhost(RequestSender& session, const std::string& vhost, BrokerView& 
         .auto_delete = queue.auto_delete(),
         .messages = queue.ready() + queue.unacked() + queue.delayed() + queue.dead_lettering(),
         .bytes = queue.bytes(),
+        .ready = queue.ready(),
         .ready_bytes = queue.ready_bytes(),
         .recent_gets = queue.recent_gets()};
     return Status();

@@ -58,6 +58,8 @@ void DestinationQueue::on_event(const AmqpLink::Event& event) {
 
 std::uint64_t DestinationQueue::allowed(const DestinationLimits& limits) const {
   if (!is_counted_ || (limits.needs_consumer && consumers_ == 0)) return 0;
+  // Messages that the statistics lack may have any size.
+  if (limits.bytes != UINT64_MAX && ready_ > limits.used_messages + reserved_) return 0;
   return confirmed_ + limits.messages - std::min(ready_, confirmed_ + limits.messages);
 }
 

@@ -12,7 +12,9 @@ namespace segue::cli {
 struct DestinationLimits {
   std::uint64_t messages = UINT32_MAX;
   std::uint64_t bytes = UINT64_MAX;  // of the bodies
-  std::uint64_t used_bytes = 0;      // by the messages that were already there
+  /// The ready messages according to the broker's statistics, and their bytes.
+  std::uint64_t used_messages = 0;
+  std::uint64_t used_bytes = 0;
   /// If true, the messages are meant for a consumer, which will make room for more.
   bool follows = false;
   /// If true, there is no room while the queue has no subscribed consumer.

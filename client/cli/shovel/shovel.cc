@@ -227,6 +227,7 @@ void Shovel::publish_report(bool finished) {
       continue;
     }
     next.queues.push_back(progress);
+    if (queue.takes_messages()) next.waiting += progress.ready.value_or(0);
     if (std::exchange(logged_problems_[progress.queue], progress.problem) == progress.problem)
       continue;
     options_.log(fmt::format("queue {} of virtual host {}: {}", in_quotes(progress.queue),

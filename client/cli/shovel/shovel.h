@@ -43,6 +43,7 @@ class Shovel {
     std::uint64_t connection_failures = 0;
     Status failure;  // why the shovel has given up
     bool finished = false;
+    std::uint64_t waiting = 0;  // the ready messages of the queues that are being taken
   };
 
   /// Starts the thread. Requires at most kMaxRoutes routes.

@@ -75,10 +75,8 @@ void ShovelGroup::wait(const std::function<void()>& on_second) {
       if (console_.stop_requested()) member.shovel.stop();
       const Shovel::Report report = member.shovel.report();
       finished &= report.finished;
-      for (const ShovelProgress& queue : report.queues) {
-        moved += queue.moved;
-        ready += queue.ready.value_or(0);
-      }
+      ready += report.waiting;
+      for (const ShovelProgress& queue : report.queues) moved += queue.moved;
     }
     if (finished && (!members_.empty() || !on_second || console_.stop_requested())) break;
     if (clock.now() < next_second || console_.stop_requested()) continue;

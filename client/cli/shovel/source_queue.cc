@@ -18,6 +18,9 @@ constexpr Duration kStarvedAfter = std::chrono::seconds(10);
 constexpr Duration kStreamEndedAfter = std::chrono::seconds(3);
 // A quorum queue requeues the deliveries that cross a cancellation, so let them arrive first.
 constexpr Duration kQuietBeforeCancel = std::chrono::milliseconds(200);
+constexpr Duration kYieldingCountInterval = std::chrono::milliseconds(100);
+// Messages without an outcome for this long return to a consumer at the source.
+constexpr Duration kLetGoAfter = std::chrono::seconds(3);
 // Acknowledgements wait this long for room at the destination. The consumer is then cancelled.
 constexpr Duration kMaxAckDelay = std::chrono::seconds(1);
 // A shovel that runs once leaves a queue whose destination has had no room for this long.
@@ -179,13 +182,11 @@ void SourceQueue::on_counted(std::uint64_t ready, std::uint32_t consumers, TimeP
     route_.pulls = true;
     state_ = State::kOpening;
   }
-  if (route_.offset && state_ == State::kMoving) {
-    ready = now - flowing_at_ >= kStreamEndedAfter
-                ? 0
-                : std::max<std::uint64_t>(ready - std::min(ready, progress_.moved), 1);
+  // A stream's length does not show how much is left to copy, so count 1 until the copy is idle.
+  if (route_.offset && state_ > State::kMoving) {
+    ready = progress_.ready.value_or(0);
   } else if (route_.offset) {
-    ready =
-        state_ == State::kOpening ? std::max<std::uint64_t>(ready, 1) : progress_.ready.value_or(0);
+    ready = state_ == State::kOpening || now - flowing_at_ < kStreamEndedAfter ? 1 : 0;
   }
   // A quorum queue's count can overtake deliveries, so one count cannot shorten the backlog.
   if (!backlog_ || is_recovering() || (ready == 0 && progress_.ready == 0u)) backlog_ = ready;
@@ -220,7 +221,8 @@ void SourceQueue::update_subscription(TimePoint now) {
   // A count that is under way must see the subscription that on_counted() assumes.
   if (route_.pulls != false || cancelling_ || awaited_counts_ > 0) return;
   if (subscribed_) {
-    const bool is_quiet = unacked_.size() >= slots_ || now - acked_at_ >= kQuietBeforeCancel;
+    const Duration quiet = route_.delivery_limit <= 1 ? kMaxAckDelay : kQuietBeforeCancel;
+    const bool is_quiet = unacked_.size() >= slots_ || now - acked_at_ >= quiet;
     cancelling_ = wants_messages() ? now - had_room_at_ >= kMaxAckDelay : is_quiet;
     if (cancelling_) link_->cancel(channel_, route_.consumer_tag);
     return;
@@ -312,14 +314,22 @@ void SourceQueue::flush(TimePoint now) {
   }
   update_subscription(now);
   if (route_.pulls == true) pull();
-  if (subscribed_ || awaits_get_ || unacked_.size() != refused_.size()) return;
+  // Take over soon after the last consumer has left, because messages expire meanwhile.
+  if (state_ == State::kMoving && route_.takes_messages && is_yielding() && awaited_counts_ == 0 &&
+      now - counted_at_ >= std::max(kYieldingCountInterval, idle_interval_))
+    count();
+  if (subscribed_ || awaits_get_) return;
+  const bool has_outcomes = unacked_.size() == refused_.size();
+  const bool is_stalled = route_.delivery_limit > 1 && now - acked_at_ >= kLetGoAfter;
   if (state_ == State::kSettling) {
+    if (!has_outcomes) return;
     if (returns_left() <= 0)
       progress_.problem += "; a refused message has used up its delivery limit at the source";
     state_ = State::kCounting;
     count();
-  } else if (is_yielding() && !refused_.empty() && returns_left() > 0) {
-    // The consumer that has returned to the source may be able to process the refused messages.
+  } else if (is_yielding() && !unacked_.empty() && (has_outcomes || is_stalled) &&
+             returns_left() > 0) {
+    // The consumer that has returned to the source can process what the destination does not take.
     link_->requeue_all(channel_);
     progress_.refused = 0;
     forget_deliveries();
@@ -338,9 +348,10 @@ void SourceQueue::on_tick(TimePoint now, bool retries, Duration idle_interval) {
   if (failed_ && retries) return set_link(link_);
   if (state_ != State::kMoving) return;
   if (is_recovering()) --recovery_ticks_;
-  const bool is_busy = took_since_count_ || progress_.ready > 0u || backlog_ > 0u ||
-                       is_recovering() || is_yielding();
-  const bool is_watched = route_.takes_messages || !refused_.empty();
+  idle_interval_ = idle_interval;
+  const bool is_busy =
+      took_since_count_ || progress_.ready > 0u || backlog_ > 0u || is_recovering();
+  const bool is_watched = route_.takes_messages || !unacked_.empty();
   if (awaited_counts_ == 0 && is_watched && (is_busy || now - counted_at_ >= idle_interval))
     count();
   found_empty_ = false;

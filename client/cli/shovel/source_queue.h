@@ -99,6 +99,7 @@ class SourceQueue {
   /// Returns true once the backlog that the queue had at the start has been taken, or cannot be.
   bool is_drained() const;
   bool is_stopped() const { return state_ == State::kStopped || state_ == State::kClosed; }
+  bool takes_messages() const { return route_.takes_messages; }
   bool is_retired() const { return retired_; }
   const ShovelProgress& progress() const { return progress_; }
   std::size_t refused_bytes() const { return refused_bytes_; }
@@ -145,6 +146,7 @@ class SourceQueue {
   TimePoint flowing_at_{};  // like `active_at_`, but independent of the counts
   TimePoint acked_at_{};
   TimePoint had_room_at_{};
+  Duration idle_interval_{};  // from on_tick()
   int awaited_counts_ = 0;
   int recovery_ticks_ = 0;  // on_tick() calls left before subscribing again after a reconnect
   bool retired_ = false;
