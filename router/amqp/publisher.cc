@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/protocol/rabbitmq_names.h"
 #include "common/protocol/reply_queue.h"
 #include "router/amqp/consumers.h"
 #include "router/amqp/errors.h"
@@ -112,9 +113,11 @@ void Publisher::on_return(const v1::Return& returned, std::string_view body) {
   const auto header =
       context_.services.deliveries.convert(returned.header().SerializeAsString(), {}, std::nullopt,
                                            context_.output.max_property_bytes());
-  context_.output.method(
-      channel_, MethodId::kBasicReturn,
-      {static_cast<int>(Code::kNoRoute), "NO_ROUTE", header.exchange, header.routing_key});
+  const std::string_view queue = returned.header().direct_queue();
+  context_.output.method(channel_, MethodId::kBasicReturn,
+                         {static_cast<int>(Code::kNoRoute), "NO_ROUTE",
+                          queue.empty() ? std::string_view(header.exchange) : kEnqueueExchange,
+                          queue.empty() ? std::string_view(header.routing_key) : queue});
   context_.output.content(channel_, header.properties, body);
 }
 

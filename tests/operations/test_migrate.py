@@ -426,3 +426,31 @@ def test_a_selected_queue_keeps_its_dead_letter_queue(source, target):
     worker.send(spec.Basic.Reject(worker.get("jobs", no_ack=False).method.delivery_tag, requeue=False))
     eventually(lambda: [queue["name"] for queue in target.get("queues") if queue["messages"]] == ["dead"])
     assert (bodies_in(source, "dead"), bodies_in(target, "dead")) == ([b"dead"], [b"jobs"])
+
+
+def test_a_missing_queue_causes_no_duplicates_in_the_others(source, target):
+    channel = open_channel(source)
+    channel.declare("gone")
+    for queue in "q", "gone":
+        channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+    fill(source, "key", numbered(100), exchange="amq.fanout")
+    target.segue(*shovel(source, target, "--queue", "gone", "--keep-route", "--once"), code=1)
+    assert bodies_in(target, "q") == numbered(100)
+
+
+def test_a_quota_in_segue_is_kept(source, target):
+    for broker in source, target:
+        broker.api("PUT", "vhosts/v")
+    target.api("PUT", "vhost-limits/v/max-bytes", {"value": 1 << 30})
+    for options in (), ("--update",):
+        target.segue(*migrate(source, *options))
+    assert target.get("vhost-limits/v")[0]["value"] == {"max-bytes": 1 << 30}
+
+
+def test_a_message_that_the_source_discards_is_not_counted_as_left(source, make_broker):
+    target = make_broker(settings={"limits": {"max_message_bytes": "1KiB"}})
+    source.api("PUT", "policies/%2F/p", {"pattern": "", "definition": {"delivery-limit": 1}})
+    fill(source, "q", [bytes(2000)])
+    assert "1 counted as left" in target.segue(*migrate(source), code=1)
+    report = target.segue(*migrate(source), code=1)
+    assert "0 counted as left" in report and "discards 1 message" in report

@@ -42,16 +42,17 @@ Result<BrokerUrl> router_amqp_url(const v1::ClusterStatusOk& cluster, const std:
 }
 
 /// Returns an error for a part of the selection that matches nothing, which is probably a typo.
-Status check_selection(const Selection& selection, const BrokerView& source) {
+Status check_selection(const Selection& selection, const BrokerView& source,
+                       const std::string& broker) {
   for (const std::string& vhost : selection.vhosts) {
     if (!source.topology.vhosts.contains(vhost))
-      return usage_error("--vhost: the source has no virtual host " + in_quotes(vhost));
+      return usage_error("--vhost: " + broker + " has no virtual host " + in_quotes(vhost));
   }
   for (const std::string& pattern : selection.queue_patterns) {
     const Selection one{{}, {pattern}};
     if (std::ranges::none_of(source.queues,
                              [&](auto& queue) { return one.has_queue(queue.first); }))
-      return usage_error("--queue: no queue at the source matches " + in_quotes(pattern));
+      return usage_error("--queue: no queue in " + broker + " matches " + in_quotes(pattern));
   }
   return {};
 }
@@ -195,7 +196,8 @@ class Migrate final : public SessionCommand {
     Migration migration(console, rabbitmq, segue, options_);
     SEGUE_ASSIGN_OR_RETURN(
         source, listeners && !yes_ ? migration.read_current_source() : migration.read_source());
-    SEGUE_RETURN_IF_ERROR(check_selection(options_.selection, source));
+    SEGUE_RETURN_IF_ERROR(
+        check_selection(options_.selection, source, options_.to_rabbitmq ? "Segue" : "RabbitMQ"));
 
     std::vector<DefinitionNote>& notes = source.document.notes;
     std::vector<DefinitionNote> differences = find_differences(source, options_.to_rabbitmq);

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "client/cli/admin/definitions_import.h"
+#include "client/cli/args/command.h"
 #include "client/cli/terminal/exit_codes.h"
 #include "common/base/checksum.h"
 #include "common/base/random.h"
@@ -27,6 +28,7 @@ constexpr std::uint64_t kMaxWindow = 1000;
 constexpr std::uint64_t kSharedWindow = 20'000;
 // A new auto-delete queue counts as a subscriber's for this long, while it awaits its consumer.
 constexpr Duration kSubscriberGrace = std::chrono::seconds(5);
+constexpr Duration kMaxUpdatePause = std::chrono::seconds(10);
 constexpr Duration kClientListInterval = std::chrono::seconds(5);
 // RabbitMQ updates a queue's statistics every 5 seconds by default.
 constexpr Duration kMaxStatisticsAge = std::chrono::seconds(15);
@@ -236,10 +238,17 @@ Result<ShovelRoute> Migration::stream_route(const Definitions::Key& key) {
 }
 
 Status Migration::update() {
+  const TimePoint start = clock_.now();
   SEGUE_ASSIGN_OR_RETURN(source, read_current_source());
+  const Duration source_time = clock_.now() - start;
   print_new(source.document.notes);
   SEGUE_RETURN_IF_ERROR(import_new(needed_definitions(source)));
+  const TimePoint imported_at = clock_.now();
   SEGUE_ASSIGN_OR_RETURN(destination, destination_.read(options_.selection));
+  // Leave a large broker twice as much time for other work, but a stall must not cause a long
+  // pause.
+  const Duration reading = source_time + (clock_.now() - imported_at);
+  next_update_ = clock_.now() + std::min(2 * reading, kMaxUpdatePause);
   keep_objects(destination.document.definitions,
                [&](std::string object) { return imported_.insert(std::move(object)).second; });
   const auto& queues = source.document.definitions.queues;
@@ -285,8 +294,9 @@ Status Migration::update() {
   }
   const Status mirrored = options_.follows ? mirrors_.update(source, destination) : Status();
   for (const auto& [key, mirror] : mirrors_.names()) {
-    routes[key.first].push_back(route_to(key.second));
-    routes[key.first].back().queue = mirror;
+    ShovelRoute& route = routes[key.first].emplace_back(route_to(key.second));
+    route.queue = mirror;
+    route.target.mandatory = false;  // the events of a subscriber that has left are of no use
   }
   for (auto& [vhost, its_routes] : routes) {
     Shovel::Options shovel{
@@ -309,10 +319,7 @@ void Migration::report_failure(const Status& failure) {
 void Migration::follow() {
   const TimePoint start = clock_.now();
   if (start < next_update_) return;
-  const Status updated = update();
-  if (!updated) report_failure(updated);
-  // Leave a large broker twice as much time for other work, but do not wait because of a timeout.
-  next_update_ = updated ? start + 3 * (clock_.now() - start) : start;
+  if (const Status updated = update(); !updated) report_failure(updated);
   if (options_.to_rabbitmq || start < next_client_list_) return;
   next_client_list_ = start + kClientListInterval;
   const auto clients = rabbitmq_.clients(options_.selection);
@@ -380,7 +387,9 @@ Result<int> Migration::run() {
   console_.end_progress();
   const int exit_code = shovels_.print_results(results);
   if (is_interrupted) return kExitInterrupted;
-  return exit_code == kExitOk && !is_complete_ ? kExitRefused : exit_code;
+  if (exit_code != kExitOk || is_complete_) return exit_code;
+  return fail(console_, "no message is left, but see the lines \"left out\" and \"refused\" above",
+              kExitRefused);
 }
 
 }  // namespace segue::cli

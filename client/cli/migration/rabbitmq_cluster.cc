@@ -11,6 +11,8 @@ namespace segue::cli {
 
 namespace {
 
+constexpr std::size_t kObjectsPerImport = 100;
+
 std::string text_in(const JsonValue& object, const char* member) {
   return Members(object, "").text(member, "");
 }
@@ -160,33 +162,48 @@ Result<Imported> RabbitMqCluster::import(const Definitions& wanted, bool dry_run
     for (const JsonValue& item : items) existing.insert(identity_in(section, item));
   }
   Imported imported;
-  std::set<std::string> refused_users;
-  for (const RabbitMqObject& object : rabbitmq_objects(wanted, api_.user)) {
+  std::vector<RabbitMqObject> missing;
+  for (RabbitMqObject& object : rabbitmq_objects(wanted, api_.user)) {
     if (existing.contains(identity_in(object.section, object.item))) {
       ++imported.existing;
       continue;
     }
-    if (console_.stop_requested()) return Status(Code::kIoError, "the import was interrupted");
     for (const std::string& note : object.notes)
       imported.notes.push_back({false, object.label, note});
-    // A user must not get permissions without the topic permissions that restrict them.
-    const std::string user = text_in(object.item, "user");
-    if (object.is_left_out || (!user.empty() && refused_users.contains(user))) continue;
-    const JsonValue document = {{object.section, JsonValue::array({object.item})}};
+    if (!object.is_left_out) missing.push_back(std::move(object));
+  }
+  if (dry_run) imported.created = std::exchange(missing, {}).size();
+  std::set<std::string> refused_users;
+  // Each request takes about a tenth of a second, so send the objects of one kind together. After a
+  // refusal, send those of that batch singly to find the cause.
+  for (std::size_t next = 0, singly_until = 0; next < missing.size();) {
+    if (console_.stop_requested()) return Status(Code::kIoError, "the import was interrupted");
+    const RabbitMqObject& first = missing[next];
+    const std::size_t limit =
+        std::min(missing.size(), next + (next < singly_until ? 1 : kObjectsPerImport));
+    JsonValue items = JsonValue::array();
+    std::size_t end = next;
+    for (; end < limit && missing[end].section == first.section; ++end) {
+      // A user must not get permissions without the topic permissions that restrict them.
+      if (!refused_users.contains(text_in(missing[end].item, "user")))
+        items.push_back(missing[end].item);
+    }
+    const JsonValue document = {{first.section, items}};
     const Result<std::string> sent =
-        dry_run ? std::string()
-                : call_management_api(
-                      api_, "definitions", "POST",
-                      document.dump(-1, ' ', false, JsonValue::error_handler_t::replace));
-    if (sent) {
-      ++imported.created;
+        call_management_api(api_, "definitions", "POST",
+                            document.dump(-1, ' ', false, JsonValue::error_handler_t::replace));
+    if (!sent && sent.status().code() != Code::kPreconditionFailed) return sent.status();
+    if (!sent && end > next + 1) {
+      singly_until = end;
       continue;
     }
-    if (sent.status().code() != Code::kPreconditionFailed) return sent.status();
+    next = end;
+    imported.created += sent ? items.size() : 0;
+    if (sent) continue;
     const Result<JsonValue> error = parse_json(sent.status().message());
-    imported.refusals.emplace_back(object.label,
+    imported.refusals.emplace_back(first.label,
                                    error ? text_in(*error, "reason") : sent.status().message());
-    refused_users.insert(user);
+    if (first.section == "topic_permissions") refused_users.insert(text_in(first.item, "user"));
   }
   return imported;
 }

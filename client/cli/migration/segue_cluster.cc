@@ -1,6 +1,7 @@
 #include "client/cli/migration/segue_cluster.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "client/cli/admin/definitions_import.h"
 #include "client/operator_calls.h"
@@ -91,7 +92,13 @@ Result<Imported> SegueCluster::import(const Definitions& wanted, bool dry_run) {
   int exit_code = 0;
   const auto current = current_definitions(console_, sessions_, wanted, exit_code);
   if (!current) return unfinished;
-  const ImportOutcome outcome = import_definitions(console_, sessions_, wanted, *current,
+  // Keep the quotas that an operator has set in Segue, most of which RabbitMQ does not have.
+  Definitions merged = wanted;
+  for (auto& [name, vhost] : merged.vhosts) {
+    if (current->vhosts.contains(name))
+      vhost.MergeFrom(std::exchange(vhost, current->vhosts.at(name)));
+  }
+  const ImportOutcome outcome = import_definitions(console_, sessions_, merged, *current,
                                                    {update_, dry_run, [](auto&, auto&) {}});
   if (outcome.failure) return segue_failure(*outcome.failure);
   if (outcome.exit_code || console_.stop_requested()) return unfinished;

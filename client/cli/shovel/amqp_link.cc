@@ -428,7 +428,7 @@ bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
   check(amqp_basic_publish(
       connection_, channel, amqp_bytes_of(exchange),
       amqp_bytes_of(target.routing_key ? *target.routing_key : message.routing_key),
-      /*mandatory=*/1, /*immediate=*/0, &properties, amqp_bytes_of(message.body)));
+      target.mandatory ? 1 : 0, /*immediate=*/0, &properties, amqp_bytes_of(message.body)));
   return true;
 }
 

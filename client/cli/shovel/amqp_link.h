@@ -45,6 +45,8 @@ struct AmqpTarget {
   bool keeps_route = false;
   /// If not empty, a header marks the message as a copy from the broker of this name.
   std::string origin = {};
+  /// If false, the destination drops a message for which it has no queue, instead of returning it.
+  bool mandatory = true;
 };
 
 /// One AMQP 0-9-1 connection, through rabbitmq-c. Methods are sent without waiting for their
@@ -112,7 +114,7 @@ class AmqpLink {
   void ack(Channel channel, std::uint64_t tag, bool multiple);
   /// Returns all of the channel's unacknowledged messages to their queue.
   void requeue_all(Channel channel);
-  /// Publishes with the mandatory flag. Keeps the properties, except for the x-delivery-count of a
+  /// Publishes a message. Keeps the properties, except for the x-delivery-count of a
   /// redelivery, and a CC header that the default exchange would route by. Returns false,
   /// and sends nothing, if the properties are malformed or do not fit in a frame.
   bool publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target);

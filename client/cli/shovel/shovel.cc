@@ -66,6 +66,7 @@ void Shovel::apply_routes() {
   for (auto& [name, route] : routes) {
     const auto unused = std::ranges::find_if(queues_, &SourceQueue::is_reusable);
     if (unused != queues_.end()) {
+      moved_by_replaced_ += unused->progress().moved;
       unused->set_route(std::move(route));
     } else if (queues_.size() < 2 * kMaxRoutes) {  // otherwise it waits for the next call
       const auto channel = static_cast<AmqpLink::Channel>(kFirstQueueChannel + queues_.size());
@@ -219,9 +220,11 @@ void Shovel::publish_report(bool finished) {
               destination_.link != nullptr,
               connection_failures_,
               failure_,
-              finished};
+              finished,
+              moved_by_replaced_};
   for (const SourceQueue& queue : queues_) {
     const ShovelProgress& progress = queue.progress();
+    next.moved += progress.moved;
     if (queue.is_retired()) {
       logged_problems_.erase(progress.queue);
       continue;

@@ -43,6 +43,7 @@ class Shovel {
     std::uint64_t connection_failures = 0;
     Status failure;  // why the shovel has given up
     bool finished = false;
+    std::uint64_t moved = 0;    // also for routes that were removed
     std::uint64_t waiting = 0;  // the ready messages of the queues that are being taken
   };
 
@@ -87,6 +88,7 @@ class Shovel {
   std::deque<SourceQueue> queues_;  // in the order of their channels
   TimePoint progress_at_;           // when a message last had an outcome
   std::uint64_t connection_failures_ = 0;
+  std::uint64_t moved_by_replaced_ = 0;  // by the routes whose SourceQueue was reused
   Status failure_;
   bool is_interrupted_ = false;
 

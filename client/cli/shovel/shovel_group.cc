@@ -76,14 +76,14 @@ void ShovelGroup::wait(const std::function<void()>& on_second) {
       const Shovel::Report report = member.shovel.report();
       finished &= report.finished;
       ready += report.waiting;
-      for (const ShovelProgress& queue : report.queues) moved += queue.moved;
+      moved += report.moved;
     }
     if (finished && (!members_.empty() || !on_second || console_.stop_requested())) break;
     if (clock.now() < next_second || console_.stop_requested()) continue;
     next_second = clock.now() + std::chrono::seconds(1);
-    const std::string line = fmt::format(
-        "{} moved, {} per second, {} waiting at the source", counted(moved, "message"),
-        grouped(moved - std::min(moved, std::exchange(moved_before, moved))), grouped(ready));
+    const std::string line =
+        fmt::format("{} moved, {} per second, {} waiting at the source", counted(moved, "message"),
+                    grouped(moved - std::exchange(moved_before, moved)), grouped(ready));
     console_.progress(line);
     if (++seconds % kSecondsPerProgressLine == 0 && !console_.error_is_terminal() &&
         std::exchange(moved_at_last_line, moved) != moved) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/protocol/rabbitmq_names.h"
+
 namespace segue::cli {
 
 namespace {
@@ -72,10 +74,14 @@ void ShovelOutput::on_event(const AmqpLink::Event& event) {
   } else if (event.type == kReturned) {
     // A return precedes the confirm of its message.
     for (auto& [number, message] : in_flight_) {
-      const std::string& key = event.message.routing_key;
+      // Older routers return an enqueued message with its original routing key.
+      const bool is_original =
+          message.target->keeps_route && event.message.exchange != kEnqueueExchange;
+      const std::string& sent_key = is_original || !message.target->routing_key
+                                        ? message.content.routing_key
+                                        : *message.target->routing_key;
       message.returned |=
-          (key == message.content.routing_key || key == message.target->routing_key) &&
-          event.message.body == message.content.body;
+          event.message.routing_key == sent_key && event.message.body == message.content.body;
     }
   } else if (event.type == kConfirmed || event.type == kRejected) {
     auto next = event.multiple ? in_flight_.begin() : in_flight_.lower_bound(event.number);

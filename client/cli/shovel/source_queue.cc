@@ -82,18 +82,18 @@ void SourceQueue::set_link(AmqpLink* link) {
   link_->open_channel(channel_);
 }
 
-std::int64_t SourceQueue::returns_left() const {
-  std::int64_t most = -1;
-  for (const ShovelOutput::Message& message : refused_) {
-    const std::optional<std::int64_t> count = message.content.number(kDeliveryCountHeader);
-    most = std::max(most, message.content.redelivered ? count.value_or(0) : 0);
-  }
-  return most < 0 ? INT64_MAX : route_.delivery_limit - most;
+std::uint64_t SourceQueue::refused_beyond(std::int64_t returns) const {
+  return std::ranges::count_if(refused_, [&](const ShovelOutput::Message& message) {
+    const AmqpMessage& content = message.content;
+    const std::int64_t count =
+        content.redelivered ? content.number(kDeliveryCountHeader).value_or(0) : 0;
+    return count > route_.delivery_limit - returns;
+  });
 }
 
 void SourceQueue::forget_deliveries() {
   // After the next delivery, the message could not be returned again.
-  if (returns_left() <= 1) {
+  if (refused_beyond(2) > 0) {
     abandoned_ = true;
     progress_.problem += "; a refused message has used up its delivery limit at the source";
   }
@@ -279,6 +279,7 @@ void SourceQueue::on_outcome(ShovelOutput::Message message, ShovelOutput::Outcom
   }
   confirmed_.push_back(message.tag);
   if (message.retried) --progress_.refused;
+  retry_succeeded_ |= message.retried;
   if (progress_.refused == 0) progress_.problem.clear();
 }
 
@@ -323,12 +324,15 @@ void SourceQueue::flush(TimePoint now) {
   const bool is_stalled = route_.delivery_limit > 1 && now - acked_at_ >= kLetGoAfter;
   if (state_ == State::kSettling) {
     if (!has_outcomes) return;
-    if (returns_left() <= 0)
-      progress_.problem += "; a refused message has used up its delivery limit at the source";
+    if (const std::uint64_t lost = refused_beyond(1); lost > 0) {
+      progress_.refused -= lost;
+      progress_.problem +=
+          "; the source discards " + counted(lost, "message") + " at its delivery limit";
+    }
     state_ = State::kCounting;
     count();
   } else if (is_yielding() && !unacked_.empty() && (has_outcomes || is_stalled) &&
-             returns_left() > 0) {
+             refused_beyond(1) == 0) {
     // The consumer that has returned to the source can process what the destination does not take.
     link_->requeue_all(channel_);
     progress_.refused = 0;
@@ -373,6 +377,13 @@ void SourceQueue::on_tick(TimePoint now, bool retries, Duration idle_interval) {
   }
   // Rejected messages wait for the outcomes of all others, which keeps them in order.
   if (!retries || (blocked_ && unacked_.size() != refused_.size() + confirmed_.size())) return;
+  // A refusal holds up the other queues, so try the messages in turn until one is accepted.
+  if (!blocked_ && !std::exchange(retry_succeeded_, false) && !refused_.empty()) {
+    ShovelOutput::Message oldest = std::move(refused_.front());
+    refused_.erase(refused_.begin());
+    refused_bytes_ -= oldest.content.bytes();
+    return forward(std::move(oldest));
+  }
   std::ranges::sort(refused_, {}, &ShovelOutput::Message::tag);
   refused_bytes_ = 0;
   blocked_ = false;

@@ -121,8 +121,8 @@ class SourceQueue {
   void hold(ShovelOutput::Message message);
   void count();
   void pull();
-  /// Returns how often the refused messages can still return to the source without being discarded.
-  std::int64_t returns_left() const;
+  /// Returns how many refused messages the source would discard if they returned that many times.
+  std::uint64_t refused_beyond(std::int64_t returns) const;
   void forget_deliveries();
   void forget_channel();
 
@@ -157,6 +157,7 @@ class SourceQueue {
   bool found_empty_ = false;  // the last basic.get had no message
   /// The destination is full, so later messages wait behind the refused ones to keep their order.
   bool blocked_ = false;
+  bool retry_succeeded_ = false;
   bool is_full_ = false;  // the destination has had no room for some time
   bool failed_ = false;   // the broker has closed the channel
   /// A message that cannot be moved has returned to the source. The queue is left alone, because
