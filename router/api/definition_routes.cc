@@ -158,9 +158,9 @@ Reply import_definitions(Call& call) {
   write_notes(report.begin_object(), read);
   std::vector<DefinedObject> objects = objects_of(read.definitions, options.vhost);
   if (call.has("vhost")) {
-    std::erase_if(objects, [](const DefinedObject& object) {
-      return object.operation.has_declare_vhost() || object.operation.has_set_user() ||
-             object.operation.has_set_permission();
+    std::erase_if(objects, [&](const DefinedObject& object) {
+      return (object.operation.has_declare_vhost() && object.vhost != options.vhost) ||
+             object.operation.has_set_user() || object.operation.has_set_permission();
     });
     for (DefinedObject& object : objects) object.vhost = options.vhost;
   }

@@ -360,7 +360,9 @@ bool PublishPath::route_header(Incoming& incoming, Header& header) {
     header.exchange.clear();
     header.route = catalog_.route(vhost, "", {queue, parsed_header_.properties()}, incoming.walk,
                                   scheduler_.budget());
-    parsed_header_.clear_direct_queue();
+    // A returned message keeps the name, so that its publisher can tell which one it is.
+    if (header.route == nullptr || !header.route->targets.empty())
+      parsed_header_.clear_direct_queue();
     changed = true;
   } else if (header.route == nullptr) {
     header.route =

@@ -72,6 +72,7 @@ def test_a_stream_is_copied_in_order_and_a_second_run_copies_only_new_messages(r
             messages = take(copy, end)
             assert numbers_of(messages) == [one.properties.headers[OFFSET] for one in messages] == list(range(end))
             assert not pending(copy, "s")
+        assert messages[0].properties.headers["x-segue-origin"].startswith("rabbitmq/rabbitmq-cluster-id-")
         originals = take(source.reader({OFFSET: "first"}), end)
         assert numbers_of(originals) == list(range(end))
         assert originals[-1].properties.headers[OFFSET] >= end
@@ -157,3 +158,17 @@ def test_a_kill_loses_nothing_and_duplicates_at_most_one_window(tmp_path, victim
             assert first_copies == sorted(first_copies)
             forgotten = BUFFERED_ACKS if (victim, queue) == ("rabbitmq", "classic") else 0
             assert count - len(first_copies) <= WINDOW + forgotten
+
+
+def test_acknowledgements_after_a_refused_message_are_not_lost(rabbitmq, segue):
+    management_port = reserve_port()
+    with rabbitmq(management_port=management_port) as address, segue() as cluster:
+        channel = Connection(address).channel()
+        channel.declare("q", arguments=QUEUES["quorum"])
+        channel.publish("q", encoded=properties(headers={"h": "x" * 131_020}))
+        for _ in range(500):
+            channel.publish("q")
+        eventually(lambda: channel.ready("q") == 501)
+        report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update", "--yes", code=1)
+        assert "500 messages moved" in report
+        assert eventually(lambda: channel.ready("q")) == 1

@@ -436,6 +436,10 @@ def test_a_missing_queue_causes_no_duplicates_in_the_others(source, target):
     fill(source, "key", numbered(100), exchange="amq.fanout")
     target.segue(*shovel(source, target, "--queue", "gone", "--keep-route", "--once"), code=1)
     assert bodies_in(target, "q") == numbered(100)
+    channel = open_channel(target)
+    channel.publish("gone", b"", "amq.segue.enqueue", properties(headers={"x-segue-route": ["x", "key", False]}),
+                    mandatory=True)
+    assert channel.receive().method.routing_key == "gone"
 
 
 def test_a_quota_in_segue_is_kept(source, target):
@@ -449,8 +453,16 @@ def test_a_quota_in_segue_is_kept(source, target):
 
 def test_a_message_that_the_source_discards_is_not_counted_as_left(source, make_broker):
     target = make_broker(settings={"limits": {"max_message_bytes": "1KiB"}})
-    source.api("PUT", "policies/%2F/p", {"pattern": "", "definition": {"delivery-limit": 1}})
-    fill(source, "q", [bytes(2000)])
+    open_channel(source).declare("strict", arguments={"x-queue-type": "quorum", "x-delivery-limit": 1})
+    fill(source, "strict", [bytes(2000)])
     assert "1 counted as left" in target.segue(*migrate(source), code=1)
     report = target.segue(*migrate(source), code=1)
     assert "0 counted as left" in report and "discards 1 message" in report
+
+
+def test_an_auto_delete_queue_in_use_is_reported(source, target):
+    channel = open_channel(source)
+    channel.declare("a", auto_delete=True)
+    channel.consume("a")
+    assert re.search(r"/ +a .*has 1 consumer", target.segue(*migrate(source), code=1))
+    assert len(target.get("queues")) == 1

@@ -3,6 +3,7 @@
 import re
 import signal
 import subprocess
+import time
 
 import pytest
 from pika import spec
@@ -88,12 +89,14 @@ def test_only_enough_moves_to_keep_the_consumer_busy(source, target, limit, most
 
 def test_a_byte_limit_drops_nothing_while_following(source, target):
     target.api("PUT", "policies/%2F/p", {"pattern": "^q$", "definition": {"max-length-bytes": 200}})
-    sent = [b"%010d" % number for number in range(50)]
+    # Moving one limit's worth per second would take longer than the test may wait.
+    sent = [b"%010d" % number for number in range(2000)]
     fill(source, "q", sent)
     worker = consume(target, "q", prefetch=1)
     follow(source, target)
     eventually(lambda: length(target, "q") >= 20)
-    assert bodies(take(worker, 50)) == sent
+    started = time.monotonic()
+    assert bodies(take(worker, len(sent))) == sent and time.monotonic() - started < TIMEOUT
 
 
 def test_gets_count_as_a_consumer(source, target):
@@ -107,10 +110,11 @@ def test_gets_count_as_a_consumer(source, target):
     old = open_channel(source)
     assert old.get("polled") is None
     assert "recently polled" in target.segue(*migrate(source, "--queue", "polled"), code=1)
-    consume(target, "polled")
+    worker = consume(target, "polled")
     assert old.get("polled") is None
     probe()
     assert not migration_consumers(source, "polled")
+    worker.connection.close()
 
 
 def test_a_refused_message_returns_to_a_consumer_at_the_source(source, make_broker):
@@ -298,13 +302,16 @@ def test_going_back_adapts_the_definitions_and_changes_no_existing_object(source
     source.api("PUT", "users/kept", {"password": "old", "tags": "management"})
     for user in "kept", "new":
         target.api("PUT", f"users/{user}", {"password": "new", "tags": "management"})
-    target.api("PUT", "policies/%2F/p", {"pattern": "^jobs$", "definition": {"max-length": 50, "retry-delay": 1000}})
+    target.api("PUT", "vhosts/v")
+    for vhost in "%2F", "v":
+        target.api("PUT", f"policies/{vhost}/p", {"pattern": "", "definition": {"max-length": 50, "retry-delay": 1000}})
     open_channel(target).declare("jobs", arguments={"x-partitions": 2})
     fill(target, "jobs", numbered(5))
     report = target.segue("migrate", "--to", api_url(source), "--yes")
     assert "user 'new': has no password in RabbitMQ" in report and "user 'kept'" not in report
     assert "'retry-delay'" in report and "'x-partitions'" in report and "cannot keep a message's exchange" in report
-    assert source.get("policies/%2F/p")["definition"] == {"max-length": 50}
+    # The policy would have changed the queue that the source already had.
+    assert [(one["vhost"], one["definition"]) for one in source.get("policies")] == [("v", {"max-length": 50})]
     assert source.get("whoami", login=("kept", "old"))
     assert sorted(bodies_in(source, "jobs")) == numbered(5)
 
@@ -323,13 +330,14 @@ def test_a_later_permission_is_not_imported_without_its_restriction(source, targ
 
 
 def test_a_consumer_gets_its_messages_back_while_the_destination_is_down(source, target):
-    consume(target, "q")
+    worker = consume(target, "q")
     follow(source, target)
     eventually(lambda: migration_consumers(source, "q"))
     target.pause("r1")
     fill(source, "q", numbered(300))
     assert sorted(bodies(take(consume(source, "q"), 300))) == sorted(numbered(300))
     target.resume("r1")
+    worker.connection.disconnect()
 
 
 def test_the_last_step_leaves_a_stream_to_the_run_that_follows(source, target):

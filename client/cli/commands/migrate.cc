@@ -191,6 +191,7 @@ class Migrate final : public SessionCommand {
     SegueCluster segue(console, sessions, update_);
     SEGUE_ASSIGN_OR_RETURN(overview, rabbitmq.overview());
     options_.rabbitmq_name = overview.name;
+    options_.statistics_lag = !options_.to_rabbitmq && !overview.is_segue;
     const Status listeners = find_listeners(console, overview);
     if (!listeners && !check_) return listeners;
     Migration migration(console, rabbitmq, segue, options_);
@@ -209,8 +210,8 @@ class Migrate final : public SessionCommand {
     }
     Imported predicted;
     if (!yes_) {
-      SEGUE_ASSIGN_OR_RETURN(
-          trial, migration.destination().import(needed_definitions(source), /*dry_run=*/true));
+      SEGUE_ASSIGN_OR_RETURN(trial, migration.destination().import(
+                                        migration.definitions_to_import(source), /*dry_run=*/true));
       predicted = std::move(trial);
       std::ranges::move(std::exchange(predicted.notes, {}), std::back_inserter(notes));
     }

@@ -31,6 +31,7 @@ constexpr Duration kSubscriberGrace = std::chrono::seconds(5);
 constexpr Duration kMaxUpdatePause = std::chrono::seconds(10);
 constexpr Duration kClientListInterval = std::chrono::seconds(5);
 // RabbitMQ updates a queue's statistics every 5 seconds by default.
+constexpr Duration kStatisticsInterval = std::chrono::seconds(6);
 constexpr Duration kMaxStatisticsAge = std::chrono::seconds(15);
 
 // While following, a new object is copied once this many reads have found it. A run in the other
@@ -79,19 +80,24 @@ Migration::Migration(Console& console, RabbitMqCluster& rabbitmq, SegueCluster& 
 
 Result<BrokerView> Migration::read_source() {
   SEGUE_ASSIGN_OR_RETURN(view, source_.read(options_.selection));
+  add_behavior_notes(view.document, options_.segue_status, "/");
+  return std::move(view);
+}
+
+Definitions Migration::definitions_to_import(const BrokerView& source) {
+  Definitions definitions = needed_definitions(source);
   const TimePoint now = clock_.now();
   std::map<Definitions::Key, TimePoint> idle_since;
-  remove_queues(view.document.definitions, [&](const auto& key, const v1::QueueDefinition& queue) {
+  remove_queues(definitions, [&](const auto& key, const v1::QueueDefinition& queue) {
     if (!queue.auto_delete()) return false;
-    if (view.state(key).consumers > 0) return true;
+    if (source.state(key).consumers > 0) return true;
     const TimePoint since =
         idle_since_ ? idle_since_->try_emplace(key, now).first->second : now - kSubscriberGrace;
     idle_since[key] = since;
     return now - since < kSubscriberGrace;
   });
   idle_since_ = std::move(idle_since);
-  add_behavior_notes(view.document, options_.segue_status, "/");
-  return std::move(view);
+  return definitions;
 }
 
 Result<BrokerView> Migration::read_current_source() {
@@ -230,7 +236,7 @@ Result<ShovelRoute> Migration::stream_route(const Definitions::Key& key) {
     route.consumer_tag =
         fmt::format("{}{:016x}", kMigrationTagPrefix, xxh3_64(options_.rabbitmq_name));
   } else if (!stream_offsets_.contains(key)) {
-    SEGUE_ASSIGN_OR_RETURN(offset, segue_.resume_offset(key));
+    SEGUE_ASSIGN_OR_RETURN(offset, segue_.resume_offset(key, route.target.origin));
     stream_offsets_[key] = offset;
   }
   route.offset = stream_offsets_[key];
@@ -242,7 +248,7 @@ Status Migration::update() {
   SEGUE_ASSIGN_OR_RETURN(source, read_current_source());
   const Duration source_time = clock_.now() - start;
   print_new(source.document.notes);
-  SEGUE_RETURN_IF_ERROR(import_new(needed_definitions(source)));
+  SEGUE_RETURN_IF_ERROR(import_new(definitions_to_import(source)));
   const TimePoint imported_at = clock_.now();
   SEGUE_ASSIGN_OR_RETURN(destination, destination_.read(options_.selection));
   // Leave a large broker twice as much time for other work, but a stall must not cause a long
@@ -268,7 +274,7 @@ Status Migration::update() {
       continue;  // a count would be wrong, or would wait for the leader
     }
     if (!destination.queues.contains(key)) {
-      obstacles_[key] = "does not exist at the destination";
+      obstacles_.try_emplace(key, "does not exist at the destination");
     } else if (!destination.state(key).is_available) {
       obstacles_[key] = "has no leader at the destination";
     }
@@ -303,8 +309,11 @@ Status Migration::update() {
         options_.source, options_.destination,      kMigrationConnectionName, std::move(its_routes),
         rate_,           /*once=*/!options_.follows};
     shovel.source.path = shovel.destination.path = vhost;
-    shovels_.set_routes(std::move(shovel));
+    // The permissions in a new virtual host may be granted only later.
+    shovel.retries_login = has_started_;
+    if (destination.topology.vhosts.contains(vhost)) shovels_.set_routes(std::move(shovel));
   }
+  has_started_ = true;
   if (!mirrored) report_failure(mirrored);
   return {};
 }
@@ -349,7 +358,7 @@ bool Migration::check_results(const BrokerView& source, ShovelGroup::Results& re
       result.problem = consumers_text(state);
     } else if (!result.ready) {
       result.problem = "was not counted; run the command again";
-    } else if (result.ready > 0u) {
+    } else if (result.ready > 0u || result.refused > 0) {
       result.problem = options_.follows ? "messages are left for a run without --follow"
                                         : "messages have arrived meanwhile; run the command again";
     } else if (!state.is_available || state.messages != 0u) {
@@ -366,6 +375,7 @@ bool Migration::check_results(const BrokerView& source, ShovelGroup::Results& re
 }
 
 Result<int> Migration::run() {
+  const TimePoint started = clock_.now();
   SEGUE_RETURN_IF_ERROR(update());
   shovels_.wait(options_.follows ? std::function<void()>([this] { follow(); }) : nullptr);
   const bool is_interrupted = console_.stop_requested() && !options_.follows;
@@ -378,7 +388,10 @@ Result<int> Migration::run() {
       return Status(source.status().code(),
                     "cannot check what is left: " + source.status().message());
     }
-    if (check_results(*source, results) || is_interrupted || console_.stop_again() ||
+    // Statistics from before the start could lack a message that a client has just fetched.
+    const bool is_recent =
+        !options_.statistics_lag || clock_.now() - started >= kStatisticsInterval;
+    if ((check_results(*source, results) && is_recent) || is_interrupted || console_.stop_again() ||
         clock_.now() >= deadline)
       break;
     console_.progress("waiting for the source's statistics");

@@ -28,18 +28,20 @@ class Migration {
     BrokerUrl source;                   // for AMQP
     BrokerUrl destination;
     std::string rabbitmq_name;
+    bool statistics_lag = false;  // at the source
     v1::ClusterStatusOk segue_status;
   };
 
   /// The references must outlive this object.
   Migration(Console& console, RabbitMqCluster& rabbitmq, SegueCluster& segue, Options options);
 
-  /// Reads the source. Leaves the temporary queues of its subscribers out of the document: they
-  /// declare their own at the destination, where a copy would collect messages forever.
   Result<BrokerView> read_source();
   /// Like read_source(), but corrects RabbitMQ's statistics, which lag by seconds, with the current
   /// counts of its queues. While following, the shovels do that themselves.
   Result<BrokerView> read_current_source();
+  /// Leaves out the auto-delete queues of the source's subscribers. They declare their own at the
+  /// destination, where a copy would collect messages forever.
+  Definitions definitions_to_import(const BrokerView& source);
   Broker& destination() { return destination_; }
   /// Prints the notes that were not printed before.
   void print_new(const std::vector<DefinitionNote>& notes);
@@ -89,6 +91,7 @@ class Migration {
   std::map<Definitions::Key, std::int64_t> stream_offsets_;  // where each copy has started
   std::map<Definitions::Key, std::string> obstacles_;        // why a queue's messages are not taken
   std::uint64_t queue_count_ = 0;                            // the selected queues
+  bool has_started_ = false;
   TimePoint next_update_{};
   TimePoint next_client_list_{};
   std::string last_failure_;

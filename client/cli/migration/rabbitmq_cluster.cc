@@ -158,8 +158,12 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
 Result<Imported> RabbitMqCluster::import(const Definitions& wanted, bool dry_run) {
   SEGUE_ASSIGN_OR_RETURN(current, get("definitions"));
   std::set<std::string> existing;
+  std::set<std::string> used_vhosts;
   for (const auto& [section, items] : current.items()) {
-    for (const JsonValue& item : items) existing.insert(identity_in(section, item));
+    for (const JsonValue& item : items) {
+      existing.insert(identity_in(section, item));
+      if (section == "queues") used_vhosts.insert(text_in(item, "vhost"));
+    }
   }
   Imported imported;
   std::vector<RabbitMqObject> missing;
@@ -167,6 +171,13 @@ Result<Imported> RabbitMqCluster::import(const Definitions& wanted, bool dry_run
     if (existing.contains(identity_in(object.section, object.item))) {
       ++imported.existing;
       continue;
+    }
+    const bool is_policy = object.section == "policies" || object.section == "parameters";
+    if (is_policy && used_vhosts.contains(text_in(object.item, "vhost"))) {
+      object.is_left_out = true;
+      object.notes = {
+          "is not copied, because it could change RabbitMQ's existing queues; set it there if you "
+          "need it"};
     }
     for (const std::string& note : object.notes)
       imported.notes.push_back({false, object.label, note});
@@ -237,6 +248,13 @@ Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
              fmt::format("{} reports no {} listener; specify one with --rabbitmq-amqp",
                          api_.authority(), amqp)),
       {}};
+  // Unless a cluster's name is configured, it can differ between its nodes.
+  SEGUE_ASSIGN_OR_RETURN(parameters, get("global-parameters"));
+  for (const JsonValue& parameter : parameters) {
+    if (text_in(parameter, "name") == "internal_cluster_id")
+      overview.name = text_in(parameter, "value");
+  }
+  overview.is_segue = text_in(document, "product_name") == "Segue";
   std::set<std::string> known = {"amqp",  "amqp/ssl",        "clustering",       "http",
                                  "https", "http/prometheus", "https/prometheus", "segue"};
   const JsonValue* const listeners = find_member(document, "listeners");

@@ -28,11 +28,12 @@ class RabbitMqCluster final : public Broker {
         default;  // NOLINT(modernize-use-nullptr): false positive
   };
   struct Overview {
-    std::string name;
+    std::string name;  // identifies the cluster
     /// The AMQP listener on the host of the API, with the same login. Uses TLS if the API does.
     Result<BrokerUrl> amqp;
     /// One for each protocol that RabbitMQ listens for and Segue lacks.
     std::vector<DefinitionNote> protocol_notes;
+    bool is_segue = false;  // another Segue cluster, which has the same API
   };
 
   /// An interrupt of `console`, which must outlive this object, ends an import early.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/cli/admin/definitions_import.h"
+#include "client/cli/shovel/amqp_link.h"
 #include "client/operator_calls.h"
 #include "common/base/utf8.h"
 #include "common/definitions/definitions_export.h"
@@ -133,7 +134,8 @@ Status SegueCluster::delete_queue(const Definitions::Key& queue) {
 }
 
 // Each copied message keeps its offset in a header, which only browsing shows.
-Result<std::int64_t> SegueCluster::resume_offset(const Definitions::Key& stream) {
+Result<std::int64_t> SegueCluster::resume_offset(const Definitions::Key& stream,
+                                                 const std::string& origin) {
   constexpr std::uint64_t kStep = 1000;
   SEGUE_ASSIGN_OR_RETURN(connection, session(stream.first));
   client::Admin& admin = connection->admin();
@@ -151,6 +153,8 @@ Result<std::int64_t> SegueCluster::resume_offset(const Definitions::Key& stream)
       if (!page) return segue_failure(page.error());
       for (const client::Message& message : page->messages) {
         const client::Table& headers = message.header.properties.headers;
+        const auto marked = headers.find(std::string(kOriginHeader));
+        if (marked != headers.end() && marked->second != client::Value(origin)) continue;
         const auto header = headers.find(std::string(kStreamOffset));
         const auto* const offset =
             header == headers.end() ? nullptr : header->second.as<std::int64_t>();

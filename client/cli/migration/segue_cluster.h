@@ -20,8 +20,9 @@ class SegueCluster final : public Broker {
   Status unbind(const v1::BindingDefinition& binding) override;
   Status delete_queue(const Definitions::Key& queue) override;
 
-  /// Returns the offset in RabbitMQ's stream at which to continue its copy.
-  Result<std::int64_t> resume_offset(const Definitions::Key& stream);
+  /// Returns the offset in RabbitMQ's stream at which to continue its copy. Ignores copies
+  /// with another AmqpTarget::origin.
+  Result<std::int64_t> resume_offset(const Definitions::Key& stream, const std::string& origin);
 
  private:
   Result<client::Connection*> session(const std::string& vhost);

@@ -21,7 +21,6 @@ namespace segue::cli {
 
 namespace {
 
-constexpr std::string_view kOriginHeader = "x-segue-origin";
 // RabbitMQ adds headers to a message without regard for the negotiated frame size. A much larger
 // frame could hold tables that are nested deeply enough to overflow the library's stack.
 constexpr int kMaxReceivedFrameBytes = 160 << 10;

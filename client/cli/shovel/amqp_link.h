@@ -16,6 +16,8 @@ namespace segue::cli {
 
 /// The header in which a quorum queue counts a message's earlier deliveries.
 inline constexpr std::string_view kDeliveryCountHeader = "x-delivery-count";
+/// The header that holds AmqpTarget::origin.
+inline constexpr std::string_view kOriginHeader = "x-segue-origin";
 
 /// A message as an AMQP broker has delivered or returned it.
 struct AmqpMessage {

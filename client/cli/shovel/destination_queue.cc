@@ -23,8 +23,8 @@ void DestinationQueue::forget_count() {
   if (state_ == State::kCounting) state_ = State::kDiscarding;
 }
 
-void DestinationQueue::count(const std::string& queue, std::uint64_t confirmed, bool is_waiting,
-                             TimePoint now) {
+void DestinationQueue::count(const std::string& queue, std::uint64_t confirmed,
+                             std::uint64_t in_flight, bool is_waiting, TimePoint now) {
   if (link_ == nullptr || (state_ != State::kClosed && state_ != State::kIdle)) return;
   const bool hurries = is_waiting && state_ == State::kIdle;
   const bool is_due = now - asked_at_ >= (hurries ? kWaitingCountInterval : kRegularCountInterval);
@@ -36,6 +36,7 @@ void DestinationQueue::count(const std::string& queue, std::uint64_t confirmed, 
   state_ = State::kCounting;
   asked_at_ = now;
   asked_confirmed_ = confirmed;
+  uncounted_ = in_flight;
   link_->count(channel_, queue);
 }
 
@@ -50,8 +51,7 @@ void DestinationQueue::on_event(const AmqpLink::Event& event) {
     confirmed_ = asked_confirmed_;
     ready_ = event.number;
     consumers_ = event.consumers;
-    const std::uint64_t in_transit = reserved_ - std::min(reserved_, confirmed_);
-    own_bytes_ = std::min(own_bytes_, (ready_ + in_transit) * largest_bytes_);
+    own_bytes_ = std::min(own_bytes_, (ready_ + uncounted_) * largest_bytes_);
   }
   state_ = event.type == kClosed ? State::kClosed : State::kIdle;
 }
@@ -59,16 +59,19 @@ void DestinationQueue::on_event(const AmqpLink::Event& event) {
 std::uint64_t DestinationQueue::allowed(const DestinationLimits& limits) const {
   if (!is_counted_ || (limits.needs_consumer && consumers_ == 0)) return 0;
   // Messages that the statistics lack may have any size.
-  if (limits.bytes != UINT64_MAX && ready_ > limits.used_messages + reserved_) return 0;
+  if (limits.bytes != UINT64_MAX && ready_ > limits.used_messages + confirmed_ + uncounted_)
+    return 0;
   return confirmed_ + limits.messages - std::min(ready_, confirmed_ + limits.messages);
 }
 
-bool DestinationQueue::reserve(const DestinationLimits& limits, std::uint64_t bytes) {
-  if (own_bytes_ + (ready_ > 0 ? limits.used_bytes : 0) + bytes > limits.bytes) return false;
+bool DestinationQueue::fits(const DestinationLimits& limits, std::uint64_t bytes) const {
+  return own_bytes_ + (ready_ > 0 ? limits.used_bytes : 0) + bytes <= limits.bytes;
+}
+
+void DestinationQueue::add(std::uint64_t bytes) {
   own_bytes_ += bytes;
   largest_bytes_ = std::max(largest_bytes_, bytes);
-  ++reserved_;
-  return true;
+  ++uncounted_;
 }
 
 }  // namespace segue::cli

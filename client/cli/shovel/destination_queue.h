@@ -31,16 +31,19 @@ class DestinationQueue {
   void set_link(AmqpLink* link);
   void on_event(const AmqpLink::Event& event);
   /// Starts a count if one is due: about once per second, or much sooner if the caller
-  /// `is_waiting`. `confirmed` is the number of the shovel's messages that the queue has accepted
-  /// so far.
-  void count(const std::string& queue, std::uint64_t confirmed, bool is_waiting, TimePoint now);
+  /// `is_waiting`. The queue has accepted `confirmed` of the shovel's messages so far, and
+  /// `in_flight` have no outcome yet.
+  void count(const std::string& queue, std::uint64_t confirmed, std::uint64_t in_flight,
+             bool is_waiting, TimePoint now);
   /// Allows no messages until the next count.
   void forget_count();
 
   /// Returns the value that `confirmed` may reach before the queue is full.
   std::uint64_t allowed(const DestinationLimits& limits) const;
-  /// Adds a message to the estimate of the queue's bytes. Returns false if it does not fit.
-  bool reserve(const DestinationLimits& limits, std::uint64_t bytes);
+  /// Returns true if the byte limit has room for a message with a body of this size.
+  bool fits(const DestinationLimits& limits, std::uint64_t bytes) const;
+  /// Adds a message that is being published to the estimate of the queue's bytes.
+  void add(std::uint64_t bytes);
   bool has_answered() const { return is_counted_ || !refusal_.empty(); }
   /// Returns why the last count failed, or "".
   const std::string& refusal() const { return refusal_; }
@@ -62,7 +65,7 @@ class DestinationQueue {
   // AMQP reports no sizes, so the shovel keeps an upper bound for its own messages.
   std::uint64_t own_bytes_ = 0;
   std::uint64_t largest_bytes_ = 0;
-  std::uint64_t reserved_ = 0;  // the number of messages
+  std::uint64_t uncounted_ = 0;  // the messages that the newest count may have missed
 };
 
 }  // namespace segue::cli

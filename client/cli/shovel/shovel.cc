@@ -185,7 +185,8 @@ bool Shovel::connect(Peer& peer) {
   auto link = AmqpLink::open(peer.url, options_.name, /*publishes=*/&peer == &destination_);
   if (!link) {
     const Status& error = link.status();
-    if (!peer.has_connected && (options_.once || error.code() == Code::kAccessRefused)) {
+    const bool is_refused = error.code() == Code::kAccessRefused && !options_.retries_login;
+    if (!peer.has_connected && (options_.once || is_refused)) {
       failure_ = Status(error.code(), fmt::format("the {} {}: {}", peer.role, peer.url.authority(),
                                                   error.message()));
     } else {

@@ -33,6 +33,8 @@ class Shovel {
     std::shared_ptr<PublishRate> rate = {};  // null for no limit
     /// If true, ends when the backlog at the start has been moved, and does not retry a refusal.
     bool once = false;
+    /// If true, retries a refused login even if none has succeeded before.
+    bool retries_login = false;
     /// Receives a line when a connection or a queue fails or recovers. Runs on the shovel's thread.
     std::function<void(const std::string&)> log = {};
   };

@@ -106,6 +106,7 @@ void SourceQueue::forget_deliveries() {
   refused_.clear();
   refused_bytes_ = 0;
   blocked_ = false;
+  awaited_bytes_.reset();
 }
 
 void SourceQueue::forget_channel() {
@@ -259,9 +260,27 @@ void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
 
 void SourceQueue::forward(ShovelOutput::Message message) {
   if (blocked_ || message.content.lacks_body) return hold(std::move(message));
-  if (!route_.limits || destination_.reserve(*route_.limits, message.content.body.size()))
-    return output_.add(std::move(message));
-  on_outcome(std::move(message), ShovelOutput::Outcome::kRejected, kNoRoomProblem);
+  const std::uint64_t bytes = message.content.body.size();
+  if (route_.limits && bytes > route_.limits->bytes)
+    return on_outcome(std::move(message), ShovelOutput::Outcome::kRefused, kNoRoomProblem);
+  if (route_.limits && !destination_.fits(*route_.limits, bytes)) {
+    if (!route_.limits->follows) progress_.problem = kNoRoomProblem;
+    blocked_ = true;
+    awaited_bytes_ = bytes;
+    return hold(std::move(message));
+  }
+  destination_.add(bytes);
+  output_.add(std::move(message));
+}
+
+void SourceQueue::retry_all() {
+  // Rejected messages wait for the outcomes of all others, which keeps them in order.
+  if (blocked_ && in_flight() > 0) return;
+  std::ranges::sort(refused_, {}, &ShovelOutput::Message::tag);
+  refused_bytes_ = 0;
+  blocked_ = false;
+  awaited_bytes_.reset();
+  for (ShovelOutput::Message& message : std::exchange(refused_, {})) forward(std::move(message));
 }
 
 void SourceQueue::hold(ShovelOutput::Message message) {
@@ -307,11 +326,14 @@ void SourceQueue::acknowledge(TimePoint now) {
 void SourceQueue::flush(TimePoint now) {
   acknowledge(now);
   // An idle subscription needs a count only as often as the source is counted.
-  const bool needs_count = !subscribed_ || !confirmed_.empty() || awaited_counts_ > 0;
-  if (route_.limits && wants_messages() && needs_count) {
-    const bool is_waiting = !confirmed_.empty() || (!subscribed_ && now - acked_at_ < kMaxAckDelay);
-    destination_.count(*route_.target.routing_key, progress_.moved + confirmed_.size(), is_waiting,
-                       now);
+  const bool needs_count =
+      !subscribed_ || !confirmed_.empty() || awaited_bytes_ || awaited_counts_ > 0;
+  if (route_.limits && (wants_messages() || awaited_bytes_) && needs_count) {
+    const bool is_waiting =
+        !confirmed_.empty() || ((!subscribed_ || awaited_bytes_) && now - acked_at_ < kMaxAckDelay);
+    destination_.count(*route_.target.routing_key, progress_.moved + confirmed_.size(), in_flight(),
+                       is_waiting, now);
+    if (awaited_bytes_ && destination_.fits(*route_.limits, *awaited_bytes_)) retry_all();
   }
   update_subscription(now);
   if (route_.pulls == true) pull();
@@ -323,7 +345,9 @@ void SourceQueue::flush(TimePoint now) {
   const bool has_outcomes = unacked_.size() == refused_.size();
   const bool is_stalled = route_.delivery_limit > 1 && now - acked_at_ >= kLetGoAfter;
   if (state_ == State::kSettling) {
-    if (!has_outcomes) return;
+    // After a refused message, each acknowledgement is sent singly. A quorum queue takes time to
+    // apply them, and forgets the rest when the connection closes.
+    if (!has_outcomes || (!refused_.empty() && now - acked_at_ < kMaxAckDelay)) return;
     if (const std::uint64_t lost = refused_beyond(1); lost > 0) {
       progress_.refused -= lost;
       progress_.problem +=
@@ -375,19 +399,13 @@ void SourceQueue::on_tick(TimePoint now, bool retries, Duration idle_interval) {
       progress_.problem = refusal.empty() ? kNoRoomProblem : "the destination refused: " + refusal;
     is_full_ = true;
   }
-  // Rejected messages wait for the outcomes of all others, which keeps them in order.
-  if (!retries || (blocked_ && unacked_.size() != refused_.size() + confirmed_.size())) return;
+  if (!retries || refused_.empty()) return;
+  if (blocked_ || std::exchange(retry_succeeded_, false)) return retry_all();
   // A refusal holds up the other queues, so try the messages in turn until one is accepted.
-  if (!blocked_ && !std::exchange(retry_succeeded_, false) && !refused_.empty()) {
-    ShovelOutput::Message oldest = std::move(refused_.front());
-    refused_.erase(refused_.begin());
-    refused_bytes_ -= oldest.content.bytes();
-    return forward(std::move(oldest));
-  }
-  std::ranges::sort(refused_, {}, &ShovelOutput::Message::tag);
-  refused_bytes_ = 0;
-  blocked_ = false;
-  for (ShovelOutput::Message& message : std::exchange(refused_, {})) forward(std::move(message));
+  ShovelOutput::Message oldest = std::move(refused_.front());
+  refused_.erase(refused_.begin());
+  refused_bytes_ -= oldest.content.bytes();
+  forward(std::move(oldest));
 }
 
 void SourceQueue::free_refused() {

@@ -118,6 +118,9 @@ class SourceQueue {
   void update_subscription(TimePoint now);
   void take(AmqpLink::Event& delivery, TimePoint now);
   void forward(ShovelOutput::Message message);
+  void retry_all();
+  /// Returns the number of messages that have no outcome yet.
+  std::size_t in_flight() const { return unacked_.size() - refused_.size() - confirmed_.size(); }
   void hold(ShovelOutput::Message message);
   void count();
   void pull();
@@ -157,6 +160,9 @@ class SourceQueue {
   bool found_empty_ = false;  // the last basic.get had no message
   /// The destination is full, so later messages wait behind the refused ones to keep their order.
   bool blocked_ = false;
+  /// The size of the first blocked message, if it waits for room under the destination's byte
+  /// limit.
+  std::optional<std::uint64_t> awaited_bytes_;
   bool retry_succeeded_ = false;
   bool is_full_ = false;  // the destination has had no room for some time
   bool failed_ = false;   // the broker has closed the channel
