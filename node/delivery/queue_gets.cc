@@ -10,6 +10,12 @@
 
 namespace segue::node {
 
+namespace {
+
+constexpr Duration kRecentGetTime = std::chrono::seconds(11);  // 10, even after rounding down
+
+}  // namespace
+
 void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
                        const v1::QueueGet& get) {
   Consumer* const consumer = subscriptions_.find_for_gets(peer, get.consumer(), queue);
@@ -32,7 +38,8 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
   }
   consumer->set_get_session(get.session());
   unused_.touch(queue);
-  queue.last_get_seconds = static_cast<std::uint32_t>(clock_.wall_ms / 1000);
+  queue.recent_get_until =
+      (clock_.now + kRecentGetTime).time_since_epoch() / std::chrono::seconds(1);
   queues_.make_readers(queue).gets.push_back(
       {peer, request_id, get.consumer(), get.no_ack(), get.session()});
   if (!serve(queue) && queues_.scans().exhausted()) queues_.wake(queue);

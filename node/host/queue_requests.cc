@@ -591,8 +591,8 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
     description.set_dedupe_bytes(queue.dedupe->bytes());
   }
   description.set_paused(queue.settings.paused);
-  description.set_recent_gets(queue.last_get_seconds != 0 &&
-                              clock_.wall_ms / 1000 - queue.last_get_seconds <= 10);
+  description.set_recent_gets(clock_.now.time_since_epoch() <
+                              std::chrono::seconds(queue.recent_get_until));
   if (queue.settings.stream) describe_stream(queue, disk_, *description.mutable_stream());
   const QueueStatistics sum = statistics(queue);
   description.set_ready(sum.ready);

@@ -105,11 +105,12 @@ struct Queue : Lane {
   /// pauses until they finish, so that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;
   /// A quorum queue delivers in rounds of three, and the last of each is for a normal message.
-  std::uint32_t round_position = 0;
+  std::uint32_t round_position : 2 = 0;
+  /// The second of the monotonic clock until which the last get counts as recent.
+  std::uint32_t recent_get_until : 30 = 0;
   std::uint32_t ready_slot = kNoSlot;
   std::uint32_t over_length_slot = kNoSlot;
   std::uint32_t dedupe_slot = kNoSlot;
-  std::uint32_t last_get_seconds = 0;  // in Unix time
   std::int64_t rate_turn = 0;  // the last turn that the partition has used; see DeliveryRates
   std::string name;
   QueueSettings settings;
