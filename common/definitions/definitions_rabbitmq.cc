@@ -215,6 +215,7 @@ class RabbitReader {
       ++other_parameters_;
       return {};
     }
+    has_limits_parameter_ = true;
     const std::optional<std::string> vhost = destination(members);
     // The value is an empty list once the last limit has been cleared.
     if (!members.status() || !vhost || value->empty()) return members.status();
@@ -565,7 +566,8 @@ class RabbitReader {
         std::string_view("policies"),  std::string_view("global_parameters")};
     for (const auto& [name, value] : document_.items()) {
       // The export of one virtual host repeats its parameter "vhost-limits" as "limits".
-      if (contains(kRead, name) || !value.is_array()) continue;
+      const bool is_unread = name == "limits" ? !has_limits_parameter_ : value.is_array();
+      if (contains(kRead, name) || !is_unread) continue;
       std::size_t number = value.size();
       if (name == "users" || name == "permissions" || name == "topic_permissions") {
         if (options_.from_vhost && number > 0) {
@@ -609,6 +611,7 @@ class RabbitReader {
   std::set<Definitions::Key> unrestricted_;
   std::map<std::string, std::uint64_t> objects_of_;  // object count per virtual host
   std::size_t other_parameters_ = 0;
+  bool has_limits_parameter_ = false;
 };
 
 }  // namespace
