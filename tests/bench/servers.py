@@ -57,8 +57,9 @@ def server(command, port, directory, environment=None, stop_signal=signal.SIGTER
 class RabbitMq:
     """A RabbitMQ cluster with its default settings, which runs within a `with` block.
 
-    `ports` are the nodes' AMQP ports, of which `port` selects the first. `tls` is the port, the certificate file and the
-    key file of a TLS listener on the first node. `management_port` gives that node the management and shovel plugins.
+    `ports` are the nodes' AMQP ports, of which `port` selects the first. `tls` is the port, the certificate file and
+    the key file of a TLS listener on the first node. `management_port` gives that node the management and shovel
+    plugins.
     """
 
     def __init__(self, program, directory, nodes=1, port=None, tls=None, management_port=None,

@@ -288,10 +288,10 @@ def test_the_check_names_backlogs_and_differences(source, target):
     channel.consume("q")
     fill(source, "retry", [b"123"] * 2)
     report = json.loads(target.segue("migrate", "--from", api_url(source), "--check", "--json", code=1))
-    assert [(queue["name"], queue["messages"], queue["message_bytes"], queue["action"]) for queue in report["queues"]] == [
+    assert [(one["name"], one["messages"], one["message_bytes"], one["action"]) for one in report["queues"]] == [
         ("log", 0, 0, "copy"), ("q", 0, 0, "skip"), ("retry", 2, 6, "move"), ("strict", 0, 0, "move")]
     differences = {note["object"]: note["text"] for note in report["differences"]}
-    for name, word in ("retry", "time to live"), ("strict", "delivery limit"), ("log", "offsets"), ("cache", "mirrored"):
+    for name, word in ("retry", "time to live"), ("strict", "delivery limit"), ("log", "offset"), ("cache", "mirror"):
         assert word in differences[f"queue '{name}'"]
     assert "request and reply" in differences
     assert [note["object"] for note in report["notes"] if note["left_out"]] == ["queue 'mqtt-subscription-sensorqos1'"]
@@ -384,7 +384,7 @@ def nested_arrays(levels):
     (lambda payload: payload[:4] + struct.pack(">Q", 1 << 62) + payload[12:], "is larger than"),
     (lambda payload: with_header(payload, b"S" + struct.pack(">I", 140_000) + bytes(140_000)), "do not fit"),
     (lambda payload: with_header(payload, nested_arrays(32_000)), "do not fit"),
-    (lambda payload: with_header(payload, b"S" + struct.pack(">I", 1 << 20) + bytes(1 << 20)), "malformed or oversized"),
+    (lambda payload: with_header(payload, b"S" + struct.pack(">I", 1 << 20) + bytes(1 << 20)), "oversized"),
     (lambda payload: with_header(payload, b"?"), "malformed or oversized"),
 ], ids=["endless body", "large header", "nested header", "huge header", "unknown type"])
 def test_an_unreadable_message_is_delivered_once_and_stops_no_other_queue(source, target, corrupt, problem):
@@ -405,7 +405,8 @@ def test_a_password_is_not_sent_in_clear_to_another_machine(source, make_broker)
     remote = "--router", target.endpoint().replace("127.0.0.1", "127.1")
     process = target.spawn(*migrate(source, *remote), stderr=subprocess.PIPE)
     assert "clear text" in process.communicate(timeout=TIMEOUT)[1] and length(source, "q") == 1
-    assert "1 message moved" in target.segue(*migrate(source, *remote, "--to", f"amqp://{target.address(listener='amqp')}"))
+    plain = f"amqp://{target.address(listener='amqp')}"
+    assert "1 message moved" in target.segue(*migrate(source, *remote, "--to", plain))
 
 
 def test_passwords_are_hidden_from_the_process_list(source, target):

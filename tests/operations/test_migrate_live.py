@@ -255,7 +255,7 @@ def test_follow_imports_new_objects_but_no_temporary_queues(source, target, tmp_
     source.api("POST", "definitions", {
         "vhosts": [{"name": "new"}], "queues": [{"name": "n", "vhost": "new"}],
         "exchanges": [{"name": "x", "vhost": "/", "type": "fanout"}],
-        "bindings": [{"source": "x", "vhost": "/", "destination": "q", "destination_type": "queue", "routing_key": ""}]})
+        "bindings": [{"source": "x", "vhost": "/", "destination": "q", "destination_type": "queue"}]})
     eventually(lambda: [binding for binding in target.get("bindings") if binding["source"] == "x"])
     eventually(lambda: {queue["name"] for queue in target.get("queues")} == {"q", "n"})
     subscriber.connection.close()

@@ -1,4 +1,4 @@
-"""A source and a target for migrations. A second Segue cluster stands in for RabbitMQ; tests/compat uses the real one."""
+"""A source and a target for migrations. Segue stands in for RabbitMQ here; tests/compat uses the real one."""
 
 import subprocess
 

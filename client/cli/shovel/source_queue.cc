@@ -349,6 +349,7 @@ void SourceQueue::flush(TimePoint now) {
     // apply them, and forgets the rest when the connection closes.
     if (!has_outcomes || (!refused_.empty() && now - acked_at_ < kMaxAckDelay)) return;
     if (const std::uint64_t lost = refused_beyond(1); lost > 0) {
+      abandoned_ = true;  // which keeps the last count from clearing the problem
       progress_.refused -= lost;
       progress_.problem +=
           "; the source discards " + counted(lost, "message") + " at its delivery limit";
