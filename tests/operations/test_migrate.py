@@ -467,3 +467,14 @@ def test_an_auto_delete_queue_in_use_is_reported(source, target):
     channel.consume("a")
     assert re.search(r"/ +a .*has 1 consumer", target.segue(*migrate(source), code=1))
     assert len(target.get("queues")) == 1
+
+
+@pytest.mark.parametrize("count", [2, 7])
+def test_a_stream_that_was_declared_again_is_not_continued(source, target, count):
+    channel = open_channel(source)
+    for bodies, code in (numbered(5), 0), ([b"new"] * count, 1):
+        channel.call(spec.Queue.Delete(queue="s"))
+        channel.declare("s", arguments={"x-queue-type": "stream"})
+        fill(source, "s", bodies)
+        report = target.segue(*migrate(source), code=code)
+    assert "delete its copy" in report and length(target, "s") == 5

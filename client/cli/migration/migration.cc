@@ -236,10 +236,11 @@ Result<ShovelRoute> Migration::stream_route(const Definitions::Key& key) {
     route.consumer_tag =
         fmt::format("{}{:016x}", kMigrationTagPrefix, xxh3_64(options_.rabbitmq_name));
   } else if (!stream_offsets_.contains(key)) {
-    SEGUE_ASSIGN_OR_RETURN(offset, segue_.resume_offset(key, route.target.origin));
-    stream_offsets_[key] = offset;
+    SEGUE_ASSIGN_OR_RETURN(last, segue_.last_copy(key, route.target.origin));
+    stream_offsets_[key] = last;
   }
-  route.offset = stream_offsets_[key];
+  route.offset = stream_offsets_[key].offset;
+  route.copied_hash = stream_offsets_[key].hash;
   return route;
 }
 

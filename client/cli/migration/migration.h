@@ -88,9 +88,10 @@ class Migration {
   std::map<std::string, int> reads_;  // how many consecutive reads have found each other object
   /// Since when each auto-delete queue has been without a consumer. Unset before the first read.
   std::optional<std::map<Definitions::Key, TimePoint>> idle_since_;
-  std::map<Definitions::Key, std::int64_t> stream_offsets_;  // where each copy has started
-  std::map<Definitions::Key, std::string> obstacles_;        // why a queue's messages are not taken
-  std::uint64_t queue_count_ = 0;                            // the selected queues
+  std::map<Definitions::Key, SegueCluster::LastCopy>
+      stream_offsets_;                                 // where each copy has started
+  std::map<Definitions::Key, std::string> obstacles_;  // why a queue's messages are not taken
+  std::uint64_t queue_count_ = 0;                      // the selected queues
   bool has_started_ = false;
   TimePoint next_update_{};
   TimePoint next_client_list_{};

@@ -6,6 +6,7 @@
 #include "client/cli/admin/definitions_import.h"
 #include "client/cli/shovel/amqp_link.h"
 #include "client/operator_calls.h"
+#include "common/base/checksum.h"
 #include "common/base/utf8.h"
 #include "common/definitions/definitions_export.h"
 #include "common/protocol/rabbitmq_names.h"
@@ -134,8 +135,8 @@ Status SegueCluster::delete_queue(const Definitions::Key& queue) {
 }
 
 // Each copied message keeps its offset in a header, which only browsing shows.
-Result<std::int64_t> SegueCluster::resume_offset(const Definitions::Key& stream,
-                                                 const std::string& origin) {
+Result<SegueCluster::LastCopy> SegueCluster::last_copy(const Definitions::Key& stream,
+                                                       const std::string& origin) {
   constexpr std::uint64_t kStep = 1000;
   SEGUE_ASSIGN_OR_RETURN(connection, session(stream.first));
   client::Admin& admin = connection->admin();
@@ -144,9 +145,9 @@ Result<std::int64_t> SegueCluster::resume_offset(const Definitions::Key& stream,
   if (!queue) return segue_failure(queue.error());
   if (!queue->stream)
     return Status(Code::kIoError, "it is unavailable in Segue, or is not a stream there");
-  std::int64_t next = 0;
+  LastCopy last;
   for (std::uint64_t end = queue->stream->next_offset;
-       next == 0 && end > queue->stream->first_offset;) {
+       !last.hash && end > queue->stream->first_offset;) {
     const std::uint64_t begin = end - std::min(end, kStep);
     for (std::uint64_t after = begin; after < end;) {
       const auto page = admin.browse(name, after);
@@ -158,13 +159,14 @@ Result<std::int64_t> SegueCluster::resume_offset(const Definitions::Key& stream,
         const auto header = headers.find(std::string(kStreamOffset));
         const auto* const offset =
             header == headers.end() ? nullptr : header->second.as<std::int64_t>();
-        if (offset != nullptr && *offset < INT64_MAX) next = std::max(next, *offset + 1);
+        if (offset != nullptr && *offset >= last.offset && *offset < INT64_MAX)
+          last = {*offset, xxh3_64(message.body)};
       }
       after = page->more ? page->through : end;
     }
     end = begin;
   }
-  return next;
+  return last;
 }
 
 }  // namespace segue::cli

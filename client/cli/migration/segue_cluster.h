@@ -20,9 +20,13 @@ class SegueCluster final : public Broker {
   Status unbind(const v1::BindingDefinition& binding) override;
   Status delete_queue(const Definitions::Key& queue) override;
 
-  /// Returns the offset in RabbitMQ's stream at which to continue its copy. Ignores copies
-  /// with another AmqpTarget::origin.
-  Result<std::int64_t> resume_offset(const Definitions::Key& stream, const std::string& origin);
+  /// The newest message that was copied from a stream in RabbitMQ.
+  struct LastCopy {
+    std::int64_t offset = 0;                 // in RabbitMQ's stream
+    std::optional<std::uint64_t> hash = {};  // of the body; unset if nothing was copied
+  };
+  /// Ignores copies with another AmqpTarget::origin.
+  Result<LastCopy> last_copy(const Definitions::Key& stream, const std::string& origin);
 
  private:
   Result<client::Connection*> session(const std::string& vhost);

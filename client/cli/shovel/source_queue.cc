@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/checksum.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/text/number_format.h"
 
@@ -31,6 +32,9 @@ constexpr const char* kNoRoomProblem = "the length limit at the destination has 
 // deliveries. A consumer that subscribes before that last step receives later messages first.
 constexpr int kTicksUntilBacklog = 30;  // after this wait, the queue is assumed to be empty
 constexpr int kTicksUntilRequeue = 3;
+constexpr const char* kOtherStreamProblem =
+    "the stream lacks the last message that was copied from it; if it was declared again, delete "
+    "its copy, and run the command again";
 constexpr std::uint64_t kNotFoundCode = 404;
 
 /// Returns true if the reply to AmqpLink::probe() leaves it open that the queue is auto-delete.
@@ -48,6 +52,7 @@ void SourceQueue::set_route(ShovelRoute route) {
   if (!is_new) {
     route.pulls = route_.pulls;
     route.offset = route_.offset;
+    route.copied_hash = route_.copied_hash;
   }
   const bool starts =
       std::exchange(retired_, false) || route.takes_messages > route_.takes_messages;
@@ -200,6 +205,8 @@ void SourceQueue::on_counted(std::uint64_t ready, std::uint32_t consumers, TimeP
   progress_.other_consumers = consumers - std::min(consumers, known);
   counted_at_ = now;
   if (ready == 0 && progress_.refused == 0 && !abandoned_) progress_.problem.clear();
+  if (ready == 0 && route_.copied_hash && route_.takes_messages)
+    progress_.problem = kOtherStreamProblem;
   if (state_ == State::kCounting && awaited_counts_ == 0) state_ = State::kStopped;
   if (state_ != State::kOpening) return;
   state_ = State::kMoving;
@@ -242,10 +249,18 @@ void SourceQueue::update_subscription(TimePoint now) {
 void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
   awaits_get_ = false;
   took_since_count_ = true;
+  if (route_.offset && abandoned_) return;
   active_at_ = flowing_at_ = now;
   std::optional<std::int64_t> offset;
   if (route_.offset) {
     offset = delivery.message.number(kStreamOffset).value_or(*route_.offset);
+    // A later offset means that retention has removed the message that was copied last.
+    if (const auto hash = std::exchange(route_.copied_hash, {}); hash && offset <= route_.offset) {
+      abandoned_ = offset < route_.offset || xxh3_64(delivery.message.body) != *hash;
+      progress_.problem = abandoned_ ? kOtherStreamProblem : "";
+      ++*route_.offset;
+      return link_->ack(channel_, delivery.number, /*multiple=*/false);
+    }
     route_.offset = std::min<std::int64_t>(*offset, INT64_MAX - 1) + 1;
   } else if (backlog_ > 0u) {
     --*backlog_;

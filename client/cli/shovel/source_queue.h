@@ -25,6 +25,9 @@ struct ShovelRoute {
   std::optional<bool> pulls = {};
   /// Set for a stream: the offset of the next message to copy.
   std::optional<std::int64_t> offset = {};
+  /// If set, the message at `offset` was copied earlier, and its body had this hash. Another body
+  /// shows that the stream was deleted and declared again, so that the offset means nothing.
+  std::optional<std::uint64_t> copied_hash = {};
   /// If true, the source is Segue, and remembers a stream's offset under the consumer tag.
   bool stores_position = false;
   /// Messages of a stream with this AmqpMessage::origin() are not copied.
