@@ -361,3 +361,16 @@ def test_a_deleted_object_is_not_copied_back(source, target):
     open_channel(target).declare("marker")
     names = eventually(lambda: "marker" in (listed := [queue["name"] for queue in source.get("queues")]) and listed)
     assert not set(names) & set("abc") and other_direction.poll() is None
+
+
+def test_the_last_step_empties_a_mirror(source, target):
+    subscriber = open_channel(target)
+    subscriber.declare("events", exclusive=True)
+    subscriber.call(spec.Queue.Bind(queue="events", exchange="amq.fanout"))
+    run = follow(source, target)
+    eventually(lambda: migration_consumers(source, "segue.mirror.events"))
+    run.send_signal(signal.SIGINT)
+    run.wait(TIMEOUT)
+    fill(source, "", numbered(5), exchange="amq.fanout")
+    target.segue(*migrate(source))
+    assert subscriber.ready("events") == 5

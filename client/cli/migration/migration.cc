@@ -299,6 +299,7 @@ Status Migration::update() {
     route->takes_messages &= !obstacles_.contains(key);
     routes[key.first].push_back(*std::move(route));
   }
+  if (!options_.follows) mirrors_.find_existing(source, destination);
   const Status mirrored = options_.follows ? mirrors_.update(source, destination) : Status();
   for (const auto& [key, mirror] : mirrors_.names()) {
     ShovelRoute& route = routes[key.first].emplace_back(route_to(key.second));
@@ -342,8 +343,9 @@ void Migration::follow() {
 }
 
 bool Migration::check_results(const BrokerView& source, ShovelGroup::Results& results) const {
-  std::erase_if(results,
-                [](const auto& row) { return row.first.second.starts_with(kMirrorPrefix); });
+  std::erase_if(results, [](const auto& row) {
+    return row.first.second.starts_with(kMirrorPrefix) && row.second.problem.empty();
+  });
   bool is_final = true;
   for (const auto& [key, queue] : source.document.definitions.queues) {
     if (is_stream(queue) && !results.contains(key) && !source.state(key).migration_tags.empty())

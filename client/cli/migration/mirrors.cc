@@ -46,6 +46,14 @@ BindingsByQueue bindings_by_queue(const BrokerView& view) {
 
 }  // namespace
 
+void Mirrors::find_existing(const BrokerView& source, const BrokerView& destination) {
+  for (const auto& [key, queue] : destination.queues) {
+    const auto mirror = source.queues.find({key.first, mirror_name(key.second)});
+    if (mirror != source.queues.end() && mirror->second.migration_tags.empty())
+      names_[key] = mirror->first.second;
+  }
+}
+
 Status Mirrors::update(const BrokerView& source, const BrokerView& destination) {
   BindingsByQueue subscriptions = bindings_by_queue(destination);
   BindingsByQueue mirrored = bindings_by_queue(source);

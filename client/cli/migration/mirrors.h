@@ -21,6 +21,8 @@ class Mirrors {
   /// Creates, binds, unbinds and deletes mirrors. The next call repeats what has failed, except
   /// for a deletion, which is left to the expiry.
   Status update(const BrokerView& source, const BrokerView& destination);
+  /// Changes nothing at the source, and only finds the mirrors that an earlier run has left.
+  void find_existing(const BrokerView& source, const BrokerView& destination);
   /// Maps each subscriber's queue to the name of its mirror.
   const std::map<Definitions::Key, std::string>& names() const { return names_; }
 
