@@ -13,7 +13,7 @@ inline constexpr std::string_view kLocalAddress = "local";
 /// address unchanged.
 std::string unmapped_address(std::string_view address);
 
-/// The addresses of a TCP connection, except for the peer's IP address. Empty for other sockets.
+/// The peer's port and the local address of a TCP connection. Empty for a Unix socket.
 struct SocketEnds {
   std::uint16_t peer_port = 0;
   std::string local_address = {};

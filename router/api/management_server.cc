@@ -205,7 +205,7 @@ void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials crede
     if (session) {
       receive_body(job, *session);
     } else if (failure.code() == Code::kAccessRefused && failure.cause() == nullptr) {
-      // A refusal has a cause only if the password was correct.
+      // A wrong password has no ErrorCause, unlike a missing role or permission.
       job->respond(refuse_login(
           job->request, anonymous ? "log in with Basic authentication" : failure.message()));
     } else {

@@ -26,7 +26,7 @@ constexpr std::uint64_t kFollowWindow = 100;
 constexpr std::uint64_t kMaxWindow = 1000;
 // In the last step, the queues share this many unacknowledged messages, within the limits above.
 constexpr std::uint64_t kSharedWindow = 20'000;
-// A new auto-delete queue counts as a subscriber's for this long, while it awaits its consumer.
+// A new auto-delete queue is not copied for this long, because its consumer may not have started.
 constexpr Duration kSubscriberGrace = std::chrono::seconds(5);
 constexpr Duration kMaxUpdatePause = std::chrono::seconds(10);
 constexpr Duration kClientListInterval = std::chrono::seconds(5);

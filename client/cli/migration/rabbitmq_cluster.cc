@@ -93,7 +93,7 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   view.topology = std::move(all.definitions);
   view.topology.bindings = std::move(bound.definitions.bindings);
 
-  // Remove the other queues before the conversion, so that it makes no notes about them.
+  // Remove the unselected queues first, or the report would contain notes about them.
   const auto is_selected = [&](const JsonValue& item, const char* member) {
     const Definitions::Key key(text_in(item, "vhost"), text_in(item, member));
     const bool is_generated = key.second.starts_with("amq.") && view.state(key).auto_delete;

@@ -340,7 +340,7 @@ void SourceQueue::acknowledge(TimePoint now) {
 
 void SourceQueue::flush(TimePoint now) {
   acknowledge(now);
-  // An idle subscription needs a count only as often as the source is counted.
+  // While no messages flow, count the destination only when the source is counted too.
   const bool needs_count =
       !subscribed_ || !confirmed_.empty() || awaited_bytes_ || awaited_counts_ > 0;
   if (route_.limits && (wants_messages() || awaited_bytes_) && needs_count) {
