@@ -1,6 +1,6 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers base text process protocol messages net crypto json config catalog routing rules monitoring definitions api
-           fetch tcp http metrics)
+           fetch tcp http metrics service allocator)
 
 # Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/proto/segue/v1/*.proto)
@@ -58,3 +58,5 @@ add_subdirectory(fetch)
 segue_library(segue_http FOLDERS tcp http LIBRARIES segue_common OpenSSL::SSL Boost::headers)
 target_compile_options(segue_http PRIVATE ${SEGUE_COLD_OPTIONS})
 add_subdirectory(metrics)
+add_subdirectory(service)
+add_subdirectory(allocator)

@@ -1,4 +1,4 @@
-# One image with all three programs: segue-router, segue-node, segue. By default it runs a complete broker.
+# One image with all programs: segue-server, segue-router, segue-node and segue. By default it runs segue-server.
 #   docker build -t segue -f deploy/Dockerfile .
 FROM debian:bookworm-slim AS build
 WORKDIR /src
@@ -9,8 +9,8 @@ COPY . .
 ENV CCACHE_DIR=/ccache
 ARG LANG
 RUN cmake -S . -B build/release -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DSEGUE_TESTS=OFF -DSEGUE_BENCH=OFF \
-    && cmake --build build/release --target segue-router segue-node segue \
-    && mkdir -p /out && cd build/release/bin && cp segue segue-node segue-router /out/ \
+    && cmake --build build/release --target segue_programs \
+    && mkdir -p /out && cd build/release/bin && cp segue segue-node segue-router segue-server /out/ \
     && strip /out/*
 RUN bash -ec '. scripts/lib.sh; copy_licenses /licenses'
 

@@ -9,7 +9,6 @@ cd "$(dirname "$0")/.."
 
 readonly machine=segue-package-$$
 readonly config=/etc/segue/cluster.yaml
-readonly units=(segue-node@n1 segue-router@r1)
 
 run() { podman exec -i -e DEBIAN_FRONTEND=noninteractive "$machine" "$@"; }
 curl() { run curl --silent --show-error --fail --max-time 60 "$@"; }
@@ -51,9 +50,9 @@ say "installing the package"
 quietly install_package "$old"
 eventually run segue status
 run segue status
-problems=$(run systemd-analyze verify segue.target "${units[@]/%/.service}" 2>&1) || true
+problems=$(run systemd-analyze verify segue.target segue-{server,node@n1,router@r1}.service 2>&1) || true
 [ -z "$problems" ] || fail "$problems"
-for port in 15692 15693; do eventually curl "http://127.0.0.1:$port/readyz"; done
+eventually curl http://127.0.0.1:15692/readyz
 expect_output '<html' curl http://127.0.0.1:15672/
 expect_amqp_round_trip run
 quietly run segue queue declare orders
@@ -62,31 +61,33 @@ quietly run segue publish --queue orders --lines --confirm <"$work/sent"
 quietly run segue backup --online /var/backups/segue/test
 
 say "checking the sandbox"
-for unit in "${units[@]}"; do
-  pid=$(process_ids "$unit")
-  expect_output '^segue$' run stat -c %U "/proc/$pid"
-  expect_output '^NoNewPrivs:.1' run cat "/proc/$pid/status"
-  expect_output ' / ro,' run cat "/proc/$pid/mountinfo"
-done
+pid=$(process_ids segue-server)
+expect_output '^segue$' run stat -c %U "/proc/$pid"
+expect_output '^NoNewPrivs:.1' run cat "/proc/$pid/status"
+expect_output ' / ro,' run cat "/proc/$pid/mountinfo"
 
 say "checking that only the services can reach the node"
 expect_refusal 'onnect' curl http://127.0.0.1:7411/
 expect_output '^segue 750$' run stat -c '%U %a' /var/lib/segue/n1.sock
 
 say "reloading a valid and an invalid configuration"
-before=$(process_ids "${units[@]}")
 run sh -c "echo 'logging: {level: loud}' >>$config"
-for unit in "${units[@]}"; do expect_refusal failed run systemctl reload "$unit"; done
+expect_refusal failed run systemctl reload segue-server
 run sed -i s/loud/debug/ $config
-quietly run systemctl reload "${units[@]}"
-reloaded() { run journalctl --unit "$1" | grep 'event=config_reloaded .*logging.level'; }
-for unit in "${units[@]}"; do eventually reloaded "$unit"; done
-[ "$(process_ids "${units[@]}")" = "$before" ] || fail "reloading restarted a process"
+quietly run systemctl reload segue-server
+reloaded() { run journalctl --unit segue-server | grep 'event=config_reloaded .*logging.level'; }
+eventually reloaded
+[ "$(process_ids segue-server)" = "$pid" ] || fail "reloading restarted the process"
 
-say "killing the node"
-quietly run systemctl kill --signal KILL segue-node@n1
-restarted() { [ "$(run systemctl show --value --property NRestarts segue-node@n1)" = 1 ] && run segue status; }
+say "killing the broker"
+quietly run systemctl kill --signal KILL segue-server
+restarted() { [ "$(run systemctl show --value --property NRestarts segue-server)" = 1 ] && run segue status; }
 eventually restarted
+
+say "changing to separate processes"
+quietly run systemctl disable --now segue-server
+quietly run systemctl enable --now segue-node@n1 segue-router@r1
+for port in 15692 15693; do eventually curl "http://127.0.0.1:$port/readyz"; done
 
 say "adding a second node, on a port without a key, and retiring the first"
 run sed -i '/^nodes:/a\  - {id: n2, endpoint: "tcp://127.0.0.1:7412"}' $config
@@ -115,7 +116,7 @@ done
 say "rebooting"
 quietly podman restart --time 120 "$machine"
 eventually run segue status
-stopped segue-node@n1 || fail "the disabled node was started"
+{ stopped segue-node@n1 && stopped segue-server; } || fail "a disabled service was started"
 
 say "removing and reinstalling"
 quietly run apt-get remove -y segue
@@ -129,9 +130,9 @@ expect_output 'Keeping /var/lib/segue' run apt-get purge -y segue
 expect_refusal 'No such file' run ls $config
 [ -z "$(run find /etc/systemd -name 'segue*')" ] || fail "units are still enabled after the purge"
 quietly install_package "$new"
-quietly run systemctl disable --now segue-node@n1
+quietly run systemctl disable --now segue-server
 run cp /root/cluster.yaml $config
-quietly run systemctl enable segue-node@n2
+quietly run systemctl enable segue-node@n2 segue-router@r1
 quietly run systemctl restart segue.target
 eventually run segue status
 run timeout 120 segue consume orders --count 10000 --ack | cmp - "$work/sent" ||

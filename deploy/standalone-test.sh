@@ -78,10 +78,9 @@ start -v "$name:/var/lib/segue"
 [[ $(log) != *'Log in as'* ]] || fail "a password was generated for a broker that has users"
 log_in admin "$password"
 
-say "checking that the container exits when its node dies"
-# shellcheck disable=SC2016  # expanded in the container
-podman exec "$name" bash -c 'kill -KILL "$(grep -lx segue-node /proc/*/comm | cut -d / -f 3)"' || true
-[ "$(podman wait "$name")" = 137 ] || fail "the exit code does not report the node's death"
+say "checking that the broker is the container's only process"
+only_the_broker() { [ "$(podman top "$name" comm | tail -n +2)" = segue-server ]; }
+eventually only_the_broker
 
 say "starting with RabbitMQ's variables, a memory limit and another user"
 start --memory 2000m --user 12345 \
@@ -106,7 +105,7 @@ expect_output defined segue queue list
 echo '{"queues": 7}' >"$work/definitions.json"
 expect_refusal definitions.json podman run --rm -v "$work/definitions.json:/etc/segue/definitions.json:ro" "$image"
 
-say "checking the exit code of a router that cannot start"
+say "checking the exit code of a broker that cannot start"
 sed 's|/router.key|/missing.key|' deploy/standalone/cluster.yaml >"$work/cluster.yaml"
 chmod 644 "$work/cluster.yaml"
 code=0

@@ -126,7 +126,7 @@ build_image() {
 # assemble_image DIRECTORY OPTION...: builds deploy/Dockerfile with the programs in DIRECTORY, which replace the
 # stage that compiles them. Passes the options to `podman build`. Requires scripts/lib.sh.
 assemble_image() {
-  install -D -t "$work/stage/out" --strip "$1"/{segue,segue-node,segue-router}
+  install -D -t "$work/stage/out" --strip "$1"/{segue,segue-node,segue-router,segue-server}
   copy_licenses "$work/stage/licenses"
   podman_build --build-context "build=$work/stage" "${@:2}" -f deploy/Dockerfile .
 }

@@ -63,8 +63,11 @@ class Node {
 
   /// These require a successful start() or recover().
   Reactor& reactor() { return *reactor_; }
+  const Reactor& reactor() const { return *reactor_; }
+  storage::DiskLog& disk() { return *opened_.disk; }
   NodeCatalog& catalog() { return *catalog_; }
   MemoryDataCenter& memory() { return memory_; }
+  const MemoryDataCenter& memory() const { return memory_; }
   PlacementController& placement() { return *placement_; }
   Replicator& replicator() { return *replicator_; }
   const LinkServer& links() const { return links_; }

@@ -11,8 +11,6 @@
 
 #include "common/config/config_security.h"
 #include "common/process/descriptor_limit.h"
-#include "common/process/memory_gauge.h"
-#include "common/process/memory_trim.h"
 #include "node/catalog/first_start.h"
 #include "node/cluster/etcd/etcd_store.h"
 #include "node/node_snapshot.h"
@@ -24,14 +22,11 @@ namespace {
 // Large enough for a frame with several publishes, or for a catalog snapshot.
 constexpr std::int64_t kMinPeerFrameLimit = 256ll << 20;
 
-// File descriptors that incoming connections must leave for data files and for outgoing links.
-constexpr std::uint64_t kStorageDescriptors = 512;
+// The file descriptors that incoming connections must leave for each outgoing link.
 constexpr std::uint64_t kDescriptorsPerLink = 8;
 
-// A busy loop never sleeps, so signals and free memory are checked at this interval.
-constexpr Duration kHousekeepingInterval = std::chrono::milliseconds(100);
-// Longer, because the check visits every replica.
-constexpr Duration kReadinessInterval = std::chrono::milliseconds(400);
+// Long, because the check visits every replica.
+constexpr Duration kCheckInterval = std::chrono::milliseconds(400);
 
 ZmqSocket::Options socket_options(const ClusterConfig& config) {
   ZmqSocket::Options options;
@@ -87,27 +82,22 @@ ExitCode failure_of(const Status& status) {
 
 }  // namespace
 
-NodeProcess::NodeProcess(Node::Environment environment, ZmqContext& context,
-                         ShutdownSignals& signals)
+NodeProcess::NodeProcess(Node::Environment environment, ServiceLoop& loop)
     : config_(environment.config),
       self_(*config_.find_node(environment.id)),
       files_(environment.files),
       system_clock_(environment.clock),
       random_(environment.random),
       log_(environment.log),
-      context_(context),
-      signals_(signals),
-      listener_(context_, poller_, listener_options(config_), clock_, log_),
-      transport_(listener_),
-      node_(std::move(environment), *this),
-      exporter_({config_.cluster, "node", self_.id}, mailbox_, [this] {
-        return std::make_unique<NodeSnapshot>(node_, config_, self_, wal_syncs_);
-      }) {
-  poller_.add_fd(mailbox_.fd());
+      loop_(loop),
+      poller_(loop.poller()),
+      listener_(context_, poller_, listener_options(config_), loop.clock(), log_),
+      node_(std::move(environment), *this) {
   poller_.add_fd(wakeup_.fd());
 }
 
 std::unique_ptr<LinkTransport> NodeProcess::connect(const std::string& endpoint) {
+  if (endpoint == self_.endpoint) return local_links_.connect();
   return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, socket_options(config_),
                                             &config_.security.cluster_keys);
 }
@@ -138,9 +128,6 @@ std::unique_ptr<RecordStore> NodeProcess::open_record_store(const ClusterConfig&
 }
 
 Status NodeProcess::start(const StartupPolicy& policy, ExitCode& failure) {
-  // Listen before recovery, which can take longer than a liveness probe waits.
-  failure = kExitUnavailable;
-  SEGUE_RETURN_IF_ERROR(exporter_.listen(tcp_, self_.metrics_listen, log_));
   const Status opened = open_data(policy);
   failure = failure_of(opened);
   SEGUE_RETURN_IF_ERROR(opened);
@@ -180,7 +167,7 @@ Status NodeProcess::open_data(const StartupPolicy& policy) {
     first_catalog = check_first_start(files_, self_, leads, fetcher, pause);
     if (!first_catalog) return first_catalog.status();
   }
-  exporter_.on_starting("recovering the data directory");
+  loop_.on_starting("recovering the data directory");
   SEGUE_RETURN_IF_ERROR(node_.start(std::move(first_catalog).value()));
   check_hard_links(files_, self_.data_dir, log_);
   if (const Status marked = write_start_marker(files_, self_); !marked) {
@@ -202,13 +189,13 @@ Status NodeProcess::recover_data(bool accept_loss) {
   return node_.recover(std::move(source).value(), accept_loss);
 }
 
-CatalogFetcher NodeProcess::catalog_fetcher() const {
+CatalogFetcher NodeProcess::catalog_fetcher() {
   return CatalogFetcher({config_, node_.outgoing_link(), socket_options(config_), context_,
                          system_clock_, random_, log_, has_removed_marker(files_, self_)});
 }
 
 void NodeProcess::pause_first_start(const Status& reason, Duration duration) {
-  exporter_.on_starting("waiting to join the cluster: " + reason.message());
+  loop_.on_starting("waiting to join the cluster: " + reason.message());
   const bool refused = reason.code() == Code::kNotAllowed;
   if (refused) (void)bind();  // listen() reports a failure
   v1::NodeFrame refusal;
@@ -224,7 +211,7 @@ void NodeProcess::pause_first_start(const Status& reason, Duration duration) {
 }
 
 Status NodeProcess::bind() {
-  if (bound_) return {};
+  if (bound_ || self_.listen.empty()) return {};
   SEGUE_RETURN_IF_ERROR(make_socket_directory(self_.listen));
   SEGUE_RETURN_IF_ERROR(listener_.bind(self_.listen, config_.security.cluster_keys));
   bound_ = true;
@@ -233,8 +220,7 @@ Status NodeProcess::bind() {
 
 Status NodeProcess::listen() {
   SEGUE_RETURN_IF_ERROR(bind());
-  poller_.add_fd(signals_.fd());
-  exporter_.on_tick(readiness_problem());
+  check_cluster();
   log_.info("node_ready", {{"node", self_.id},
                            {"listen", listener_.bound_endpoint()},
                            {"data_dir", self_.data_dir},
@@ -242,39 +228,29 @@ Status NodeProcess::listen() {
   return {};
 }
 
-void NodeProcess::run(ConfigReloader& reloader) {
+void NodeProcess::run_iteration() {
+  if (poller_.may_be_ready(wakeup_.fd())) wakeup_.clear();
   Reactor& reactor = node_.reactor();
-  MemoryGauge gauge(self_.memory_limit, clock_);
-  MemoryTrim trim;
-  TimePoint next_housekeeping{};
-  TimePoint next_readiness{};
-  bool has_seen_users = false;
-  while (!reactor.is_finished()) {
-    const TimePoint now = clock_.now();
-    if (const auto bytes = gauge.poll(now)) node_.memory().on_memory_measured(*bytes);
-    reactor.set_resident_bytes(gauge.resident_bytes());
-    if (now >= next_housekeeping) {
-      next_housekeeping = now + kHousekeepingInterval;
-      trim.on_tick(now, reactor.message_bytes());
-      listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
-      if (node_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users, true))
-        warn_of_open_node_ports(config_, log_);
-      if (!reactor.is_stopping()) reloader.poll(std::bind_front(&NodeProcess::reload, this));
-      on_signal();
-    }
-    if (now >= next_readiness) {
-      next_readiness = now + kReadinessInterval;
-      exporter_.on_tick(readiness_problem());
-    }
-    exporter_.on_iteration();
-    mailbox_.poll();
-    const bool busy = reactor.run_iteration();
-    poller_.wait(busy ? Duration::zero() : reactor.idle_time());
-    if (poller_.may_be_ready(wakeup_.fd())) wakeup_.clear();
-  }
-  reactor.finish();
+  is_busy_ = reactor.run_iteration();
+  if (reactor.now() >= next_check_ && !reactor.is_stopping()) check_cluster();
+}
+
+Duration NodeProcess::idle_time() const {
+  const Reactor& reactor = node_.reactor();
+  // A stopping node may no longer read its links.
+  const bool has_input = local_links_.has_frames() && !reactor.is_stopping();
+  return is_busy_ || has_input ? Duration::zero() : reactor.idle_time();
+}
+
+void NodeProcess::finish() {
+  node_.reactor().finish();
   listener_.set_linger(std::chrono::milliseconds(200));
-  if (!node_.catalog().was_removed()) return;
+  if (node_.catalog().was_removed()) note_removal();
+  log_.info("node_stopped", {{"node", self_.id}});
+  log_.flush();
+}
+
+void NodeProcess::note_removal() {
   if (const std::string path = self_.data_dir + "/quarantine"; files_.exists(path)) {
     log_.warn("quarantine_left_behind",
               {{"path", path},
@@ -287,25 +263,39 @@ void NodeProcess::run(ConfigReloader& reloader) {
   }
 }
 
-std::string NodeProcess::readiness_problem() {
-  if (node_.reactor().is_stopping()) return "shutting down";
-  return node_.replicator().readiness_problem();
+std::string NodeProcess::why_not_ready() {
+  return node_.reactor().is_stopping() ? "shutting down" : readiness_problem_;
+}
+
+void NodeProcess::check_cluster() {
+  next_check_ = node_.reactor().now() + kCheckInterval;
+  readiness_problem_ = node_.replicator().readiness_problem();
+  listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
+  if (node_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users_, true))
+    warn_of_open_node_ports(config_, log_);
+}
+
+void NodeProcess::on_memory_measured(MemoryUse use) {
+  node_.memory().on_memory_measured(use.live);
+  node_.reactor().set_resident_bytes(use.resident);
+}
+
+std::unique_ptr<metrics::Snapshot> NodeProcess::snapshot() {
+  return std::make_unique<NodeSnapshot>(node_, config_, self_, wal_syncs_);
 }
 
 Status NodeProcess::reload(const ClusterConfig& config) {
-  listener_.set_keys(config.security.cluster_keys);
+  if (node_.reactor().is_stopping()) return Status(Code::kNotAllowed, "the node is shutting down");
+  if (bound_) listener_.set_keys(config.security.cluster_keys);
   node_.set_limits(config);
   return {};
 }
 
-void NodeProcess::on_signal() {
-  const int signal = signals_.take();
-  if (signal == 0) return;
+void NodeProcess::stop(int signal) {
   Reactor& reactor = node_.reactor();
   if (reactor.is_stopping()) return reactor.skip_checkpoints();
   log_.info("node_stopping", {{"signal", signal}});
   reactor.stop();
-  exporter_.on_tick(readiness_problem());
 }
 
 }  // namespace segue::node

@@ -12,12 +12,11 @@
 #include "common/config/config_reloader.h"
 #include "common/config/server_options.h"
 #include "common/config/server_startup.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/logging.h"
-#include "common/process/memory_trim.h"
 #include "common/process/program_error.h"
 #include "common/protocol/protobuf_setup.h"
+#include "common/service/service_loop.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/first_administrator.h"
 #include "node/node_process.h"
@@ -93,7 +92,7 @@ std::string usage_problem(const Arguments& arguments) {
   if (!arguments.check_data.empty()) return "";
   if (arguments.repair) return "--repair requires --check-data";
   if (arguments.json) return "--json requires --check-data, --back-up or --restore";
-  return check_server_arguments(arguments).message();
+  return check_server_arguments(ServerRole::kNode, arguments).message();
 }
 
 /// Parses the command line. Returns an exit code if the program should exit now.
@@ -143,7 +142,58 @@ constexpr std::string_view kNoDirectoryAdvice =
     "the data directory cannot be created: set storage.data_dir, or the node's own data_dir, to a "
     "path that this user can write to";
 
-/// Logs why the node did not start and returns the exit code.
+int run(ClusterConfig& config, const StartupPolicy& policy,
+        Result<std::vector<DefinitionsDocument>> loaded, const Arguments& arguments) {
+  if (raise_descriptor_limit() < kMinDescriptors) {
+    return fail(kExitConfig, out_of_descriptors().message());
+  }
+  ServiceLoop loop(ServerRole::kNode, arguments, config);
+  const Clock& clock = loop.system_clock();
+  Logger& log = loop.log();
+  SystemRandom random;
+  storage::PosixFileSystem files;
+  const NodeConfig& self = *config.find_node(arguments.id);
+  const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
+  std::vector<DefinitionsDocument> definitions;
+  if (loaded) definitions.swap(*loaded);
+  std::optional<NodeProcess> node;
+  ExitCode failure{};
+  const auto start = [&] {
+    node.emplace(Node::Environment{config, arguments.id, definitions, files, clock, random, log},
+                 loop);
+    return recovers ? node->recover(arguments.accept_data_loss, failure)
+                    : node->start(policy, failure);
+  };
+  const auto discard_data = [&](const std::string& reason) {
+    node.reset();  // unlocks the data directory
+    return !recovers && policy.discard_damaged_data(self, reason, files, clock, log);
+  };
+
+  std::optional<StartupSignalGuard> signal_guard(std::in_place, loop.signals(), log);
+  // Listen before recovery, which can take longer than a liveness probe waits.
+  if (const Status listening = recovers ? Status() : loop.listen(); !listening)
+    return report_start_failure(listening, kExitUnavailable, config, policy, arguments.id, log);
+  if (storage::was_repaired(files, self.data_dir)) {
+    discard_data("a repair has changed the data directory");
+  }
+  Status started = start();
+  if (started.code() == Code::kCorruption && discard_data(started.message())) {
+    started = start();
+  }
+  signal_guard.reset();
+  if (!started.is_ok())
+    return report_start_failure(started, failure, config, policy, arguments.id, log);
+  definitions.clear();
+  if (!loaded && node->leads_catalog())
+    log.warn("definitions_ignored", {{"reason", loaded.status()}});
+  loop.run(*node);
+  node->finish();
+  if (recovers) std::printf("node %s can now be started normally\n", arguments.id.c_str());
+  return kExitOk;
+}
+
+}  // namespace
+
 int report_start_failure(const Status& reason, ExitCode failure, const ClusterConfig& config,
                          const StartupPolicy& policy, const std::string& id, Logger& log) {
   const std::string& data_dir = config.find_node(id)->data_dir;
@@ -160,69 +210,13 @@ int report_start_failure(const Status& reason, ExitCode failure, const ClusterCo
   return no_directory ? kExitConfig : failure;
 }
 
-/// Returns the definitions to apply at startup.
-Result<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
-                                                          const Arguments& arguments) {
+Result<std::vector<DefinitionsDocument>> load_definitions(
+    const ClusterConfig& config, const std::vector<std::string>& more_files) {
   std::vector<std::string> paths = config.definitions;
-  paths.insert(paths.end(), arguments.definitions.begin(), arguments.definitions.end());
+  paths.insert(paths.end(), more_files.begin(), more_files.end());
   SEGUE_ASSIGN_OR_RETURN(administrator, first_administrator(process_environment()));
   return load_definitions_documents(paths, std::move(administrator));
 }
-
-int run(ClusterConfig& config, const StartupPolicy& policy,
-        Result<std::vector<DefinitionsDocument>> loaded, const Arguments& arguments) {
-  configure_allocator(config.find_node(arguments.id)->memory_limit);
-  // With fewer descriptors, the node could not even create its sockets and open its log.
-  constexpr std::uint64_t kMinDescriptors = 64;
-  if (raise_descriptor_limit() < kMinDescriptors) {
-    return fail(kExitConfig, out_of_descriptors().message());
-  }
-  ShutdownSignals signals;
-  const SystemClock clock;
-  SystemRandom random;
-  Logger log = make_server_logger(config, arguments, clock);
-  ZmqContext context;
-  storage::PosixFileSystem files;
-  const NodeConfig& self = *config.find_node(arguments.id);
-  const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
-  std::vector<DefinitionsDocument> definitions;
-  if (loaded) definitions.swap(*loaded);
-  std::optional<NodeProcess> node;
-  ExitCode failure{};
-  const auto start = [&] {
-    node.emplace(Node::Environment{config, arguments.id, definitions, files, clock, random, log},
-                 context, signals);
-    return recovers ? node->recover(arguments.accept_data_loss, failure)
-                    : node->start(policy, failure);
-  };
-  const auto discard_data = [&](const std::string& reason) {
-    node.reset();  // unlocks the data directory
-    return !recovers && policy.discard_damaged_data(self, reason, files, clock, log);
-  };
-
-  std::optional<StartupSignalGuard> signal_guard(std::in_place, signals, log);
-  if (storage::was_repaired(files, self.data_dir)) {
-    discard_data("a repair has changed the data directory");
-  }
-  Status started = start();
-  if (started.code() == Code::kCorruption && discard_data(started.message())) {
-    started = start();
-  }
-  signal_guard.reset();
-  if (!started.is_ok())
-    return report_start_failure(started, failure, config, policy, arguments.id, log);
-  definitions.clear();
-  if (!loaded && node->leads_catalog())
-    log.warn("definitions_ignored", {{"reason", loaded.status()}});
-  ConfigReloader reloader(ServerRole::kNode, arguments, config, log);
-  node->run(reloader);
-  log.info("node_stopped", {{"node", arguments.id}});
-  log.flush();
-  if (recovers) std::printf("node %s can now be started normally\n", arguments.id.c_str());
-  return kExitOk;
-}
-
-}  // namespace
 
 int run_program(int argc, char** argv) {
   silence_protobuf();
@@ -244,7 +238,7 @@ int run_program(int argc, char** argv) {
   auto config = load_server_config(ServerRole::kNode, arguments);
   if (!config) return fail(kExitConfig, config.status().message());
   const std::unique_ptr<StartupPolicy> policy = StartupPolicy::create(*config);
-  auto definitions = load_definitions(*config, arguments);
+  auto definitions = load_definitions(*config, arguments.definitions);
   // Any node can take over the catalog in a drain, but missing files must not keep it from
   // starting.
   if (!definitions && (arguments.id.empty() || policy->needs_definitions(arguments.id)))

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <thread>
+#include <utility>
 
 #include "common/process/descriptor_limit.h"
 
@@ -43,25 +44,12 @@ bool Reactor::run_iteration() {
     more |= parts_.dead_letters.poll(now_);
     if (now_ >= std::min(next_tick_, parts_.links.next_timer())) parts_.links.on_timers(now_);
   }
-  more |= take_commits();
+  take_commits();
   if (now_ >= next_tick_) tick();
 
-  if (!draining_) parts_.replicator.step();
-  if (!draining_) parts_.placement.step();
-  parts_.catalog.propose(now_);
-  parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
-  if (!draining_) parts_.dead_letters.flush(now_);
-  if (parts_.memory.blocked() != reported_blocked_) report_state();
-  // Followers write the new entries while this node does.
-  if (!draining_) parts_.replicator.step();
-  parts_.disk.flush();
-
-  // If the write-ahead log was idle, flush() may have committed its records synchronously.
-  // Their deliveries then leave together with their confirms, and wake the router only once.
-  if (take_commits()) {
-    parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
-    more = true;
-  }
+  // If the write-ahead log was idle, records may commit at once. Their deliveries then leave
+  // together with their confirms, and wake the router only once.
+  if (propose_and_deliver()) more |= propose_and_deliver();
   if (!draining_) more |= parts_.replicator.step();
   parts_.catalog.publish(now_);
   if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||
@@ -74,8 +62,21 @@ bool Reactor::run_iteration() {
   // proceed. They may write to disk, so they need another loop iteration.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
   parts_.links.flush(now_);
+  more |= std::exchange(catalog_committed_, false);
   return more || parts_.memory.has_pending_work() || parts_.catalog.has_pending_work() ||
          parts_.links.has_output();
+}
+
+bool Reactor::propose_and_deliver() {
+  if (!draining_) parts_.replicator.step();
+  if (!draining_) parts_.placement.step();
+  parts_.catalog.propose(now_);
+  parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
+  if (!draining_) parts_.dead_letters.flush(now_);
+  if (parts_.memory.blocked() != reported_blocked_) report_state();
+  // Followers write the new entries while this node does.
+  if (!draining_) parts_.replicator.step();
+  return parts_.disk.flush() && take_commits();
 }
 
 bool Reactor::read_frames() {
@@ -91,6 +92,7 @@ bool Reactor::take_commits() {
   for (const storage::Committed& committed : commits) {
     if (committed.shard == kCatalogLogId) {
       parts_.catalog.on_committed(committed.up_to);
+      catalog_committed_ = true;
     } else {
       parts_.memory.on_committed(committed.shard, committed.up_to);
     }
@@ -131,8 +133,7 @@ void Reactor::report_state() {
   client_publishes_.add(Flow::kPublished, parts_.links.take_client_publishes(), now_);
   client_publishes_.describe(now_, *state.mutable_client_publishes());
   state.set_wall_ms(parts_.clock.wall_ms());
-  message_bytes_ = state.memory_bytes();
-  state.set_memory_bytes(std::max(message_bytes_, resident_bytes_));
+  state.set_memory_bytes(std::max(state.memory_bytes(), resident_bytes_));
   parts_.links.set_state(state, now_);
 }
 

@@ -42,6 +42,9 @@ class Reactor {
   /// negative.
   Duration idle_time() const;
 
+  /// Returns when the last iteration began.
+  TimePoint now() const { return now_; }
+
   /// Begins a clean shutdown: hands over replicated shards, stops reading from peers and writes
   /// checkpoints.
   void stop();
@@ -55,11 +58,13 @@ class Reactor {
 
   /// Sets the process's resident memory, for the state reported to peers.
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
-  /// Returns the memory used by messages as of the last tick.
-  std::uint64_t message_bytes() const { return message_bytes_; }
 
  private:
+  /// Applies the records that the WAL has committed. Returns true if there were any.
   bool take_commits();
+  /// Turns the work of this iteration into log records and deliveries, and starts writing the
+  /// records. Returns true if some have committed already.
+  bool propose_and_deliver();
   /// Handles frames from routers and other nodes. Returns true if more may be waiting.
   bool read_frames();
   void tick();
@@ -70,11 +75,11 @@ class Reactor {
   Parts parts_;
   Duration shutdown_timeout_;
   std::uint64_t resident_bytes_ = 0;
-  std::uint64_t message_bytes_ = 0;
   TrafficMeter client_publishes_;
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};
+  bool catalog_committed_ = false;  // the effects of a catalog change take another iteration
   bool reported_blocked_ = false;
   bool reported_leading_ = false;
   bool reported_reaching_leader_ = false;

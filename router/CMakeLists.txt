@@ -1,7 +1,7 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers base nodes session catalog audit login publish delivery memory monitoring requests core zmq amqp api)
 
-segue_library(segue_router_core LIBRARIES segue_common segue_fetch segue_metrics COLD audit login monitoring requests api)
+segue_library(segue_router_core LIBRARIES segue_common segue_fetch segue_service COLD audit login monitoring requests api)
 
 # Embeds the console, its chart library and the API's description in the router.
 find_file(SEGUE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
@@ -14,4 +14,4 @@ add_custom_command(OUTPUT embedded_files.cc
 target_sources(segue_router_core PRIVATE embedded_files.cc)
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/embedded_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
-segue_program(segue-router segue_router_core)
+segue_program(segue-router segue_router_core segue_allocator)

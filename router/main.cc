@@ -6,14 +6,12 @@
 #include "common/config/config_reloader.h"
 #include "common/config/server_options.h"
 #include "common/config/server_startup.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/cached_pid.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/logging.h"
-#include "common/process/memory_trim.h"
 #include "common/process/program_error.h"
 #include "common/protocol/protobuf_setup.h"
-#include "router/base/memory_shares.h"
+#include "common/service/service_loop.h"
 #include "router/router_process.h"
 
 namespace {
@@ -65,54 +63,31 @@ std::optional<int> parse(int argc, char** argv, ServerArguments& arguments) {
       },
       argc, argv);
   if (code) return code;
-  if (const Status valid = segue::check_server_arguments(arguments); !valid) {
+  if (const Status valid = segue::check_server_arguments(segue::ServerRole::kRouter, arguments);
+      !valid) {
     print_error(valid.message());
     return kUsage;
   }
   return std::nullopt;
 }
 
-/// Checks the certificate files, if router `id` uses them. An empty `id` stands for all routers.
-Status check_certificate(const ClusterConfig& config, const std::string& id) {
-  for (const segue::RouterConfig& router : config.routers) {
-    if (!router.uses_tls() || (!id.empty() && router.id != id)) continue;
-    return segue::tcp::load_certificate(config.tls).status();
-  }
-  return {};
-}
-
 int run(ClusterConfig& config, const ServerArguments& arguments) {
-  segue::ShutdownSignals signals;
-  const segue::SystemClock clock;
-  Logger log = segue::make_server_logger(config, arguments, clock);
-  const std::uint64_t descriptors = segue::raise_descriptor_limit();
-  const std::uint64_t reserved =
-      segue::router::reserved_descriptors(*config.find_router(arguments.id), config.nodes.size());
-  if (descriptors < reserved) {
+  if (segue::raise_descriptor_limit() <
+      segue::router::reserved_descriptors(*config.find_router(arguments.id), config.nodes.size())) {
     print_error(segue::out_of_descriptors().message());
     return kConfig;
   }
-  if (descriptors < config.limits.max_sessions + reserved) {
-    log.warn("fd_limit_low", {{"limit", descriptors},
-                              {"max_sessions", config.limits.max_sessions},
-                              {"advice",
-                               "raise the hard limit (ulimit -Hn, LimitNOFILE) or "
-                               "lower limits.max_sessions"}});
-  }
-  const segue::router::MemoryShares memory{config.find_router(arguments.id)->memory_limit};
-  if (memory.sessions() < config.limits.max_sessions) {
-    log.info("sessions_limited_by_memory",
-             {{"max_sessions", memory.sessions()}, {"memory_limit", memory.limit}});
-  }
-  segue::configure_allocator(memory.limit);
-  segue::router::RouterProcess process(config, arguments.id, log);
-  if (const Status started = process.start(); !started.is_ok()) {
+  segue::ServiceLoop loop(segue::ServerRole::kRouter, arguments, config);
+  Logger& log = loop.log();
+  segue::router::RouterProcess process(config, arguments.id, loop);
+  Status started = loop.listen();
+  if (started) started = process.start();
+  if (!started) {
     log.error("router_not_started", {{"router", arguments.id}, {"reason", started}});
     log.flush();
     return kUnavailable;
   }
-  segue::ConfigReloader reloader(segue::ServerRole::kRouter, arguments, config, log);
-  process.run(signals, reloader);
+  loop.run(process);
   log.info("router_stopped", {{"router", arguments.id}});
   log.flush();
   return kOk;
@@ -130,7 +105,7 @@ int main(int argc, char** argv) {
     print_error(config.status().message());
     return kConfig;
   }
-  if (const Status valid = check_certificate(*config, arguments.id); !valid) {
+  if (const Status valid = segue::router::check_certificate(*config, arguments.id); !valid) {
     print_error(valid.message());
     return kConfig;
   }

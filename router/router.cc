@@ -315,7 +315,8 @@ void Router::on_client_message(WireMessage& message) {
 }
 
 void Router::on_socket_event(tcp::SocketEvent& event) {
-  update_time();
+  // Data is only buffered here. end_iteration() reads the clock before it parses any.
+  if (event.type != tcp::SocketEvent::Type::kData) update_time();
   components_->memory.on_input(event.text.size());
   components_->wire.on_event(event);
 }
@@ -540,6 +541,10 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
                                           parts.sessions, parts.memory, parts.catalog, parts.nodes,
                                           parts.authenticator, parts.tokens, parts.report.report(),
                                           parts.local_clients.stalled_consumers(everyone));
+}
+
+std::uint64_t Router::session_bytes() const {
+  return components_->memory.held_bytes();
 }
 
 std::size_t Router::session_count() const {

@@ -118,6 +118,9 @@ class Router {
   std::string_view why_not_ready() const;
   std::unique_ptr<metrics::Snapshot> snapshot() const;
 
+  /// Returns the memory that sessions held when it was last reviewed. See MemoryGovernor.
+  std::uint64_t session_bytes() const;
+
   // ---- for tests and logs
 
   std::size_t session_count() const;

@@ -32,13 +32,13 @@ constexpr std::uint64_t kUnreadFrames = 2;
 // Segue's own flow control already limits that traffic.
 constexpr int kNodeHighWaterMark = 100'000;
 
-Listener::Options client_listener(const ClusterConfig& config, const RouterConfig& self) {
+Listener::Options client_listener(const ClusterConfig& config, std::size_t descriptors,
+                                  std::uint64_t memory_limit) {
   const LimitsConfig& limits = config.limits;
   Listener::Options options;
   options.limits.login_timeout = config.timeouts.login;
-  options.limits.max_connections =
-      descriptors_for_connections(reserved_descriptors(self, config.nodes.size()));
-  options.limits.memory_limit = self.memory_limit;
+  options.limits.max_connections = descriptors;
+  options.limits.memory_limit = memory_limit;
   options.limits.max_input_bytes = limits.publish_credit_bytes + 2 * limits.max_frame_bytes;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
   // Let ZeroMQ accept frames of up to twice the configured limit, so that the router can answer an
@@ -63,37 +63,74 @@ std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes) 
          (self.metrics_listen.empty() ? 0 : metrics::Exporter::kDescriptors);
 }
 
-RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log)
+Status check_certificate(const ClusterConfig& config, const std::string& id) {
+  for (const RouterConfig& router : config.routers) {
+    if (!router.uses_tls() || (!id.empty() && router.id != id)) continue;
+    return tcp::load_certificate(config.tls).status();
+  }
+  return {};
+}
+
+RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id,
+                             ServiceLoop& loop, LocalNode local_node)
     : config_(config),
       self_(*config.find_router(router_id)),
-      log_(log),
-      clients_(context_, poller_, client_listener(config, self_), clock_, log),
-      router_(config, router_id, *this, clock_, random_, log,
+      local_node_(std::move(local_node)),
+      log_(loop.log()),
+      clock_(loop.clock()),
+      poller_(loop.poller()),
+      clients_(
+          context_, poller_,
+          client_listener(config, client_descriptors(config.nodes.size()), loop.memory_limit()),
+          clock_, log_),
+      router_(config, router_id, *this, clock_, random_, log_,
               [this](Task work, Task done) {
                 background_.post({}, [this, run = std::move(work), finish = std::move(done)] {
                   run();
                   mailbox_.post(finish);
                 });
               }),
-      nodes_(
-          config, router_id, router_,
-          [this](const std::string& endpoint) {
-            return std::make_unique<ZmqLinkTransport>(
-                context_, poller_, endpoint, node_socket(config_), &config_.security.cluster_keys);
-          },
-          clock_, random_, log),
+      nodes_(config, router_id, router_, std::bind_front(&RouterProcess::connect, this), clock_,
+             random_, log_),
       management_(
           self_,
           [this](std::function<void(SessionCore&)> task) {
             mailbox_.post([this, run = std::move(task)] { run(router_.session_core()); });
           },
-          log) {
+          log_) {
   router_.add_protocol<amqp::Protocol>("amqp");
+  poller_.add_fd(mailbox_.fd());
 }
 
 RouterProcess::~RouterProcess() = default;
 
+std::unique_ptr<LinkTransport> RouterProcess::connect(const std::string& endpoint) {
+  if (local_node_.connect && endpoint == local_node_.endpoint) return local_node_.connect();
+  return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, node_socket(config_),
+                                            &config_.security.cluster_keys);
+}
+
+std::size_t RouterProcess::client_descriptors(std::size_t nodes) const {
+  return descriptors_for_connections(reserved_descriptors(self_, nodes) + local_node_.descriptors);
+}
+
+void RouterProcess::report_session_limits() {
+  const std::uint32_t max_sessions = config_.limits.max_sessions;
+  if (const std::size_t limit = client_descriptors(config_.nodes.size()); limit < max_sessions) {
+    log_.warn("fd_limit_low", {{"connections", limit},
+                               {"max_sessions", max_sessions},
+                               {"advice",
+                                "raise the hard limit (ulimit -Hn, LimitNOFILE) or "
+                                "lower limits.max_sessions"}});
+  }
+  if (const MemoryShares memory{self_.memory_limit}; memory.sessions() < max_sessions) {
+    log_.info("sessions_limited_by_memory",
+              {{"max_sessions", memory.sessions()}, {"memory_limit", memory.limit}});
+  }
+}
+
 Status RouterProcess::start() {
+  report_session_limits();
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
   SEGUE_RETURN_IF_ERROR(load_certificate(config_));
@@ -104,7 +141,6 @@ Status RouterProcess::start() {
   SEGUE_RETURN_IF_ERROR(
       management_.start(config_, tcp_, std::bind_front(&RouterProcess::add_listener, this)));
   report_listeners();
-  SEGUE_RETURN_IF_ERROR(exporter_.listen(tcp_, self_.metrics_listen, log_));
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
                                {"listen", clients_.bound_endpoint()},
@@ -163,52 +199,52 @@ bool RouterProcess::send(std::string_view peer, std::string header,
   return clients_.send(peer, std::move(header), bodies, with_bodies, bound);
 }
 
-void RouterProcess::run(ShutdownSignals& signals, ConfigReloader& reloader) {
-  poller_.add_fd(mailbox_.fd());
-  while (true) {
-    const TimePoint tick = next_tick_;
-    run_iteration();
-    if (next_tick_ != tick) {
-      if (const int signal = signals.take(); signal != 0) {
-        log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
-        return shut_down(signals);
-      }
-      reloader.poll(std::bind_front(&RouterProcess::reload, this));
-    }
-  }
-}
-
 void RouterProcess::run_iteration() {
-  poller_.wait(wake_at_ - clock_.now());
-  exporter_.on_iteration();
-  WireMessage message;
-  int frames = 0;
-  const TimePoint until = clock_.now() + kClientTimePerIteration;
-  while (frames < kMaxClientFramesPerIteration && clients_.receive(message)) {
-    router_.on_client_message(message);
-    ++frames;
-    if (clock_.now() >= until) break;
-  }
   const TimePoint now = clock_.now();
-  const bool more = nodes_.poll(now) || frames == kMaxClientFramesPerIteration;
-  mailbox_.poll();
+  has_more_input_ = read_client_frames(now);
+  has_more_input_ |= nodes_.poll(now);
+  if (poller_.may_be_ready(mailbox_.fd())) mailbox_.poll();
   sockets_.poll(now);
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
-    if (const auto live = gauge_.poll(now)) {
-      router_.on_memory_measured(*live, gauge_.resident_bytes());
-    }
-    router_.on_tick();
-    if (router_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users_, true))
-      warn_of_open_node_ports(config_, log_);
-    exporter_.on_tick(router_.why_not_ready());
-    clients_.set_max_connections(router_.share_descriptors(
-        descriptors_for_connections(reserved_descriptors(self_, nodes_.size()))));
-    memory_.on_tick(now, kSessionBytes * router_.session_count());
+    tick();
   }
   router_.end_iteration();
-  const bool busy = more || router_.has_pending_work() || sockets_.has_pending_work();
-  wake_at_ = busy ? now : std::min({next_tick_, nodes_.next_timer(), router_.next_timer()});
+  if (state_ != State::kServing) continue_shutdown(now);
+}
+
+bool RouterProcess::read_client_frames(TimePoint now) {
+  WireMessage message;
+  for (int frames = 0; frames < kMaxClientFramesPerIteration; ++frames) {
+    if (!clients_.receive(message)) return false;
+    router_.on_client_message(message);
+    if (clock_.now() >= now + kClientTimePerIteration) break;
+  }
+  return true;
+}
+
+void RouterProcess::serve_node_frames() {
+  if (state_ == State::kFinished) return;
+  const TimePoint now = clock_.now();
+  has_more_input_ |= nodes_.poll(now);
+  router_.end_iteration();
+  if (state_ != State::kServing) continue_shutdown(now);
+}
+
+void RouterProcess::tick() {
+  router_.on_tick();
+  if (router_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users_, true))
+    warn_of_open_node_ports(config_, log_);
+  clients_.set_max_connections(router_.share_descriptors(client_descriptors(nodes_.size())));
+}
+
+Duration RouterProcess::idle_time() const {
+  if (has_more_input_ || router_.has_pending_work() || sockets_.has_pending_work()) return {};
+  return std::min({next_tick_, nodes_.next_timer(), router_.next_timer()}) - clock_.now();
+}
+
+std::uint64_t RouterProcess::load_bytes() const {
+  return kSessionBytes * router_.session_count();
 }
 
 Status RouterProcess::reload(const ClusterConfig& config) {
@@ -221,18 +257,25 @@ Status RouterProcess::reload(const ClusterConfig& config) {
   return {};
 }
 
-void RouterProcess::shut_down(ShutdownSignals& signals) {
+void RouterProcess::stop(int signal) {
+  if (state_ == State::kDraining) state_deadline_ = {};
+  if (state_ != State::kServing) return;
+  log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
   router_.begin_drain();
-  poller_.wake_within(Duration::zero());
-  const TimePoint deadline = clock_.now() + config_.timeouts.shutdown;
-  const auto drained = [&] { return router_.drained() && management_.idle(); };
-  while (!drained() && clock_.now() < deadline && signals.take() == 0) run_iteration();
-  router_.close_sessions();
-  poller_.wake_within(Duration::zero());
-  // Let the clients of wire protocols read the reason, and answer.
-  const TimePoint lingered = clock_.now() + kLinger;
-  while (router_.socket_count() > 0 && clock_.now() < lingered) run_iteration();
-  nodes_.close(clock_.now());
+  state_ = State::kDraining;
+  state_deadline_ = clock_.now() + config_.timeouts.shutdown;
+}
+
+void RouterProcess::continue_shutdown(TimePoint now) {
+  if (state_ == State::kDraining &&
+      ((router_.drained() && management_.idle()) || now >= state_deadline_)) {
+    router_.close_sessions();
+    state_ = State::kLingering;
+    state_deadline_ = now + kLinger;
+  }
+  if (state_ != State::kLingering || (router_.socket_count() > 0 && now < state_deadline_)) return;
+  nodes_.close(now);
+  state_ = State::kFinished;
   log_.info("router_drained", {{"complete", router_.drained()}});
 }
 

@@ -7,7 +7,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/lib.sh
 
 commit=$(git rev-parse --short HEAD)
-generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg)
+generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg {SINGLE,REPLICAS}.md
+  {single,replicas}.{json,svg})
 if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
   commit+=' with uncommitted changes'
 fi
@@ -23,18 +24,19 @@ build_with_peer_load() {
 scripts/deps.sh --quiet build
 if [ "${1:-}" = replication ]; then
   scripts/deps.sh --quiet test
-  build_with_peer_load segue segue-router segue-node
+  build_with_peer_load segue_programs
   printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
   exec /usr/bin/python3 -B tests/bench/replication.py "${@:2}"
 fi
 if [[ ${1:-} =~ ^(migration|one-queue|instructions|recovery)$ ]]; then
-  build_with_peer_load segue segue-router segue-node
+  build_with_peer_load segue_programs
   printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
   exec /usr/bin/python3 -B "tests/bench/${1/-/_}.py" "${@:2}"
 fi
 if [ "${1:-}" = --peers ]; then
-  build_with_peer_load segue-router segue-node
+  scripts/deps.sh --quiet etcd
+  build_with_peer_load segue_programs
   exec /usr/bin/python3 -B tests/bench/peers.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
 fi
-build release segue segue-router segue-node pipeline_ceiling broker_matrix
+build release segue_programs pipeline_ceiling broker_matrix
 exec build/release/bin/broker_matrix --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "$@"

@@ -15,6 +15,7 @@ declare -A dependencies=(
   [client]="$base common/net"
   [node]='common storage'
   [router]='common'
+  [server]='common storage node router'
   [cli]='common client'
 )
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 LINK = re.compile(r"\]\(([^):\s]+)\)")  # without a colon, which leaves out URLs
-FOLDERS = "common|storage|node|router|client|cli|deploy|tests|scripts|docs"
+FOLDERS = "common|storage|node|router|server|client|cli|deploy|tests|scripts|docs"
 PATH = rf"(?<![\w/.-])(?:{FOLDERS})/[\w/.-]*\w"
 # Pages put paths in code spans, and sources put them in comments.
 MENTION = {".md": rf"`({PATH})/?`", ".h": rf"//.*?({PATH})", ".cc": rf"//.*?({PATH})", ".proto": rf"//.*?({PATH})",

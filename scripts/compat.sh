@@ -55,7 +55,7 @@ install_oslo() (
 )
 
 scripts/deps.sh --quiet build test compat
-build release segue segue-router segue-node
+build release segue_programs
 suites=$PWD/build/compat
 mkdir -p "$suites"
 [ -d "$suites/amqplib" ] || install_amqplib

@@ -17,6 +17,7 @@ page() {
 page segue 'operate a Segue cluster, and publish and consume messages'
 page segue-node 'store the queues of a Segue cluster'
 page segue-router 'serve the clients of a Segue cluster'
+page segue-server 'run a Segue broker in one process'
 segue --help | sed -n '/^Commands:/,/^$/s/^  //p' | while IFS= read -r line; do
   summary=${line#*  }
   page "segue ${line%%  *}" "${summary#"${summary%%[! ]*}"}"

@@ -10,7 +10,7 @@ trap 'rm -rf "$work"' EXIT
 umask 022
 
 readonly bin=build/release/bin dist=$PWD/build/dist
-readonly programs=(segue segue-node segue-router)
+readonly programs=(segue segue-node segue-router segue-server)
 # shellcheck disable=SC2016  # these are fields of dpkg-query
 readonly package_fields='${Package} ${Version} ${Architecture}\n'
 

@@ -154,17 +154,17 @@ phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
 
 # Compiling inside the image is slow, so this phase reuses the release build. The compose-ha phase does compile there.
 phase_containers() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     SEGUE_BIN=build/release/bin step containers deploy/containers-test.sh
 }
 
 phase_package() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     step package deploy/package-test.sh build/release/bin
 }
 
 phase_release() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     step 'build tests' build release &&
     step 'release tests' run_release
 }
@@ -181,23 +181,23 @@ phase_simulation() {
 }
 
 phase_faults() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     step faults tests/faults/run.py --rounds 200 --clusters "$jobs"
 }
 
 phase_tenants() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     step tenants /usr/bin/python3 -B tests/bench/tenants.py
 }
 
 phase_upgrade() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     step 'build ec17856e' scripts/build_commit.sh ec17856e &&
     step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider tests/operations/upgrade_from_ec17856e.py
 }
 
 phase_endurance() {
-  step 'build programs' build release segue segue-router segue-node &&
+  step 'build programs' build release segue_programs &&
     step endurance /usr/bin/python3 -B tests/bench/endurance.py --minutes "$minutes"
 }
 

@@ -41,7 +41,7 @@ function(segue_tests name)
   target_link_libraries(${target} PRIVATE ${arg_LIBRARIES} segue_options segue_test_options)
   target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:$<IF:$<BOOL:${arg_OPTIMIZE}>,-O1,-O0>>)
   if(arg_PROCESSES)
-    add_dependencies(${target} segue segue-node segue-router segue_failing_sync segue_failing_reads)
+    add_dependencies(${target} segue_programs segue_failing_sync segue_failing_reads)
   endif()
   gtest_discover_tests(${target} TEST_PREFIX ${name}/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60)
 endfunction()
@@ -70,6 +70,24 @@ foreach(file ${operations_tests})
 endforeach()
 # This test mostly waits for timeouts, so it starts first and overlaps with the others.
 set_tests_properties(operations/test_replication PROPERTIES COST 90)
+
+# The semantics, crash and AMQP tests also run against segue-server, except those that need several nodes or routers,
+# or a router that outlives its node.
+set(needs_separate_processes
+  DirectReplyTo.* TwoRouters.* *MovingShards.*)
+list(JOIN needs_separate_processes ":" needs_separate_processes)
+set(against_server TEST_PREFIX server/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+  PROPERTIES ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
+gtest_discover_tests(segue_semantics_tests TEST_FILTER -${needs_separate_processes} ${against_server})
+gtest_discover_tests(segue_cluster_tests TEST_FILTER Crash.* ${against_server})
+list(FILTER operations_tests INCLUDE REGEX /test_amqp_)
+foreach(file ${operations_tests})
+  get_filename_component(name ${file} NAME_WE)
+  add_test(NAME server/${name}
+    COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -m "not separate_processes" ${file})
+  set_tests_properties(server/${name} PROPERTIES
+    ENVIRONMENT "SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};SEGUE_TEST_SINGLE_PROCESS=1")
+endforeach()
 
 # CI runs only the "smoke" selection under the sanitizers. `./dev soak` runs the rest.
 if(SEGUE_SANITIZE MATCHES "thread")

@@ -43,10 +43,12 @@ class SharedBytes {
   std::size_t size_ = 0;
 };
 
-/// Stores `number` in little-endian order, which all Segue formats use.
+/// Stores `number` in little-endian order, which all Segue formats use. Once they are unrolled,
+/// this loop and the next compile to one instruction.
 template <typename Number>
 inline void store_le(char* to, Number number) {
   static_assert(std::is_unsigned_v<Number>);
+#pragma GCC unroll 8
   for (std::size_t i = 0; i < sizeof(Number); ++i) {
     to[i] = static_cast<char>(static_cast<unsigned char>(number >> (8 * i)));
   }
@@ -55,6 +57,7 @@ template <typename Number>
 inline Number load_le(const char* from) {
   static_assert(std::is_unsigned_v<Number>);
   Number number = 0;
+#pragma GCC unroll 8
   for (std::size_t i = 0; i < sizeof(Number); ++i) {
     number = static_cast<Number>(number | static_cast<Number>(static_cast<unsigned char>(from[i]))
                                               << (8 * i));

@@ -57,6 +57,7 @@ std::optional<std::size_t> own_element(const ConfigKey& key, const ClusterConfig
   const auto index = [](const auto* own, const auto& all) {
     return own == nullptr ? std::nullopt : std::optional<std::size_t>(own - all.data());
   };
+  if (id.empty()) return 0;
   if (key.path.starts_with("routers[]")) return index(config.find_router(id), config.routers);
   if (key.path.starts_with("nodes[]")) return index(config.find_node(id), config.nodes);
   return 0;
@@ -137,7 +138,7 @@ void copy_reloaded(ClusterConfig& from, ClusterConfig& to) {
 ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
                        const LimitsConfig& at_start, const std::string& id) {
   ReloadPlan plan{running};
-  if (running.find_node(id) == nullptr) edited.replication = running.replication;  // a router
+  if (running.find_router(id) != nullptr) edited.replication = running.replication;
   hold_back(running, at_start, edited, plan);
   ClusterConfig scratch = running;
   for (const ConfigKey& key : config_keys()) {

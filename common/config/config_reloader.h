@@ -24,7 +24,8 @@ struct ReloadPlan {
 
 /// Decides which settings of `edited` the server `id` takes over. `at_start` holds the limits that
 /// the server started with. The entries of other routers and nodes are ignored, except for their
-/// zones. A router ignores the replication settings.
+/// zones. A router ignores the replication settings. An empty `id` stands for a process that runs
+/// the only router and the only node.
 ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
                        const LimitsConfig& at_start, const std::string& id);
 

@@ -60,6 +60,7 @@ Status check_exposure(const ClusterConfig& config) {
     }
   }
   for (const NodeConfig& node : config.nodes) {
+    if (node.listen.empty()) continue;
     SEGUE_RETURN_IF_ERROR(
         check_listener(node, !security.cluster_key_files.empty(), "security.cluster_key_file"));
   }
@@ -70,6 +71,7 @@ void warn_of_open_node_ports(const ClusterConfig& config, Logger& log) {
   if (!config.security.cluster_key_files.empty()) return;
   std::vector<std::string_view> open;
   for (const NodeConfig& node : config.nodes) {
+    if (node.listen.empty()) continue;
     if (!node.listen.starts_with("ipc://") || node.listen.starts_with("ipc://@"))
       open.push_back(node.listen);
   }

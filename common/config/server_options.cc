@@ -1,4 +1,4 @@
-// CLI11 compiles slowly, so both servers share this file.
+// CLI11 compiles slowly, so the server programs share this file.
 #include "common/config/server_options.h"
 
 #include <sysexits.h>

@@ -8,7 +8,7 @@
 
 namespace segue {
 
-/// A command-line option of segue-node or segue-router.
+/// A command-line option of a server program.
 struct ServerOption {
   const char* names;  // such as "-c,--config"
   /// Receives the value. A bool makes the option a flag, and a vector makes it repeatable.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
 #include "common/config/config_security.h"
@@ -11,22 +12,68 @@
 
 namespace segue {
 
-/// Replaces each `memory_limit: auto` with a size. A fifth of the cgroup's limit is left for the
-/// kernel, which charges socket buffers and cached files to the cgroup.
+namespace {
+
+// docs/how-to/run-one-process.md shows this text as the starting point for a file.
+constexpr std::string_view kDefaultConfig = R"(
+cluster: segue
+routers:
+  - id: r1
+    endpoint: tcp://127.0.0.1:5680
+    amqp_listen: 127.0.0.1:5672
+    http_listen: 127.0.0.1:15672
+    metrics_listen: 127.0.0.1:15692
+nodes:
+  - id: n1
+    endpoint: tcp://127.0.0.1:7101
+storage:
+  data_dir: segue-data
+)";
+
+Result<ClusterConfig> default_config(const std::string& data_dir) {
+  SEGUE_ASSIGN_OR_RETURN(config, parse_cluster_config(kDefaultConfig, "the default configuration",
+                                                      process_environment()));
+  NodeConfig& node = config.nodes.front();
+  if (!data_dir.empty()) config.storage.data_dir = data_dir;
+  node.data_dir = config.storage.data_dir + "/" + node.id;
+  // Only the router in the same process needs the node. A port would bypass the users' logins.
+  node.listen.clear();
+  return config;
+}
+
+Status check_single_process(const ClusterConfig& config, const std::string& file) {
+  const bool has_more_servers = config.routers.size() > 1 || config.nodes.size() > 1;
+  if (!has_more_servers && !config.replication.enabled()) return {};
+  return Status(Code::kInvalidConfig,
+                fmt::format("{}: segue-server runs one router and one node without replication, "
+                            "but this file has {}; run a segue-router for each router and a "
+                            "segue-node for each node (docs/how-to/run-one-process.md)",
+                            file, has_more_servers ? "more" : "replication settings"));
+}
+
+/// Replaces each `memory_limit: auto` with `percent` of the cgroup's limit, or at least `min_mib`.
 template <typename Server>
-static void resolve_auto_memory(std::vector<Server>& servers) {
+void resolve_auto_memory(std::vector<Server>& servers, std::uint64_t percent,
+                         std::uint64_t min_mib) {
   for (Server& server : servers) {
     if (server.memory_limit != kAutoMemoryLimit) continue;
     const auto cgroup = cgroup_memory_limit();
     server.memory_limit =
-        cgroup ? std::max<std::uint64_t>(*cgroup / 5 * 4, 64 << 20) : Server().memory_limit;
+        cgroup ? std::max(*cgroup / 100 * percent, min_mib << 20) : Server().memory_limit;
   }
 }
 
-Status check_server_arguments(const ServerArguments& arguments) {
-  if (arguments.config.empty())
+}  // namespace
+
+Status check_server_arguments(ServerRole role, const ServerArguments& arguments) {
+  if (role == ServerRole::kRouterAndNode) {
+    if (!arguments.config.empty() && !arguments.data_dir.empty()) {
+      return Status(Code::kInvalidConfig,
+                    "--data-dir excludes --config; set storage.data_dir in the file instead");
+    }
+  } else if (arguments.config.empty()) {
     return Status(Code::kInvalidConfig, "--config is required; see --help");
-  if (arguments.id.empty() && !arguments.check) {
+  } else if (arguments.id.empty() && !arguments.check) {
     return Status(Code::kInvalidConfig,
                   "--id is required: specify this server's id from the configuration file");
   }
@@ -38,8 +85,12 @@ Status check_server_arguments(const ServerArguments& arguments) {
 }
 
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments) {
-  Result<ClusterConfig> config = load_cluster_config(arguments.config, process_environment());
+  Result<ClusterConfig> config = arguments.config.empty()
+                                     ? default_config(arguments.data_dir)
+                                     : load_cluster_config(arguments.config, process_environment());
   if (!config) return config;
+  const bool runs_both = role == ServerRole::kRouterAndNode;
+  if (runs_both) SEGUE_RETURN_IF_ERROR(check_single_process(*config, arguments.config));
   // The Debian package provides a key in this way, because it may not edit the operator's file.
   const std::string default_key = process_environment()("SEGUE_CLUSTER_KEY_FILE").value_or("");
   if (config->security.cluster_key_files.empty() && !default_key.empty())
@@ -48,12 +99,13 @@ Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments&
     return Status(closed.code(), fmt::format("{}: {}", arguments.config, closed.message()));
   }
   SEGUE_RETURN_IF_ERROR(load_cluster_keys(config->security));
-  if (role == ServerRole::kRouter) SEGUE_RETURN_IF_ERROR(load_router_keys(config->security));
+  if (role != ServerRole::kNode) SEGUE_RETURN_IF_ERROR(load_router_keys(config->security));
   if (role == ServerRole::kNode) SEGUE_RETURN_IF_ERROR(check_etcd_files(config->replication.etcd));
+  // A fifth is left for the kernel, which charges socket buffers and cached files to the cgroup.
+  resolve_auto_memory(config->nodes, runs_both ? 55 : 80, 64);
+  resolve_auto_memory(config->routers, runs_both ? 25 : 80, runs_both ? 256 : 64);
   const std::string& id = arguments.id;
   if (id.empty()) return config;
-  resolve_auto_memory(config->nodes);
-  resolve_auto_memory(config->routers);
   const bool is_node = role == ServerRole::kNode;
   if (is_node ? config->find_node(id) != nullptr : config->find_router(id) != nullptr) {
     return config;

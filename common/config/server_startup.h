@@ -9,21 +9,24 @@
 
 namespace segue {
 
-enum class ServerRole { kNode, kRouter };
+enum class ServerRole { kNode, kRouter, kRouterAndNode };
 
-/// The command-line options that segue-node and segue-router share.
+/// The command-line options that the server programs share. kRouterAndNode has no `id`, and it is
+/// the only role with a `data_dir` and a default configuration.
 struct ServerArguments {
   std::string config;     // path of the cluster's YAML file
+  std::string data_dir;   // replaces storage.data_dir in the default configuration
   std::string id;         // id of the node or router to run; optional with --check
   std::string log_level;  // overrides logging.level unless empty
   bool check = false;     // validate the configuration and exit
 };
 
-/// Returns a usage error if --config or --id is missing, or --log-level is invalid.
-Status check_server_arguments(const ServerArguments& arguments);
+/// Returns a usage error if an option that the role needs is missing, or an option is invalid.
+Status check_server_arguments(ServerRole role, const ServerArguments& arguments);
 
-/// Loads the configuration file and the keys that this role needs. Fails if a listener is
-/// unprotected, or if --id is given and names no server of this role.
+/// Loads the configuration and the keys that this role needs. Fails if a listener is unprotected,
+/// or if --id is given and names no server of this role. kRouterAndNode requires a configuration
+/// with one router, one node and no replication.
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments);
 
 /// Returns the level from --log-level, or else from the configuration.

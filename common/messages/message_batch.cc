@@ -87,6 +87,7 @@ bool MessageBatch::read_columns() {
   using Raw = v1::RawMessageBatch;
   headers_.clear();
   header_index_.clear();
+  offsets_.reserve(2);  // enough for a lone message
   offsets_.assign(1, 0);
   bool usual = true;
   const auto read_field = [&](std::uint64_t field, std::string_view bytes) {
@@ -147,11 +148,14 @@ std::size_t MessageBatch::memory_bytes() const {
 void MessageBatchBuilder::add(const MessageBatchPtr& batch, std::uint32_t first,
                               std::uint32_t count) {
   if (count == 0) return;
+  const bool hides_keys = reader_ == Reader::kConsumer && batch->any_extra_keys();
+  // A lone message must not pay for a table of all headers in its batch.
+  if (count == 1 && empty() && !hides_keys)
+    return add(batch->header(first), batch->body_run(first, 1));
   if (known_batch_owner_ != batch) {
     known_batch_owner_ = batch;
     known_numbers_.assign(batch->distinct_headers().size(), kUnknown);
   }
-  const bool hides_keys = reader_ == Reader::kConsumer && batch->any_extra_keys();
   for (std::uint32_t i = first; i < first + count; ++i) {
     std::uint32_t& number = known_numbers_[batch->header_number(i)];
     if (number == kUnknown) {
@@ -164,13 +168,19 @@ void MessageBatchBuilder::add(const MessageBatchPtr& batch, std::uint32_t first,
 }
 
 void MessageBatchBuilder::add(std::string_view header, SharedBytes body) {
-  header_index_.push_back(intern(header));
-  sizes_.push_back(static_cast<std::uint32_t>(body.size()));
+  add_header(header, body.size());
   add_body(std::move(body));
+}
+
+void MessageBatchBuilder::add_header(std::string_view header, std::size_t body_size) {
+  header_index_.push_back(intern(header));
+  sizes_.push_back(static_cast<std::uint32_t>(body_size));
 }
 
 std::uint32_t MessageBatchBuilder::intern(std::string_view header) {
   if (header_count_ == 0 || last_header_bytes_ != header.size() || !headers_.ends_with(header)) {
+    constexpr std::size_t kLoneMessageBytes = 16;  // the encoding, besides the header itself
+    if (header_count_ == 0) headers_.reserve(header.size() + kLoneMessageBytes);
     wire::append_bytes(headers_, v1::RawMessageBatch::kHeadersFieldNumber, header);
     last_header_bytes_ = header.size();
     ++header_count_;

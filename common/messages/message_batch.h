@@ -147,6 +147,8 @@ class MessageBatchBuilder {
   void add(const MessageBatchPtr& batch, std::uint32_t first, std::uint32_t count);
   /// Appends one message. Copies `header` and shares `body`.
   void add(std::string_view header, SharedBytes body);
+  /// Appends one message, but not its body, which the caller keeps.
+  void add_header(std::string_view header, std::size_t body_size);
 
   std::uint32_t count() const { return static_cast<std::uint32_t>(sizes_.size()); }
   std::uint64_t body_bytes() const { return body_bytes_; }

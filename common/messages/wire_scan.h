@@ -17,6 +17,11 @@ inline constexpr int kMapKeyField = 1;
 inline constexpr int kMapValueField = 2;
 
 inline bool read_varint(std::string_view& bytes, std::uint64_t* value) {
+  if (!bytes.empty() && static_cast<unsigned char>(bytes[0]) < 128) {  // most tags and lengths
+    *value = static_cast<unsigned char>(bytes[0]);
+    bytes.remove_prefix(1);
+    return true;
+  }
   std::uint64_t read = 0;
   for (std::size_t i = 0; i < bytes.size() && i < 10; ++i) {
     const auto byte = static_cast<unsigned char>(bytes[i]);

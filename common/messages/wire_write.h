@@ -3,6 +3,7 @@
 // Appends protobuf fields to a string, for messages that are too frequent to build as objects
 // first. See https://protobuf.dev/programming-guides/encoding/.
 
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -13,18 +14,34 @@
 
 namespace segue::wire {
 
-inline void append_varint(std::string& to, std::uint64_t value) {
+/// Returns the encoded size of a field with a number below 16 and `content_bytes` of content.
+inline std::size_t field_bytes(std::size_t content_bytes) {
+  const auto length_bytes = static_cast<std::size_t>(std::bit_width(content_bytes | 1) + 6) / 7;
+  return 1 + length_bytes + content_bytes;
+}
+
+[[gnu::always_inline]] inline void append_varint(std::string& to, std::uint64_t value) {
   for (; value >= 0x80; value >>= 7) to.push_back(static_cast<char>(value | 0x80));
   to.push_back(static_cast<char>(value));
 }
 
-inline void append_tag(std::string& to, int field, Type type) {
+[[gnu::always_inline]] inline void append_tag(std::string& to, int field, Type type) {
   append_varint(to, static_cast<std::uint64_t>(field) << 3 | type);
 }
 
 inline void append_number(std::string& to, int field, std::uint64_t value) {
   append_tag(to, field, kVarint);
   append_varint(to, value);
+}
+
+/// Omits a value of 0, as Protobuf does for a field that is not optional.
+inline void append_nonzero(std::string& to, int field, std::uint64_t value) {
+  if (value != 0) append_number(to, field, value);
+}
+
+/// Appends a field of type sint64.
+inline void append_signed(std::string& to, int field, std::int64_t value) {
+  append_number(to, field, static_cast<std::uint64_t>(value) << 1 ^ (value < 0 ? ~0ull : 0ull));
 }
 
 inline void append_fixed64(std::string& to, int field, std::uint64_t value) {

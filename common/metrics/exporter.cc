@@ -53,7 +53,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
     if (running) last_tick_ = clock_.now();
   }
 
-  void on_iteration() { loop_timer_.on_iteration(clock_.now(), thread_cpu_time); }
+  void on_iteration(TimePoint now) { loop_timer_.on_iteration(now, thread_cpu_time); }
 
   void stop() {
     const std::lock_guard lock(mutex_);
@@ -211,8 +211,8 @@ void Exporter::on_tick(std::string_view not_ready) {
   state_->update(not_ready, true);
 }
 
-void Exporter::on_iteration() {
-  state_->on_iteration();
+void Exporter::on_iteration(TimePoint now) {
+  state_->on_iteration(now);
 }
 
 }  // namespace segue::metrics

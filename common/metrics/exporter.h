@@ -7,6 +7,7 @@
 #include <string_view>
 #include <thread>
 
+#include "common/base/clock.h"
 #include "common/base/status.h"
 #include "common/metrics/snapshot.h"
 #include "common/net/mailbox.h"
@@ -15,7 +16,7 @@
 
 namespace segue::metrics {
 
-/// Serves /metrics, /healthz and /readyz for one node or router. The two probes never wait for the
+/// Serves /metrics, /healthz and /readyz for one process. The two probes never wait for the
 /// event loop or for a scrape. Scrapes run one at a time on the exporter's own thread, and
 /// concurrent requests share one.
 ///
@@ -27,7 +28,7 @@ class Exporter {
 
   struct Member {
     std::string cluster;
-    std::string role;  // "node" or "router"
+    std::string role;  // "node", "router", or "server" for both
     std::string id;
   };
   using NewSnapshot = std::function<std::unique_ptr<Snapshot>()>;
@@ -50,7 +51,7 @@ class Exporter {
   /// the process should get no clients, and is empty if it is ready.
   void on_tick(std::string_view not_ready);
   /// Measures the longest iteration of the event loop. Call once per iteration.
-  void on_iteration();
+  void on_iteration(TimePoint now);
 
  private:
   class State;

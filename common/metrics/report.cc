@@ -2,6 +2,7 @@
 
 #include <prometheus/text_serializer.h>
 
+#include <algorithm>
 #include <limits>
 
 namespace segue::metrics {
@@ -39,6 +40,17 @@ void Report::histogram(std::string_view name, std::string_view help, const Histo
                                                       : std::numeric_limits<double>::infinity()});
   }
   series.sample_sum = values.sum_seconds();
+}
+
+void Report::append(const Report& other) {
+  for (const prometheus::MetricFamily& family : other.families_) {
+    const auto same = std::ranges::find(families_, family.name, &prometheus::MetricFamily::name);
+    if (same == families_.end()) {
+      families_.push_back(family);
+    } else {
+      same->metric.insert(same->metric.end(), family.metric.begin(), family.metric.end());
+    }
+  }
 }
 
 std::string Report::text() const {

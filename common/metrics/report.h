@@ -32,9 +32,8 @@ class Report {
     return add(static_cast<double>(value), std::move(labels));
   }
   void histogram(std::string_view name, std::string_view help, const Histogram& values);
-  void append(const Report& other) {
-    families_.insert(families_.end(), other.families_.begin(), other.families_.end());
-  }
+  /// Adds the series of `other`, which may declare some of the same metrics.
+  void append(const Report& other);
 
   /// Returns the report in Prometheus's text format.
   std::string text() const;

@@ -125,6 +125,8 @@ void Listener::check_key(Id id, const Connection& connection) {
 }
 
 bool Listener::receive(WireMessage& message) {
+  // Many brokers have only AMQP clients, whose messages should not pay for this listener.
+  if (connections_.empty() && !rebind_at_ && poller_.sockets_are_idle()) return false;
   const TimePoint now = clock_.now();
   if (now >= next_maintenance_) maintain(now);
   for (int i = 0; i < kMaxReadsPerReceive; ++i) {

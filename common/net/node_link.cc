@@ -85,11 +85,19 @@ void NodeLink::connect(TimePoint now) {
   transmit(frame, {}, now);
 }
 
-void NodeLink::on_message(WireMessage& message, TimePoint now) {
+v1::NodeFrame* NodeLink::parse(const WireMessage& message) {
+  if (message.frame != nullptr) return static_cast<v1::NodeFrame*>(message.frame.get());
   arena_.Reset();
   auto* frame = google::protobuf::Arena::CreateMessage<v1::NodeFrame>(&arena_);
-  if (message.malformed ||
-      !frame->ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
+  const bool parsed =
+      !message.malformed &&
+      frame->ParseFromArray(message.header.data(), static_cast<int>(message.header.size()));
+  return parsed ? frame : nullptr;
+}
+
+void NodeLink::on_message(WireMessage& message, TimePoint now) {
+  v1::NodeFrame* const frame = parse(message);
+  if (frame == nullptr) {
     return fail(Code::kFrameError,
                 fmt::format("sent a frame of {} bytes that cannot be read", message.header.size()),
                 now);
@@ -162,7 +170,7 @@ bool NodeLink::transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bo
                         TimePoint now) {
   frame.mutable_link()->set_epoch(link_->epoch());
   frame.mutable_link()->set_sequence(link_->stamp(now));
-  if (transport_.send(frame.SerializeAsString(), bodies)) return true;
+  if (transport_.send_frame(frame, bodies)) return true;
   if (const std::string broken = transport_.broken(); !broken.empty()) {
     lose_connection(broken, transport_.cause(), now);
   } else {

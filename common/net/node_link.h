@@ -21,7 +21,8 @@
 
 namespace segue {
 
-/// The connection used by a NodeLink. Implemented by ZmqLinkTransport and by test fakes.
+/// The connection used by a NodeLink. Implemented by ZmqLinkTransport, by a node for the peers
+/// in its own process, and by test fakes.
 class LinkTransport {
  public:
   virtual ~LinkTransport() = default;
@@ -31,6 +32,10 @@ class LinkTransport {
   virtual void close(bool deliver) = 0;
   /// Queues a frame. Returns false if the send queue is full or the connection has failed.
   virtual bool send(std::string header, const std::vector<SharedBytes>& bodies) = 0;
+  /// Like send(). May take the contents of a frame with publishes, settles or queue requests.
+  virtual bool send_frame(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies) {
+    return send(frame.SerializeAsString(), bodies);
+  }
   /// Receives one message without blocking. Returns false if there is none.
   virtual bool receive(WireMessage& message) = 0;
   /// Returns why the connection failed, such as "cannot be reached: ...", or "" if it has not.
@@ -112,7 +117,8 @@ class NodeLink {
   TimePoint next_timer() const;
 
   /// Gives `frame` the next sequence number and sends it, followed by `bodies`. Returns false if
-  /// the link is down. If the send itself fails, calls on_down() before returning.
+  /// the link is down. If the send itself fails, calls on_down() before returning. May take the
+  /// frame's contents; see LinkTransport::send_frame().
   bool send(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies, TimePoint now);
   bool send(v1::PeerFrame&& frame, const std::vector<SharedBytes>& bodies, TimePoint now) {
     return send(frame, bodies, now);
@@ -128,6 +134,8 @@ class NodeLink {
   enum class State { kWaiting, kHello, kUp, kClosed };
 
   void connect(TimePoint now);
+  /// Returns null if the message is not a valid frame.
+  v1::NodeFrame* parse(const WireMessage& message);
   void on_message(WireMessage& message, TimePoint now);
   void on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now);
   void on_timers(TimePoint now);

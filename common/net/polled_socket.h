@@ -51,9 +51,11 @@ class PolledSocket {
     input_ = Input::kNone;
     return true;
   }
-  void on_polled(bool readable, Clock::time_point now) {
+  /// Returns true if the socket is known to have had no input at the end of the poll.
+  bool on_polled(bool readable, Clock::time_point now) {
     polled_at_ = now;
     if (input_ != Input::kUnknown) input_ = readable ? Input::kUnknown : Input::kNoneAtLastPoll;
+    return input_ == Input::kNoneAtLastPoll;
   }
 
  private:

@@ -317,6 +317,7 @@ bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
   message.bodies = {};
   message.malformed = false;
   message.disconnected = false;
+  message.frame = nullptr;
   bool more = frame.more();
   const auto next_frame = [&] { more = holder_->socket.receive(frame) && frame.more(); };
   if (holder_->kind == Kind::kRouter) {
@@ -396,6 +397,7 @@ struct Poller::Holder {
   std::vector<PolledSocket*> sockets;
   std::vector<Ready> ready;
   Duration max_timeout = Duration::max();  // applies to the next wait
+  bool sockets_are_idle = false;
 };
 
 Poller::Poller() : holder_(std::make_unique<Holder>()) {
@@ -457,6 +459,7 @@ void Poller::wait(Duration timeout) {
   const int count = epoll_wait(holder_->epoll, events.data(), static_cast<int>(events.size()),
                                static_cast<int>(wait_ms));
   holder_->ready.clear();
+  holder_->sockets_are_idle = count >= 0;
   if (count < 0) {
     SEGUE_CHECK(errno == EINTR);
     return;
@@ -466,8 +469,12 @@ void Poller::wait(Duration timeout) {
   }
   const auto now = PolledSocket::Clock::now();
   for (PolledSocket* socket : holder_->sockets) {
-    socket->on_polled(may_be_ready(socket->descriptor()), now);
+    holder_->sockets_are_idle &= socket->on_polled(may_be_ready(socket->descriptor()), now);
   }
+}
+
+bool Poller::sockets_are_idle() const {
+  return holder_->sockets_are_idle;
 }
 
 std::span<const Poller::Ready> Poller::ready() const {
@@ -475,8 +482,10 @@ std::span<const Poller::Ready> Poller::ready() const {
 }
 
 bool Poller::may_be_ready(int fd) const {
-  return holder_->ready.size() == Holder::kMaxReady ||
-         std::ranges::find(holder_->ready, fd, &Ready::fd) != holder_->ready.end();
+  for (const Ready& ready : holder_->ready) {
+    if (ready.fd == fd) return true;
+  }
+  return holder_->ready.size() == Holder::kMaxReady;
 }
 
 ShutdownSignals::ShutdownSignals() {

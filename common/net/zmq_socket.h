@@ -15,6 +15,10 @@
 #include "common/base/status.h"
 #include "common/net/curve_keys.h"
 
+namespace google::protobuf {
+class MessageLite;
+}
+
 namespace segue {
 
 /// Owns ZeroMQ's I/O thread. Must outlive its sockets. Thread-safe.
@@ -45,6 +49,8 @@ struct WireMessage {
   bool disconnected = false;
   /// With `disconnected`, true if the Listener closed the connection and false if the peer did.
   bool evicted = false;
+  /// Replaces `header` if a sender in the same process has passed its frame without serializing it.
+  std::shared_ptr<google::protobuf::MessageLite> frame = {};
 };
 
 /// A DEALER or ROUTER socket, owned by the thread that created it.
@@ -192,6 +198,8 @@ class Poller {
   std::span<const Ready> ready() const;
   /// Returns false if the last wait() found that `fd` was not ready.
   bool may_be_ready(int fd) const;
+  /// Returns true if the last wait() found that none of the ZeroMQ sockets has input or events.
+  bool sockets_are_idle() const;
   /// Makes the next wait() block for at most `timeout`.
   void wake_within(Duration timeout);
 

@@ -23,6 +23,7 @@ void CatalogEpochs::add(const v1::CatalogEpoch& epoch) {
 }
 
 std::uint64_t CatalogEpochs::at(CatalogIndex index) const {
+  if (!epochs_.empty() && epochs_.back().first_index() <= index.value) return epochs_.back().id();
   const auto next = first_epoch_after(epochs_, index);
   return next == epochs_.begin() ? 0 : std::prev(next)->id();
 }

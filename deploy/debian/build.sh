@@ -14,13 +14,14 @@ root=$stage/debian/segue
 
 copy_licenses "$root/usr/share/doc/segue/licenses"
 cd deploy/debian
-install -D -t "$root/usr/bin" --strip "$bin"/segue{,-node,-router}
+install -D -t "$root/usr/bin" --strip "$bin"/segue{,-node,-router,-server}
 ../../scripts/manuals.sh "$bin" "$root/usr/share"
 install -D -t "$root/etc/segue" -m 644 cluster.yaml
 install -D -t "$root/lib/systemd/system" -m 644 segue.target
 for role in node router; do
   sed "s/@ROLE@/$role/g" segue@.service.in >"$root/lib/systemd/system/segue-$role@.service"
 done
+sed 's/@ROLE@/server/g; s/ --id %i//; s/ %i//' segue@.service.in >"$root/lib/systemd/system/segue-server.service"
 install -D -m 644 ../../LICENSE "$root/usr/share/doc/segue/copyright"
 install -D -t "$root/usr/share/doc/segue" -m 644 ../cluster.example.yaml
 install -D -t "$root/DEBIAN" postinst prerm postrm

@@ -1,4 +1,5 @@
 # One router and one node that only this machine can reach. Clients need no login until you create a user.
+# segue-server runs both in one process, which may use memory_limit for each of them.
 # /usr/share/doc/segue/cluster.example.yaml documents every key.
 cluster: local
 memory_limit: 512MiB
@@ -15,10 +16,11 @@ nodes:
   # endpoint, even on loopback, set security.cluster_key_file.
   - id: n1
     endpoint: ipc:///var/lib/segue/n1.sock
+    # Only for a separate segue-node. segue-server has all its metrics on the port above.
     metrics_listen: 127.0.0.1:15693
 
 # The services can write only to these two directories. To use others, add them to ReadWritePaths with
-# `systemctl edit segue-node@`.
+# `systemctl edit segue-server` or `systemctl edit segue-node@`.
 storage:
   data_dir: /var/lib/segue
   backup_directory: /var/backups/segue

@@ -1,5 +1,5 @@
-# The broker that the container image runs by default: one router and one node. To change it, mount a copy
-# at /etc/segue/cluster.yaml. cluster.example.yaml documents every key.
+# The broker that the container image runs by default: one router and one node in one process. To change it,
+# mount a copy at /etc/segue/cluster.yaml. cluster.example.yaml documents every key.
 cluster: ${SEGUE_CLUSTER:-segue}
 
 routers:
@@ -13,7 +13,6 @@ routers:
 nodes:
   - id: n1
     endpoint: ipc:///tmp/n1.sock
-    metrics_listen: 0.0.0.0:15693
 
 # Only names that a hostile web page cannot own, because such a page could guess a password like guest.
 # In Kubernetes, segue-standalone sets SEGUE_NAMESPACE.
@@ -31,8 +30,8 @@ storage:
   data_dir: /var/lib/segue
   backup_directory: /backup
 
-# If the container has a memory limit, segue-standalone sets this variable for each process.
-memory_limit: ${SEGUE_MEMORY_LIMIT:-512MiB}
+# For the router and for the node. With `auto`, they share the container's memory limit.
+memory_limit: ${SEGUE_MEMORY_LIMIT:-auto}
 
 logging:
   level: ${SEGUE_LOG_LEVEL:-info}

@@ -1,10 +1,9 @@
 #!/bin/bash
-# Runs one router and one node, and exits when either does. This is the default command of the container
+# Prepares the keys and the first user, and then becomes segue-server. This is the default command of the container
 # image. See docs/how-to/run-in-a-container.md.
 set -euo pipefail
 umask 077
 
-readonly config=/etc/segue/cluster.yaml
 readonly data=/var/lib/segue
 readonly generated_password=$data/admin-password
 readonly login_file=$data/.config/segue/config.json
@@ -74,26 +73,15 @@ login=${password:+", \"user\": $(json_string "$user"), \"password\": $(json_stri
 kept=$(grep -sEo '"password": "[A-Z2-7]{24}"' $login_file) || true
 if [[ $has_users == false || -L $login_file || -z $kept || $login == *"$kept" ]]; then
   mkdir -p "${login_file%/*}"
+  [ ! -L $login_file ] || rm -f "$(readlink $login_file)"
   rm -f $login_file
   $is_generated || ln -s "$(mktemp -p /dev/shm 2>/dev/null || mktemp)" $login_file
   echo "{\"router_key_file\": \"$data/router.key.pub\"$login}" >$login_file
 fi
-[ ! -L $login_file ] || trap 'rm -f "$(readlink $login_file)"' EXIT
-
-# run PERCENT PROGRAM ARGUMENT...: runs a server with that share of the container's memory limit.
-run() {
-  local limit
-  limit=$(cat /sys/fs/cgroup/{memory.max,memory/memory.limit_in_bytes} 2>/dev/null) || true
-  # Without a limit, cgroup v2 reports "max", and v1 a number with 19 digits.
-  if [[ -z ${SEGUE_MEMORY_LIMIT:-} && $limit =~ ^[0-9]{1,13}$ ]]; then
-    limit=$((limit * $1 / 100 >> 20))
-    export SEGUE_MEMORY_LIMIT=$((limit > 64 ? limit : 64))MiB
-  fi
-  exec "${@:2}" --config $config
-}
 
 announce() {
   until curl --silent --fail --noproxy '*' --output /dev/null http://127.0.0.1:15692/readyz; do
+    kill -0 $$ 2>/dev/null || return
     sleep "${pause:=0.02}"
     [ $SECONDS -lt 3 ] || pause=0.5
   done
@@ -109,25 +97,6 @@ announce() {
   echo 'Server startup complete. AMQP is on port 5672, and the console on port 15672.'
 }
 
-stopping=false
-trap 'stopping=true' TERM INT
-SEGUE_ADMIN_USER=$user SEGUE_ADMIN_PASSWORD=$password run 55 segue-node --id n1 "${definitions[@]}" &
-node=$!
-run 25 segue-router --id r1 &
-router=$!
 announce &
-trap 'kill -HUP $node $router' HUP
-
-while ! $stopping && kill -0 $node && kill -0 $router; do
-  wait -n $node $router || true
-done 2>/dev/null
-# The router stops first, so that the node can still confirm its last publishes. The exit code of a server that
-# has ended by itself takes precedence.
-for server in $router $node; do
-  if kill "$server" 2>/dev/null; then
-    wait "$server" || code=${code:-$?}
-  else
-    wait "$server" || code=$?
-  fi
-done
-exit "${code:-0}"
+export SEGUE_MEMORY_LIMIT=${SEGUE_MEMORY_LIMIT:-auto}
+SEGUE_ADMIN_USER=$user SEGUE_ADMIN_PASSWORD=$password exec segue-server --config /etc/segue/cluster.yaml "${definitions[@]}"

@@ -222,7 +222,9 @@ bool Connection::wants_input() const {
 bool Connection::read_input() {
   if (state_ == State::kAwaitingHeader) return read_protocol_header();
   bool progress = false;
-  while (wants_input() && !context_.must_yield()) {
+  const BufferedSocket& socket = context_.socket;
+  while ((!socket.input().unread().empty() || socket.disconnected()) && wants_input() &&
+         !context_.must_yield()) {
     const Result<std::optional<Frame>> frame =
         read_frame(context_.socket.input(), tuning_.frame_max);
     if (!frame) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/utf8.h"
+#include "common/messages/wire_write.h"
 #include "common/protocol/reply_queue.h"
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/fields.h"
@@ -161,9 +162,17 @@ void Consumers::remove(std::uint64_t number) {
 
 void Consumers::on_delivery(v1::RawDeliver& raw, const SharedBytes& bodies) {
   Delivery delivery{raw.consumer(), raw.first_tag(), nullptr, {}};
-  if (!delivery.flags.ParseFromString(raw.batch())) delivery.flags.Clear();
+  // A first delivery has only the messages, which need not be copied by parsing.
+  const SharedBytes batch = SharedBytes::from(std::move(*raw.mutable_batch()));
+  std::string_view serialized;
+  for_each_field(batch.view(), [&](std::uint64_t field, std::string_view bytes) {
+    if (field == v1::RawDeliveryBatch::kMessagesFieldNumber) serialized = bytes;
+  });
+  const bool has_flags = batch.size() != wire::field_bytes(serialized.size());
+  if (has_flags && !delivery.flags.ParseFromArray(batch.data(), static_cast<int>(batch.size())))
+    serialized = {};
   auto messages =
-      MessageBatch::parse(SharedBytes::from(std::move(*delivery.flags.mutable_messages())), bodies);
+      MessageBatch::parse({batch.owner(), serialized.data(), serialized.size()}, bodies);
   if (!messages) return context_.fail(Status(Code::kInternalError, messages.status().message()));
   delivery.messages = *std::move(messages);
   if (!muted_ && context_.delivering) return write(delivery);

@@ -45,8 +45,7 @@ Result<std::optional<Frame>> read_frame(InputBuffer& input, std::size_t frame_ma
 template <typename Write>
 void FrameWriter::frame(Frame::Type type, ChannelNumber channel, const Write& write_payload) {
   if (muted()) return;
-  buffer_.push_back(static_cast<char>(type));
-  append_number(buffer_, channel, 2);
+  append_number(buffer_, static_cast<std::uint64_t>(type) << 16 | channel, 3);
   append_with_length(buffer_, write_payload);
   buffer_.push_back(kFrameEnd);
 }
@@ -74,8 +73,7 @@ void FrameWriter::content(ChannelNumber channel, std::string_view properties,
                           std::string_view body) {
   SEGUE_CHECK(properties.size() <= max_property_bytes());
   frame(Frame::Type::kHeader, channel, [&] {
-    append_number(buffer_, kBasicClass, 2);
-    append_number(buffer_, 0, 2);
+    append_number(buffer_, kBasicClass << 16, 4);  // the class, and a weight of 0
     append_number(buffer_, body.size(), 8);
     buffer_ += properties;
   });

@@ -20,7 +20,6 @@ struct Signature {
   std::string_view fields;
 };
 
-// Ordered by id.
 constexpr Signature kSignatures[] = {
     {kConnectionStart, "connection.start",
      "octet version-major, octet version-minor, table server-properties, longstr mechanisms, "
@@ -119,6 +118,21 @@ constexpr Signature kSignatures[] = {
     {kTxRollbackOk, "tx.rollback-ok", ""},
 };
 
+// A hash table from a method's id to its position in kSignatures. No two ids share a slot.
+constexpr std::size_t kSlots = 162;
+constexpr std::size_t slot_of(MethodId id) {
+  return static_cast<std::uint32_t>(id) % kSlots;
+}
+constexpr auto kPositions = [] {
+  std::array<std::uint8_t, kSlots> positions{};
+  for (std::uint8_t i = 0; i < std::size(kSignatures); ++i)
+    positions[slot_of(kSignatures[i].id)] = i;
+  return positions;
+}();
+static_assert(std::ranges::all_of(kSignatures, [](const Signature& method) {
+  return kSignatures[kPositions[slot_of(method.id)]].id == method.id;
+}));
+
 // In the order of MethodSpec::Type.
 constexpr std::array<std::string_view, 8> kTypeNames = {"bit",      "octet",    "short",   "long",
                                                         "longlong", "shortstr", "longstr", "table"};
@@ -153,8 +167,8 @@ std::size_t width_of(Type type) {
 
 const MethodSpec* find_method(MethodId id) {
   static const std::vector<MethodSpec> specs = parse_signatures();
-  const auto found = std::ranges::lower_bound(specs, id, {}, &MethodSpec::id);
-  return found != specs.end() && found->id == id ? &*found : nullptr;
+  const std::uint8_t position = kPositions[slot_of(id)];
+  return specs[position].id == id ? &specs[position] : nullptr;
 }
 
 Result<Method> Method::parse(std::string_view payload) {

@@ -17,7 +17,7 @@ class Reader {
  public:
   explicit Reader(std::string_view input) : rest_(input) {}
 
-  std::string_view bytes(std::uint64_t count) {
+  [[gnu::always_inline]] std::string_view bytes(std::uint64_t count) {
     if (count > rest_.size()) {
       fail();
       return {};
@@ -26,23 +26,37 @@ class Reader {
     rest_.remove_prefix(count);
     return taken;
   }
-  /// Reads an unsigned integer of `width` bytes.
-  std::uint64_t number(std::size_t width) {
+  /// Reads an unsigned integer of `width` bytes. Inlined, because the width is usually constant.
+  [[gnu::always_inline]] std::uint64_t number(std::size_t width) {
+    const std::string_view taken = bytes(width);
+    if (taken.empty()) return 0;
     std::uint64_t value = 0;
-    for (const char byte : bytes(width)) value = value << 8 | static_cast<unsigned char>(byte);
+#pragma GCC unroll 8
+    for (std::size_t i = 0; i < width; ++i)
+      value = value << 8 | static_cast<unsigned char>(taken[i]);
     return value;
   }
-  std::string_view short_string() { return bytes(number(1)); }
+  std::string_view short_string() {
+    return bytes(number(1));
+  }
   /// Reads a long string, or the content of a table or an array.
-  std::string_view long_string() { return bytes(number(4)); }
+  std::string_view long_string() {
+    return bytes(number(4));
+  }
 
   void fail() {
     ok_ = false;
     rest_ = {};
   }
-  bool ok() const { return ok_; }
-  bool at_end() const { return rest_.empty(); }
-  std::string_view rest() const { return rest_; }
+  bool ok() const {
+    return ok_;
+  }
+  bool at_end() const {
+    return rest_.empty();
+  }
+  std::string_view rest() const {
+    return rest_;
+  }
 
  private:
   std::string_view rest_;
@@ -76,7 +90,7 @@ inline void append_long_string(std::string& to, std::string_view text) {
 template <typename Write>
 void append_with_length(std::string& to, const Write& write) {
   const std::size_t start = to.size();
-  to.append(4, '\0');
+  append_number(to, 0, 4);
   write();
   store_number(to.data() + start, to.size() - start - 4, 4);
 }

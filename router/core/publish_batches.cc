@@ -16,7 +16,7 @@ constexpr std::uint64_t kSmallBatchBytes = 64 << 10;
 }  // namespace
 
 bool PublishBatches::fits(std::uint64_t bytes) const {
-  const auto count = static_cast<std::uint32_t>(open_.sizes_size());
+  const auto count = open_.count();
   Session* const session = link_.session();
   const std::uint64_t window = session == nullptr ? 0 : session->ledger()->options().window_bytes;
   const std::uint64_t max_bytes =
@@ -36,30 +36,26 @@ void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::strin
   if (open_run_.unanswered == 0) open_run_ = {channel, next_seq_, number, 0};
   ++open_run_.unanswered;
   ++next_seq_;
-  if (open_.headers().empty() || *open_.headers().rbegin() != header) {
-    open_.add_headers(header.data(), header.size());
-  }
-  open_.add_header_index(static_cast<std::uint32_t>(open_.headers_size() - 1));
-  open_.add_sizes(static_cast<std::uint32_t>(body.size()));
+  open_.add_header(header, body.size());
   open_bodies_ += body;
   open_bytes_ += bytes;
   open_needs_sync_ |= needs_sync;
 }
 
-void PublishBatches::flush() {
-  if (open_bytes_ > 0) {
-    runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
-    if (open_.headers_size() == 1) open_.clear_header_index();
-    Batch& batch = waiting_.emplace_back();
-    batch.count = static_cast<std::uint32_t>(open_.sizes_size());
-    batch.needs_sync = std::exchange(open_needs_sync_, false);
-    batch.publish.set_first_seq(next_seq_ - batch.count);
-    // Release the buffers, because most connections are idle most of the time.
-    batch.publish.set_batch(std::exchange(open_, {}).SerializeAsString());
-    batch.bodies = SharedBytes::from(std::exchange(open_bodies_, {}));
-    waiting_bytes_ += batch.publish.batch().size() + batch.bodies.size();
-    open_bytes_ = 0;
-  }
+void PublishBatches::close_batch() {
+  runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
+  Batch& batch = waiting_.emplace_back();
+  batch.count = open_.count();
+  batch.needs_sync = std::exchange(open_needs_sync_, false);
+  batch.publish.set_first_seq(next_seq_ - batch.count);
+  // Release the buffers, because most connections are idle most of the time.
+  batch.publish.set_batch(std::exchange(open_, {}).take().batch);
+  batch.bodies = SharedBytes::from(std::exchange(open_bodies_, {}));
+  waiting_bytes_ += batch.publish.batch().size() + batch.bodies.size();
+  open_bytes_ = 0;
+}
+
+void PublishBatches::send_waiting() {
   for (; !waiting_.empty(); waiting_.pop_front()) {
     Session* const session = link_.session();
     auto& [publish, bodies, count, needs_sync] = waiting_.front();

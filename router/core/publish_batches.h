@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/messages/message_batch.h"
 #include "router/base/ids.h"
 #include "router/core/session_link.h"
 
@@ -29,7 +30,10 @@ class PublishBatches {
   void add(ChannelNumber channel, std::uint64_t number, std::string_view header,
            std::string_view body, bool needs_sync);
   /// Closes the open batch, and sends the batches for which there is credit.
-  void flush();
+  void flush() {
+    if (open_bytes_ > 0) close_batch();
+    if (stalled()) send_waiting();
+  }
   /// Forgets the publishes after flush(). Requires that the session has been dropped.
   void clear();
   /// Returns true if a batch waits for credit. The caller must then stop reading publishes.
@@ -61,13 +65,16 @@ class PublishBatches {
   };
 
   bool fits(std::uint64_t bytes) const;
+  /// Moves the open batch to `waiting_`.
+  void close_batch();
+  void send_waiting();
   void report(const v1::Range& seqs, const v1::Error* error, const OnOutcome& on_outcome);
 
   SessionCore& core_;
   const LimitsConfig& limits_;
   SessionLink& link_;
   std::uint64_t next_seq_ = 1;
-  v1::RawMessageBatch open_;
+  MessageBatchBuilder open_;
   std::string open_bodies_;
   std::uint64_t open_bytes_ = 0;
   bool open_needs_sync_ = false;

@@ -79,7 +79,10 @@ class SessionLink {
   /// requeue, `unseen` states that the application did not ask for it.
   void settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen = false);
   /// Sends the pending settlements. `done`, if set, runs once they are durable or have failed.
-  void flush_settlements(std::function<void()> done = {});
+  void flush_settlements(std::function<void()> done);
+  void flush_settlements() {
+    if (!settlements_.empty()) flush_settlements(nullptr);
+  }
   void on_settle_ok(std::uint64_t confirm_id);
 
   // ---- delivery flow control

@@ -48,6 +48,7 @@ void WireServer::set_timer(Id id, TimePoint time) {
 bool WireServer::end_iteration() {
   if (handled_bytes_ >= kInputBytesPerIteration) return false;
   const bool had_work = !runnable_.empty();
+  if (!had_work && waiting_.empty()) return false;
   runnable_.merge(waiting_);
   waiting_.clear();
   const Users& users = services_.catalog.state().users();

@@ -48,7 +48,7 @@ void MemoryGovernor::review() {
   input_bytes_ = 0;
   ticks_ = 0;
   holders_.clear();
-  std::uint64_t held = 0;
+  held_ = 0;
   std::vector<Session*> publishers;
   std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
   sessions_.for_each([&](Session& session) {
@@ -62,15 +62,15 @@ void MemoryGovernor::review() {
     const std::uint64_t bytes =
         ledger.held_bytes() + deliveries_.held_bytes(session) + session.output().unsent_bytes();
     if (bytes > 0) holders_.emplace_back(bytes, &session);
-    held += bytes;
+    held_ += bytes;
   });
   if (const auto measured = std::exchange(measured_, std::nullopt)) {
-    budget_ = std::clamp(left_after(shares_.process_bytes(), left_after(*measured, held)),
+    budget_ = std::clamp(left_after(shares_.process_bytes(), left_after(*measured, held_)),
                          shares_.min_session_bytes(), shares_.max_session_bytes());
   }
-  if (held > budget_) shed(held - budget_);
+  if (held_ > budget_) shed(held_ - budget_);
   // Windows close well before sessions are shed, and leave a share for the next publisher.
-  const std::uint64_t share = left_after(budget_ - budget_ / 4, held) / (publishers.size() + 1);
+  const std::uint64_t share = left_after(budget_ - budget_ / 4, held_) / (publishers.size() + 1);
   bulk_window_.update(published, publishes_.take_feedback(), time_.now);
   if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
   for (std::size_t i = 0; i < publishers.size(); ++i) {

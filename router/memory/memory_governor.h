@@ -41,6 +41,8 @@ class MemoryGovernor {
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
   std::uint64_t limit() const { return shares_.limit; }
+  /// Returns the memory that all sessions held at the last review.
+  std::uint64_t held_bytes() const { return held_; }
   /// Returns the number of sessions closed for lack of memory since the router started.
   std::uint64_t shed_sessions() const { return shed_sessions_; }
 
@@ -59,6 +61,7 @@ class MemoryGovernor {
   Logger& log_;
   BulkWindow bulk_window_;
   std::uint64_t budget_ = shares_.max_session_bytes();
+  std::uint64_t held_ = 0;
   std::optional<std::uint64_t> measured_;
   std::uint64_t input_bytes_ = 0;  // since the last review
   std::uint64_t ticks_ = 0;        // since the last review

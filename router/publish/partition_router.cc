@@ -286,6 +286,7 @@ void PartitionRouter::forget(PublishLedger& ledger) {
 }
 
 void PartitionRouter::end_iteration() {
+  if (blocked_.empty()) return;
   for (const Key& key : std::exchange(blocked_, {})) {
     if (lines_.contains(key)) advance(key);
   }

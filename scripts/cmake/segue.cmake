@@ -50,7 +50,10 @@ set(SEGUE_FUNCTION_ORDER ${CMAKE_BINARY_DIR}/function_order.ld)
 file(CONFIGURE OUTPUT ${SEGUE_FUNCTION_ORDER}
   CONTENT "SECTIONS { .text.hot : {\n${hot_sections}} } INSERT BEFORE .text;\n")
 
-# segue_program(NAME library...) builds and installs the program in the current folder's main.cc.
+add_custom_target(segue_programs)
+
+# segue_program(NAME library...) builds and installs the program in the current folder's main.cc. The target
+# segue_programs builds all of them.
 function(segue_program name)
   add_executable(${name} main.cc)
   target_link_libraries(${name} PRIVATE ${ARGN} segue_options)
@@ -60,5 +63,6 @@ function(segue_program name)
     target_link_options(${name} PRIVATE LINKER:-T,${SEGUE_FUNCTION_ORDER})
     set_property(TARGET ${name} PROPERTY LINK_DEPENDS ${SEGUE_FUNCTION_ORDER})
   endif()
+  add_dependencies(segue_programs ${name})
   install(TARGETS ${name} RUNTIME DESTINATION bin)
 endfunction()

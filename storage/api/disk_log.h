@@ -19,8 +19,9 @@ class DiskLog {
   /// and cannot grow. Only records with `uses_reserve`, such as acks, may use its reserved space.
   virtual Status append(LogRecord record) = 0;
   /// Starts writing all queued records as one group commit. If the log is idle, a small group is
-  /// written and synced on the calling thread, which is faster than waking the WAL thread.
-  virtual void flush() = 0;
+  /// written and synced on the calling thread, which is faster than waking the WAL thread. Returns
+  /// false if no record can have committed during the call.
+  virtual bool flush() = 0;
   /// Leaves all later writes to the WAL thread, so that a slow disk cannot block flush().
   virtual void stop_writing_inline() = 0;
   /// Measures the disk while the log is idle, with a write and a sync that change no record. The

@@ -78,6 +78,7 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
   context_.report_damage = [this](SegmentDamage damage) {
     const std::lock_guard lock(damage_mutex_);
     if (options_.damage_found) damage_.push_back(std::move(damage));
+    has_damage_ = !damage_.empty();
   };
   backup_ = std::make_unique<OnlineBackup>(OnlineBackup::Parts{
       files_, tolerant_files_, *executor_, context_.log,
@@ -178,36 +179,39 @@ Status FileDiskDataCenter::append(LogRecord record) {
   return {};
 }
 
-void FileDiskDataCenter::flush() {
-  wal_->flush();
+bool FileDiskDataCenter::flush() {
+  return wal_->flush();
 }
 
 std::vector<Committed> FileDiskDataCenter::poll() {
   executor_->poll();
   if (wal_ == nullptr) return {};  // the WAL writer is created only after log replay
-  for (const SegmentDamage& damage : take_damage()) options_.damage_found(damage);
+  if (has_damage_.load(std::memory_order_relaxed)) report_damage();
   auto committed = wal_->poll();
   copy_table_.translate(committed);
   copies_.held_log().poll();
-  if (collector_) collector_->poll(now());
+  const TimePoint time = now();
+  if (collector_) collector_->poll(time);
   if (DiskBudget* budget = executor_->budget(); budget != nullptr && collector_) {
     budget->set_pressure(collector_->pressure(free_bytes_));
   }
   // If compaction ran out of disk space, free some by deleting an old WAL file that is kept only
   // for reuse.
   if (collector_ && collector_->take_space_request()) wal_->give_up_spare_file();
-  if (scrubber_) scrubber_->poll(now());
-  backup_->poll(now());
+  if (scrubber_) scrubber_->poll(time);
+  backup_->poll(time);
   prepare_wal_files();
-  const TimePoint time = now();
   update_log_ends(time);
   refresh_free_bytes(time);
   return committed;
 }
 
-std::vector<SegmentDamage> FileDiskDataCenter::take_damage() {
-  const std::lock_guard lock(damage_mutex_);
-  return std::exchange(damage_, {});
+void FileDiskDataCenter::report_damage() {
+  std::unique_lock lock(damage_mutex_);
+  const std::vector<SegmentDamage> found = std::exchange(damage_, {});
+  has_damage_ = false;
+  lock.unlock();
+  for (const SegmentDamage& damage : found) options_.damage_found(damage);
 }
 
 TimePoint FileDiskDataCenter::now() const {

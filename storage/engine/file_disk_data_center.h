@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -38,7 +39,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   ~FileDiskDataCenter() override;
 
   Status append(LogRecord record) override;
-  void flush() override;
+  bool flush() override;
   void stop_writing_inline() override { wal_->stop_writing_inline(); }
   void probe() override { wal_->probe(); }
   LogTimings timings() const override { return wal_->timings(); }
@@ -130,7 +131,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void refresh_free_bytes(TimePoint time);
   /// Records the free space, and decides whether to keep the reserves.
   void set_free_bytes(std::uint64_t bytes);
-  std::vector<SegmentDamage> take_damage();
+  void report_damage();
 
   FileSystem& files_;
   const DiskOptions options_;
@@ -143,6 +144,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   BadBlocksFileSystem tolerant_files_;
   std::mutex damage_mutex_;  // guards damage_, which the background thread adds to
   std::vector<SegmentDamage> damage_;
+  std::atomic<bool> has_damage_{false};  // saves poll() the lock
   SegmentContext context_;
   std::unique_ptr<BackgroundExecutor> executor_;
   SegmentStore segments_;

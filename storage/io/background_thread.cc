@@ -37,9 +37,10 @@ void BackgroundThread::post_done(std::function<void()> done) {
 }
 
 void BackgroundThread::poll() {
+  if (!has_done_.load()) return;
   std::unique_lock lock(mutex_);
-  if (done_.empty()) return;  // even an empty deque allocates memory
   const auto finished = std::exchange(done_, {});
+  has_done_ = false;
   lock.unlock();
   for (auto& done : finished) done();
 }
@@ -126,6 +127,7 @@ void BackgroundThread::finish(std::function<void()> done) {
     const std::lock_guard lock(mutex_);
     first = done_.empty();
     done_.push_back(std::move(done));
+    has_done_ = true;
   }
   if (first && wakeup_) wakeup_();
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <functional>
@@ -102,7 +103,8 @@ class BackgroundThread final : public BackgroundExecutor {
   std::deque<BackgroundJob> urgent_;
   std::deque<BackgroundJob> idle_jobs_;
   std::deque<std::function<void()>> done_;
-  bool busy_ = false;  // true while any job is unfinished
+  std::atomic<bool> has_done_{false};  // saves poll() the lock
+  bool busy_ = false;                  // true while any job is unfinished
   bool stopping_ = false;
   bool abandoned_ = false;
   std::thread thread_;

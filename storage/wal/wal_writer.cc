@@ -143,10 +143,13 @@ Status WalWriter::check_space(std::uint64_t bytes, bool uses_reserve) const {
                                             room(), kept, files_.problem().message()));
 }
 
-void WalWriter::flush() {
-  if (queued_.empty() || commit_unwritten()) return;
-  unwritten_ = 0;
-  if (!write_inline()) hand_over();
+bool WalWriter::flush() {
+  if (!queued_.empty() && !commit_unwritten()) {
+    unwritten_ = 0;
+    if (!write_inline()) hand_over();
+  }
+  // Without a thread, poll() does the writing.
+  return !committed_.empty() || options_.may_write != nullptr;
 }
 
 /// Commits the queued records without writing them, if they all allow it. Returns false if they
@@ -262,6 +265,7 @@ std::vector<Committed> WalWriter::poll() {
   drain_reports();
   if (flush_wanted_) hand_over();
   if (!stopped_) follow_load();
+  if (committed_.size() <= 1) return std::exchange(committed_, {});
   std::vector<Committed> all = std::exchange(committed_, {});
   std::sort(all.begin(), all.end(), [](const Committed& a, const Committed& b) {
     return a.shard != b.shard ? a.shard < b.shard : a.up_to > b.up_to;

@@ -70,8 +70,9 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   Status append(LogRecord record);
   /// Starts writing the queued records as one group commit. If no other write is in progress, a
   /// small group may be written and synced on the calling thread. Call it regularly, because
-  /// records with `write_behind` wait for a later call.
-  void flush();
+  /// records with `write_behind` wait for a later call. Returns false if poll() would find no
+  /// new commit, except from the WAL thread.
+  bool flush();
   /// See DiskLog.
   void stop_writing_inline() { writes_inline_ = false; }
   void probe();

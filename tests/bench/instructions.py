@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares the instructions per message of this build and another one, in a cluster with 10,000 queues.
+"""Compares the instructions per message of this build and another one, in a cluster with many idle queues.
 
 Prints a Markdown table. The router and the node run under Callgrind, which slows them down many times over. Periodic
 work, such as sampling the history, is therefore measured while they are idle, and subtracted from each workload.
@@ -17,9 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
-from cluster import BIN, SOURCE, Cluster  # noqa: E402
+from cluster import BIN, SOURCE, Cluster, SingleProcess  # noqa: E402
 
-QUEUES = 10_000
 IDLE_SECONDS = 20
 # The number of messages, and the other settings of peer_load.
 WORKLOADS = {
@@ -66,25 +65,34 @@ class CountedCluster(Cluster):
         return (total - idle * seconds) / messages
 
 
-def measure(programs, rounds):
+class CountedServer(CountedCluster, SingleProcess):
+    pass
+
+
+def measure(programs, kind, options):
     """Returns the result of each round, by workload."""
     with tempfile.TemporaryDirectory(dir=SOURCE / "build") as directory, \
-            contextlib.closing(CountedCluster(Path(directory) / "cluster", programs)) as cluster:
+            contextlib.closing(kind(Path(directory) / "cluster", programs)) as cluster:
         cluster.start_all()
-        cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(QUEUES)]})
+        cluster.api("POST", "definitions", {"queues": [{"name": f"q{i}"} for i in range(options.queues)]})
         cluster.control("--instr=on")
         idle = cluster.per_idle_second()
-        return {"idle, per second": [idle]} | {name: [cluster.per_message(idle, *workload) for _ in range(rounds)]
-                                               for name, workload in WORKLOADS.items()}
+        counts = {name: [cluster.per_message(idle, *workload) for _ in range(options.rounds)]
+                  for name, workload in WORKLOADS.items() if options.only in name}
+        return {"idle, per second": [idle]} | counts
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("baseline", type=Path, help="the directory with the other build's programs")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--queues", type=int, default=10_000, help="the number of idle queues; default: 10,000")
+    parser.add_argument("--only", default="", metavar="TEXT", help="run the workloads whose names contain this")
+    parser.add_argument("--server", action="store_true", help="run this build as one segue-server")
     options = parser.parse_args()
     with ThreadPoolExecutor() as pool:
-        ours, theirs = pool.map(measure, (BIN, options.baseline), [options.rounds] * 2)
+        kinds = CountedServer if options.server else CountedCluster, CountedCluster
+        ours, theirs = pool.map(measure, (BIN, options.baseline), kinds, [options] * 2)
     print("| workload | this build | baseline | ratio of the medians |\n| --- | --- | --- | ---: |")
     for name in ours:
         rounds = (" / ".join(f"{value:,.0f}" for value in counts[name]) for counts in (ours, theirs))

@@ -27,6 +27,7 @@ MODE    both     publish and consume
         Only for classic and quorum, with a write for each publish and each ack:
         requests  `connections` callers that each wait for their direct reply
         tasks     `connections` publishers with confirms, and one worker
+        notices   the same with transient messages, and without confirms or acks
         workers   `connections` workers on a backlog of `messages`
         gets      the same with basic.get
         connects  `connections` clients that open a connection for each message

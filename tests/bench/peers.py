@@ -19,9 +19,9 @@ import peers_report
 from costs import Costs
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
-from cluster import BIN, SOURCE, running_cluster  # noqa: E402
+from cluster import BIN, SOURCE, Cluster, SingleProcess, running_cluster  # noqa: E402
 from ports import reserve_port  # noqa: E402
-from servers import make_certificate, rabbitmq, rabbitmq_version, server  # noqa: E402
+from servers import RabbitMq, make_certificate, rabbitmq_version, server  # noqa: E402
 
 # The seconds that a run may spend on creating queues, connecting and cleaning up.
 SETUP_TIMEOUT = 90
@@ -42,7 +42,7 @@ WORKLOADS = {
     "small-ids": Workload("100 B, unique ids", "both", "size=100 ids=1"),
     "50-queues": Workload("50 queues", "both", "queues=50 window=5000"),
     "50-queues-ids": Workload("50 queues, unique ids", "both", "queues=50 window=5000 ids=1"),
-    "1000-queues": Workload("1,000 queues", "both", "queues=1000 window=5000", skips=("quorum", "nats")),
+    "1000-queues": Workload("1,000 queues", "both", "queues=1000 window=5000", skips=("quorum", "quorum3", "nats")),
     "one-at-a-time": Workload("one publish at a time", "publish", "window=1"),
     "prefetch-1": Workload("prefetch 1", "consume", "prefetch=1 messages=10000"),
     "latency": Workload("confirm at 1,000/s", "both", "rate=1000"),
@@ -52,8 +52,10 @@ WORKLOADS = {
         "rpc-1": ("request and reply, 1 caller", "requests", "prefetch=10"),
         "rpc-50": ("request and reply, 50 callers", "requests", "prefetch=10 connections=50"),
         "work-queue": ("work queue, each message acked alone", "tasks", "window=200 prefetch=200"),
+        "fire-and-forget": ("publishing without confirms", "notices", ""),
+        "confirm-each-1": ("1 publisher that waits for each confirm", "tasks", "window=1 prefetch=200"),
         "confirm-each-50": ("50 publishers that wait for each confirm", "tasks", "window=1 prefetch=200 connections=50"),
-        "workers-1": ("1 worker, prefetch 1", "workers", "prefetch=1 messages=100000"),
+        "workers-1": ("1 worker, prefetch 1", "workers", "prefetch=1 messages=150000"),
         "workers-100": ("100 workers, prefetch 1", "workers", "prefetch=1 messages=200000 connections=100"),
         "get": ("basic.get", "gets", "messages=100000"),
         "connect": ("a connection per request", "connects", "connections=4"),
@@ -87,10 +89,10 @@ def listening_pids(port):
 
 
 @contextlib.contextmanager
-def run_segue(options, directory, amqp=False):
+def run_segue(options, directory, amqp=False, kind=Cluster, replicas=None):
     certificate, key = make_certificate(directory)
-    # Clients use TCP. The router reaches the node over a Unix socket, as with `segue up` and the Debian package.
-    with running_cluster(directory, nodes=1, production_defaults=True,
+    # Clients use TCP. The router reaches the node over a Unix socket, as with `segue up`.
+    with running_cluster(directory, kind, nodes=replicas or 1, replicas=replicas, production_defaults=True,
                          router={"endpoint": f"tcp://127.0.0.1:{reserve_port()}", "amqps_listen": "127.0.0.1:0"},
                          settings={"http": {"certificate_file": certificate, "key_file": key}}) as cluster:
         addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
@@ -102,11 +104,26 @@ def run_segue_amqp(options, directory):
     return run_segue(options, directory, amqp=True)
 
 
+def run_segue_server(options, directory):
+    return run_segue(options, directory, amqp=True, kind=SingleProcess)
+
+
+def run_segue_replicas(options, directory):
+    return run_segue(options, directory, amqp=True, replicas=3)
+
+
 @contextlib.contextmanager
-def run_rabbitmq(options, directory):
-    tls_port = reserve_port()
-    with rabbitmq(options.rabbitmq_server, directory, tls=(tls_port, *make_certificate(directory))) as port:
-        yield Server(port, rabbitmq_version(port), tls_port, listening_pids(port))
+def run_rabbitmq(options, directory, nodes=1):
+    directory /= f"rabbitmq-{nodes}"
+    directory.mkdir()
+    tls = reserve_port(), *make_certificate(directory)
+    with RabbitMq(options.rabbitmq_server, directory, nodes, tls=tls) as cluster:
+        pids = [pid for port in cluster.ports for pid in listening_pids(port)]
+        yield Server(cluster.ports[0], rabbitmq_version(cluster.ports[0]), tls[0], pids)
+
+
+def run_rabbitmq_cluster(options, directory):
+    return run_rabbitmq(options, directory, nodes=3)
 
 
 @contextlib.contextmanager
@@ -143,9 +160,14 @@ class Broker(NamedTuple):
 BROKERS = {
     "segue": Broker("Segue", run_segue, "defaults: syncs before each confirm"),
     "amqp": Broker("Segue over AMQP", run_segue_amqp, "the same, with RabbitMQ's client", adapter="classic"),
+    "single": Broker("Segue, one process", run_segue_server, "the same, with `segue-server`", adapter="classic"),
     "classic": Broker("RabbitMQ classic", run_rabbitmq,
                       "durable queue, persistent messages: RabbitMQ 4 does not sync before a confirm"),
     "quorum": Broker("RabbitMQ quorum", run_rabbitmq, "one member: syncs before each confirm"),
+    "replicated": Broker("Segue, three replicas", run_segue_replicas,
+                         "over AMQP: all three replicas sync before each confirm", adapter="classic"),
+    "quorum3": Broker("RabbitMQ, three replicas", run_rabbitmq_cluster,
+                      "quorum queues: two of three members sync before each confirm", adapter="quorum"),
     "nats": Broker("NATS JetStream", run_nats, "file storage, defaults: does not sync before a confirm"),
     "redis": Broker("Redis streams", run_redis, "`appendfsync always`: syncs before each reply"),
 }
@@ -234,6 +256,7 @@ def parse_options():
     add("--rounds", type=int, default=3, help="default: 3")
     add("--seconds", type=float, default=2, help="the length of each run; default: 2")
     add("--output", type=Path, help="write peers.json, PEERS.md and peers.svg to this directory")
+    add("--name", default="peers", help="the name of those three files, instead of `peers`")
     add("--title", default="", help="the first line of the report")
     add("--driver", type=program_path, default=BIN / "peer_load", help="the load driver")
     add("--rabbitmq-server", type=program_path, default=SOURCE / "build/rabbitmq/bin/rabbitmq-server",
@@ -255,7 +278,7 @@ def parse_options():
         parser.error("--rounds and --seconds must be positive")
     if not options.driver.exists():
         parser.error(f"{options.driver} does not exist; ./dev bench --peers builds it")
-    if {"classic", "quorum"} & set(options.brokers) and not options.rabbitmq_server.exists():
+    if {"classic", "quorum", "quorum3"} & set(options.brokers) and not options.rabbitmq_server.exists():
         parser.error(f"{options.rabbitmq_server} does not exist; tests/bench/README.md shows how to install RabbitMQ")
     return options
 
@@ -269,13 +292,13 @@ def main():
     with tempfile.TemporaryDirectory(dir=options.data_dir) as directory, contextlib.ExitStack() as stack:
         data = compare(options, start_servers(options, Path(directory).absolute(), stack))
         # Report before the servers stop, because stopping a Segue process that has crashed raises an exception.
-        report = peers_report.markdown(data)
+        report = peers_report.markdown(data, options.name)
         print(report, end="")
         if options.output:
             options.output.mkdir(parents=True, exist_ok=True)
-            (options.output / "peers.json").write_text(json.dumps(data, indent=1) + "\n")
-            (options.output / "PEERS.md").write_text(report)
-            (options.output / "peers.svg").write_text(peers_report.chart(data))
+            (options.output / f"{options.name}.json").write_text(json.dumps(data, indent=1) + "\n")
+            (options.output / f"{options.name.upper()}.md").write_text(report)
+            (options.output / f"{options.name}.svg").write_text(peers_report.chart(data))
     return 1 if peers_report.failures(data) else 0
 
 

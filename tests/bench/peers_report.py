@@ -42,6 +42,9 @@ TARGETS = [
         ("steady-2000", 0.35, "cpu_us"), ("steady-2000", 0.6, "cpu_us"), ("beside-backlog", 0.25, "p50_ms"),
         ("beside-backlog", 0.5, "p50_ms")]),
     Target("beside-backlog", "amqp", "bulk-alone", 0.8, "bulk_rate", "amqp"),
+    *(Target(workload, "classic", workload, bound, subject="single") for workload, bound in [
+        ("workers-1", 1.8), ("workers-1", 4.9), ("get", 1.1), ("get", 3.5), ("rpc-1", 1.1), ("rpc-1", 2.4),
+        ("rpc-50", 3.9), ("workers-100", 3.7), ("fire-and-forget", 2.2), ("fire-and-forget", 3.5)]),
 ]
 
 
@@ -108,8 +111,7 @@ def target_rows(data):
         reached = {None if ratio is None else (ratio >= target.bound) == is_rate for ratio in ratios}
         verdict = "met" if reached == {True} else "missed" if reached == {False} else "inconclusive"
         title = f"{data['workloads'][target.workload]['title']}, {UNITS[target.metric]}"
-        if target.subject == "amqp":
-            title = f"over AMQP: {title}"
+        title = {"amqp": "over AMQP: ", "single": "one process: "}.get(target.subject, "") + title
         against = data["brokers"][target.broker]["title"]
         if target.reference != target.workload:
             against += f", {data['workloads'][target.reference]['title']}"
@@ -124,13 +126,13 @@ def failures(data):
             for index, run in enumerate(runs) if "error" in run]
 
 
-def markdown(data):
+def markdown(data, name="peers"):
     brokers = data["brokers"].values()
     heading = ["workload", *(broker["title"] for broker in brokers)]
     blocks = [
         "# Segue compared with other brokers",
         data["title"],
-        "This file is generated from [peers.json](peers.json). [README.md](README.md#other-brokers) describes the "
+        f"This file is generated from [{name}.json]({name}.json). [README.md](README.md#other-brokers) describes the "
         f"method.\nRounds: {data['rounds']}. Seconds per run: {data['seconds']:g}. "
         f"CPUs, shared by the broker and the load: {data['cpus']}.",
         table(["broker", "version", "durability"], ([b["title"], b["version"], b["durability"]] for b in brokers)),
@@ -154,9 +156,10 @@ def markdown(data):
 
 def chart(data):
     """Returns an SVG image with a panel of median rates for each of the main workloads. Panels have their own scale."""
-    names = [name for name in CHART_WORKLOADS if name in data["workloads"]]
-    names = names or [name for name in data["workloads"] if "rate=" not in data["workloads"][name]["settings"]]
-    panel_width, label_width, bar_width, line = 400, 125, 190, 18
+    names = CHART_WORKLOADS
+    if not set(names) <= set(data["workloads"]):
+        names = [name for name in data["workloads"] if "rate=" not in data["workloads"][name]["settings"]]
+    panel_width, label_width, bar_width, line = 425, 150, 190, 18
     panel_height = line * (len(data["brokers"]) + 2)
     shapes = []
     for index, name in enumerate(names):
@@ -168,7 +171,7 @@ def chart(data):
         for row, (broker, values) in enumerate(results.items(), 1):
             x, y = left + label_width, top + row * line
             length = round(bar_width * (median(values) or 0) / highest, 1)
-            color = "#1f6feb" if broker in ("segue", "amqp") else "#9aa4af"
+            color = "#1f6feb" if broker in ("segue", "amqp", "single", "replicated") else "#9aa4af"
             shapes += [f'<text x="{left}" y="{y}">{escape(data["brokers"][broker]["title"])}</text>',
                        f'<rect x="{x}" y="{y - 11}" width="{length}" height="13" fill="{color}"/>',
                        f'<text x="{x + length + 5:.1f}" y="{y}">{summary(values)}</text>']

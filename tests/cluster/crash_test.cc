@@ -236,8 +236,7 @@ class Crash : public testing::Test {
     }
     progress_.changed.notify_all();
     wait_for_confirmed(random() % 900, milliseconds(500));
-    std::vector<std::string> all = cluster_.node_ids();
-    all.insert(all.end(), cluster_.router_ids().begin(), cluster_.router_ids().end());
+    const std::vector<std::string> all = cluster_.all_ids();
     const std::string victim = all[random() % all.size()];
     cluster_.kill(victim);
     if (random() % 2 == 0) wait_for_confirmed(random() % 200, milliseconds(200));
@@ -268,7 +267,10 @@ class Crash : public testing::Test {
     return received;
   }
 
-  TestCluster cluster_{{.routers = 2, .nodes = 3, .yaml = "memory_limit: 256MiB\n"}};
+  TestCluster cluster_{{.routers = 2,
+                        .nodes = 3,
+                        .yaml = "memory_limit: 256MiB\n",
+                        .single_process = tests_single_process()}};
   const std::vector<std::string> live_{"live-a", "live-b", "live-c", "live-d"};
   const std::vector<std::string> idle_{"idle-a", "idle-b", "idle-c", "idle-d"};
   std::vector<std::string> queues_{"live-a", "live-b", "live-c", "live-d",
@@ -284,7 +286,7 @@ TEST_F(Crash, LosesNothingConfirmedAndEnqueuesNothingTwice) {
   cluster_.start_all();
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_NO_FATAL_FAILURE(declare_queues());
-  EXPECT_GT(nodes_used_.size(), 1u) << "the queues should sit on different nodes";
+  EXPECT_TRUE(nodes_used_.size() > 1 || tests_single_process()) << "all queues are on one node";
 
   std::vector<std::unique_ptr<LiveConsumer>> consumers;
   for (const std::string& queue : live_) {

@@ -156,11 +156,12 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
   void probe() override {}
   LogTimings timings() const override { return {}; }
 
-  void flush() override {
+  bool flush() override {
     ++flushes_;
     std::move(queued_.begin(), queued_.end(), std::back_inserter(written_));
     queued_.clear();
     if (commit_on_flush) commit();
+    return true;
   }
 
   std::vector<Committed> poll() override {

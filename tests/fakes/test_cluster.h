@@ -58,6 +58,11 @@ inline std::uint64_t crash_seed() {
   return seed;
 }
 
+/// Returns true if suites that can run against segue-server should do so.
+inline bool tests_single_process() {
+  return number_from_environment("SEGUE_TEST_SINGLE_PROCESS", 0) == 1;
+}
+
 /// Returns the bytes of a file, or an empty string if it cannot be read.
 inline std::string file_contents(const std::filesystem::path& path) {
   std::ostringstream bytes;
@@ -88,11 +93,14 @@ class TestCluster {
     bool production_defaults = false;
     /// Uses free TCP ports on the loopback interface instead of IPC sockets.
     bool tcp = false;
+    /// Runs only r1 and n1, in one segue-server. Both ids then stand for that process.
+    bool single_process = false;
   };
 
   explicit TestCluster(const Options& options) : options_(options) {
-    for (int i = 1; i <= options.routers; ++i) router_ids_.push_back("r" + std::to_string(i));
-    for (int i = 1; i <= options.nodes; ++i) node_ids_.push_back("n" + std::to_string(i));
+    if (options.single_process) options_.routers = options_.nodes = 1;
+    for (int i = 1; i <= options_.routers; ++i) router_ids_.push_back("r" + std::to_string(i));
+    for (int i = 1; i <= options_.nodes; ++i) node_ids_.push_back("n" + std::to_string(i));
     std::string text;
     const auto has = [&](const char* key) { return options.yaml.find(key) != std::string::npos; };
     if (!has("storage:")) {
@@ -125,6 +133,12 @@ class TestCluster {
 
   const std::vector<std::string>& router_ids() const { return router_ids_; }
   const std::vector<std::string>& node_ids() const { return node_ids_; }
+  /// Returns the ids of the nodes, followed by those of the routers.
+  std::vector<std::string> all_ids() const {
+    std::vector<std::string> ids = node_ids_;
+    ids.insert(ids.end(), router_ids_.begin(), router_ids_.end());
+    return ids;
+  }
   const std::string& config() const { return config_; }
   const std::string& directory() const { return dir_.path(); }
   std::string data_dir(const std::string& node) const { return dir_.path() + "/data/" + node; }
@@ -139,6 +153,13 @@ class TestCluster {
 
   /// Starts a router or node. `environment` lists additional "NAME=value" entries.
   void start(const std::string& id, const std::vector<std::string>& environment = {}) {
+    if (options_.single_process) {
+      if (processes_.empty() || !process(id).running()) {
+        processes_["r1"] = std::make_unique<Process>(
+            "segue-server", std::vector<std::string>{"--config", config_}, environment);
+      }
+      return;
+    }
     const std::string program = id[0] == 'r' ? "segue-router" : "segue-node";
     processes_[id] = std::make_unique<Process>(
         program, std::vector<std::string>{"--config", config_, "--id", id}, environment);
@@ -149,11 +170,13 @@ class TestCluster {
   }
   /// Sends SIGKILL and waits for the exit. Fails the test if the process had already exited.
   void kill(const std::string& id) {
-    Process& process = *processes_.at(id);
+    Process& process = this->process(id);
     process.kill_now();
     EXPECT_EQ(process.wait(), 128 + SIGKILL) << id << " had ended: " << process.stderr_text();
   }
-  Process& process(const std::string& id) { return *processes_.at(id); }
+  Process& process(const std::string& id) {
+    return *processes_.at(options_.single_process && id == "n1" ? "r1" : id);
+  }
   /// Returns the ids of processes that exited unexpectedly.
   std::vector<std::string> check() {
     std::vector<std::string> dead;

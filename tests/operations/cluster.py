@@ -137,14 +137,18 @@ class Cluster:
         program = BIN / ("segue-router" if name.startswith("r") else "segue-node")
         return [program, "--config", self.config_file, "--id", name]
 
+    def node_in(self, name):
+        """Returns the id of the node in a process, or None."""
+        return name if name.startswith("n") else None
+
     def start(self, name):
         """Starts a router or node with an empty log, and does not wait for it."""
         if (self.directory / f"{name}.log").exists():
             with open(self.directory / f"{name}.earlier.log", "a") as earlier:
                 earlier.write(self.log(name))
         environment = dict(os.environ)
-        if self._sync_library and name.startswith("n"):
-            environment |= {"LD_PRELOAD": self._sync_library, "SEGUE_TEST_SYNC_DELAY": self.directory / f"{name}.delay",
+        if self._sync_library and (node := self.node_in(name)):
+            environment |= {"LD_PRELOAD": self._sync_library, "SEGUE_TEST_SYNC_DELAY": self.directory / f"{node}.delay",
                             "ASAN_OPTIONS": environment.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
         with open(self.directory / f"{name}.log", "w") as log:
             self.processes[name] = subprocess.Popen(self.command(name), stderr=log, env=environment)
@@ -277,11 +281,37 @@ class Cluster:
         assert not crashed, self.log(crashed[0])
 
 
+class SingleProcess(Cluster):
+    """A segue-server, whatever the number of nodes. Both r1 and n1 stand for its process."""
+
+    def __init__(self, directory, **options):
+        super().__init__(directory, **options | {"nodes": 1})
+
+    def command(self, name):
+        return [BIN / "segue-server", "--config", self.config_file]
+
+    def node_in(self, name):
+        return "n1"
+
+    def start(self, name="r1"):
+        if not self.processes:
+            super().start("r1")
+
+    def stop(self, name="r1", how=signal.SIGTERM):
+        return super().stop("r1", how)
+
+    def log(self, name="r1"):
+        return super().log("r1")
+
+    def wait_for_log(self, name, pattern):
+        return super().wait_for_log("r1", pattern)
+
+
 @contextlib.contextmanager
-def running_cluster(parent=None, **options):
-    """Runs a Cluster in a temporary directory below `parent`. Prints the end of each log if the block fails."""
+def running_cluster(parent=None, kind=Cluster, **options):
+    """Runs a Cluster, or another `kind` of it, in a temporary directory below `parent`. Prints the logs on failure."""
     with tempfile.TemporaryDirectory(prefix="segue-cluster-", dir=parent) as directory:
-        with contextlib.closing(Cluster(Path(directory).absolute() / "cluster", **options)) as cluster:
+        with contextlib.closing(kind(Path(directory).absolute() / "cluster", **options)) as cluster:
             try:
                 cluster.start_all()
                 yield cluster

@@ -1,9 +1,17 @@
 """Fixtures for tests that operate a real cluster from outside."""
 
+import os
+
 import pytest
 
 from amqp_client import Connection
-from cluster import Cluster
+from cluster import Cluster, SingleProcess
+
+DEFAULT_KIND = SingleProcess if os.environ.get("SEGUE_TEST_SINGLE_PROCESS") == "1" else Cluster
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "separate_processes: needs several nodes, or a router that outlives its node")
 
 
 @pytest.fixture
@@ -11,8 +19,8 @@ def make_cluster(tmp_path):
     """Returns a function that takes the arguments of Cluster, and returns a started cluster."""
     clusters = []
 
-    def make(start=True, **options):
-        clusters.append(Cluster(tmp_path / f"cluster{len(clusters)}", **options))
+    def make(start=True, kind=DEFAULT_KIND, **options):
+        clusters.append(kind(tmp_path / f"cluster{len(clusters)}", **options))
         if start:
             clusters[-1].start_all()
         return clusters[-1]

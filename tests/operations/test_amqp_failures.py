@@ -49,6 +49,7 @@ class Traffic:
         assert seen == {b"%d" % number for number in range(self.sent)}
 
 
+@pytest.mark.separate_processes
 def test_clients_stay_connected_through_node_crashes_and_shard_moves(make_cluster):
     cluster = make_cluster(nodes=3)
     traffic = Traffic(cluster)
@@ -58,6 +59,7 @@ def test_clients_stay_connected_through_node_crashes_and_shard_moves(make_cluste
     traffic.check()
 
 
+@pytest.mark.separate_processes
 def test_clients_stay_connected_through_a_failover(replicated):
     traffic = Traffic(replicated)
     traffic.publish_during(lambda: replicated.kill(replicated.shards()[0]["node"]))
@@ -65,6 +67,7 @@ def test_clients_stay_connected_through_a_failover(replicated):
     traffic.check()
 
 
+@pytest.mark.separate_processes
 def test_a_resend_after_a_crash_stores_no_duplicate(make_cluster):
     cluster = make_cluster(nodes=1)
     traffic = Traffic(cluster)
@@ -74,6 +77,7 @@ def test_a_resend_after_a_crash_stores_no_duplicate(make_cluster):
     assert sum(map(traffic.publisher.ready, QUEUES)) == traffic.sent
 
 
+@pytest.mark.separate_processes
 def test_messages_that_are_delivered_before_their_write_endanger_no_others_in_a_crash(make_cluster):
     cluster = make_cluster(nodes=1, settings={"storage": {"checkpoint_wal_bytes": "4MiB"}})
     confirming, plain, consumer = (Connection(cluster.address(listener="amqp")).channel() for _ in range(3))
@@ -100,6 +104,7 @@ def test_messages_that_are_delivered_before_their_write_endanger_no_others_in_a_
     assert "messages_lost" not in cluster.log("n1")
 
 
+@pytest.mark.separate_processes
 def test_a_waiting_channel_does_not_hold_up_the_others(make_cluster):
     cluster = make_cluster(nodes=1)
     connection = Connection(cluster.address(listener="amqp"))
@@ -115,6 +120,7 @@ def test_a_waiting_channel_does_not_hold_up_the_others(make_cluster):
     assert waiting.receive().body == b"m"
 
 
+@pytest.mark.separate_processes
 def test_a_publish_that_times_out_is_nacked_or_closes_the_connection(make_cluster):
     cluster = make_cluster(nodes=1, settings={"timeouts": {"shard_unavailable_timeout": "200ms"}})
     confirming, plain = (Connection(cluster.address(listener="amqp")).channel() for _ in range(2))
@@ -128,6 +134,7 @@ def test_a_publish_that_times_out_is_nacked_or_closes_the_connection(make_cluste
         plain.receive()
 
 
+@pytest.mark.separate_processes
 def test_a_publisher_without_credit_is_paused_and_not_closed(make_cluster):
     cluster = make_cluster(nodes=1, settings={"limits": {"max_unconfirmed": 100}})
     connection = Connection(cluster.address(listener="amqp"), heartbeat=1)
@@ -161,6 +168,7 @@ def test_a_consumer_that_does_not_read_receives_only_its_window(make_cluster, co
     eventually(lambda: publisher.ready("q") == 0)
 
 
+@pytest.mark.separate_processes
 def test_a_disconnect_ends_the_consumers_while_a_publish_still_waits(make_cluster):
     cluster = make_cluster(nodes=2, settings={"timeouts": {"shard_unavailable_timeout": "1h"}})
     observer, leaving = (Connection(cluster.address(listener="amqp")).channel() for _ in range(2))

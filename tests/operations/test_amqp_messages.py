@@ -111,6 +111,7 @@ EVERY_PROPERTY = (b"\xff\xfc" + b"\x02\xff\xfe" + b"\0" + table(FIELDS) + b"\x02
                   + b"\x079999999" + b"\x01m" + bytes(8) + b"\x01t" + b"\x05guest" + b"\x01a" + b"\x01k")
 
 
+@pytest.mark.separate_processes
 def test_properties_survive_a_restart_an_export_and_dead_lettering(cluster, channel):
     channel.declare("source", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
     channel.publish("q", b"m", encoded=EVERY_PROPERTY)
@@ -298,6 +299,7 @@ def send_request(caller, responder):
     return eventually(lambda: responder.get("q")).properties.reply_to
 
 
+@pytest.mark.separate_processes
 def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(cluster, connect, channel):
     caller = connect().channel()
     address = send_request(caller, channel)
@@ -319,6 +321,7 @@ def test_direct_replies_need_no_node_and_stay_in_order_when_the_caller_lags(clus
     assert [len(caller.receive().body) for _ in sizes] == sizes
 
 
+@pytest.mark.separate_processes
 def test_a_direct_reply_does_not_overtake_earlier_publishes(cluster, connect, channel):
     caller = connect().channel()
     address = send_request(caller, channel)

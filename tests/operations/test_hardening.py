@@ -9,7 +9,7 @@ from build_settings import OPTIMIZED, SANITIZED
 from cluster import BIN
 
 
-@pytest.mark.parametrize("program", ["segue", "segue-node", "segue-router"])
+@pytest.mark.parametrize("program", ["segue", "segue-node", "segue-router", "segue-server"])
 def test_is_hardened(program):
     elf = subprocess.run(["readelf", "--wide", "--segments", "--dynamic", "--dyn-syms", BIN / program],
                          check=True, capture_output=True, text=True).stdout

@@ -19,7 +19,7 @@ class Container:
     def __init__(self, root):
         self.root, self.volume = root, root / "volume"
         self.login_file = self.volume / ".config/segue/config.json"
-        self.ports = {port: str(reserve_port("127.0.0.1")) for port in ("5680", "5672", "15672", "15692", "15693")}
+        self.ports = {port: str(reserve_port("127.0.0.1")) for port in ("5680", "5672", "15672", "15692")}
         paths = {"/var/lib/segue": self.volume, "/etc/segue": root, "/etc/resolv.conf": root / "resolv.conf",
                  "/dev/shm": root / "memory", "/backup": root, "ipc:///tmp/n1.sock": f"ipc://@segue-{self.ports['5680']}",
                  "0.0.0.0": "127.0.0.1"}
@@ -71,7 +71,8 @@ def test_the_volume_keeps_no_supplied_password(container, tmp_path):
     (tmp_path / "password").write_text(password)
     with container.running(SEGUE_ADMIN_PASSWORD_FILE=str(tmp_path / "password")):
         assert container.is_logged_in() and not container.stores(password)
-    assert list((tmp_path / "memory").iterdir()) == []
+    with container.running():
+        assert password not in "".join(file.read_text() for file in (tmp_path / "memory").iterdir())
 
     # Earlier images stored the password. It is removed even if it is no longer supplied.
     for stored, variables in (password, {"SEGUE_ADMIN_PASSWORD": password}), ("an earlier password", {}):

@@ -262,8 +262,8 @@ TEST_F(Consuming, Line20DeliveryCountsSurviveANodeRestart) {
   }
   // Wait for a publish confirm, which implies that the earlier requeues are on disk too.
   publish_routed("", "q", "last");
-  for (const char* const id : {"n1", "n2"}) cluster().kill(id);
-  for (const char* const id : {"n1", "n2"}) cluster().start(id);
+  for (const std::string& id : cluster().node_ids()) cluster().kill(id);
+  for (const std::string& id : cluster().node_ids()) cluster().start(id);
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   Consumer consumer = subscribe("q");
   const Delivery delivery = next(consumer);
@@ -350,7 +350,7 @@ TEST_F(Consuming, Line22DeletingAQueueCancelsItsConsumers) {
 TEST_F(Consuming, Line22ConsumerSurvivesNodeAndRouterRestarts) {
   queue("q");
   Consumer consumer = subscribe("q");
-  for (const char* const id : {"n1", "n2", "r1"}) {
+  for (const std::string& id : cluster().all_ids()) {
     cluster().kill(id);
     cluster().start(id);
     publish_routed("", "q", id);

@@ -64,8 +64,8 @@ TEST_F(Semantics, Line02AConfirmNamesTheDurability) {
   EXPECT_EQ(durability("interval"), Durability::kInterval);
   EXPECT_EQ(durability("transient"), Durability::kTransient);
 
-  for (const char* const id : {"n1", "n2"}) cluster().kill(id);
-  for (const char* const id : {"n1", "n2"}) cluster().start(id);
+  for (const std::string& id : cluster().node_ids()) cluster().kill(id);
+  for (const std::string& id : cluster().node_ids()) cluster().start(id);
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   EXPECT_EQ(take("durable"), (Bodies{"m"}));
   EXPECT_EQ(take("interval"), (Bodies{"m"}));
@@ -101,8 +101,8 @@ TEST_F(Semantics, Line04AMessageToSeveralShardsIsConfirmedWhenAllHaveIt) {
     ASSERT_TRUE(connection().publisher().publish(std::move(message)));
   }
   ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong));
-  for (const char* const id : {"n1", "n2"}) cluster().kill(id);
-  for (const char* const id : {"n1", "n2"}) cluster().start(id);
+  for (const std::string& id : cluster().node_ids()) cluster().kill(id);
+  for (const std::string& id : cluster().node_ids()) cluster().start(id);
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   for (int i = 0; i < 10; ++i) {
     const Bodies bodies = take("q" + std::to_string(i));

@@ -65,7 +65,7 @@ TEST_F(Retries, Line31BackoffSurvivesANodeKill) {
   taken[1].requeue();
   taken[2].requeue(milliseconds(8'000));
   EXPECT_TRUE(taken[3].ack_confirmed().get());  // makes the earlier requeues durable too
-  for (const char* const id : {"n1", "n2"}) {
+  for (const std::string& id : cluster().node_ids()) {
     cluster().kill(id);
     cluster().start(id);
   }

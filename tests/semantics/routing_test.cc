@@ -376,8 +376,8 @@ TEST_F(Semantics, Line12ExchangesAndBindingsSurviveAFullRestart) {
   Binding conditions = exchange_binding("in", "hash", "");
   conditions.arguments = {{"kind", "a"}};
   bind(conditions);
-  for (const char* const id : {"n1", "n2", "r1"}) cluster().kill(id);
-  for (const char* const id : {"n1", "n2", "r1"}) cluster().start(id);
+  for (const std::string& id : cluster().all_ids()) cluster().kill(id);
+  for (const std::string& id : cluster().all_ids()) cluster().start(id);
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   publish_routed("in", "", "1", {{"kind", "a"}});
   publish_routed("in", "", "2", {{"kind", "b"}});

@@ -26,8 +26,8 @@ inline Table with(Table table, const std::string& name, Value value) {
   return table;
 }
 
-/// Runs a router and two nodes. The prefix "LineNN" of a test's name is the number of the rule in
-/// docs/reference/semantics/ that it checks.
+/// Runs a router and two nodes, or segue-server. The prefix "LineNN" of a test's name is the number
+/// of the rule in docs/reference/semantics/ that it checks.
 class Semantics : public ::testing::Test {
  protected:
   static constexpr std::chrono::milliseconds kLong{60'000};
@@ -48,7 +48,8 @@ class Semantics : public ::testing::Test {
                   .nodes = 2,
                   .shards = 4,
                   .yaml = yaml,
-                  .production_defaults = production_defaults}) {}
+                  .production_defaults = production_defaults,
+                  .single_process = tests_single_process()}) {}
 
   void SetUp() override {
     cluster_.start_all();

@@ -27,6 +27,11 @@ google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
   return options;
 }
 
+std::size_t held_bytes_of(const WireMessage& message) {
+  const std::size_t header = message.frame ? message.frame->ByteSizeLong() : message.header.size();
+  return header + message.bodies.size() + kHeldFrameBytes;
+}
+
 Status not_allowed(std::string text) {
   return Status(Code::kNotAllowed, std::move(text));
 }
@@ -99,6 +104,7 @@ bool LinkServer::poll(TimePoint now, std::size_t max_frames) {
 }
 
 v1::PeerFrame* LinkServer::parse(const WireMessage& message) {
+  if (message.frame != nullptr) return static_cast<v1::PeerFrame*>(message.frame.get());
   arena_.Reset();
   auto* frame = google::protobuf::Arena::CreateMessage<v1::PeerFrame>(&arena_);
   const bool parsed =
@@ -304,7 +310,7 @@ bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
 
 void LinkServer::hold(Peer& peer, WireMessage message) {
   if (peer.held.empty()) handler_->on_peer_held(peer.id, true);
-  peer.held_bytes += message.header.size() + message.bodies.size() + kHeldFrameBytes;
+  peer.held_bytes += held_bytes_of(message);
   peer.held.push_back(std::move(message));
   if (peer.held_bytes > options_.held_bytes) {
     fail(peer,
@@ -360,7 +366,7 @@ void LinkServer::release_held(Peer& peer) {
     SEGUE_CHECK(frame != nullptr);  // the frame already parsed once, when it arrived
     if (refuse_other_catalog(peer, *frame) || frame->catalog_index() > applied_.index.value) return;
     if (!prepare(*frame)) return;
-    peer.held_bytes -= message.header.size() + message.bodies.size() + kHeldFrameBytes;
+    peer.held_bytes -= held_bytes_of(message);
     SharedBytes bodies = std::move(message.bodies);
     dispatch(peer, *frame, std::move(bodies));
     peer.held.pop_front();
@@ -475,7 +481,7 @@ void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,
   frame.mutable_link()->set_epoch(peer.link.epoch());
   frame.mutable_link()->set_sequence(peer.link.stamp(now_));
   frame.mutable_link()->set_acknowledged(peer.link.received());
-  if (!transport_.send(peer.route, frame.SerializeAsString(), bodies)) {
+  if (!transport_.send_frame(peer.route, frame, bodies)) {
     fail(peer, Status(Code::kResourceError, "the peer disconnected or stopped reading"),
          Notify::kNobody);
   }

@@ -30,6 +30,11 @@ class ServerTransport {
   /// Returns false, sending nothing, if the peer is disconnected or its send queue is full.
   virtual bool send(const std::string& route, std::string header,
                     const std::vector<SharedBytes>& bodies) = 0;
+  /// Like send(). May take the contents of a frame with confirms, deliveries or queue replies.
+  virtual bool send_frame(const std::string& route, v1::NodeFrame& frame,
+                          const std::vector<SharedBytes>& bodies) {
+    return send(route, frame.SerializeAsString(), bodies);
+  }
   /// Receives a message without blocking. Returns false if there is none. To reply, pass
   /// `message.peer` to send() as the route.
   virtual bool receive(WireMessage& message) = 0;

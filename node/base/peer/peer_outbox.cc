@@ -4,6 +4,18 @@
 #include <utility>
 
 namespace segue::node {
+namespace {
+
+/// Unlike clearing the frame, this keeps the items' memory.
+void clear_items(v1::NodeFrame& frame) {
+  if (frame.has_catalog_replies()) frame.mutable_catalog_replies()->Clear();
+  if (frame.has_confirms()) frame.mutable_confirms()->Clear();
+  if (frame.has_consumer_events()) frame.mutable_consumer_events()->Clear();
+  if (frame.has_deliveries()) frame.mutable_deliveries()->Clear();
+  if (frame.has_queue_replies()) frame.mutable_queue_replies()->Clear();
+}
+
+}  // namespace
 
 void PeerOutbox::Batch::add_bodies(std::vector<SharedBytes> added, std::size_t bytes) {
   bodies.insert(bodies.end(), std::make_move_iterator(added.begin()),
@@ -65,7 +77,7 @@ void PeerOutbox::flush() {
 void PeerOutbox::flush(Batch& batch) {
   if (std::exchange(batch.items, 0) == 0) return;
   send_(batch.frame, batch.bodies);
-  batch.list->Clear();  // unlike clearing the frame, this keeps the items' memory
+  clear_items(batch.frame);
   batch.bodies.clear();
   batch.body_bytes = 0;
 }

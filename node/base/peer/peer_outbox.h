@@ -14,7 +14,8 @@ namespace segue::node {
 /// only.
 class PeerOutbox {
  public:
-  /// Sends `frame` followed by the concatenated `bodies`. Must not call back into the outbox.
+  /// Sends `frame` followed by the concatenated `bodies`. May take the frame's contents. Must not
+  /// call back into the outbox.
   using Send = std::function<void(v1::NodeFrame& frame, const std::vector<SharedBytes>& bodies)>;
 
   static constexpr std::size_t kFrameBodyBytes = 4 << 20;
@@ -39,16 +40,11 @@ class PeerOutbox {
  private:
   /// The buffered output of one kind.
   struct Batch {
-    /// `body` is the NodeFrame function that creates the frame's list of items.
-    template <typename List>
-    explicit Batch(List* (v1::NodeFrame::*body)()) : list((frame.*body)()) {}
-
     /// Counts an item that was added to `frame`. Returns true if the frame is full.
     bool count_item() { return ++items >= kFrameItems || body_bytes >= kFrameBodyBytes; }
     void add_bodies(std::vector<SharedBytes> added, std::size_t bytes);
 
     v1::NodeFrame frame;
-    google::protobuf::MessageLite* list;
     int items = 0;
     std::vector<SharedBytes> bodies;
     std::size_t body_bytes = 0;
@@ -57,11 +53,11 @@ class PeerOutbox {
   void flush(Batch& batch);
 
   Send send_;
-  Batch catalog_replies_{&v1::NodeFrame::mutable_catalog_replies};
-  Batch confirms_{&v1::NodeFrame::mutable_confirms};
-  Batch events_{&v1::NodeFrame::mutable_consumer_events};
-  Batch deliveries_{&v1::NodeFrame::mutable_deliveries};
-  Batch queue_replies_{&v1::NodeFrame::mutable_queue_replies};
+  Batch catalog_replies_;
+  Batch confirms_;
+  Batch events_;
+  Batch deliveries_;
+  Batch queue_replies_;
 };
 
 }  // namespace segue::node

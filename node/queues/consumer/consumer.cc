@@ -171,7 +171,7 @@ bool Consumer::has_own_credit() const {
   return prefetch_bytes_ == 0 || unacked_.bytes() < prefetch_bytes_;
 }
 
-std::uint64_t Consumer::overhead_of(const MessageRun& run) const {
+std::uint64_t Consumer::overhead_of(const MessageRun& run, std::uint32_t count) const {
   static constexpr std::size_t kOrdinaryHeaderBytes = 256;
   const auto excess_of = [](std::size_t bytes) {
     return bytes - std::min(bytes, kOrdinaryHeaderBytes);
@@ -179,22 +179,28 @@ std::uint64_t Consumer::overhead_of(const MessageRun& run) const {
   std::size_t largest_header = 0;
   std::uint64_t excess = 0;
   std::string_view previous;
-  for (std::uint32_t i = 0; i < run.count; ++i) {
+  for (std::uint32_t i = 0; i < count; ++i) {
     const std::string_view header = run.batch->header(run.begin + i);
     if (header.data() == std::exchange(previous, header).data()) continue;
     largest_header = std::max(largest_header, header.size());
     excess += excess_of(header.size());
   }
   // A native client gets a shared header only once per frame.
-  if (!counts_headers_) return kMessageOverhead + excess / std::max(1U, run.count);
+  if (!counts_headers_) return kMessageOverhead + excess / std::max(1U, count);
   // The router converts the header for each delivery, while other clients' frames wait on the link.
   constexpr std::size_t kConversionWeight = 16;
   return kMessageOverhead + largest_header + kConversionWeight * excess_of(largest_header);
 }
 
 std::uint32_t Consumer::admits(const MessageRun& run) const {
-  const std::uint64_t overhead = overhead_of(run);
+  // This limit comes first, so that the others look only at the messages that it admits.
   std::uint32_t count = run.count;
+  if (!no_ack_ && prefetch_count_ > 0) {
+    const std::uint64_t used = unacked_.count();
+    const std::uint64_t room = prefetch_count_ > used ? prefetch_count_ - used : 0;
+    count = static_cast<std::uint32_t>(std::min<std::uint64_t>(count, room));
+  }
+  const std::uint64_t overhead = overhead_of(run, count);
   if (window_bytes_ > 0 && count > 0) {
     const std::uint64_t used = window_.bytes();
     const std::uint64_t room = window_bytes_ > used ? window_bytes_ - used : 0;
@@ -207,11 +213,6 @@ std::uint32_t Consumer::admits(const MessageRun& run) const {
     count = room > 0 ? std::max(1u, within) : 0;
   }
   if (no_ack_) return count;
-  if (prefetch_count_ > 0) {
-    const std::uint64_t used = unacked_.count();
-    const std::uint64_t room = prefetch_count_ > used ? prefetch_count_ - used : 0;
-    count = static_cast<std::uint32_t>(std::min<std::uint64_t>(count, room));
-  }
   if (prefetch_bytes_ > 0 && count > 0) {
     const std::uint64_t used = unacked_.bytes();
     const std::uint64_t room = prefetch_bytes_ > used ? prefetch_bytes_ - used : 0;
@@ -229,7 +230,7 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs
   const std::uint64_t bytes = run.body_bytes();
   last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {
-    const std::uint64_t cost = bytes + run.count * overhead_of(run);
+    const std::uint64_t cost = bytes + run.count * overhead_of(run, run.count);
     window_.add(next_number_ - 1, cost);
     if (budget_ != nullptr) budget_->add(*budget_session_, cost);
   }

@@ -161,8 +161,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   friend struct QueueReaders;
 
   bool has_own_credit() const;
-  /// Returns the bytes that each message of `run` takes from the window, besides its body.
-  std::uint64_t overhead_of(const MessageRun& run) const;
+  /// Returns the bytes that each of the first `count` messages of `run` takes from the window,
+  /// besides its body.
+  std::uint64_t overhead_of(const MessageRun& run, std::uint32_t count) const;
   void release(std::uint64_t bytes);
 
   const PeerId peer_;

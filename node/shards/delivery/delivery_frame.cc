@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "common/messages/wire_write.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
@@ -37,21 +38,23 @@ void DeliveryFrame::add_keys(const KeySource& source, const MessageRun& run) {
 
 DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
   MessageBatchBuilder::Built messages = builder_.take();
-  v1::RawDeliveryBatch batch;
-  batch.set_messages(std::move(messages.batch));
+  Built built;
+  using Raw = v1::RawDeliveryBatch;
+  std::string& batch = *built.delivery.mutable_batch();
+  batch.reserve(wire::field_bytes(messages.batch.size()));
+  wire::append_bytes(batch, Raw::kMessagesFieldNumber, messages.batch);
   if (!redelivered_.empty()) {
     redelivered_.resize(messages.count);
-    batch.mutable_redelivered()->Add(redelivered_.begin(), redelivered_.end());
+    wire::append_packed(batch, Raw::kRedeliveredFieldNumber, redelivered_);
   }
   if (!counts_.empty()) {
     counts_.resize(messages.count);
-    batch.mutable_delivery_count()->Add(counts_.begin(), counts_.end());
+    wire::append_packed(batch, Raw::kDeliveryCountFieldNumber, counts_);
   }
   redelivered_.clear();
   counts_.clear();
-  Built built;
   if (!offsets_.empty()) {
-    batch.mutable_offsets()->Add(offsets_.begin(), offsets_.end());
+    wire::append_packed(batch, Raw::kOffsetsFieldNumber, offsets_);
     built.delivery.set_next_offset(offsets_.back() + 1);
     offsets_.clear();
   }
@@ -60,7 +63,6 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
   built.delivery.set_consumer(consumer.number());
   built.delivery.set_first_number(first_number_);
   built.delivery.set_count(messages.count);
-  batch.SerializeToString(built.delivery.mutable_batch());
   built.delivery.set_body_bytes(messages.body_bytes);
   built.bodies = std::move(messages.bodies);
   return built;

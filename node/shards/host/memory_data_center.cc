@@ -677,6 +677,10 @@ void MemoryDataCenter::on_memory_measured(std::uint64_t bytes) {
   parts_->memory.set_process_bytes(bytes);
 }
 
+std::uint64_t MemoryDataCenter::message_bytes() const {
+  return parts_->memory.used();
+}
+
 std::string MemoryDataCenter::memory_shortage() const {
   if (!parts_->memory.metadata_high()) return {};
   return fmt::format(

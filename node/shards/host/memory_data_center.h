@@ -184,6 +184,8 @@ class MemoryDataCenter {
 
   /// Reports the memory in use by the whole process.
   void on_memory_measured(std::uint64_t bytes);
+  /// Returns the memory that is counted for messages.
+  std::uint64_t message_bytes() const;
   /// Returns why the catalog must not grow, or an empty string if there is enough memory.
   std::string memory_shortage() const;
   /// Returns true while publishes are refused.

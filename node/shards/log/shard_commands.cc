@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "common/messages/expiry.h"
+#include "common/messages/wire_write.h"
 #include "segue/v1/shard_log.pb.h"
 
 namespace segue::node {
@@ -34,49 +35,89 @@ Status read_ranges(const Ranges& from, std::vector<NumberRange>* ranges) {
   return {};
 }
 
-void write_queue(const QueueRanges& queue, v1::QueueSequences& out) {
-  out.set_queue_id(queue.queue.value);
-  write_ranges(queue.sequences, out.mutable_sequences());
-  out.set_rest_until_ms(queue.retry_at_ms);
+// ---- The commands that every message needs are encoded directly, without Protobuf objects.
+
+void append_ranges(std::string& to, int field, const std::vector<NumberRange>& ranges) {
+  for (const NumberRange& range : ranges) {
+    wire::append_nested(to, field, [&] {
+      wire::append_nonzero(to, v1::Range::kFirstFieldNumber, range.first);
+      wire::append_nonzero(to, v1::Range::kLastFieldNumber, range.last);
+    });
+  }
 }
 
-void write(const EnqueueCommand& command, v1::ShardCommand& out) {
-  const bool ends_delay = !command.taken.sequences.empty();
-  if (ends_delay) write_queue(command.taken, *out.mutable_delay_end()->mutable_from());
-  v1::EnqueueCommand& to =
-      ends_delay ? *out.mutable_delay_end()->mutable_enqueue() : *out.mutable_enqueue();
-  to.set_time_ms(command.time_ms);
-  to.set_producer_id(command.producer_id);
-  to.set_producer_epoch(command.producer_epoch);
-  to.set_settled_below(command.settled_below);
-  write_ranges(command.seqs, to.mutable_seqs());
-  for (const EnqueueTarget& target : command.targets) {
-    v1::EnqueueTarget& entry = *to.add_targets();
-    entry.set_queue_id(target.queue.value);
-    entry.set_first_sequence(target.first.value);
-    entry.mutable_messages()->Add(target.positions.begin(), target.positions.end());
-    entry.set_delivery_watermark(target.watermark.value);
-    if (target.dedupe.any()) {
-      entry.set_dedupe_window_ms(target.dedupe.window_ms);
-      entry.set_dedupe_max(target.dedupe.max_entries);
-    }
-    entry.set_first_dead_number(target.first_dead_number);
-    if (target.ttl_ms) entry.set_ttl_ms(*target.ttl_ms);
-  }
-  for (const PartialRefusal& refusal : command.refusals) {
-    v1::PartialRefusal& entry = *to.add_refusals();
-    entry.set_seq(refusal.seq);
-    entry.set_queue_id(refusal.queue.value);
-  }
-  if (!command.batch) return;
-  const SharedBytes& batch = command.batch->serialized();
-  to.set_batch(batch.data(), batch.size());
+void append_queue(std::string& to, int field, const QueueRanges& queue) {
+  using Proto = v1::QueueSequences;
+  wire::append_nested(to, field, [&] {
+    wire::append_nonzero(to, Proto::kQueueIdFieldNumber, queue.queue.value);
+    append_ranges(to, Proto::kSequencesFieldNumber, queue.sequences);
+    wire::append_nonzero(to, Proto::kRestUntilMsFieldNumber, queue.retry_at_ms);
+  });
 }
 
+/// `Proto` is the message type of field `kind` in a ShardCommand.
 template <typename Proto>
-void write_queues(const std::vector<QueueRanges>& queues, Proto& to) {
-  for (const QueueRanges& queue : queues) write_queue(queue, *to.add_queues());
+std::string encode_queues(int kind, const std::vector<QueueRanges>& queues) {
+  std::string to;
+  wire::append_nested(to, kind, [&] {
+    for (const QueueRanges& queue : queues) append_queue(to, Proto::kQueuesFieldNumber, queue);
+  });
+  return to;
 }
+
+void append_target_fields(std::string& to, const EnqueueTarget& target) {
+  using Proto = v1::EnqueueTarget;
+  wire::append_nonzero(to, Proto::kQueueIdFieldNumber, target.queue.value);
+  wire::append_nonzero(to, Proto::kFirstSequenceFieldNumber, target.first.value);
+  if (!target.positions.empty())
+    wire::append_packed(to, Proto::kMessagesFieldNumber, target.positions);
+  wire::append_nonzero(to, Proto::kDeliveryWatermarkFieldNumber, target.watermark.value);
+  if (target.dedupe.any()) {
+    wire::append_nonzero(to, Proto::kDedupeWindowMsFieldNumber, target.dedupe.window_ms);
+    wire::append_nonzero(to, Proto::kDedupeMaxFieldNumber, target.dedupe.max_entries);
+  }
+  wire::append_nonzero(to, Proto::kFirstDeadNumberFieldNumber, target.first_dead_number);
+  if (target.ttl_ms) wire::append_signed(to, Proto::kTtlMsFieldNumber, *target.ttl_ms);
+}
+
+void append_enqueue_fields(std::string& to, const EnqueueCommand& command) {
+  using Proto = v1::EnqueueCommand;
+  wire::append_nonzero(to, Proto::kTimeMsFieldNumber, command.time_ms);
+  if (!command.producer_id.empty())
+    wire::append_bytes(to, Proto::kProducerIdFieldNumber, command.producer_id);
+  wire::append_nonzero(to, Proto::kProducerEpochFieldNumber, command.producer_epoch);
+  wire::append_nonzero(to, Proto::kSettledBelowFieldNumber, command.settled_below);
+  append_ranges(to, Proto::kSeqsFieldNumber, command.seqs);
+  for (const EnqueueTarget& target : command.targets)
+    wire::append_nested(to, Proto::kTargetsFieldNumber, [&] { append_target_fields(to, target); });
+  if (command.batch)
+    wire::append_bytes(to, Proto::kBatchFieldNumber, command.batch->serialized().view());
+  for (const PartialRefusal& refusal : command.refusals) {
+    wire::append_nested(to, Proto::kRefusalsFieldNumber, [&] {
+      wire::append_nonzero(to, v1::PartialRefusal::kSeqFieldNumber, refusal.seq);
+      wire::append_nonzero(to, v1::PartialRefusal::kQueueIdFieldNumber, refusal.queue.value);
+    });
+  }
+}
+
+std::string encode_enqueue(const EnqueueCommand& command) {
+  constexpr std::size_t kUsualFieldBytes = 48;  // of the command, and of each target
+  std::string to;
+  to.reserve((command.batch ? command.batch->serialized().size() : 0) + command.producer_id.size() +
+             kUsualFieldBytes * (1 + command.targets.size()));
+  const auto append_fields = [&] { append_enqueue_fields(to, command); };
+  if (command.taken.sequences.empty()) {
+    wire::append_nested(to, v1::ShardCommand::kEnqueueFieldNumber, append_fields);
+    return to;
+  }
+  wire::append_nested(to, v1::ShardCommand::kDelayEndFieldNumber, [&] {
+    wire::append_nested(to, v1::DelayEndCommand::kEnqueueFieldNumber, append_fields);
+    append_queue(to, v1::DelayEndCommand::kFromFieldNumber, command.taken);
+  });
+  return to;
+}
+
+// ---- Decoding, and the other commands
 
 Status read_queue(const v1::QueueSequences& from, QueueRanges* queue) {
   queue->queue = QueueId{from.queue_id()};
@@ -189,14 +230,14 @@ Result<ShardCommand> read_enqueue(v1::EnqueueCommand& from, SharedBytes bodies,
 }  // namespace
 
 std::string encode_command(const ShardCommand& command) {
-  v1::ShardCommand out;
-  if (const auto* enqueue = std::get_if<EnqueueCommand>(&command)) {
-    write(*enqueue, out);
-  } else if (const auto* settle = std::get_if<SettleCommand>(&command)) {
-    write_queues(settle->queues, *out.mutable_settle());
-  } else if (const auto* requeue = std::get_if<RequeueCommand>(&command)) {
-    write_queues(requeue->queues, *out.mutable_requeue());
-  } else if (const auto* remove = std::get_if<DeleteQueueCommand>(&command)) {
+  using Proto = v1::ShardCommand;
+  if (const auto* enqueue = std::get_if<EnqueueCommand>(&command)) return encode_enqueue(*enqueue);
+  if (const auto* settle = std::get_if<SettleCommand>(&command))
+    return encode_queues<v1::SettleCommand>(Proto::kSettleFieldNumber, settle->queues);
+  if (const auto* requeue = std::get_if<RequeueCommand>(&command))
+    return encode_queues<v1::RequeueCommand>(Proto::kRequeueFieldNumber, requeue->queues);
+  Proto out;
+  if (const auto* remove = std::get_if<DeleteQueueCommand>(&command)) {
     out.mutable_delete_queue()->set_queue_id(remove->queue.value);
   } else if (const auto* dead = std::get_if<DeadLetterCommand>(&command)) {
     write(*dead, *out.mutable_dead_letter());

@@ -147,6 +147,9 @@ void ApplicationRun::start(const std::string& pattern) {
   } else if (pattern == "tasks") {
     start_threads(1, [this] { work(); });
     start_threads(count, [this] { workload_.rate > 0 ? publish_steadily() : publish(); });
+  } else if (pattern == "notices") {
+    start_threads(1, [this] { listen(); });
+    start_threads(count, [this] { notify(); });
   } else if (pattern == "workers") {
     start_threads(count, [this] { work(); });
   } else if (pattern == "gets") {
@@ -220,6 +223,24 @@ void ApplicationRun::work() {
   Application worker(workload_);
   worker.consume(queue_name(0), workload_.prefetch);
   for (; const auto task = worker.next(stopping_); ++completed_) worker.ack(task->tag);
+}
+
+void ApplicationRun::notify() {
+  Application publisher(workload_);
+  while (!stopping_) {
+    if (published_ > completed_ + kMaxLead) {
+      std::this_thread::sleep_for(std::chrono::microseconds(500));
+      continue;
+    }
+    ++published_;
+    publisher.publish(queue_name(0), body_, AMQP_DELIVERY_NONPERSISTENT);
+  }
+}
+
+void ApplicationRun::listen() {
+  Application listener(workload_);
+  listener.consume(queue_name(0), 0);
+  while (listener.next(stopping_)) ++completed_;
 }
 
 void ApplicationRun::get() {

@@ -37,6 +37,8 @@ class ApplicationRun {
   void publish();
   void publish_steadily();
   void work();
+  void notify();
+  void listen();
   void get();
   void reconnect();
   void publish_bulk();

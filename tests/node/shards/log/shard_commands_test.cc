@@ -63,6 +63,38 @@ TEST(ShardCommands, EnqueueAsDeadLettersRoundTrips) {
   EXPECT_FALSE(decode(odd, "abbccc").is_ok());
 }
 
+TEST(ShardCommands, DirectEncodingMatchesProtobuf) {
+  EnqueueCommand command{17, "p", 4, 5, {{0, 7}, {300, 1ull << 40}}, {}, make_batch({"a", "b"})};
+  // Enough positions for a length of two bytes.
+  command.targets = {{QueueId{9},
+                      Sequence{100},
+                      std::vector<std::uint32_t>(200, 1),
+                      Sequence{101},
+                      {60'000, 12},
+                      7,
+                      kNoExpiration},
+                     {QueueId{10}, Sequence{1}, {}, {}, {}, 0, 0}};
+  command.refusals = {{6, QueueId{11}}};
+  command.taken = {QueueId{12}, {{3, 4}}, 1'700};
+  const std::string bytes = encode_command(ShardCommand(command));
+
+  v1::ShardCommand parsed;
+  ASSERT_TRUE(parsed.ParseFromString(bytes));
+  parsed.mutable_delay_end()->mutable_enqueue()->clear_batch();
+  parsed.mutable_delay_end()->mutable_enqueue()->mutable_targets(0)->mutable_messages()->Truncate(
+      1);
+  EXPECT_EQ(
+      parsed.ShortDebugString(),
+      "delay_end { enqueue { time_ms: 17 producer_id: \"p\" producer_epoch: 4 "
+      "settled_below: 5 seqs { last: 7 } seqs { first: 300 last: 1099511627776 } "
+      "targets { queue_id: 9 first_sequence: 100 messages: 1 delivery_watermark: 101 "
+      "dedupe_window_ms: 60000 dedupe_max: 12 first_dead_number: 7 ttl_ms: -1 } "
+      "targets { queue_id: 10 first_sequence: 1 ttl_ms: 0 } refusals { seq: 6 queue_id: 11 } } "
+      "from { queue_id: 12 sequences { first: 3 last: 4 } rest_until_ms: 1700 } }");
+  ASSERT_TRUE(parsed.ParseFromString(bytes));
+  EXPECT_EQ(parsed.SerializeAsString(), bytes);
+}
+
 TEST(ShardCommands, OtherCommandsRoundTrip) {
   const std::vector<ShardCommand> commands = {
       SettleCommand{{{QueueId{1}, {{1, 5}, {9, 9}}}}},

@@ -1,0 +1,1 @@
+segue_library(segue_service LIBRARIES segue_metrics)

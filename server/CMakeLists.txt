@@ -1,0 +1,2 @@
+segue_library(segue_server_core LIBRARIES segue_node_core segue_router_core)
+segue_program(segue-server segue_server_core segue_allocator)
