@@ -292,6 +292,7 @@ Status NodeProcess::reload(const ClusterConfig& config) {
 }
 
 void NodeProcess::stop(int signal) {
+  is_busy_ = true;
   Reactor& reactor = node_.reactor();
   if (reactor.is_stopping()) return reactor.skip_checkpoints();
   log_.info("node_stopping", {{"signal", signal}});

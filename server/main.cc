@@ -59,7 +59,8 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
       kFooter,
       {
           {"-d,--data-dir", &arguments.data_dir, "DIR",
-           "Where to keep the data if there is no configuration file (default: ./segue-data)"},
+           "Where to keep the data if there is no configuration file (default: "
+           "./segue-server-data)"},
           {"-c,--config", &arguments.config, "FILE", "A YAML file with one router and one node"},
           {"--log-level", &arguments.log_level, "LEVEL",
            "trace, debug, info, warn, error or off; overrides logging.level"},

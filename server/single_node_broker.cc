@@ -34,30 +34,35 @@ class BrokerSnapshot final : public metrics::Snapshot {
 }  // namespace
 
 void SingleNodeBroker::run_iteration() {
+  if (router_ == nullptr) return node_.run_iteration();
   // When the WAL thread reports a sync, the router usually has nothing to do before the node.
-  if (router_ != nullptr && (!node_.was_woken_alone() || router_->idle_time() <= Duration::zero()))
+  if (!node_.was_woken_alone() || router_->idle_time() <= Duration::zero())
     router_->run_iteration();
   node_.run_iteration();
-  if (router_ != nullptr) {
-    if (node_.local_links().has_replies()) router_->serve_node_frames();
-    // A node stops by itself when it is removed from its cluster, which ends the process.
-    if (node_.is_finished()) router_->stop(/*signal=*/0);
-    if (router_->is_finished()) router_.reset();
-  } else if (!node_.local_links().has_requests()) {
-    // The node stops reading at once, so it must have had the router's last acks by now.
-    for (; stops_for_node_ > 0; --stops_for_node_) node_.stop(signal_);
-  }
+  if (node_.local_links().has_replies()) router_->serve_node_frames();
+  // A node stops by itself when it is removed from its cluster, which ends the process.
+  if (node_.is_finished()) router_->stop(/*signal=*/0);
+  if (router_->is_finished()) stop_node();
 }
 
 Duration SingleNodeBroker::idle_time() const {
-  if (router_ != nullptr) return std::min(router_->idle_time(), node_.idle_time());
-  return stops_for_node_ > 0 ? Duration::zero() : node_.idle_time();
+  return router_ == nullptr ? node_.idle_time() : std::min(router_->idle_time(), node_.idle_time());
 }
 
 void SingleNodeBroker::stop(int signal) {
-  signal_ = signal;
-  ++stops_for_node_;
-  if (router_ != nullptr) router_->stop(signal);
+  if (router_ == nullptr) return node_.stop(signal);
+  signals_.push_back(signal);
+  router_->stop(signal);
+}
+
+void SingleNodeBroker::stop_node() {
+  router_.reset();
+  // A stopping node reads no frames, so let it take the router's last acks first. The iterations
+  // are limited, because dead letters can keep the link busy.
+  constexpr int kMaxIterations = 16;
+  for (int i = 0; i < kMaxIterations && node_.local_links().has_requests(); ++i)
+    node_.run_iteration();
+  for (const int signal : signals_) node_.stop(signal);
 }
 
 Status SingleNodeBroker::reload(const ClusterConfig& config) {

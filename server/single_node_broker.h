@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/service/service.h"
 #include "node/node_process.h"
@@ -32,14 +33,15 @@ class SingleNodeBroker final : public Service {
   std::unique_ptr<metrics::Snapshot> snapshot() override;
 
  private:
+  /// Destroys the router, which has finished, and passes the signals on to the node.
+  void stop_node();
   /// Returns the node's part of `bytes`, which is a measurement of the whole process.
   std::uint64_t node_share(std::uint64_t bytes) const;
 
   const ClusterConfig& config_;
   std::unique_ptr<router::RouterProcess> router_;  // null once it has stopped
   node::NodeProcess& node_;
-  int signal_ = 0;
-  int stops_for_node_ = 0;  // calls of stop() that the node has yet to get
+  std::vector<int> signals_;  // those that arrived while the router existed
 };
 
 }  // namespace segue::server

@@ -74,7 +74,8 @@ set_tests_properties(operations/test_replication PROPERTIES COST 90)
 # The semantics, crash and AMQP tests also run against segue-server, except those that need several nodes or routers,
 # or a router that outlives its node.
 set(needs_separate_processes
-  DirectReplyTo.* TwoRouters.* *MovingShards.*)
+  DirectReplyTo.* TwoRouters.* *MovingShards.* Pressure.* ShortDeadline.*
+  *.Line28WaitForAnUnavailableTarget* *.Line34ANodeThatWasDown*)
 list(JOIN needs_separate_processes ":" needs_separate_processes)
 set(against_server TEST_PREFIX server/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
   PROPERTIES ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <filesystem>
 #include <string_view>
 #include <vector>
 
@@ -14,7 +15,7 @@ namespace segue {
 
 namespace {
 
-// docs/how-to/run-one-process.md shows this text as the starting point for a file.
+// docs/how-to/run-one-process.md shows a file with the same effect.
 constexpr std::string_view kDefaultConfig = R"(
 cluster: segue
 routers:
@@ -25,9 +26,9 @@ routers:
     metrics_listen: 127.0.0.1:15692
 nodes:
   - id: n1
-    endpoint: tcp://127.0.0.1:7101
+    endpoint: ipc://@in-process
 storage:
-  data_dir: segue-data
+  data_dir: segue-server-data
 )";
 
 Result<ClusterConfig> default_config(const std::string& data_dir) {
@@ -35,6 +36,13 @@ Result<ClusterConfig> default_config(const std::string& data_dir) {
                                                       process_environment()));
   NodeConfig& node = config.nodes.front();
   if (!data_dir.empty()) config.storage.data_dir = data_dir;
+  // Otherwise the node's own directory, which other commands expect, would start an empty broker.
+  if (std::error_code ignored;
+      std::filesystem::exists(config.storage.data_dir + "/catalog.db", ignored)) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("{} is a node's directory; --data-dir must name its parent",
+                              config.storage.data_dir));
+  }
   node.data_dir = config.storage.data_dir + "/" + node.id;
   // Only the router in the same process needs the node. A port would bypass the users' logins.
   node.listen.clear();

@@ -93,9 +93,10 @@ def test_runs_without_a_configuration_and_then_with_the_documented_one(tmp_path)
 
     def scenario():
         serve([], first_start)
-        assert sorted(path.name for path in tmp_path.iterdir()) == ["cluster.yaml", "log", "segue-data"]
-        assert (tmp_path / "segue-data/n1").is_dir()
-        serve(["--data-dir", tmp_path / "segue-data"], expect(b"one"))
+        assert sorted(path.name for path in tmp_path.iterdir()) == ["cluster.yaml", "log", "segue-server-data"]
+        assert (tmp_path / "segue-server-data/n1").is_dir()
+        assert "must name its parent" in run("--data-dir", tmp_path / "segue-server-data/n1").stderr
+        serve(["--data-dir", tmp_path / "segue-server-data"], expect(b"one"))
         serve(["--config", "cluster.yaml"], expect(b"two"))
 
     in_own_network(scenario)
@@ -132,6 +133,22 @@ def test_a_stop_finishes_the_publishes_and_keeps_the_acks(make_server):
 
     server.start()
     assert take_all(confirming_channel(server.address(listener="amqp"))) == [b"unacked", b"in flight"]
+
+
+def test_a_second_signal_skips_the_checkpoints(make_server):
+    server = make_server(slow_disks=True)
+    channel = confirming_channel(server.address(listener="amqp"))
+    # A dead letter opens a second local link, whose end the stopping node never reads.
+    channel.declare("source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "",
+                                         "x-dead-letter-routing-key": "q"})
+    publish(channel, [b"dead"], "source")
+    eventually(lambda: channel.ready("q") == 1)
+    channel.connection.close()
+    server.delay_syncs("n1", 10 * TIMEOUT)
+    for event in "node_stopping", "node_stopped":
+        server.processes["r1"].send_signal(signal.SIGTERM)
+        server.wait_for_log("r1", "event=" + event)
+    assert "shutdown_timeout" not in server.log()
 
 
 def test_a_stalled_disk_leaves_heartbeats_logins_and_the_console_alone(make_server):

@@ -309,10 +309,11 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
       }
     };
     publish_some(published + static_cast<int>(random() % 400));
-    const std::string node = random() % 2 == 0 ? "n1" : "n2";
+    const std::string& last = cluster().node_ids().back();
+    const std::string node = random() % 2 == 0 ? "n1" : last;
     cluster().kill(node);
     if (random() % 3 == 0) {
-      const std::string other = node == "n1" ? "n2" : "n1";
+      const std::string other = node == "n1" ? last : "n1";
       cluster().kill(other);
       cluster().start(other);
     }

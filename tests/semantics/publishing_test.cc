@@ -95,7 +95,7 @@ TEST_F(Semantics, Line04AMessageToSeveralShardsIsConfirmedWhenAllHaveIt) {
     bind({"onward", name, ""});
   }
   bind(exchange_binding("x", "onward", ""));
-  EXPECT_EQ(nodes.size(), 2u);
+  EXPECT_EQ(nodes.size(), cluster().node_ids().size());
   for (int i = 0; i < 100; ++i) {
     Message message = Message::to_exchange("x", "", std::to_string(i));
     ASSERT_TRUE(connection().publisher().publish(std::move(message)));
@@ -217,7 +217,7 @@ TEST_F(Semantics, Line06ProducerOrderIsKeptAcrossNodeKills) {
   int killed = 0;
   for (int i = 0; i < kCount; ++i) {
     if (i % 5'000 == 2'500) {
-      const std::string id = killed++ % 2 == 0 ? "n1" : "n2";
+      const std::string id = killed++ % 2 == 0 ? "n1" : cluster().node_ids().back();
       cluster().kill(id);
       cluster().start(id);
     }
