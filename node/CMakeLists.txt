@@ -9,4 +9,5 @@ set(layers base base/peer
 segue_library(segue_node_core LIBRARIES segue_common segue_storage segue_service segue_fetch
   COLD catalog cluster/history cluster/transfer cluster/single_copy cluster/placement cluster/etcd tools
        node node_snapshot program startup_policy)
+target_compile_options(segue_node_core PRIVATE ${SEGUE_LARGE_UNIT_OPTIONS})
 segue_program(segue-node segue_node_core segue_allocator)

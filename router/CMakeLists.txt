@@ -14,4 +14,5 @@ add_custom_command(OUTPUT embedded_files.cc
 target_sources(segue_router_core PRIVATE embedded_files.cc)
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/embedded_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
+target_compile_options(segue_router_core PRIVATE ${SEGUE_LARGE_UNIT_OPTIONS})
 segue_program(segue-router segue_router_core segue_allocator)

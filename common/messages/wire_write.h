@@ -20,18 +20,34 @@ inline std::size_t field_bytes(std::size_t content_bytes) {
   return 1 + length_bytes + content_bytes;
 }
 
-[[gnu::always_inline]] inline void append_varint(std::string& to, std::uint64_t value) {
+inline constexpr std::size_t kMaxVarintBytes = 10;
+
+/// Writes a varint to `to`, and returns its end.
+inline char* write_varint(char* to, std::uint64_t value) {
+  for (; value >= 0x80; value >>= 7) *to++ = static_cast<char>(value | 0x80);
+  *to++ = static_cast<char>(value);
+  return to;
+}
+
+inline void append_varint(std::string& to, std::uint64_t value) {
   for (; value >= 0x80; value >>= 7) to.push_back(static_cast<char>(value | 0x80));
   to.push_back(static_cast<char>(value));
 }
 
-[[gnu::always_inline]] inline void append_tag(std::string& to, int field, Type type) {
+inline void append_tag(std::string& to, int field, Type type) {
   append_varint(to, static_cast<std::uint64_t>(field) << 3 | type);
 }
 
+/// Appends a tag and the varint that follows it, in one step.
+inline void append_tagged(std::string& to, int field, Type type, std::uint64_t value) {
+  char bytes[2 * kMaxVarintBytes];
+  char* const end =
+      write_varint(write_varint(bytes, static_cast<std::uint64_t>(field) << 3 | type), value);
+  to.append(bytes, static_cast<std::size_t>(end - bytes));
+}
+
 inline void append_number(std::string& to, int field, std::uint64_t value) {
-  append_tag(to, field, kVarint);
-  append_varint(to, value);
+  append_tagged(to, field, kVarint, value);
 }
 
 /// Omits a value of 0, as Protobuf does for a field that is not optional.
@@ -50,18 +66,16 @@ inline void append_fixed64(std::string& to, int field, std::uint64_t value) {
 }
 
 inline void append_bytes(std::string& to, int field, std::string_view bytes) {
-  append_tag(to, field, kLength);
-  append_varint(to, bytes.size());
+  append_tagged(to, field, kLength, bytes.size());
   to.append(bytes);
 }
 
 /// Appends a nested message or packed field. `write` appends its content to `to`.
 template <typename Write>
 void append_nested(std::string& to, int field, const Write& write) {
-  append_tag(to, field, kLength);
   // One byte is enough for most lengths. Otherwise the content is moved.
-  const std::size_t length_at = to.size();
-  to.push_back('\0');
+  append_tagged(to, field, kLength, 0);
+  const std::size_t length_at = to.size() - 1;
   write();
   const std::size_t size = to.size() - length_at - 1;
   if (size < 0x80) {

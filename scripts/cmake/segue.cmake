@@ -1,4 +1,6 @@
 set(SEGUE_COLD_OPTIONS "$<$<CONFIG:RelWithDebInfo>:-O1;-g0>")
+# In a very large translation unit, GCC otherwise uses up its budget before it inlines even a string's move.
+set(SEGUE_LARGE_UNIT_OPTIONS "$<$<AND:$<CONFIG:RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:--param=inline-unit-growth=100>")
 
 # segue_library(NAME LIBRARIES library... [FOLDERS name...] [COLD name...])
 #
