@@ -14,7 +14,7 @@ from cluster import BIN, SOURCE, Cluster, SingleProcess, running_cluster  # noqa
 # The kind of broker, its replication factor and a workload. Lone messages matter most: they find the caches cold.
 RUNS = [*((SingleProcess, None, name) for name in ("steady-200", "rpc-1", "get")),
         (Cluster, None, "steady-200"), (Cluster, 3, "rpc-1")]
-SECONDS = 10
+SECONDS = 6
 # A function with fewer samples in every run is probably not called for each message.
 MIN_SAMPLES = 2
 

@@ -57,7 +57,7 @@ WORKLOADS = {
         "confirm-each-50": ("50 publishers that wait for each confirm", "tasks", "window=1 prefetch=200 connections=50"),
         "workers-1": ("1 worker, prefetch 1", "workers", "prefetch=1 messages=150000"),
         "workers-100": ("100 workers, prefetch 1", "workers", "prefetch=1 messages=200000 connections=100"),
-        "get": ("basic.get", "gets", "messages=100000"),
+        "get": ("basic.get", "gets", "messages=150000"),
         "connect": ("a connection per request", "connects", "connections=4"),
         "steady-200": ("200 messages/s", "tasks", "prefetch=200 rate=200"),
         "steady-2000": ("2,000 messages/s", "tasks", "prefetch=200 rate=2000"),
