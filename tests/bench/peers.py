@@ -54,7 +54,9 @@ WORKLOADS = {
         "work-queue": ("work queue, each message acked alone", "tasks", "window=200 prefetch=200"),
         "fire-and-forget": ("publishing without confirms", "notices", ""),
         "confirm-each-1": ("1 publisher that waits for each confirm", "tasks", "window=1 prefetch=200"),
-        "confirm-each-50": ("50 publishers that wait for each confirm", "tasks", "window=1 prefetch=200 connections=50"),
+        "confirm-each-50": ("50 publishers that wait for each confirm", "tasks",
+                            "window=1 prefetch=200 connections=50"),
+        "large": ("work queue, 1 MiB", "tasks", "window=8 prefetch=8 size=1048576"),
         "workers-1": ("1 worker, prefetch 1", "workers", "prefetch=1 messages=150000"),
         "workers-100": ("100 workers, prefetch 1", "workers", "prefetch=1 messages=200000 connections=100"),
         "get": ("basic.get", "gets", "messages=150000"),
@@ -159,8 +161,9 @@ class Broker(NamedTuple):
 
 BROKERS = {
     "segue": Broker("Segue", run_segue, "defaults: syncs before each confirm"),
-    "amqp": Broker("Segue over AMQP", run_segue_amqp, "the same, with RabbitMQ's client", adapter="classic"),
-    "single": Broker("Segue, one process", run_segue_server, "the same, with `segue-server`", adapter="classic"),
+    "amqp": Broker("Segue over AMQP", run_segue_amqp, "separate router and node: syncs before each confirm",
+                   adapter="classic"),
+    "single": Broker("Segue, one process", run_segue_server, "over AMQP: syncs before each confirm", adapter="classic"),
     "classic": Broker("RabbitMQ classic", run_rabbitmq,
                       "durable queue, persistent messages: RabbitMQ 4 does not sync before a confirm"),
     "quorum": Broker("RabbitMQ quorum", run_rabbitmq, "one member: syncs before each confirm"),
