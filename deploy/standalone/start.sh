@@ -98,5 +98,5 @@ announce() {
 }
 
 announce &
-export SEGUE_MEMORY_LIMIT=${SEGUE_MEMORY_LIMIT:-auto}
-SEGUE_ADMIN_USER=$user SEGUE_ADMIN_PASSWORD=$password exec segue-server --config /etc/segue/cluster.yaml "${definitions[@]}"
+export SEGUE_ADMIN_USER=$user SEGUE_ADMIN_PASSWORD=$password SEGUE_MEMORY_LIMIT=${SEGUE_MEMORY_LIMIT:-auto}
+exec segue-server --config /etc/segue/cluster.yaml "${definitions[@]}"
