@@ -46,7 +46,7 @@ client segue status
 
 say "checking the memory limits and the console"
 # Each of the four processes uses 80 % of its container's 1 GiB.
-limits=$(client segue status --json | grep -o '"mem_limit":858993456' | wc -l) || true
+limits=$(client segue status --json | grep -o '"mem_limit":858993459' | wc -l) || true
 [ "$limits" -eq 4 ] || fail "only $limits of 4 processes follow the container's memory limit"
 console=$(podman port "$(container r1)" 15672)
 [[ $console == 127.0.0.1:* ]] || fail "the console is published on $console"

@@ -99,7 +99,7 @@ quietly run segue node remove n1
 stopped() { [ "$(run systemctl is-active "$1")" = inactive ]; }
 eventually stopped segue-node@n1
 quietly run systemctl disable segue-node@n1
-run sed -i '/- id: n1/,+2d; /^catalog:/d' $config
+run sed -i '/- id: n1/,+3d; /^catalog:/d' $config
 
 say "upgrading the package"
 before=$(process_ids segue-node@n2 segue-router@r1)

@@ -67,7 +67,7 @@ void resolve_auto_memory(std::vector<Server>& servers, std::uint64_t percent,
     if (server.memory_limit != kAutoMemoryLimit) continue;
     const auto cgroup = cgroup_memory_limit();
     server.memory_limit =
-        cgroup ? std::max(*cgroup / 100 * percent, min_mib << 20) : Server().memory_limit;
+        cgroup ? std::max(*cgroup * percent / 100, min_mib << 20) : Server().memory_limit;
   }
 }
 

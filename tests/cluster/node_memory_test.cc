@@ -51,7 +51,7 @@ TEST(NodeMemory, AutomaticLimitAndProducerWindowReachTheNode) {
   Connection connection = cluster.connect();
   const auto cgroup = cgroup_memory_limit();
   EXPECT_EQ(cluster_status(connection.admin())->nodes().at(0).memory_limit(),
-            cgroup ? *cgroup / 5 * 4 : 512u << 20);
+            cgroup ? *cgroup * 80 / 100 : 512u << 20);
   ASSERT_TRUE(connection.admin().declare_queue("sales"));
   ConnectionOptions options = cluster.connection_options();
   options.producer_id = "till";
