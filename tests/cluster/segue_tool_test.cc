@@ -339,7 +339,10 @@ TEST_F(SegueTool, NamesTheReasonOnceWhenNoRouterAnswers) {
     }
     const CommandResult lost = run(words);
     EXPECT_EQ(lost.code, 69);
-    EXPECT_EQ(lost.err.substr(0, lost.err.find('\n')),
+    // A progress line comes first if the machine has held the command up for a second.
+    const std::string error =
+        lost.err.substr(lost.err.starts_with("segue: waiting:") ? lost.err.find('\n') + 1 : 0);
+    EXPECT_EQ(error.substr(0, error.find('\n')),
               "segue: cannot connect to ipc:///no/such (from --router): nothing is listening "
               "(DISCONNECTED)");
   }
