@@ -56,7 +56,8 @@ class NodeProcess final : public Service, private NodePlatform {
   bool leads_catalog() { return node_.catalog().leads(); }
   /// Keeps all disk writes off the loop's thread. See DiskLog::stop_writing_inline().
   void stop_writing_inline() { node_.disk().stop_writing_inline(); }
-  /// Returns true if the loop's last wait found nothing but a report from the node's own threads.
+  /// Returns true if only one of the node's threads, such as the WAL thread, has woken the event
+  /// loop, so that no socket has input.
   bool was_woken_alone() const {
     return poller_.ready().size() == 1 && poller_.ready()[0].fd == wakeup_.fd() &&
            poller_.sockets_are_idle();

@@ -315,7 +315,8 @@ void Router::on_client_message(WireMessage& message) {
 }
 
 void Router::on_socket_event(tcp::SocketEvent& event) {
-  // Data is only buffered here. end_iteration() reads the clock before it parses any.
+  // Skip reading the clock for incoming data. It is only buffered here, and end_iteration() updates
+  // the time before it parses the data.
   if (event.type != tcp::SocketEvent::Type::kData) update_time();
   components_->memory.on_input(event.text.size());
   components_->wire.on_event(event);

@@ -33,7 +33,7 @@ struct LocalNode {
   std::string endpoint;
   /// Returns an unopened transport, which replaces a socket to `endpoint`.
   std::function<std::unique_ptr<LinkTransport>()> connect;
-  /// The file descriptors that clients must leave for the node.
+  /// The number of file descriptors reserved for the node's files. It lowers the connection limit.
   std::uint64_t descriptors = 0;
 };
 

@@ -35,7 +35,8 @@ class BrokerSnapshot final : public metrics::Snapshot {
 
 void SingleNodeBroker::run_iteration() {
   if (router_ == nullptr) return node_.run_iteration();
-  // When the WAL thread reports a sync, the router usually has nothing to do before the node.
+  // If only the WAL thread has woken the loop and no router timer is due, start with the node, so
+  // that its confirms leave sooner.
   if (!node_.was_woken_alone() || router_->idle_time() <= Duration::zero())
     router_->run_iteration();
   node_.run_iteration();
@@ -72,8 +73,8 @@ Status SingleNodeBroker::reload(const ClusterConfig& config) {
 }
 
 // Each part counts the messages that it holds, and takes the rest of a measurement for metadata.
-// The allocator cannot tell whose that rest is, so it is divided like the limits. Both parts then
-// come under pressure together, and the process stays within the sum of their limits.
+// The allocator cannot attribute that rest, so it is divided in the ratio of the limits. Both parts
+// then come under pressure together, and the process stays within the sum of their limits.
 std::uint64_t SingleNodeBroker::node_share(std::uint64_t bytes) const {
   const std::uint64_t in_node = std::min(bytes, node_.load_bytes());
   const std::uint64_t rest = bytes - std::min(bytes, in_node + router_->session_bytes());

@@ -23,7 +23,8 @@ struct FreeList {
   std::array<void*, 15> blocks;
 };
 
-// Holds at most 2 MiB. Only the main thread uses it, so it needs no lock.
+// The cached blocks of each size class, at most 2 MiB in all. Only the main thread uses these
+// lists, so they need no lock.
 std::array<FreeList, kSizeClasses> free_lists;
 // The current thread caches the blocks that are smaller than this.
 thread_local std::size_t cached_below = 0;

@@ -54,14 +54,14 @@ void ServiceLoop::run(Service& service) {
     }
     if (now >= next_housekeeping) {
       next_housekeeping = now + kHousekeepingInterval;
-      keep_house(now);
+      run_housekeeping(now);
     }
     service.run_iteration();
   }
   service_ = nullptr;
 }
 
-void ServiceLoop::keep_house(TimePoint now) {
+void ServiceLoop::run_housekeeping(TimePoint now) {
   trim_.on_tick(now, service_->load_bytes());
   exporter_.on_tick(service_->why_not_ready());
   reloader_.poll(std::bind_front(&ServiceLoop::reload, this));

@@ -51,7 +51,7 @@ class ServiceLoop {
   };
 
   static Process describe(ServerRole role, const std::string& id, const ClusterConfig& config);
-  void keep_house(TimePoint now);
+  void run_housekeeping(TimePoint now);
   Status reload(const ClusterConfig& config);
 
   const Process process_;

@@ -65,8 +65,9 @@ class PublishBatches {
   };
 
   bool fits(std::uint64_t bytes) const;
-  /// Moves the open batch to `waiting_`.
+  /// Serializes the publishes added since the last call as one batch, and queues it for sending.
   void close_batch();
+  /// Sends the queued batches, as far as the session has credit.
   void send_waiting();
   void report(const v1::Range& seqs, const v1::Error* error, const OnOutcome& on_outcome);
 

@@ -139,7 +139,7 @@ bool LocalLinks::receive(WireMessage& message) {
 // A local peer cannot fail by itself. Its count always grows, so that a long loop iteration does
 // not make either end drop the link for silence. See Link::watch_bytes().
 std::uint64_t LocalLinks::received_bytes(const std::string& route) {
-  return is_local_route(route) ? ++signs_of_life_ : remote_.received_bytes(route);
+  return is_local_route(route) ? ++received_bytes_ : remote_.received_bytes(route);
 }
 
 void LocalLinks::set_logged_in(const std::string& route, bool logged_in) {

@@ -24,7 +24,8 @@ class LocalLinks final : public ServerTransport {
   /// `remote` must outlive this object.
   explicit LocalLinks(ServerTransport& remote) : remote_(remote) {}
 
-  /// Returns an unopened transport to this node. It must not outlive this object.
+  /// Returns a transport with which a local peer can connect to this node. The caller must open the
+  /// transport, and destroy it before this object.
   std::unique_ptr<LinkTransport> connect();
   /// These return true if frames are waiting for the node, for a local peer, or for either.
   bool has_requests() const { return !requests_.empty(); }
@@ -49,7 +50,7 @@ class LocalLinks final : public ServerTransport {
   std::deque<WireMessage> requests_;
   std::map<std::string, std::deque<WireMessage>*> replies_;  // of each open connection, by route
   std::uint64_t connections_ = 0;
-  std::uint64_t signs_of_life_ = 0;
+  std::uint64_t received_bytes_ = 0;  // not a real count; see received_bytes()
   bool remote_is_next_ = false;
 };
 
