@@ -26,7 +26,7 @@ constexpr const char* kFooter =
     "one router and one node. The process then has the sum of their memory limits.\n"
     "\n"
     "On SIGTERM or SIGINT it confirms the publishes in flight, disconnects its clients and saves\n"
-    "its state. A second signal stops it immediately, without losing confirmed messages. SIGHUP\n"
+    "its state. A second signal skips these steps, without losing confirmed messages. SIGHUP\n"
     "reloads the log level, limits, keys and certificates.\n"
     "\n"
     "Exit codes:\n"
