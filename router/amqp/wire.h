@@ -27,41 +27,32 @@ class Reader {
     return taken;
   }
   /// Reads an unsigned integer of `width` bytes. Inlined, because the width is usually constant.
-  [[gnu::always_inline]] std::uint64_t number(std::size_t width) {
-    const std::string_view taken = bytes(width);
-    if (taken.empty()) return 0;
-    std::uint64_t value = 0;
-#pragma GCC unroll 8
-    for (std::size_t i = 0; i < width; ++i)
-      value = value << 8 | static_cast<unsigned char>(taken[i]);
-    return value;
-  }
-  std::string_view short_string() {
-    return bytes(number(1));
-  }
+  [[gnu::always_inline]] inline std::uint64_t number(std::size_t width);
+  std::string_view short_string() { return bytes(number(1)); }
   /// Reads a long string, or the content of a table or an array.
-  std::string_view long_string() {
-    return bytes(number(4));
-  }
+  std::string_view long_string() { return bytes(number(4)); }
 
   void fail() {
     ok_ = false;
     rest_ = {};
   }
-  bool ok() const {
-    return ok_;
-  }
-  bool at_end() const {
-    return rest_.empty();
-  }
-  std::string_view rest() const {
-    return rest_;
-  }
+  bool ok() const { return ok_; }
+  bool at_end() const { return rest_.empty(); }
+  std::string_view rest() const { return rest_; }
 
  private:
   std::string_view rest_;
   bool ok_ = true;
 };
+
+inline std::uint64_t Reader::number(std::size_t width) {
+  const std::string_view taken = bytes(width);
+  if (taken.empty()) return 0;
+  std::uint64_t value = 0;
+#pragma GCC unroll 8
+  for (std::size_t i = 0; i < width; ++i) value = value << 8 | static_cast<unsigned char>(taken[i]);
+  return value;
+}
 
 /// Overwrites the `width` bytes at `to` with the low bytes of `value`.
 inline void store_number(char* to, std::uint64_t value, std::size_t width) {
