@@ -55,7 +55,7 @@ segue_install_common()
 # These are separate libraries, so that only their users link libcurl, OpenSSL and Prometheus.
 add_subdirectory(fetch)
 # The two folders share a library, so that a unity build compiles Asio only once. They only move buffers.
-segue_library(segue_http FOLDERS tcp http LIBRARIES segue_common OpenSSL::SSL Boost::headers)
+segue_library(segue_http FOLDERS tcp http LIBRARIES segue_common segue_fetch OpenSSL::SSL Boost::headers)
 target_compile_options(segue_http PRIVATE ${SEGUE_COLD_OPTIONS})
 add_subdirectory(metrics)
 add_subdirectory(service)

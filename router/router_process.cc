@@ -152,7 +152,7 @@ Status RouterProcess::load_certificate(const ClusterConfig& config) {
   if (!self_.uses_tls()) return {};
   SEGUE_ASSIGN_OR_RETURN(certificate, tcp::load_certificate(config.tls));
   tcp_.set_certificate(certificate, MemoryShares{self_.memory_limit}.handshake_bytes());
-  certificate_expires_ms_ = tcp::expiry_ms(certificate);
+  certificate_expires_ms_ = certificate.expires_ms;
   report_listeners();
   log_.info("certificate_loaded", {{"file", config.tls.certificate_file}});
   return {};

@@ -341,6 +341,10 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
   }
+  for (const Alarm& alarm : alarms_of(cluster)) {
+    if (alarm.kind == v1::ALARM_CERTIFICATE)
+      out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
+  }
   out += blocked_shards(cluster);
   if (!cluster.catalog_available() && !cluster.shards().empty() && cluster.shards(0).available()) {
     out +=
@@ -410,6 +414,7 @@ std::string cluster_json(const v1::ClusterStatusOk& cluster) {
   for (const auto& [id, version] : cluster.member_versions()) json.field(id, version);
   json.end_object();
   json.field("healthy", healthy(cluster) && !degraded(cluster));
+  json.field("encrypted_links", cluster.encrypted_links());
   json.field("shard_count", cluster.shard_count());
   json.field("under_replicated_shards", under_replicated_shards(cluster).size());
   json.field("catalog_index", cluster.catalog_index());
@@ -424,13 +429,15 @@ std::string cluster_json(const v1::ClusterStatusOk& cluster) {
 std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards) {
   const auto down = std::ranges::count(cluster.shards(), false, &v1::ShardDescription::available);
   std::string out =
-      fmt::format("Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n\n",
+      fmt::format("Cluster {}, version {}, {}{}\n{}Catalog index {}, leader {}{}\n",
                   printable(cluster.cluster()), printable(cluster.version()),
                   counted(cluster.shard_count(), "shard"),
                   down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "",
                   replica_counts(cluster), grouped(cluster.catalog_index()),
                   cluster.catalog_leader().empty() ? "none" : printable(cluster.catalog_leader()),
                   cluster.catalog_available() ? "" : " (catalog UNAVAILABLE: declarations fail)");
+  out += fmt::format("{}{}\n\n", healthy(cluster) && !degraded(cluster) ? "Healthy" : "NOT HEALTHY",
+                     cluster.encrypted_links() ? ", links between members are encrypted" : "");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
   out += move_summary(cluster);

@@ -1,1 +1,1 @@
-segue_library(segue_fetch LIBRARIES segue_base CURL::libcurl)
+segue_library(segue_fetch LIBRARIES segue_base CURL::libcurl OpenSSL::Crypto)

@@ -3,11 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <map>
 #include <set>
 #include <utility>
 
 #include "common/text/number_format.h"
+#include "common/text/time_text.h"
 
 namespace segue {
 
@@ -77,6 +79,19 @@ void add_replication_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alar
   for (const v1::NodeDescription& node : cluster.nodes()) {
     if (node.etcd_problem().empty()) continue;
     alarms.push_back({v1::ALARM_ETCD, node.id(), node.etcd_problem(), false});
+  }
+}
+
+void add_certificate_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alarm>& alarms) {
+  std::map<std::string, std::int64_t> expiries;  // by member
+  for (const auto& node : cluster.nodes()) expiries[node.id()] = node.certificate_expires_ms();
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    for (const v1::Listener& listener : router.listeners())
+      expiries[router.id()] = std::max(expiries[router.id()], listener.certificate_expires_ms());
+  }
+  for (const auto& [member, expires_ms] : expiries) {
+    std::string problem = certificate_problem(expires_ms, cluster.wall_ms());
+    if (!problem.empty()) alarms.push_back({v1::ALARM_CERTIFICATE, member, problem, false});
   }
 }
 
@@ -214,6 +229,17 @@ std::string resize_problem(const v1::NodeDescription& node) {
       human_duration(node.resize_ms()));
 }
 
+std::string certificate_problem(std::int64_t expires_ms, std::int64_t now_ms) {
+  constexpr std::chrono::milliseconds kNotice = std::chrono::days(31);
+  if (expires_ms == 0 || expires_ms > now_ms + kNotice.count()) return {};
+  std::string time;
+  append_time(time, expires_ms);
+  return fmt::format(
+      "its certificate {} on {}. Replace it, or run `segue cluster init --renew` if that command "
+      "issued it (docs/how-to/set-up-a-cluster.md#renew-the-certificates)",
+      expires_ms > now_ms ? "expires" : "expired", time.substr(0, time.find('T')));
+}
+
 std::string version_problem(const v1::ClusterStatusOk& cluster) {
   std::map<std::string, std::set<std::string>> members;  // by version
   for (const auto& [id, version] : cluster.member_versions()) members[version].insert(id);
@@ -278,6 +304,7 @@ std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster) {
         {v1::ALARM_ROUTER_DOWN, router.id(), "the router is connected to no node", false});
   }
   add_replication_alarms(cluster, alarms);
+  add_certificate_alarms(cluster, alarms);
   return alarms;
 }
 

@@ -84,6 +84,9 @@ std::string set_aside_problem(const v1::NodeDescription& node);
 /// Returns the problem and its remedy if one of the node's old partitions has been draining for two
 /// minutes, or else an empty string. Names no queue, because every user may read the status.
 std::string resize_problem(const v1::NodeDescription& node);
+/// Returns a warning and its remedy if a certificate expires within 31 days of `now_ms`, or else an
+/// empty string. An `expires_ms` of 0 means that there is no certificate.
+std::string certificate_problem(std::int64_t expires_ms, std::int64_t now_ms);
 /// Lists the members of each version, or returns an empty string if all run the same version.
 std::string version_problem(const v1::ClusterStatusOk& cluster);
 

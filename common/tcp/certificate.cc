@@ -5,6 +5,7 @@
 #include <boost/asio/ssl/context.hpp>
 #include <sstream>
 
+#include "common/fetch/certificate_expiry.h"
 #include "common/process/regular_file.h"
 
 namespace segue::tcp {
@@ -67,7 +68,8 @@ Result<Certificate> load_certificate(const TlsConfig& config) {
   const Result<std::string> key = read_regular_file(key_file, kMaxPemBytes);
   if (!key) return invalid(key_file, key.status().message());
   const auto context = std::make_shared<asio::ssl::context>(asio::ssl::context::tls_server);
-  const Certificate certificate{{context, context->native_handle()}, !client_ca_file.empty()};
+  const Certificate certificate{
+      {context, context->native_handle()}, !client_ca_file.empty(), certificate_expiry_ms(*chain)};
   set_protocol_options(context->native_handle());
   SEGUE_RETURN_IF_ERROR(set_ciphers(context->native_handle(), config.ciphers));
   // Without a callback, OpenSSL would ask for an encrypted key's passphrase on the terminal.
@@ -85,12 +87,6 @@ Result<Certificate> load_certificate(const TlsConfig& config) {
   context->add_certificate_authority(asio::buffer(*authorities), error);
   if (error) return invalid(client_ca_file, "not a list of PEM certificates: " + error.message());
   return certificate;
-}
-
-std::int64_t expiry_ms(const Certificate& certificate) {
-  std::tm time{};
-  ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(certificate.context.get())), &time);
-  return std::int64_t{::timegm(&time)} * 1000;
 }
 
 std::string client_name_of(const SSL& connection) {

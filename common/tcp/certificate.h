@@ -18,14 +18,12 @@ namespace segue::tcp {
 struct Certificate {
   std::shared_ptr<SSL_CTX> context;
   bool has_authorities = false;
+  std::int64_t expires_ms = 0;  // of the first certificate in the chain, in Unix milliseconds
 };
 
 /// Loads the PEM files that `config` names. Returns INVALID_CONFIG if one is unreadable or
 /// malformed, if the key does not belong to the certificate, or if a cipher is unknown.
 Result<Certificate> load_certificate(const TlsConfig& config);
-
-/// Returns when the first certificate of the chain expires, in Unix milliseconds.
-std::int64_t expiry_ms(const Certificate& certificate);
 
 /// Holds the certificate that was loaded last. Thread-safe.
 class CurrentCertificate {

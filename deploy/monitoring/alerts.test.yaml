@@ -539,3 +539,17 @@ tests:
             exp_annotations:
               summary: r1 cannot load the identity provider's signing keys.
               runbook_url: docs/how-to/respond-to-alerts.md#seguesigningkeysfailing
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="certificate"}', values: 0 0 1x3}
+      - {series: 'segue_router_cluster_alarms{member="r2", alarm="certificate"}', values: 0x5}
+    alert_rule_test:
+      - {alertname: SegueCertificateExpires, eval_time: 1m}
+      - alertname: SegueCertificateExpires
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A certificate of a router or node expires within a month.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecertificateexpires

@@ -267,6 +267,13 @@ groups:
           summary: "The clock of {{ $labels.node }} differs from that of a router."
           runbook_url: docs/how-to/respond-to-alerts.md#segueclockskew
 
+      - alert: SegueCertificateExpires
+        expr: max by (job) (segue_router_cluster_alarms{alarm="certificate"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate of a router or node expires within a month.
+          runbook_url: docs/how-to/respond-to-alerts.md#seguecertificateexpires
+
       - alert: SegueSigningKeysFailing
         expr: segue_router_oauth_keys_failing > 0
         for: 5m

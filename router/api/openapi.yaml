@@ -1656,7 +1656,7 @@ components:
         reason: {type: string}
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
-                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked]
+                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate]
     Overview:
       type: object
       properties:
@@ -1708,6 +1708,7 @@ components:
         os_pid: {type: string}
         catalog_leader: {type: boolean}
         zone: {type: string}
+        certificate_expires_ms: {type: integer, description: When the node's certificate for etcd expires. 0 without one.}
         etcd_problem: {type: string, description: "Why the node cannot use etcd, or why replication has not started."}
         slow_reason: {type: string, description: "The disk or link that makes the node much slower than its peers."}
         down_reason: {type: string, description: "Why the router cannot connect to the node."}

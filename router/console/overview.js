@@ -23,8 +23,9 @@ const ALARMS = {
   shard_unavailable: 'Shards unavailable',
   under_replicated: 'Under-replicated',
   etcd: 'etcd problem',
+  certificate: 'Certificate expiry',
 };
-const WARNINGS = ['clock_skew', 'resize_blocked', 'slow_node', 'under_replicated'];
+const WARNINGS = ['certificate', 'clock_skew', 'resize_blocked', 'slow_node', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(WARNINGS.includes(resource) ? 'warn' : 'bad',

@@ -43,6 +43,8 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_link_heartbeat_ms(static_cast<std::uint32_t>(link_heartbeat_.count()));
   status.set_queues(catalog_.state().queue_count());
   status.set_exchanges(catalog_.state().exchange_count());
+  status.set_wall_ms(time_.wall_ms);
+  status.set_encrypted_links(encrypted_links_);
   add_routers(status);
   add_nodes(status);
   add_versions(status);
@@ -162,6 +164,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     *description.mutable_set_aside_shards() = node->state.set_aside_shards();
     if (!node->up) continue;
     description.set_etcd_problem(node->state.etcd_problem());
+    description.set_certificate_expires_ms(node->state.certificate_expires_ms());
     description.set_slow_reason(node->state.slow_reason());
     description.set_resize_ms(node->state.resize_ms());
     description.set_clock_skew_ms(node->clock_skew_ms);

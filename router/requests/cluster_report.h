@@ -30,6 +30,7 @@ class ClusterReport {
         configured_cluster_(config.cluster),
         configured_leader_(config.catalog_leader),
         link_heartbeat_(config.timeouts.link_heartbeat),
+        encrypted_links_(!config.security.cluster_key_files.empty()),
         catalog_(catalog),
         leaders_(leaders),
         catalog_leader_(catalog_leader),
@@ -63,6 +64,7 @@ class ClusterReport {
   const std::string configured_cluster_;
   const std::string configured_leader_;
   const std::chrono::milliseconds link_heartbeat_;
+  const bool encrypted_links_;
   const std::string machine_ = machine_name();
   std::uint64_t resident_bytes_ = 0;
   std::vector<v1::Listener> listeners_;

@@ -6,11 +6,14 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/fetch/certificate_expiry.h"
+#include "common/process/regular_file.h"
 
 namespace segue::node {
 
 EtcdStore::EtcdStore(EtcdConfig config, std::string cluster, std::function<void()> wakeup)
-    : client_(std::move(config), std::move(cluster)),
+    : certificate_file_(config.certificate_file),
+      client_(std::move(config), std::move(cluster)),
       wakeup_(std::move(wakeup)),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
@@ -45,7 +48,16 @@ void EtcdStore::run(const std::stop_token& stop) {
     result_ = std::move(result);
     lock.unlock();
     wakeup_();
+    check_certificate();
   }
+}
+
+void EtcdStore::check_certificate() {
+  const TimePoint now = SystemClock().now();
+  if (certificate_file_.empty() || now < next_certificate_check_) return;
+  next_certificate_check_ = now + std::chrono::seconds(5);
+  const Result<std::string> pem = read_regular_file(certificate_file_, kMaxConfigBytes);
+  certificate_expires_ms_ = pem ? certificate_expiry_ms(*pem) : 0;
 }
 
 }  // namespace segue::node

@@ -40,6 +40,8 @@ class RecordStore {
   /// when the result is ready. The returned records show which swaps succeeded. After an error, any
   /// of the swaps may still take effect at any later time.
   virtual std::optional<Result<StoredRecords>> take_result() = 0;
+  /// Returns when this node's certificate for the store expires, in Unix milliseconds, or 0.
+  virtual std::int64_t certificate_expires_ms() const { return 0; }
 };
 
 }  // namespace segue::node
