@@ -32,9 +32,9 @@ v1::QueueDefinition previewed_queue(const v1::QueueDescription& described) {
   return queue;
 }
 
-/// Describes the settings that differ between two sets of matching policies.
+/// Describes the settings that differ between the first two sets of matching policies.
 std::vector<std::string> changed_settings(const v1::QueueDefinition& queue,
-                                          const std::array<Policies::Matches, 2>& matches) {
+                                          const std::array<Policies::Matches, 3>& matches) {
   std::map<std::string, std::array<std::string, 2>> values;
   for (std::size_t i = 0; i < 2; ++i) {
     v1::QueueDescription described;
@@ -60,6 +60,7 @@ std::string PolicyPreview::json() const {
   out.begin_object()
       .field("matched", matched)
       .field("changed", changed)
+      .field("overridden", overridden)
       .field("complete", complete);
   out.key("queues").begin_array();
   for (const Change& change : changes)
@@ -67,11 +68,14 @@ std::string PolicyPreview::json() const {
         .field("name", change.queue)
         .array_field("changes", change.settings)
         .end_object();
+  out.end_array().key("overridden_queues").begin_array();
+  for (const Override& one : overrides)
+    out.begin_object().field("name", one.queue).field("policy", one.policy).end_object();
   return out.end_array().end_object().take();
 }
 
 Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, PolicyPreview& preview) {
-  std::array<Policies, 2> policies;  // before and after
+  std::array<Policies, 3> policies;  // before, after, and the policy alone
   for (const bool is_operator : {false, true}) {
     SEGUE_RETURN_IF_ERROR(each_policy(session, is_operator, {}, [&](v1::PolicyDefinition existing) {
       existing.clear_vhost();
@@ -82,6 +86,7 @@ Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, Polic
   policy.clear_vhost();
   policies[1] = policies[0];
   policies[1].set(policy);
+  policies[2].set(policy);
   const SystemClock clock;
   Duration spent{};
   return each_queue(session, queue_definitions(), [&](const v1::QueueDescription& described) {
@@ -89,12 +94,19 @@ Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, Polic
     if (!preview.complete) return Status();
     const TimePoint start = clock.now();
     const v1::QueueDefinition queue = previewed_queue(described);
-    std::array<Policies::Matches, 2> matches;
-    for (std::size_t i = 0; i < 2; ++i)
+    std::array<Policies::Matches, 3> matches;
+    for (std::size_t i = 0; i < 3; ++i)
       policies[i].match(policy_target(queue), "", queue.name(), matches[i]);
-    preview.matched += std::ranges::any_of(matches[1].policies, [&](const Policies::Shared& one) {
-      return one->name() == policy.name() && one->is_operator() == policy.is_operator();
-    });
+    std::vector<std::string_view> rivals;  // the queue's policies of this kind, by precedence
+    for (const Policies::Shared& one : matches[1].policies) {
+      if (one->is_operator() == policy.is_operator()) rivals.push_back(one->name());
+    }
+    if (std::ranges::count(rivals, policy.name()) > 0) {
+      ++preview.matched;
+    } else if (!rivals.empty() && !matches[2].policies.empty() &&
+               preview.overridden++ < kMaxPreviewedQueues) {
+      preview.overrides.push_back({queue.name(), std::string(rivals.front())});
+    }
     if (matches[0].policies != matches[1].policies) {
       std::vector<std::string> settings = changed_settings(queue, matches);
       if (!settings.empty() && preview.changed++ < kMaxPreviewedQueues)

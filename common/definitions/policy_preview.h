@@ -15,11 +15,18 @@ struct PolicyPreview {
     /// Each changed setting with its old and new value, such as "max-length: none -> 1000".
     std::vector<std::string> settings;
   };
+  /// A queue that the pattern matches, but that keeps a policy of higher precedence.
+  struct Override {
+    std::string queue;
+    std::string policy;
+  };
 
   std::uint64_t matched = 0;  // the queues to which the policy would apply
   std::uint64_t changed = 0;
-  std::vector<Change> changes;  // of the first 100 queues
-  bool complete = true;         // false if the patterns took too long to try on all queues
+  std::uint64_t overridden = 0;
+  std::vector<Change> changes;      // of the first 100 queues
+  std::vector<Override> overrides;  // of the first 100 queues
+  bool complete = true;             // false if the patterns took too long to try on all queues
 
   std::string json() const;
 };

@@ -2197,6 +2197,7 @@ components:
       properties:
         matched: {type: integer, description: "The queues to which the policy would apply."}
         changed: {type: integer, description: "The queues whose effective settings would change."}
+        overridden: {type: integer, description: "The queues that match, but keep a policy of higher precedence."}
         complete: {type: boolean, description: "False if there was no time to examine all queues."}
         queues:
           type: array
@@ -2206,6 +2207,14 @@ components:
             properties:
               name: {type: string}
               changes: {type: array, items: {type: string, description: "For example `max-length: none -> 1000`."}}
+        overridden_queues:
+          type: array
+          description: The first 100 overridden queues.
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              policy: {type: string, description: "The policy that the queue keeps."}
     Definitions:
       type: object
       properties:
