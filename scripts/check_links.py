@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Checks the relative links in Markdown files, and the source paths that pages and comments mention."""
+"""Checks the relative links in Markdown files, and the source paths that pages and comments mention.
+
+Also checks that only tests cite a messaging rule by its number, which means nothing to a user.
+"""
 
 import functools
 import re
@@ -14,6 +17,9 @@ PATH = rf"(?<![\w/.-])(?:{FOLDERS})/[\w/.-]*\w"
 # Pages put paths in code spans, and sources put them in comments.
 MENTION = {".md": rf"`({PATH})/?`", ".h": rf"//.*?({PATH})", ".cc": rf"//.*?({PATH})", ".proto": rf"//.*?({PATH})",
            ".py": rf"# .*?({PATH})", ".sh": rf"# .*?({PATH})"}
+# Users also read the text of the console, the alert rules, the dashboard and the API's description.
+SUFFIXES = (*MENTION, ".js", ".html", ".yaml", ".json")
+RULE_NUMBER = re.compile(r"(?i)\brules?\s+\[?\d+")
 
 
 def prose(page):
@@ -39,7 +45,14 @@ def path_exists(path):
     return (ROOT / path).exists() or any(ROOT.glob(f"{path}[.-]*"))
 
 
-def problems(file):
+def rule_numbers(file):
+    text = file.read_text()
+    for citation in RULE_NUMBER.finditer(text):
+        number = text.count("\n", 0, citation.start()) + 1
+        yield number, f"link to the subject instead of '{' '.join(citation[0].split())}'"
+
+
+def broken_references(file):
     is_page = file.suffix == ".md"
     for number, line in enumerate((prose(file) if is_page else file.read_text()).splitlines(), 1):
         for link in LINK.findall(line) if is_page else ():
@@ -50,8 +63,15 @@ def problems(file):
                 yield number, f"no such path: {path}"
 
 
+def problems(file):
+    if file.suffix in MENTION:
+        yield from broken_references(file)
+    if not file.is_relative_to(ROOT / "tests"):
+        yield from rule_numbers(file)
+
+
 def main():
-    listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", *(f"*{end}" for end in MENTION)]
+    listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", *(f"*{end}" for end in SUFFIXES)]
     names = subprocess.check_output(listing, cwd=ROOT, text=True).splitlines()
     found = [f"{name}:{number}: {problem}" for name in names if (ROOT / name).exists()
              for number, problem in problems(ROOT / name)]
