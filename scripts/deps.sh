@@ -39,9 +39,10 @@ for word in "$@"; do
     etcd) packages+=(etcd-server) ;;
     peers) packages+=("${group_peers[@]}") ;;
     compat) packages+=("${group_compat[@]}") ;;
-    package) packages+=(dpkg-dev help2man) ;;
+    package) packages+=(dpkg-dev help2man python3) ;;
+    lintian) packages+=(lintian) ;;
     release) packages+=(patchelf xz-utils python3-pip python3-setuptools python3-wheel) ;;
-    *) die "unknown package group '$word'" "one of: build test demo etcd peers compat package release" ;;
+    *) die "unknown package group '$word'" "one of: build test demo etcd peers compat package lintian release" ;;
   esac
 done
 

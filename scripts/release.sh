@@ -38,6 +38,7 @@ make_tarball() {
   install -D -t "$root/bin" "$work/stripped/out"/*
   install -D -t "$root" -m 644 LICENSE deploy/cluster.example.yaml
   scripts/manuals.sh $bin "$root/share"
+  scripts/documents.py "$root/share/doc/segue"
   printf '%s\n' "${compiled_in[@]}" >"$work/bundled"
   ldd "$root"/bin/* | awk '$2 == "=>" { print $3 }' | sort -u | while read -r library; do
     # dpkg knows the file under either /lib or /usr/lib.

@@ -35,7 +35,7 @@ constexpr const char* kPublishDescription =
     "earlier lines are published.\n\n"
     "Examples:\n"
     "  segue publish --queue orders --body 'hello'\n"
-    "  segue publish --queue lines --lines < /var/lib/dpkg/status\n"
+    "  segue publish --queue lines --lines < orders.txt\n"
     "  segue publish --queue reminders --body 'call back' --delay 2h\n"
     "  segue publish --exchange amq.topic --routing-key order.eu.created --body '{}' --confirm\n"
     "  segue consume old --until-empty --ndjson | segue publish --ndjson --queue new\n";

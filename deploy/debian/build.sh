@@ -11,8 +11,10 @@ cd "$(dirname "$0")/../.."
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 root=$stage/debian/segue
+documents=$root/usr/share/doc/segue
 
-copy_licenses "$root/usr/share/doc/segue/licenses"
+copy_licenses "$documents/licenses"
+scripts/documents.py "$documents"
 cd deploy/debian
 install -D -t "$root/usr/bin" --strip "$bin"/segue{,-node,-router,-server}
 ../../scripts/manuals.sh "$bin" "$root/usr/share"
@@ -22,19 +24,22 @@ for role in node router; do
   sed "s/@ROLE@/$role/g" segue@.service.in >"$root/lib/systemd/system/segue-$role@.service"
 done
 sed 's/@ROLE@/server/g; s/ --id %i//; s/ %i//' segue@.service.in >"$root/lib/systemd/system/segue-server.service"
-install -D -m 644 ../../LICENSE "$root/usr/share/doc/segue/copyright"
-install -D -t "$root/usr/share/doc/segue" -m 644 ../cluster.example.yaml
+install -m 644 ../../LICENSE "$documents/copyright"
+ln -s deploy/cluster.example.yaml "$documents"
+install -D -m 644 lintian-overrides "$root/usr/share/lintian/overrides/segue"
 install -D -t "$root/DEBIAN" postinst prerm postrm
 echo /etc/segue/cluster.yaml >"$root/DEBIAN/conffiles"
 
 # The dpkg tools expect the layout of a source package.
 cp control "$stage/debian"
 cd "$stage"
+date=$(date -R --date "@${SOURCE_DATE_EPOCH:-$EPOCHSECONDS}")
 version=${SEGUE_PACKAGE_VERSION:-$("$bin/segue-node" --version | cut -d ' ' -f 2)}
 printf 'segue (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' \
-  "$version" "$(sed -n 's/^Maintainer: //p' debian/control)" "$(date -R)" >debian/changelog
+  "$version" "$(sed -n 's/^Maintainer: //p' debian/control)" "$date" >debian/changelog
+gzip -9n <debian/changelog >"$documents/changelog.gz"
 dpkg-shlibdeps "$root"/usr/bin/*
 dpkg-gencontrol -P"$root"
 package=$output/segue_${version}_$(dpkg --print-architecture).deb
-dpkg-deb --root-owner-group -Zzstd --build "$root" "$package" >/dev/null
+dpkg-deb --root-owner-group -Zxz -z1 --build "$root" "$package" >/dev/null
 echo "$package"
