@@ -34,6 +34,7 @@ struct BackupOptions {
   std::uint64_t keep_free = 0;                   // bytes to leave free on the target file system
   std::uint64_t bytes_per_second = 64ull << 20;  // rate limit for copying sealed segments
   std::string allowed_below = {};                // if set, `target` must be in this directory
+  std::uint64_t id = 0;                          // see BackupManifest::id
 };
 
 /// Progress of the running backup, or the result of the most recent one.

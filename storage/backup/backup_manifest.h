@@ -26,6 +26,9 @@ struct BackupFile {
 /// Lists the files of a backup. It is written last, so its presence proves the backup complete.
 struct BackupManifest {
   Identity identity;
+  /// A random number that is the same for all nodes that one `segue backup` command copied. 0 if an
+  /// older version took part.
+  std::uint64_t id = 0;
   std::int64_t taken_ms = 0;  // Unix time of the backup
   bool online = false;        // taken while the node was running
   std::vector<BackupFile> files;
