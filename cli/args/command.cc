@@ -28,15 +28,10 @@ int output_failed(Console& console) {
 
 namespace {
 
-constexpr std::string_view kGlobalHelp =
-    "\n"
-    "Global options, accepted before or after any command that connects to a cluster:\n"
-    "  -r, --router ENDPOINT   --vhost NAME   --user NAME   --password-file FILE   --timeout "
-    "TIME\n"
-    "  --router-key-file FILE   --client-key-file FILE\n\n"
-    "Run `segue COMMAND --help` for options and examples. `create` and `declare` are synonyms.\n\n"
-    "The router address comes from --router, SEGUE_ROUTER or the configuration file ($SEGUE_CONFIG "
-    "or ~/.config/segue/config.json), in that order. The default is tcp://127.0.0.1:5680.\n\n"
+constexpr std::string_view kConventionsHelp =
+    "\nEvery command that connects to a cluster accepts the global options, before or after its "
+    "name. The configuration file is $SEGUE_CONFIG or ~/.config/segue/config.json. `create` and "
+    "`declare` are synonyms.\n\n"
     "Exit codes: 0 success, 1 refused or failed, 3 no messages, 64 usage error, 69 router "
     "unreachable, 70 internal error, 74 I/O error, 75 timeout, 130 interrupted, 141 broken pipe.\n";
 
@@ -92,17 +87,17 @@ std::string_view synonym(std::string_view word) {
   return word == "create" ? "declare" : word == "declare" ? "create" : word;
 }
 
-// Counts the arguments before the command name: the global options and their values. The list below
-// mirrors the options in SessionOptions.
-std::size_t count_global_arguments(std::span<const std::string> arguments) {
-  constexpr std::string_view kGlobalOptions[] = {
-      "-r",        "--router",          "--vhost",          "--user", "--password-file",
-      "--timeout", "--router-key-file", "--client-key-file"};
+// Counts the arguments before the command name: the global options and their values.
+std::size_t count_global_arguments(std::span<const std::string> arguments,
+                                   const OptionTable& globals) {
   std::size_t count = 0;
   while (count < arguments.size()) {
     const std::string_view word = arguments[count];
     const std::string_view name = word.substr(0, word.starts_with("--") ? word.find('=') : 2);
-    if (std::ranges::count(kGlobalOptions, name) == 0) break;
+    const auto has_name = [&](const OptionTable::Entry& option) {
+      return name == "--" + option.name || name == std::string{'-', option.letter};
+    };
+    if (std::ranges::none_of(globals.options(), has_name)) break;
     count += name == word ? 2 : 1;
   }
   return std::min(count, arguments.size());
@@ -143,16 +138,31 @@ int unknown_command(Console& console, const std::vector<CommandEntry>& table,
       nearest ? "did you mean: segue " + std::string(*nearest) : "`segue help` lists the commands");
 }
 
-// Lists the commands of `group`, or all commands if `group` is empty.
-std::string command_list(const std::vector<CommandEntry>& table, const std::string& group = {}) {
-  std::string out = fmt::format("Usage: segue [GLOBAL OPTIONS] {}COMMAND [OPTIONS]\n\nCommands:\n",
+// Lists the commands of `group`, or all commands, under their tasks. A brief list gives each group
+// one line, which names its commands.
+std::string command_list(const std::vector<CommandEntry>& table, const OptionTable& globals,
+                         bool is_brief, const std::string& group = {}) {
+  std::string out = fmt::format("Usage: segue [GLOBAL OPTIONS] {}COMMAND [OPTIONS]\n",
                                 group.empty() ? "" : group + " ");
+  const CommandEntry* previous = nullptr;
   for (const CommandEntry& entry : table) {
-    if (group.empty() || group_of(entry) == group) {
-      out += fmt::format("  {:22}{}\n", entry.path, entry.summary);
+    const std::string_view first = group_of(entry);
+    if (!group.empty() && first != group) continue;
+    if (previous == nullptr || previous->task != entry.task) out += "\n" + entry.task + ":\n";
+    if (!is_brief || first.empty()) {
+      out += fmt::format("  {:{}}{}\n", entry.path, is_brief ? 13 : 22, entry.summary);
+    } else if (const std::string second = entry.path.substr(first.size() + 1);
+               previous != nullptr && group_of(*previous) == first) {
+      out.insert(out.size() - 1, " | " + second);
+    } else {
+      out += fmt::format("  {:13}{}\n", first, second);
     }
+    previous = &entry;
   }
-  return out + wrap_paragraphs(kGlobalHelp);
+  const bool is_complete = !is_brief && group.empty();
+  return out + options_help(globals, is_complete) +
+         (is_complete ? wrap_paragraphs(kConventionsHelp) : "") +
+         "\nRun `segue COMMAND --help` for options and examples.\n";
 }
 
 }  // namespace
@@ -180,10 +190,13 @@ int run_entry(const CommandEntry& entry, std::span<const std::string> arguments,
 
 int run_command(std::span<const std::string> arguments, Console& console,
                 const std::vector<CommandEntry>& table) {
-  const auto globals = arguments.first(count_global_arguments(arguments));
+  GlobalOptions unused;
+  OptionTable global_options;
+  unused.declare(global_options);
+  const auto globals = arguments.first(count_global_arguments(arguments, global_options));
   arguments = arguments.subspan(globals.size());
   if (arguments.empty()) {
-    console.note(command_list(table));
+    console.note(command_list(table, global_options, /*is_brief=*/true));
     return kExitUsage;
   }
   const std::string& first = arguments[0];
@@ -191,8 +204,9 @@ int run_command(std::span<const std::string> arguments, Console& console,
     return print(console, "segue " SEGUE_VERSION "\n");
   }
   if (is_help(first)) {
+    if (arguments.size() == 1 || arguments[1] == "--all")
+      return print(console, command_list(table, global_options, arguments.size() == 1));
     // `segue help queue declare` is `segue queue declare --help`.
-    if (arguments.size() == 1) return print(console, command_list(table));
     std::vector<std::string> reordered(arguments.begin() + 1, arguments.end());
     reordered.emplace_back("--help");
     return run_command(reordered, console, table);
@@ -211,10 +225,10 @@ int run_command(std::span<const std::string> arguments, Console& console,
   }
   if (!is_group) return unknown_command(console, table, first);
   if (arguments.size() > 1 && is_help(arguments[1])) {
-    return print(console, command_list(table, first));
+    return print(console, command_list(table, global_options, /*is_brief=*/false, first));
   }
   if (arguments.size() == 1) {
-    console.note(command_list(table, first));
+    console.note(command_list(table, global_options, /*is_brief=*/false, first));
     return kExitUsage;
   }
   return unknown_command(console, table, fmt::format("{} {}", first, arguments[1]));

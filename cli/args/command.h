@@ -42,6 +42,8 @@ struct CommandEntry {
   /// The paragraphs and examples that follow the options in --help. See wrap_paragraphs().
   std::string description;
   std::function<std::unique_ptr<Command>()> make;
+  /// The heading under which `segue --help` lists the command. Set by command_table().
+  std::string task{};
 };
 
 /// Creates a command of type T, for CommandEntry::make.
@@ -50,7 +52,8 @@ std::unique_ptr<Command> make_command() {
   return std::make_unique<T>();
 }
 
-/// Returns all commands, in the order in which --help lists them.
+/// Returns all commands, in the order in which --help lists them. Commands with the same task
+/// are adjacent, and so are commands with the same first word.
 const std::vector<CommandEntry>& command_table();
 
 /// Runs the command that `arguments` name and returns its exit code. Handles --help, --version and

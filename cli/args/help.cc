@@ -40,15 +40,25 @@ std::string usage_text(const OptionTable& table) {
   return out;
 }
 
-std::string options_help(const OptionTable& table) {
+std::string options_help(const OptionTable& table, bool describes_globals) {
   std::string out = table.positionals().empty() ? "" : "\nArguments:\n";
   for (const auto& entry : table.positionals()) out += help_row("  " + entry.name, entry.help);
-  if (!table.options().empty()) out += "\nOptions:\n";
+  std::string own;
+  std::string global;
   for (const auto& entry : table.options()) {
     const std::string letter = entry.letter != 0 ? fmt::format("-{},", entry.letter) : "";
-    out += help_row(fmt::format("  {:3} --{} {}", letter, entry.name, entry.value), entry.help);
+    if (entry.global && !describes_globals) {
+      global += (global.empty() ? "  --" : ", --") + entry.name;
+    } else {
+      (entry.global ? global : own) +=
+          help_row(fmt::format("  {:3} --{} {}", letter, entry.name, entry.value), entry.help);
+    }
   }
-  return out;
+  if (!own.empty()) out += "\nOptions:\n" + own;
+  if (global.empty()) return out;
+  return describes_globals
+             ? fmt::format("{}\nGlobal options:\n{}", out, global)
+             : fmt::format("{}\nGlobal options (see `segue help --all`):\n{}\n", out, global);
 }
 
 std::string wrap_paragraphs(std::string_view text) {

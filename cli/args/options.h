@@ -53,6 +53,7 @@ class OptionTable {
     Names names = Names::kNone;
     std::string alias{};
     std::string excludes{};
+    bool global = false;  // one of GlobalOptions, with its usual meaning
   };
   struct PositionalEntry : Positional {
     std::function<void(std::string)> setter;
@@ -107,6 +108,21 @@ class OptionTable {
 
   std::vector<Entry> entries_;
   std::vector<PositionalEntry> positionals_;
+};
+
+/// The options of every command that connects to a cluster.
+struct GlobalOptions {
+  std::vector<std::string> routers;
+  std::optional<std::string> vhost;
+  std::optional<std::string> user;
+  std::string password_file;
+  std::optional<std::string> router_key_file;
+  std::optional<std::string> client_key_file;
+  std::chrono::milliseconds timeout{std::chrono::seconds(10)};
+
+  /// Adds the global options to `options`. A command in which --timeout has a special meaning
+  /// passes `limits`, the phrase that follows "how long to wait" in the option's help.
+  void declare(OptionTable& options, const std::string& limits = {});
 };
 
 /// Returns an INVALID_CONFIG status, which a command reports as a usage error.

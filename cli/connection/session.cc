@@ -92,36 +92,6 @@ std::jthread print_stalls(Console& console, StallTracker& stalls) {
 
 }  // namespace
 
-void SessionOptions::declare(OptionTable& options, const std::string& limits) {
-  options.list(routers,
-               {"router", 'r', "ENDPOINT",
-                "a router at tcp://host:port, host:port or ipc://path; repeatable (default: "
-                "SEGUE_ROUTER, the configuration file, or tcp://127.0.0.1:5680)"});
-  // A command that works on several virtual hosts declares the option itself.
-  if (std::ranges::count(options.options(), "vhost", &OptionTable::Entry::name) == 0) {
-    options.text(vhost,
-                 {"vhost", 0, "NAME",
-                  "the virtual host (default: SEGUE_VHOST, the configuration file, or '/')"});
-  }
-  options.text(user, {"user", 0, "NAME",
-                      "the user to log in as (default: SEGUE_USER or the configuration file)"});
-  options.text(password_file, {"password-file", 0, "FILE",
-                               "read the password from the first line of FILE (default: "
-                               "SEGUE_PASSWORD or the configuration file)"});
-  options.text(router_key_file, {"router-key-file", 0, "FILE",
-                                 "encrypt, and accept only routers whose public key is in FILE "
-                                 "(default: SEGUE_ROUTER_KEY_FILE or the configuration file)"});
-  options.text(client_key_file, {"client-key-file", 0, "FILE",
-                                 "this client's secret key, if the routers restrict client keys "
-                                 "(default: SEGUE_CLIENT_KEY_FILE or the configuration file)"});
-  options.duration(
-      timeout,
-      {"timeout", 0, "TIME",
-       fmt::format(
-           "how long to wait {}, e.g. 500ms or 2m; a plain number means seconds (default: 10s)",
-           limits)});
-}
-
 int report(Console& console, const client::Error& error) {
   std::string line = "segue: " + printable(error.text.empty() ? error.to_string() : error.text);
   line += fmt::format(" ({})", error.name());

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <chrono>
 #include <optional>
 #include <string>
 #include <vector>
@@ -12,20 +11,10 @@
 
 namespace segue::cli {
 
-/// The global options, shared by every command that connects to a cluster.
-struct SessionOptions {
-  std::vector<std::string> routers;
-  std::optional<std::string> vhost;
-  std::optional<std::string> user;
-  std::string password_file;
+/// The global options, and the settings of a connection that follow from them.
+struct SessionOptions : GlobalOptions {
   std::optional<std::string> password;  // set by a command, never by an option
-  std::optional<std::string> router_key_file;
-  std::optional<std::string> client_key_file;
-  std::chrono::milliseconds timeout{std::chrono::seconds(10)};
 
-  /// Adds the global options to `options`. `limits` is the phrase that follows "how long to wait"
-  /// in the help text of --timeout.
-  void declare(OptionTable& options, const std::string& limits = "to connect and for each reply");
   /// Returns the selected virtual host.
   std::string home() const;
   /// Resolves the routers and credentials and stores them in `to`. On failure, prints the error,
@@ -72,8 +61,8 @@ class SessionCommand : public Command {
   virtual int run_with(Console& console, client::Connection& connection) = 0;
   /// Returns command-specific connection settings. The global options are applied on top.
   virtual client::ConnectionOptions connection_options() const { return {}; }
-  /// Returns the phrase that follows "how long to wait" in the help text of --timeout.
-  virtual std::string timeout_help() const { return "to connect and for each reply"; }
+  /// Returns what --timeout limits, if that is special. See GlobalOptions::declare().
+  virtual std::string timeout_help() const { return {}; }
   /// Returns the queue that the command works on, or "". The "waiting: ..." notices name this
   /// queue.
   virtual std::string queue() const { return {}; }

@@ -78,8 +78,9 @@ TEST(RunCommand, ShowsHelpInEveryForm) {
   for (const Words& words : {Words{"help"}, Words{"--help"}, Words{"-h"}}) {
     const RunResult result = run(words);
     EXPECT_EQ(result.code, kExitOk);
-    EXPECT_NE(result.output.find("queue make"), std::string::npos);
+    EXPECT_NE(result.output.find("  queue        make | drop\n"), std::string::npos);
   }
+  EXPECT_NE(run({"help", "--all"}).output.find("queue make"), std::string::npos);
   for (const Words& words : {Words{"help", "echo"}, Words{"echo", "--help"}, Words{"echo", "-h"}}) {
     const RunResult result = run(words);
     EXPECT_EQ(result.code, kExitOk);
