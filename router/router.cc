@@ -111,10 +111,11 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 [this] { return report.report(); }),
         traces(publish.traces(), catalog, sessions, peers, nodes, node_requests, random, time),
         explainer(catalog, sessions),
-        requests(
-            config.limits.max_requests_in_flight, request_pool, catalog, sessions,
-            {topology, queues, delivery, lists, cluster, connections, history, traces, explainer},
-            audit),
+        attention(lookup, leaders, node_requests, peers, sessions, time),
+        requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
+                 {topology, queues, delivery, lists, cluster, connections, history, traces,
+                  explainer, attention},
+                 audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
         departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
@@ -228,6 +229,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   ClusterHistory history;
   TraceRequests traces;
   RouteExplainer explainer;
+  QueueAttention attention;
   RequestPath requests;
   ExclusiveQueues exclusive;
   DepartedRouters departed;
@@ -460,6 +462,7 @@ void Router::on_tick() {
   components_->peers.on_tick();
   components_->history.on_tick();
   components_->explainer.on_tick();
+  components_->attention.on_tick();
   components_->audit.on_tick();
   components_->authenticator.on_tick();
   components_->tokens.on_tick();

@@ -1,11 +1,14 @@
 #include <chrono>
+#include <future>
 #include <optional>
 
+#include "cli/admin/attention_report.h"
 #include "cli/admin/cluster_report.h"
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
+#include "common/api/monitoring_json.h"
 #include "common/monitoring/cluster_health.h"
 
 namespace segue::cli {
@@ -19,6 +22,8 @@ constexpr const char* kStatusDescription =
     "reachable. A replicated cluster also gives 1 while a shard is under-replicated or a node "
     "reports a problem with etcd or with the start of replication, so 0 means that it is safe to "
     "restart a node.\n\n"
+    "Also lists the ten queues that most need attention, with the cause, in all virtual hosts that "
+    "you may see. They do not affect the exit code.\n\n"
     "Counts come from each node's latest heartbeat (timeouts.link_heartbeat), and their age is "
     "shown if a heartbeat is overdue. Use `segue queue list` for current counts. A killed node is "
     "DOWN immediately; a machine or network failure is detected after two heartbeats.\n\n"
@@ -43,12 +48,33 @@ class StatusCommand final : public DiagnosticCommand {
     auto cluster = cluster_status(connection.admin());
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (member_) return report_member(console, *cluster);
+    auto pending = request_attention(connection.admin());
     add_unserved_shards(connection.admin(), *cluster);
-    console.write(json_ ? cluster_json(*cluster) : cluster_text(*cluster, shards_));
+    const client::Result<v1::Reply> attention = pending.get();
+    if (json_) {
+      const std::string line = cluster_json(*cluster);
+      JsonWriter json = extend_object(std::string_view(line).substr(0, line.size() - 1));
+      json.key("attention")
+          .raw(attention ? attention_json(attention->list_attention_ok()) : "null");
+      console.write(json.end_object().take() + "\n");
+    } else {
+      console.write(cluster_text(*cluster, shards_) + "\n" +
+                    (attention ? attention_text(attention->list_attention_ok())
+                               : "Queues that need attention: unknown; try again in a moment\n"));
+    }
     return healthy(*cluster) && !degraded(*cluster) ? kExitOk : kExitRefused;
   }
 
  private:
+  // A slow node must not delay a health check. After a timeout, the router finishes its scan and
+  // keeps the result for the next call.
+  static std::future<client::Result<v1::Reply>> request_attention(client::Admin& admin) {
+    admin.set_timeout(std::chrono::seconds(1));
+    v1::Request request;
+    request.mutable_list_attention()->set_limit(10);
+    return call_async(admin, std::move(request));
+  }
+
   // Only a node knows that it cannot serve one of its shards. The router's view stands if the user
   // is no administrator or a node is slow.
   static void add_unserved_shards(client::Admin& admin, v1::ClusterStatusOk& cluster) {

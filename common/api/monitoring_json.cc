@@ -6,6 +6,20 @@
 
 namespace segue {
 
+std::string attention_json(const v1::ListAttentionOk& attention) {
+  JsonWriter json;
+  json.begin_object().field("total_count", attention.total());
+  json.field("unavailable", attention.unavailable()).field("partial", attention.partial());
+  json.field("age_ms", attention.age_ms()).key("items").begin_array();
+  for (const v1::AttentionQueue& queue : attention.queues()) {
+    json.begin_object().field("vhost", queue.vhost()).field("name", queue.name());
+    json.field("cause", enum_text(v1::Diagnosis::Cause_Name(queue.diagnosis().cause())));
+    json.field("text", queue.diagnosis().text()).field("messages_ready", queue.ready());
+    json.field("messages_unacknowledged", queue.unacked()).end_object();
+  }
+  return json.end_array().end_object().take();
+}
+
 std::string history_json(const v1::HistoryOk& history) {
   JsonWriter json;
   json.begin_object().field("step_ms", history.step_ms()).key("points").begin_array();

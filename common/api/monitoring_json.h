@@ -9,6 +9,7 @@
 
 namespace segue {
 
+std::string attention_json(const v1::ListAttentionOk& attention);
 std::string history_json(const v1::HistoryOk& history);
 std::string event_json(const v1::ClusterEvent& event);
 std::string publisher_json(const v1::PublisherDescription& publisher);

@@ -566,6 +566,14 @@ std::vector<const v1::QueueDefinition*> CatalogState::list_queues(std::string_vi
   return listed;
 }
 
+std::vector<const v1::QueueDefinition*> CatalogState::queues_after(
+    const std::pair<std::string, std::string>& after, std::size_t limit) const {
+  std::vector<const v1::QueueDefinition*> listed;
+  for (auto at = queues_.upper_bound(after); at != queues_.end() && listed.size() < limit; ++at)
+    listed.push_back(at->second.get());
+  return listed;
+}
+
 std::vector<const v1::ExchangeDefinition*> CatalogState::list_exchanges(std::string_view vhost,
                                                                         std::string_view after,
                                                                         std::size_t limit) const {

@@ -166,6 +166,9 @@ class CatalogState {
   const VhostObjects& objects_in(std::string_view vhost) const;
   /// Returns the sum of VhostObjects::memory_bytes.
   std::uint64_t memory_bytes() const { return memory_bytes_; }
+  /// Like list_queues(), but covers all virtual hosts. `after` is a virtual host and a name.
+  std::vector<const v1::QueueDefinition*> queues_after(
+      const std::pair<std::string, std::string>& after, std::size_t limit) const;
   /// Returns the exclusive queues owned by a router's client sessions, including sessions from
   /// before the router restarted. An empty `router_id` selects all routers.
   std::vector<const v1::QueueDefinition*> queues_owned_by(std::string_view router_id) const;

@@ -46,6 +46,15 @@ Reply get_diagnosis(Call& call) {
   return ok(json.end_object());
 }
 
+Reply get_attention(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(limit, call.number("limit", 100));
+  v1::Request request;
+  request.mutable_list_attention()->set_limit(
+      static_cast<std::uint32_t>(std::min<std::uint64_t>(limit, UINT32_MAX)));
+  SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request));
+  return http::Response{200, attention_json(reply.list_attention_ok())};
+}
+
 Status add_publishers(Call& call, const AddRow& add) {
   v1::Request request;
   v1::ListPublishers& wanted = *request.mutable_list_publishers();
@@ -109,6 +118,7 @@ Routes monitoring_routes() {
   return {{"GET", "history", get_history},
           {"GET", "nodes/{node}/history", get_history},
           {"GET", "queues/{vhost}/{queue}/history", get_history},
+          {"GET", "attention", get_attention},
           {"GET", "events", list_of<add_events>},
           {"GET", "queues/{vhost}/{queue}/diagnosis", get_diagnosis},
           {"GET", "queues/{vhost}/{queue}/publishers", list_of<add_publishers>},

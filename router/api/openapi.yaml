@@ -23,6 +23,15 @@ paths:
       description: >-
         The totals omit nodes that are down. A publish counts once, however many queues it reaches.
         Connections and channels cover all routers. Listeners are those of the answering router.
+      parameters:
+        - name: members
+          in: query
+          schema: {type: boolean}
+          description: Adds `nodes` and `routers`, as of the same moment as the alarms.
+        - name: shards
+          in: query
+          schema: {type: boolean}
+          description: Adds `shards`, as of the same moment as the alarms.
       responses:
         "200": {$ref: "#/components/responses/Overview"}
         default: {$ref: "#/components/responses/Error"}
@@ -204,6 +213,20 @@ paths:
         - {$ref: "#/components/parameters/seconds"}
       responses:
         "200": {$ref: "#/components/responses/History"}
+        default: {$ref: "#/components/responses/Error"}
+  /attention:
+    get:
+      summary: List the queues that need attention, the most urgent first
+      description: >-
+        Covers the queues that the user may see, in all virtual hosts. The router reuses a result for a second, or for
+        a millisecond per queue if that is longer.
+      parameters:
+        - name: limit
+          in: query
+          schema: {type: integer, minimum: 0, default: 100}
+          description: The number of queues to list. At most 1,000 are listed.
+      responses:
+        "200": {$ref: "#/components/responses/Attention"}
         default: {$ref: "#/components/responses/Error"}
   /events:
     get:
@@ -1412,6 +1435,7 @@ components:
     Table: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Table"}}}}
     Channel: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Channel"}}}}
     History: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/History"}}}}
+    Attention: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Attention"}}}}
     Diagnosis: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Diagnosis"}}}}
     Route: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Route"}}}}
     Traced: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Traced"}}}}
@@ -1683,6 +1707,9 @@ components:
           items: {type: string}
           description: The routers that did not answer, and are not known to be down. Lists omit their clients.
         alarms: {type: array, items: {$ref: "#/components/schemas/Alarm"}}
+        nodes: {type: array, items: {$ref: "#/components/schemas/Node"}, description: "With members=true."}
+        routers: {type: array, items: {$ref: "#/components/schemas/Router"}, description: "With members=true."}
+        shards: {type: array, items: {$ref: "#/components/schemas/Shard"}, description: "With shards=true."}
     WhoAmI:
       type: object
       properties:
@@ -2339,6 +2366,28 @@ components:
         user: {type: string, description: "Only for a change by a logged-in user."}
         token_subject: {type: string, description: "Only if `user` logged in with a token, and so is no local user."}
         vhost: {type: string, description: "Only for a change within a virtual host."}
+    Attention:
+      type: object
+      properties:
+        total_count: {type: integer, description: "Includes the queues beyond the limit."}
+        unavailable: {type: integer, description: "The queues that were not checked, because a node does not answer."}
+        partial:
+          type: boolean
+          description: True if a router did not report its consumers, or there were too many queues to count.
+        age_ms: {type: integer, description: "The time since the router began to collect this result."}
+        items:
+          type: array
+          items:
+            type: object
+            properties:
+              vhost: {type: string}
+              name: {type: string}
+              cause:
+                enum: [redelivery_loop, stalled_consumer, no_consumer, prefetch_limit, busy_groups, growing, draining,
+                       paused]
+              text: {type: string, description: "One sentence. The wording may change."}
+              messages_ready: {type: integer}
+              messages_unacknowledged: {type: integer}
     Diagnosis:
       type: object
       properties:

@@ -457,6 +457,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     case v1::Request::kQos:
     // These return only the objects that Visibility allows.
     case v1::Request::kListQueues:
+    case v1::Request::kListAttention:
     case v1::Request::kListExchanges:
     case v1::Request::kListExchangeRates:
     case v1::Request::kListBindings:

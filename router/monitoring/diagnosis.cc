@@ -24,6 +24,10 @@ constexpr double kRateWindowSeconds = 5;
 constexpr std::uint64_t kBacklogAgeMs = 1000;
 /// Unacknowledged messages are a backlog if acknowledging them will take longer than this.
 constexpr double kHeldBacklogSeconds = 30;
+/// A younger backlog needs no attention. It may be a burst, or its consumer may be reconnecting.
+constexpr std::uint64_t kAttentionAgeMs = 10'000;
+/// Neither does a backlog that will be gone within this time.
+constexpr double kAttentionDrainSeconds = 300;
 
 v1::Diagnosis cause(v1::Diagnosis::Cause kind, std::string text) {
   v1::Diagnosis diagnosis;
@@ -56,10 +60,24 @@ std::uint64_t blocking_a_resize(const v1::QueueDescription& queue) {
   return waiting == queue.ready() ? unacked : 0;
 }
 
+double departure_rate(const v1::Traffic& traffic) {
+  return traffic.ack_rate() + traffic.reject_rate() + traffic.discard_rate();
+}
+
+/// Returns true for a retry or delay queue, whose messages leave only by expiring into a
+/// dead-letter exchange. A work queue with the same settings differs by its acknowledgements.
+bool only_delays(const v1::QueueDescription& queue) {
+  const auto has = [&](const QueueArgument& setting) {
+    return std::ranges::count(queue.effective(), setting.name, &v1::EffectiveSetting::name) > 0;
+  };
+  return has(kDeadLetterExchange) && (has(kMessageTtl) || queue.expired_total() > 0) &&
+         queue.traffic().acked() == 0;
+}
+
 /// Compares the arrivals with the departures of a queue whose consumers are working.
 v1::Diagnosis trend(const v1::QueueDescription& queue, std::uint64_t backlog) {
   const v1::Traffic& traffic = queue.traffic();
-  const double leaving = traffic.ack_rate() + traffic.reject_rate() + traffic.discard_rate();
+  const double leaving = departure_rate(traffic);
   const double growth = traffic.publish_rate() - leaving;
   const std::string rates =
       fmt::format("Messages arrive at {} and are acknowledged at {}",
@@ -163,6 +181,41 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
       static_cast<double>(queue.unacked()) > kHeldBacklogSeconds * traffic.ack_rate())
     return trend(queue, queue.unacked());
   return cause(v1::Diagnosis::CAUSE_NONE, "No messages are waiting.");
+}
+
+std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnosis::Cause cause) {
+  const v1::Traffic& traffic = queue.traffic();
+  const auto backlog = static_cast<double>(queue.ready() > 0 ? queue.ready() : queue.unacked());
+  const bool drains_soon =
+      backlog < kAttentionDrainSeconds * (departure_rate(traffic) - traffic.publish_rate());
+  const bool is_brief = queue.ready() > 0 && queue.head_age_ms() < kAttentionAgeMs;
+  const auto rank_if = [](bool needed, int rank) {
+    return needed ? std::optional(rank) : std::nullopt;
+  };
+  switch (cause) {
+    case v1::Diagnosis::CAUSE_REDELIVERY_LOOP:
+      return 0;
+    case v1::Diagnosis::CAUSE_STALLED_CONSUMER:
+      return 1;
+    case v1::Diagnosis::CAUSE_NO_CONSUMER: {
+      // Old dead letters are worth a look, but not before a queue that has lost its consumer.
+      const bool is_parked = traffic.acked() == 0 && traffic.publish_rate() == 0;
+      const bool is_polled = queue.recent_gets() && drains_soon;
+      return rank_if(!is_brief && !is_polled && !only_delays(queue), is_parked ? 5 : 2);
+    }
+    case v1::Diagnosis::CAUSE_PREFETCH_LIMIT:
+    case v1::Diagnosis::CAUSE_BUSY_GROUPS:
+    case v1::Diagnosis::CAUSE_GROWING:
+      return rank_if(!is_brief, 3);
+    case v1::Diagnosis::CAUSE_DRAINING:
+      return rank_if(!is_brief && !drains_soon, 4);
+    case v1::Diagnosis::CAUSE_PAUSED:
+      return rank_if(!is_brief && queue.ready() > 0, 6);
+    case v1::Diagnosis::CAUSE_UNAVAILABLE:
+      return 7;
+    default:  // a rate limit is intended, and a blocked resize has its own alarm
+      return std::nullopt;
+  }
 }
 
 std::optional<v1::ResizeBlocker> take_resize_blocker(v1::QueueDescription& queue) {

@@ -11,6 +11,10 @@ namespace segue::router {
 /// messages for the longest time, and has no session if the user may not see it.
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder);
 
+/// Returns how urgently a queue with this diagnosis needs attention, where 0 is the most urgent.
+/// Returns nullopt if its backlog is brief or intended.
+std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnosis::Cause cause);
+
 /// Removes the nodes' reports on draining partitions from `queue`, and returns one of them. Prefers
 /// a message that a consumer holds.
 std::optional<v1::ResizeBlocker> take_resize_blocker(v1::QueueDescription& queue);

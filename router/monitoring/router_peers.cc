@@ -46,11 +46,20 @@ void RouterPeers::gather(const RequestContext& context, v1::Request request, Don
   start_waiting();
 }
 
+void RouterPeers::gather(v1::RouterQuery query, Done done) {
+  waiting_.push_back({std::nullopt, std::move(query), std::move(done)});
+  start_waiting();
+}
+
+bool RouterPeers::is_abandoned(const Gather& gather) const {
+  return gather.session && !sessions_.contains(*gather.session);
+}
+
 void RouterPeers::start_waiting() {
   while (!waiting_.empty() && running_.size() < kMaxRunningGathers) {
     Gather gather = std::move(waiting_.front());
     waiting_.pop_front();
-    if (sessions_.contains(gather.session)) gather.awaited = other_routers();
+    if (!is_abandoned(gather)) gather.awaited = other_routers();
     if (gather.awaited.empty()) {
       finish(gather);
       continue;
@@ -68,7 +77,7 @@ void RouterPeers::start_waiting() {
 }
 
 void RouterPeers::finish(Gather& gather) {
-  if (!sessions_.contains(gather.session)) return;
+  if (is_abandoned(gather)) return;
   for (const auto& [router, node] : gather.awaited) gather.result.add_missing_routers(router);
   gather.replies[router_id_] = answer_(gather.query);
   gather.done(gather.replies, std::move(gather.result));

@@ -4,6 +4,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "common/base/loop_time.h"
@@ -39,13 +40,15 @@ class RouterPeers {
   /// seconds to do so. May call it at once. Never calls it after the session has ended.
   void gather(const RequestContext& context, v1::Request request, Done done,
               Reach reach = Reach::kAllRouters);
+  /// Like the function above, but asks on behalf of no user, and always calls `done`.
+  void gather(v1::RouterQuery query, Done done);
 
   void on_relay(Node& node, v1::Relay& message);
   void on_tick();
 
  private:
   struct Gather {
-    SessionId session;
+    std::optional<SessionId> session;
     v1::RouterQuery query;
     Done done;
     TimePoint deadline{};
@@ -55,6 +58,7 @@ class RouterPeers {
   };
 
   std::map<std::string, Node*> other_routers() const;
+  bool is_abandoned(const Gather& gather) const;
   void start_waiting();
   void finish(Gather& gather);
 

@@ -64,6 +64,7 @@ void keep_busiest(v1::ListExchangeRatesOk& list) {
 }
 
 v1::Reply LocalClients::answer(const v1::RouterQuery& query) {
+  if (!query.holders_of().empty()) return longest_holders(query);
   const v1::Request& request = query.request();
   v1::Reply reply;
   switch (request.operation_case()) {
@@ -249,6 +250,19 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   v1::ConsumerDescription& longest = *page.add_consumers() = describe(holder);
   if (!shows(query, sessions_.find(holder.session))) longest.clear_session();
   return page;
+}
+
+v1::Reply LocalClients::longest_holders(const v1::RouterQuery& query) const {
+  v1::Reply reply;
+  for (const std::uint64_t queue : query.holders_of()) {
+    v1::ConsumerDescription& longest = *reply.mutable_list_consumers_ok()->add_consumers();
+    for (const Consumer* consumer : delivery_.consumers(QueueId(queue))) {
+      if (held_ms(*consumer) <= longest.held_ms()) continue;
+      longest.set_held_ms(held_ms(*consumer));
+      longest.set_unacked(consumer->unsettled());
+    }
+  }
+  return reply;
 }
 
 std::uint64_t LocalClients::stalled_consumers(const v1::RouterQuery& query) const {

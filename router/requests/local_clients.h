@@ -42,6 +42,7 @@ class LocalClients {
   v1::ListSessionsOk list_sessions(const v1::RouterQuery& query) const;
   v1::ListConsumersOk list_consumers(const v1::RouterQuery& query) const;
   v1::ListConsumersOk longest_holder(const v1::RouterQuery& query) const;
+  v1::Reply longest_holders(const v1::RouterQuery& query) const;
   Status close(const v1::RouterQuery& query);
 
   const std::uint64_t consumer_base_;

@@ -112,6 +112,8 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       return handlers_.queues.get(context, request.get());
     case v1::Request::kListQueues:
       return handlers_.lists.queues(context, request.list_queues());
+    case v1::Request::kListAttention:
+      return handlers_.attention.list(context, request.list_attention());
     case v1::Request::kListExchanges:
       return handlers_.lists.exchanges(context, request.list_exchanges());
     case v1::Request::kListBindings:

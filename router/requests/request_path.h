@@ -6,6 +6,7 @@
 #include "router/audit/audit_log.h"
 #include "router/memory/request_pool.h"
 #include "router/monitoring/cluster_history.h"
+#include "router/monitoring/queue_attention.h"
 #include "router/monitoring/route_explainer.h"
 #include "router/monitoring/trace_requests.h"
 #include "router/requests/cluster_requests.h"
@@ -32,6 +33,7 @@ class RequestPath {
     ClusterHistory& history;
     TraceRequests& traces;
     RouteExplainer& routes;
+    QueueAttention& attention;
   };
 
   RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,

@@ -229,6 +229,9 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     case v1::QueueRequest::kStatus:
       if (request.status().declared()) unused_.touch(*queue);
       reply.set_deleting(queue->deleting);
+      if (request.status().skip_idle() && queue->ready() + queue->unacked() == 0 &&
+          queue->traffic->rate(Flow::kRedelivered, clock_.now) == 0)
+        break;
       describe(*queue, *reply.mutable_queue());
       if (const std::string& after = request.status().readers_after();
           queue->settings.stream && !after.empty())

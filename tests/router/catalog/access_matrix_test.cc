@@ -68,6 +68,7 @@ constexpr AccessRow kAccessRows[] = {
     {"AFCWR...GMP..", "list_publishers {exchange: 'x'}"},
     {"AFCWRDONGMPI.", "list_exchange_rates {}"},
     {"AFCWRDONGMPI.", "list_queues {}"},
+    {"AFCWRDONGMPI.", "list_attention {}"},
     {"AFCWRDONGMPI.", "list_exchanges {}"},
     {"AFCWRDONGMPI.", "list_bindings {}"},
     {"AFCWRDONGMPI.", "list_policies {}"},

@@ -16,6 +16,7 @@ class DiagnosisTest : public testing::Test {
     queue.set_head_age_ms(5000);
   }
   v1::Diagnosis::Cause cause() const { return diagnose(queue, holder).cause(); }
+  std::optional<int> rank() const { return attention_rank(queue, cause()); }
 
   v1::QueueDescription queue;
   v1::Traffic& traffic = *queue.mutable_traffic();
@@ -71,6 +72,53 @@ TEST_F(DiagnosisTest, BlamesGroupsIfConsumersHaveRoom) {
   queue.set_groups(3);
   queue.set_consumer_capacity(1);
   EXPECT_EQ(cause(), v1::Diagnosis::CAUSE_BUSY_GROUPS);
+}
+
+TEST_F(DiagnosisTest, ABriefBacklogNeedsNoAttention) {
+  EXPECT_FALSE(rank());
+  queue.set_head_age_ms(60'000);
+  EXPECT_TRUE(rank());
+  traffic.set_ack_rate(30);
+  EXPECT_FALSE(rank()) << "drains in 20 seconds";
+  traffic.set_ack_rate(1);
+  EXPECT_TRUE(rank()) << "drains in 10 minutes";
+}
+
+TEST_F(DiagnosisTest, AStalledConsumerNeedsAttentionWithoutABacklog) {
+  queue.set_ready(0);
+  EXPECT_FALSE(rank());
+  holder.set_held_ms(300'000);
+  EXPECT_TRUE(rank());
+}
+
+TEST_F(DiagnosisTest, ALostConsumerIsMoreUrgentThanOldDeadLetters) {
+  queue.set_head_age_ms(60'000);
+  const int slow = rank().value();
+  queue.set_consumers(0);
+  EXPECT_GT(rank().value(), slow);
+  traffic.set_acked(1);
+  EXPECT_LT(rank().value(), slow);
+}
+
+TEST_F(DiagnosisTest, ARetryQueueNeedsNoConsumer) {
+  queue.set_head_age_ms(60'000);
+  queue.set_consumers(0);
+  queue.add_effective()->set_name("x-dead-letter-exchange");
+  EXPECT_TRUE(rank());
+  queue.add_effective()->set_name("x-message-ttl");
+  EXPECT_FALSE(rank());
+  traffic.set_acked(1);
+  EXPECT_TRUE(rank()) << "a work queue with the same settings has lost its consumer";
+}
+
+TEST_F(DiagnosisTest, AQueueThatClientsPollNeedsAttentionOnlyIfTheyFallBehind) {
+  queue.set_head_age_ms(60'000);
+  queue.set_consumers(0);
+  queue.set_recent_gets(true);
+  traffic.set_ack_rate(30);
+  EXPECT_FALSE(rank());
+  traffic.set_publish_rate(40);
+  EXPECT_TRUE(rank());
 }
 
 }  // namespace
