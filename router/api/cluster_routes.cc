@@ -36,8 +36,24 @@ v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
   return sum;
 }
 
+/// Writes the lists that the query asks for. They stem from the same status as the alarms, so that
+/// the console never shows a node as both down and running.
+void write_members(JsonWriter& json, const Call& call, const v1::ClusterStatusOk& status) {
+  if (call.flag("members")) {
+    const auto describe = [&](const v1::NodeDescription& node) { return node_json(node, status); };
+    json.key("nodes").raw(json_array(status.nodes(), describe));
+    json.key("routers").raw(json_array(status.routers(), router_json));
+  }
+  if (call.flag("shards")) json.key("shards").raw(json_array(status.shards(), shard_json));
+}
+
 Reply get_overview(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call, /*all_routers=*/true));
+  if (call.flag("shards")) {
+    SEGUE_ASSIGN_OR_RETURN(detailed, shard_status(call));
+    detailed.mutable_routers()->Swap(status.mutable_routers());
+    status = std::move(detailed);
+  }
   std::uint64_t connections = 0;
   std::uint64_t channels = 0;
   std::uint64_t stalled_consumers = 0;
@@ -77,6 +93,7 @@ Reply get_overview(Call& call) {
   write_message_stats(json, totals.traffic());
   json.field("under_replicated_shards", under_replicated_shards(status).size());
   write_alarms(json, alarms_of(status));
+  write_members(json, call, status);
   return single(call, {}, [&](const AddRow& add) { return add("", json.end_object().take()); });
 }
 

@@ -62,6 +62,8 @@ Result<std::uint64_t> connection_in_path(const Call& call);
 
 /// Returns the router's view of the cluster. See ClusterStatus.all_routers.
 Result<v1::ClusterStatusOk> cluster_status(Call& call, bool all_routers = false);
+/// Like cluster_status(), but administrators and monitoring users also get the nodes' reports.
+Result<v1::ClusterStatusOk> shard_status(Call& call);
 /// Returns the router that reported `status`.
 const v1::RouterDescription& answering_router(const v1::ClusterStatusOk& status);
 /// Writes the member `alarms`.

@@ -13,17 +13,10 @@ namespace {
 
 template <bool kOnlyMoving>
 Reply list_shards(Call& call) {
-  v1::Request request;
-  // Only administrators and monitoring users get the nodes' reports.
-  if (has_role(call.session.account(), kMonitoringTag)) {
-    request.mutable_shard_status();
-  } else {
-    request.mutable_cluster_status();
-  }
-  const Result<v1::Reply> reply = call.session.request(request);
-  SEGUE_RETURN_IF_ERROR(reply.status());
+  const Result<v1::ClusterStatusOk> status = shard_status(call);
+  SEGUE_RETURN_IF_ERROR(status.status());
   return list(call, [&](const AddRow& add) {
-    for (const v1::ShardDescription& shard : reply->cluster_status_ok().shards()) {
+    for (const v1::ShardDescription& shard : status->shards()) {
       if (kOnlyMoving && !shard.placement().has_move()) continue;
       SEGUE_RETURN_IF_ERROR(add(shard.node(), shard_json(shard)));
     }
@@ -125,6 +118,14 @@ Reply post_garbage(Call& call) {
 }
 
 }  // namespace
+
+Result<v1::ClusterStatusOk> shard_status(Call& call) {
+  if (!has_role(call.session.account(), kMonitoringTag)) return cluster_status(call);
+  v1::Request request;
+  request.mutable_shard_status();
+  SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request));
+  return std::move(*reply.mutable_cluster_status_ok());
+}
 
 Routes storage_routes() {
   return {{"GET", "shards", list_shards<false>},

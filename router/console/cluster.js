@@ -100,7 +100,8 @@ function nodeCard(node, nodes, shards) {
   const own = shards.filter((shard) => [shard.node, shard.move?.target].includes(node.name));
   const replicas = shards.flatMap((shard) => shard.replicas ?? [])
     .filter((replica) => replica.node === node.name);
-  const inSync = replicas.filter((replica) => replica.in_sync).length;
+  // A failed node stays in the in-sync sets until the leaders have removed it.
+  const inSync = node.running ? replicas.filter((replica) => replica.in_sync).length : null;
   const memory = bytes(node.mem_used) + (node.mem_limit ? ` of ${bytes(node.mem_limit)}` : '');
   return card(node.name, [nodeState(node), nodeLink(node.name, 'Details')], h('div.body',
     own.length ? h('ul.shards', {'aria-label': `Shards of ${node.name}`},
@@ -218,24 +219,24 @@ export function gcButtons(url, paused) {
 }
 
 export function clusterPage(scope) {
-  const nodes = scope.poll('nodes', 10);
-  const shards = scope.poll('shards', (data) => (data?.some((shard) => shard.move) ? 2 : 10));
-  const routers = scope.poll('routers', 10);
+  session.wantsShards = true;
+  scope.onClose(() => (session.wantsShards = false));
+  session.overview.refresh();
   const gc = session.admin && scope.poll('gc', 10);
-  return () => [
+  const view = ({nodes, routers, shards}) => [
     header('Cluster',
-      nodes.data && shards.data &&
-        `${plural(shards.data.length, 'shard')} on ${plural(nodes.data.length, 'node')}`,
-      session.admin && nodes.data && [
-        button('Move a shard', () => moveShard(nodes.data)),
-        shards.data && button('Add shards', () => addShards(shards.data.length)),
+      shards && `${plural(shards.length, 'shard')} on ${plural(nodes.length, 'node')}`,
+      session.admin && shards && [
+        button('Move a shard', () => moveShard(nodes)),
+        button('Add shards', () => addShards(shards.length)),
         button('Rebalance', () => act(rebalance)),
       ]),
-    loaded(nodes, () => loaded(shards, () => map(nodes.data, shards.data))),
-    shards.data && replicaTable(shards.data),
+    loaded({data: shards, error: session.overview.error}, () => map(nodes, shards)),
+    shards && replicaTable(shards),
     card('Routers', null,
-      loaded(routers, (rows) => table(ROUTER_COLUMNS, rows, (router) => router.name))),
+      loaded(session.overview, () => table(ROUTER_COLUMNS, routers, (router) => router.name))),
     gc && card('Garbage collection', gcButtons('gc', gc.data?.some((node) => node.paused)),
       loaded(gc, (rows) => table(GC_COLUMNS, rows, (row) => row.node))),
   ];
+  return () => view(session.overview.data ?? {});
 }

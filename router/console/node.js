@@ -32,9 +32,11 @@ export function nodePage(scope, name) {
   const live = new LiveSamples();
   const poll = scope.poll(url, 5, (node) => live.add(node));
   const charts = historyCharts(scope, `${url}/history`, live, RESOURCES);
+  const state = () =>
+    nodeState(session.overview.data?.nodes.find((node) => node.name === name) ?? poll.data);
   return () => [
     h('a.back', {href: '#/cluster'}, 'Cluster'),
-    header(name, poll.data && [poll.data.endpoint, nodeState(poll.data)],
+    header(name, poll.data && [poll.data.endpoint, state()],
       session.admin && poll.data && (poll.data.draining
         ? button('Cancel drain', () => cancelDrain(url, poll.data))
         : button('Drain', () => drain(url, poll.data)))),

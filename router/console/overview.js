@@ -1,5 +1,6 @@
 // The overview: totals, charts, alarms and nodes.
 
+import {ATTENTION_PAGE, attentionTable, pollAttention} from './attention.js';
 import {historyCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {h} from './dom.js';
@@ -70,16 +71,22 @@ const health = ({alarms, stalled_consumers: stalled}) => [
 ];
 
 export function overviewPage(scope) {
-  const nodes = scope.poll('nodes', 10);
+  const attention = pollAttention(scope, 5);
   const charts = historyCharts(scope, 'history', session.live);
   return () => {
     const {data} = session.overview;
     return [
       header('Overview', data && `Segue ${data.product_version}, router ${data.node}`,
         data && health(data)),
-      loaded(session.overview, (overview) => [totals(overview), charts()]),
+      loaded(session.overview, (overview) => [
+        totals(overview),
+        card('Queues that need attention',
+          attention.data?.total_count > 0 && h('a', {href: ATTENTION_PAGE}, 'Show all'),
+          loaded(attention, attentionTable)),
+        charts(),
+      ]),
       card('Nodes', h('a', {href: '#/cluster'}, 'Cluster map'),
-        loaded(nodes, (rows) => table(NODE_COLUMNS, rows, (node) => node.name))),
+        loaded(session.overview, ({nodes}) => table(NODE_COLUMNS, nodes, (node) => node.name))),
     ];
   };
 }

@@ -1,6 +1,7 @@
 // The page of one queue.
 
 import {path, post, put, remove} from './api.js';
+import {CAUSES} from './attention.js';
 import {bindingsCard} from './bindings.js';
 import {LiveSamples, historyCharts} from './charts.js';
 import {consumerList, publishersCard} from './connections.js';
@@ -15,19 +16,6 @@ import {badge, banner, button, card, chips, facts, flags, header, loaded, meter,
   from './widgets.js';
 
 const REDRIVE_BATCH = 10000;
-
-const CAUSES = {
-  paused: 'Paused',
-  redelivery_loop: 'Redelivery loop',
-  stalled_consumer: 'Stalled consumer',
-  no_consumer: 'No consumer',
-  resize: 'Resize in progress',
-  rate_limit: 'Rate limit',
-  prefetch_limit: 'Prefetch limit',
-  busy_groups: 'Busy groups',
-  growing: 'Consumers are behind',
-  draining: 'Catching up',
-};
 
 const diagnosisNote = ({cause, text}) => CAUSES[cause] &&
   h('div.banner.diagnosis', {class: cause === 'draining' ? 'info' : 'warn'},

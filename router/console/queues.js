@@ -1,11 +1,12 @@
 // The list of queues.
 
 import {create, path} from './api.js';
+import {ATTENTION_PAGE, attentionTable, causeBadge, pollAttention} from './attention.js';
 import {checkbox, input, openForm, pairs, vhostField} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, duration, rate, rateOf} from './format.js';
 import {list, number, text, vhostColumn} from './table.js';
-import {badge, button, flags, header, queueLink} from './widgets.js';
+import {badge, button, flags, header, loaded, queueLink} from './widgets.js';
 
 /** The queue arguments that a policy can set, without their `x-`. */
 export const POLICY_KEYS = [
@@ -30,10 +31,12 @@ export const oldestAge = (queue) => duration(queue.messages_ready ? queue.head_a
 const rateColumn = (title, counter) =>
   number(title, (queue) => rate(rateOf(queue, counter)), `message_stats.${counter}_details.rate`);
 
-const columns = () => [
+const columns = (findings = []) => [
   text('Name', (queue) => [
     queueLink(queue.vhost, queue.name),
     queue.state === 'down' && badge('node down', 'bad'),
+    findings.filter(({vhost, name}) => vhost === queue.vhost && name === queue.name)
+      .filter(({cause}) => cause !== 'paused').map(causeBadge), // flags() shows a pause
     flags(queue),
   ], 'name'),
   vhostColumn(undefined, 'vhost'),
@@ -64,13 +67,21 @@ const addQueue = () => openForm({
 });
 
 export function queuesPage(scope) {
+  const attention = pollAttention(scope, 1000);
+  if (location.hash === ATTENTION_PAGE) {
+    return () => [
+      h('a.back', {href: '#/queues'}, 'All queues'),
+      header('Queues that need attention', 'The most urgent come first.'),
+      h('section.card', loaded(attention, attentionTable)),
+    ];
+  }
   const queues = list(scope, {
     url: 'queues',
     parameters: {allow_down: true},
     seconds,
     noun: 'queues',
     hint: 'Add a queue here, or declare one from a client.',
-    columns,
+    columns: () => columns(attention.data?.items),
     key: (queue) => [queue.vhost, queue.name],
     main: true,
     search: true,
@@ -78,6 +89,8 @@ export function queuesPage(scope) {
   });
   return () => [
     header('Queues', 'Queues store messages until consumers acknowledge them.',
+      attention.data?.total_count > 0 && h('a', {href: ATTENTION_PAGE},
+        `Show only those that need attention (${count(attention.data.total_count)})`),
       button('Add queue', addQueue, 'primary')),
     h('section.card', queues()),
   ];

@@ -6,7 +6,9 @@ export const session = {
   user: null, // the answer of /api/whoami; the name is empty while the cluster has no users
   admin: false,
   vhosts: [],
-  overview: null, // a poll
+  // A poll. The alarms, nodes, routers and shards of all pages come from it, so they always agree.
+  overview: null,
+  wantsShards: false,
   live: null, // the LiveSamples of the overview
 };
 
@@ -14,7 +16,9 @@ export const session = {
 export async function startSession(scope, user) {
   const live = new LiveSamples();
   Object.assign(session, {user, admin: user.tags.includes('administrator'), vhosts: [], live});
-  session.overview = scope.poll('overview', 5, (data) => {
+  const url = () => `overview?members=true&shards=${session.wantsShards}`;
+  const seconds = (data) => (data?.shards?.some((shard) => shard.move) ? 2 : 5);
+  session.overview = scope.poll(url, seconds, (data) => {
     live.add({...data, ...data.queue_totals});
   });
   await scope.poll('vhosts?columns=name', 60, (vhosts) => {
