@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cli/commands/commands.h"
+#include "cli/connection/list_command.h"
 #include "cli/connection/listings.h"
 #include "cli/connection/session.h"
 #include "cli/messages/field_values.h"
@@ -112,33 +113,32 @@ class BindingDelete final : public BindingChange {
   }
 };
 
-class BindingList final : public SessionCommand {
+class BindingList final : public ListCommand {
+ public:
+  BindingList() : ListCommand({{"EXCHANGE"}, {"KEY"}, {"TO"}, {"ARGUMENTS"}}) {}
+
  protected:
   void declare_options(OptionTable& options) override {
     options.text(exchange_, {"exchange", 'e', "NAME", "list only bindings from this exchange"});
     options.text(queue_, {"queue", 'q', "NAME", "list only bindings to this queue"});
     options.offer("exchange", OptionTable::Names::kExchanges);
     options.offer("queue", OptionTable::Names::kQueues);
-    declare_json(options, "print a JSON array");
+    declare_listing(options);
   }
 
-  int run_with(Console& console, client::Connection& connection) override {
+  int collect(Console& console, client::Connection& connection) override {
     const auto bindings = list_bindings(connection, exchange_, queue_);
     if (!bindings) return report(console, "list the bindings", bindings.error());
-    if (json_) {
-      const std::string vhost = session_options_.home();
-      const auto describe = [&](const auto& binding) { return binding_json(vhost, binding); };
-      console.write(json_array(*bindings, describe) + "\n");
-      return kExitOk;
-    }
-    Table table({{"EXCHANGE"}, {"KEY"}, {"TO"}, {"ARGUMENTS"}});
     for (const v1::BindingDescription& binding : *bindings) {
-      table.add(
+      if (json_) {
+        objects_.push_back(binding_json(vhost_, binding));
+        continue;
+      }
+      add_row(
           {binding.exchange(), binding.routing_key(),
            binding.to_exchange().empty() ? binding.queue() : "exchange " + binding.to_exchange(),
            binding.arguments().empty() ? "" : json_of(binding.arguments())});
     }
-    console.write(table.text());
     return kExitOk;
   }
 

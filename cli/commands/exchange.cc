@@ -1,6 +1,7 @@
 #include <fmt/core.h>
 
 #include "cli/commands/commands.h"
+#include "cli/connection/list_command.h"
 #include "cli/connection/listings.h"
 #include "cli/connection/session.h"
 #include "cli/messages/field_values.h"
@@ -87,16 +88,27 @@ std::vector<v1::EffectiveSetting> alternate_of(const v1::ExchangeDescription& ex
   return {setting};
 }
 
-class ExchangeList final : public SessionCommand {
+class ExchangeList final : public ListCommand {
+ public:
+  ExchangeList()
+      : ListCommand({{"EXCHANGE"},
+                     {"TYPE"},
+                     {"BINDINGS", Table::Align::kRight},
+                     {"PUBLISH", Table::Align::kRight},
+                     {"UNROUTABLE", Table::Align::kRight},
+                     {"KIND"},
+                     {"ALTERNATE"},
+                     {"ARGUMENTS"}}) {}
+
  protected:
   void declare_options(OptionTable& options) override {
     options.flag(names_,
                  {"names", 0, "", "print only names, one per line, omitting the default exchange"});
-    declare_json(options, "print a JSON array");
+    declare_listing(options);
     options.exclusive("names", "json");
   }
 
-  int run_with(Console& console, client::Connection& connection) override {
+  int collect(Console& console, client::Connection& connection) override {
     const auto exchanges = list_all<v1::ExchangeDescription>(connection, each_exchange, OnlyName());
     if (!exchanges) return report(console, "list the exchanges", exchanges.error());
     if (names_) {
@@ -121,45 +133,30 @@ class ExchangeList final : public SessionCommand {
       });
     });
     if (!listed) return report(console, "list the rates and policies", listed.error());
-    if (json_) {
-      const std::string vhost = session_options_.home();
-      const auto describe = [&](const v1::ExchangeDescription& exchange) {
+    for (const v1::ExchangeDescription& exchange : *exchanges) {
+      if (json_) {
         const auto found = rates.find(exchange.name());
         JsonWriter json = extend_object(
-            exchange_json(vhost, exchange, found == rates.end() ? nullptr : &found->second));
+            exchange_json(vhost_, exchange, found == rates.end() ? nullptr : &found->second));
         json.key("effective").raw(json_array(alternate_of(exchange, policies), setting_json));
-        return json.end_object().take();
-      };
-      console.write(json_array(*exchanges, describe) + "\n");
-      return kExitOk;
-    }
-    Table table({{"EXCHANGE"},
-                 {"TYPE"},
-                 {"BINDINGS", Table::Align::kRight},
-                 {"PUBLISH", Table::Align::kRight},
-                 {"UNROUTABLE", Table::Align::kRight},
-                 {"KIND"},
-                 {"ALTERNATE"},
-                 {"ARGUMENTS"}});
-    for (const v1::ExchangeDescription& exchange : *exchanges) {
+        objects_.push_back(json.end_object().take());
+        continue;
+      }
       std::string kind = exchange.durable() ? "durable" : "transient";
       if (exchange.auto_delete()) kind += ", auto-delete";
       if (exchange.internal()) kind += ", internal";
       std::string alternate;
       for (const v1::EffectiveSetting& setting : alternate_of(exchange, policies))
         alternate = fmt::format("{} ({})", setting.value().string_value(), setting.origin());
-      table.add({exchange.name().empty() ? "(default)" : exchange.name(), exchange.type(),
-                 grouped(exchange.bindings()),
-                 human_rate(rates[exchange.name()].published().per_second()),
-                 human_rate(rates[exchange.name()].unroutable().per_second()), kind, alternate,
-                 exchange.arguments().empty() ? "" : json_of(exchange.arguments())});
+      add_row({exchange.name().empty() ? "(default)" : exchange.name(), exchange.type(),
+               grouped(exchange.bindings()),
+               human_rate(rates[exchange.name()].published().per_second()),
+               human_rate(rates[exchange.name()].unroutable().per_second()), kind, alternate,
+               exchange.arguments().empty() ? "" : json_of(exchange.arguments())},
+              /*is_built_in=*/exchange.name().empty() || exchange.name().starts_with("amq."));
     }
-    console.write(table.text());
     return kExitOk;
   }
-
- private:
-  bool names_ = false;
 };
 
 class ExchangeDelete final : public SessionCommand {
@@ -174,6 +171,7 @@ class ExchangeDelete final : public SessionCommand {
     const auto present = connection.admin().find_exchange(name_);
     if (!present && present.error().code == client::ErrorCode::kNotFound) {
       console.write(fmt::format("exchange {} does not exist\n", printable(name_)));
+      found_nothing_ = true;
       return kExitOk;
     }
     const auto status = connection.admin().delete_exchange(name_, if_unused_);

@@ -84,7 +84,6 @@ class Migrate final : public SessionCommand {
     options_.selection.vhosts = {vhosts_.begin(), vhosts_.end()};
     session_options_.vhost = "/";
     session_options_.password = login_.password;
-    if (session_options_.password_file == "-") session_options_.password_file.clear();
     if (login_.password.empty() && login_.user.empty()) {
       // A cluster without users accepts any login, and gets this user with the import.
       login_.user = api_->user;

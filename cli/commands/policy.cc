@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "cli/commands/commands.h"
+#include "cli/connection/list_command.h"
 #include "cli/connection/listings.h"
 #include "cli/connection/session.h"
 #include "cli/messages/field_values.h"
@@ -188,32 +189,34 @@ class PolicyDelete final : public SessionCommand {
   std::string name_;
 };
 
-class PolicyList final : public SessionCommand {
+class PolicyList final : public ListCommand {
+ public:
+  PolicyList()
+      : ListCommand({{"POLICY"},
+                     {"PATTERN"},
+                     {"APPLIES TO"},
+                     {"PRIORITY", Table::Align::kRight},
+                     {"INHERITS"},
+                     {"DEFINITION"}}) {}
+
  protected:
   void declare_options(OptionTable& options) override {
     options.flag(is_operator_, {"operator", 0, "", "list the operator policies"});
-    declare_json(options, "print a JSON array");
+    declare_listing(options);
   }
 
-  int run_with(Console& console, client::Connection& connection) override {
+  int collect(Console& console, client::Connection& connection) override {
     const auto policies = list_policies(connection, is_operator_);
     if (!policies) return report(console, "list the policies", policies.error());
-    if (json_) {
-      console.write(json_array(*policies, policy_json) + "\n");
-      return kExitOk;
-    }
-    Table table({{"POLICY"},
-                 {"PATTERN"},
-                 {"APPLIES TO"},
-                 {"PRIORITY", Table::Align::kRight},
-                 {"INHERITS"},
-                 {"DEFINITION"}});
     for (const v1::PolicyDefinition& policy : *policies) {
-      table.add({policy.name(), policy.pattern(), policy.apply_to(),
-                 std::to_string(policy.priority()), policy.no_inherit() ? "no" : "yes",
-                 json_of(policy.definition())});
+      if (json_) {
+        objects_.push_back(policy_json(policy));
+        continue;
+      }
+      add_row({policy.name(), policy.pattern(), policy.apply_to(),
+               std::to_string(policy.priority()), policy.no_inherit() ? "no" : "yes",
+               json_of(policy.definition())});
     }
-    console.write(table.text());
     return kExitOk;
   }
 

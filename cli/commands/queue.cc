@@ -6,6 +6,7 @@
 
 #include "cli/args/durability_option.h"
 #include "cli/commands/commands.h"
+#include "cli/connection/list_command.h"
 #include "cli/connection/listings.h"
 #include "cli/connection/session.h"
 #include "cli/messages/field_values.h"
@@ -162,20 +163,35 @@ class QueueDeclare final : public SessionCommand {
   bool transient_ = false;
 };
 
-class QueueList final : public SessionCommand {
+class QueueList final : public ListCommand {
+ public:
+  QueueList()
+      : ListCommand({{"QUEUE"},
+                     {"READY", Table::Align::kRight},
+                     {"UNACKED", Table::Align::kRight},
+                     {"DELAYED", Table::Align::kRight},
+                     {"LEAVING", Table::Align::kRight},
+                     {"CONSUMERS", Table::Align::kRight},
+                     {"BYTES", Table::Align::kRight},
+                     {"DISK", Table::Align::kRight},
+                     {"SHARD", Table::Align::kRight},
+                     {"NODE"},
+                     {"KIND"},
+                     {"POLICIES"}}) {}
+
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(prefix_,
                        {"PREFIX", "list only queues whose names start with PREFIX", false});
     options.flag(names_,
                  {"names", 0, "", "print only names, one per line, without querying the nodes"});
-    declare_json(options, "print a JSON array");
+    declare_listing(options);
   }
 
-  int run_with(Console& console, client::Connection& connection) override {
+  int collect(Console& console, client::Connection& connection) override {
     v1::Request request;
     request.mutable_list_queues()->set_names_only(names_);
-    std::vector<v1::QueueDescription> queues;
+    std::size_t count = 0;
     for (bool more = true; more;) {
       const auto reply = call(connection.admin(), request);
       if (!reply) return report(console, "list the queues", reply.error());
@@ -183,59 +199,35 @@ class QueueList final : public SessionCommand {
       more = page.more() && !page.queues().empty();
       if (more) request.mutable_list_queues()->set_after(page.queues().rbegin()->name());
       for (const v1::QueueDescription& queue : page.queues()) {
-        if (queue.name().starts_with(prefix_)) queues.push_back(queue);
+        if (queue.name().starts_with(prefix_)) add(console, queue);
       }
-      console.progress(counted(queues.size(), "queue"));
+      count += static_cast<std::size_t>(page.queues_size());
+      if (!names_) console.progress(counted(count, "queue"));
       if (console.stop_requested()) return kExitInterrupted;
     }
     console.end_progress();
-    print(console, queues);
     return kExitOk;
   }
 
  private:
-  void print(Console& console, const std::vector<v1::QueueDescription>& queues) const {
+  void add(Console& console, const v1::QueueDescription& queue) {
+    const auto count = [&](std::uint64_t number) {
+      return queue.available() ? grouped(number) : std::string("?");
+    };
     if (json_) {
-      const auto describe = [&](const v1::QueueDescription& queue) {
-        return names_ ? json_quoted(queue.name()) : queue_json(queue);
-      };
-      console.write(json_array(queues, describe) + "\n");
-      return;
+      objects_.push_back(names_ ? json_quoted(queue.name()) : queue_json(queue));
+    } else if (names_) {
+      console.write(name_line(queue.name()) + "\n");
+    } else {
+      add_row({queue.name(), count(queue.ready()), count(queue.unacked()), count(queue.delayed()),
+               count(queue.dead_lettering()), count(queue.consumers()),
+               queue.available() ? human_bytes(queue.bytes()) : "?",
+               queue.available() ? human_bytes(queue.disk_bytes()) : "?",
+               std::to_string(queue.shard()), queue.node(), kind_of(queue), policies_of(queue)});
     }
-    if (names_) {
-      for (const v1::QueueDescription& queue : queues) {
-        console.write(name_line(queue.name()) + "\n");
-      }
-      return;
-    }
-    constexpr auto kRight = Table::Align::kRight;
-    Table table({{"QUEUE"},
-                 {"READY", kRight},
-                 {"UNACKED", kRight},
-                 {"DELAYED", kRight},
-                 {"LEAVING", kRight},
-                 {"CONSUMERS", kRight},
-                 {"BYTES", kRight},
-                 {"DISK", kRight},
-                 {"SHARD", kRight},
-                 {"NODE"},
-                 {"KIND"},
-                 {"POLICIES"}});
-    for (const v1::QueueDescription& queue : queues) {
-      const auto count = [&](std::uint64_t number) {
-        return queue.available() ? grouped(number) : std::string("?");
-      };
-      table.add({queue.name(), count(queue.ready()), count(queue.unacked()), count(queue.delayed()),
-                 count(queue.dead_lettering()), count(queue.consumers()),
-                 queue.available() ? human_bytes(queue.bytes()) : "?",
-                 queue.available() ? human_bytes(queue.disk_bytes()) : "?",
-                 std::to_string(queue.shard()), queue.node(), kind_of(queue), policies_of(queue)});
-    }
-    console.write(table.text());
   }
 
   std::string prefix_;
-  bool names_ = false;
 };
 
 class QueueShow final : public SessionCommand {
@@ -325,6 +317,7 @@ class QueueDelete final : public SessionCommand {
       const auto present = describe_queue(connection, name);
       if (!present && present.error().code == client::ErrorCode::kNotFound) {
         console.write(fmt::format("queue {} does not exist\n", printable(name)));
+        found_nothing_ = true;
         continue;
       }
       const auto messages = connection.admin().delete_queue(name, settings_);
@@ -411,7 +404,7 @@ std::vector<CommandEntry> queue_commands() {
        "--names escapes unprintable bytes as \\xNN and a backslash as \\\\. Decode a name with "
        "`printf %b`.\n\n"
        "Examples:\n"
-       "  segue queue list\n"
+       "  segue queue list --all-vhosts\n"
        "  segue queue list bench- --names\n"
        "  segue queue list --json | jq 'map(.messages_ready) | add'\n",
        make_command<QueueList>},

@@ -26,6 +26,7 @@ using std::chrono::steady_clock;
 // error arrive first. The router's error is more useful, because it names the failed node.
 constexpr std::chrono::milliseconds kTimeoutMargin{2000};
 constexpr std::chrono::milliseconds kStallPollInterval{100};
+constexpr std::size_t kMaxSuggestedVhosts = 5;
 
 Result<std::string> checked_password(const std::string& source, std::string line) {
   const Status valid = check_password(line);
@@ -88,6 +89,26 @@ std::jthread print_stalls(Console& console, StallTracker& stalls) {
       for (const std::string& line : stalls.take(steady_clock::now())) console.note(line);
     }
   });
+}
+
+// Names the first few virtual hosts that the user may see, except `home`. Ignores errors.
+void suggest_vhosts(Console& console, client::Connection& connection, const std::string& home) {
+  const auto vhosts = list_all<v1::VhostDescription>(connection, each_vhost, OnlyName());
+  if (!vhosts) return;
+  std::vector<std::string> others;
+  for (const v1::VhostDescription& vhost : *vhosts) {
+    if (vhost.definition().name() != home) others.push_back(in_quotes(vhost.definition().name()));
+  }
+  if (others.empty()) return;
+  if (others.size() > kMaxSuggestedVhosts) {
+    others.resize(kMaxSuggestedVhosts);
+    others.emplace_back("...");
+  }
+  console.flush();
+  console.note(
+      fmt::format("segue: looked only in virtual host {}, not in {}\n"
+                  "  select another with --vhost NAME, or add --all-vhosts to a list command",
+                  in_quotes(home), fmt::join(others, ", ")));
 }
 
 }  // namespace
@@ -156,8 +177,10 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
                                                 int& exit_code) const {
   Result<Endpoint> endpoint = choose_endpoint(routers, system_lookup());
   if (endpoint && !password_file.empty()) {
-    Result<std::string> read = read_password(console, password_file);
+    Result<std::string> read =
+        password_from_input ? *password_from_input : read_password(console, password_file);
     if (read) {
+      if (password_file == "-") password_from_input = *read;
       endpoint->password = *std::move(read);
     } else {
       endpoint = read.status();
@@ -244,7 +267,14 @@ int SessionCommand::run(Console& console) {
   exit_code = run_with(console, *connection);
   // The command has finished, so stop printing "waiting: ..." notices before the connection closes.
   reporter.reset();
+  if (found_nothing_) suggest_vhosts(console, *connection, session_options_.home());
   return exit_code;
+}
+
+int SessionCommand::report(Console& console, const std::string& what,
+                           const client::Error& error) const {
+  if (error.reason == client::ErrorReason::kNoSuchObject) found_nothing_ = true;
+  return cli::report(console, what, error);
 }
 
 void SessionCommand::check_queue_node(client::Connection& connection) {

@@ -14,6 +14,8 @@ namespace segue::cli {
 /// The global options, and the settings of a connection that follow from them.
 struct SessionOptions : GlobalOptions {
   std::optional<std::string> password;  // set by a command, never by an option
+  /// Kept for further connections, because standard input can be read only once.
+  mutable std::optional<std::string> password_from_input;
 
   /// Returns the selected virtual host.
   std::string home() const;
@@ -68,9 +70,13 @@ class SessionCommand : public Command {
   virtual std::string queue() const { return {}; }
   /// Fetches the status of queue(), so that the user is told at once if the queue's node is down.
   void check_queue_node(client::Connection& connection);
+  /// Like the free function, but also sets `found_nothing_` if a queue or exchange is missing.
+  int report(Console& console, const std::string& what, const client::Error& error) const;
 
   SessionOptions session_options_;
   StallTracker stalls_;
+  /// Makes run() name the other virtual hosts at the end, in case the user meant one of them.
+  mutable bool found_nothing_ = false;
 };
 
 /// Base class of commands that can explain a cluster whose router has no catalog.
