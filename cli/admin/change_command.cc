@@ -57,9 +57,9 @@ void ChangeCommand::declare_move_options(OptionTable& options, std::string cance
 
 Status ChangeCommand::check(const OptionTable& /*options*/) {
   if (cancel_ && (wait_ || plan_ || rate_)) {
-    return usage_error("--cancel cannot be combined with --wait, --plan or --rate");
+    return usage_error("--cancel cannot be combined with --wait, --dry-run or --rate");
   }
-  if (plan_ && wait_) return usage_error("--plan changes nothing, so omit --wait");
+  if (plan_ && wait_) return usage_error("--dry-run changes nothing, so omit --wait");
   return Status::ok();
 }
 

@@ -20,7 +20,7 @@ constexpr const char* kBenchDescription =
     "  segue bench                  # publish 1 KiB messages for 10 s\n"
     "  segue bench --consumers 1    # publish, consume and acknowledge concurrently\n"
     "  segue bench --count 1000000 --consumers 1 --drain\n"
-    "  segue bench --rate 1000 --consumers 1 --seconds 30 --json\n";
+    "  segue bench --rate 1000 --consumers 1 --for 30s --json\n";
 
 class BenchCommand final : public Command {
  public:
@@ -49,11 +49,12 @@ class BenchCommand final : public Command {
     options.number(load_.rate, {"rate", 0, "N", "total messages per second (default: unlimited)"},
                    1, 10'000'000);
     options.duration(load_.duration,
-                     {"seconds", 0, "TIME", "how long to publish, e.g. 30s or 2m (default: 10s)"});
+                     {"for", 0, "TIME", "how long to publish, e.g. 30s or 2m (default: 10s)"});
+    options.alias("for", "seconds");
     options.number(load_.count,
                    {"count", 'n', "N", "publish N messages instead of running for a fixed time"}, 1,
                    UINT64_MAX);
-    options.exclusive("count", "seconds");
+    options.exclusive("count", "for");
     options.custom({"durability", 0, kDurabilityValue,
                     "sync, or a sync interval such as 50ms (default: the cluster setting)"},
                    [this](std::string_view value) {
@@ -73,8 +74,7 @@ class BenchCommand final : public Command {
     if (load_.drain && load_.consumers == 0) load_.consumers = 1;
     if (options.given("timeout")) load_.connection.request_timeout = session_.timeout;
     if (load_.duration.count() == 0) {
-      return usage_error(
-          "option --seconds: expected a positive duration, e.g. 500ms or 10s, got 0");
+      return usage_error("option --for: expected a positive duration, e.g. 500ms or 10s, got 0");
     }
     return Status::ok();
   }

@@ -30,7 +30,7 @@ constexpr const char* kBrowseDescription =
     "adds the \"position\" and the due time (\"due_ms\", in Unix milliseconds).\n\n"
     "Exits with 3 if no message matches, and with 1 if some messages are corrupt on disk.\n\n"
     "Examples:\n"
-    "  segue browse orders --max 10\n"
+    "  segue browse orders --count 10\n"
     "  segue browse reminders --delayed    # positions for `segue queue cancel-delayed`\n"
     "  segue browse orders-dlq --filter reason=rejected --filter header.tenant=acme\n"
     "  segue browse orders --ndjson | jq -r .properties.message_id\n";
@@ -58,7 +58,8 @@ class BrowseCommand final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(queue_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.number(max_, {"max", 'n', "N", "show at most N messages"}, 1, UINT64_MAX);
+    options.number(max_, {"count", 'n', "N", "show at most N messages"}, 1, UINT64_MAX);
+    options.alias("count", "max");
     options.number(after_, {"after", 0, "POSITION", "start after this position (default: 0)"}, 0,
                    UINT64_MAX);
     options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});

@@ -31,7 +31,8 @@ class ClusterApply final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(path_, {"FILE", "the cluster's YAML configuration"});
-    options.flag(plan_, {"plan", 0, "", "show the difference without changing anything"});
+    options.flag(plan_, {"dry-run", 0, "", "show the difference without changing anything"});
+    options.alias("dry-run", "plan");
     declare_move_options(options, "cancel all moves and drains; added nodes stay");
   }
 
@@ -95,7 +96,7 @@ CommandEntry cluster_apply_command() {
           "This command starts no processes and changes no other settings. Routers join and leave "
           "simply by starting and stopping.\n\n"
           "Examples:\n"
-          "  segue cluster apply cluster.yaml --plan\n"
+          "  segue cluster apply cluster.yaml --dry-run\n"
           "  segue cluster apply cluster.yaml --wait\n",
           make_command<ClusterApply>};
 }

@@ -21,7 +21,7 @@ constexpr const char* kImportDescription =
     "Reads the output of `segue export` from standard input, publishes the messages and waits for "
     "confirms. The destination queue must exist. Bodies, properties and headers are kept, but "
     "delays are not applied again. The original exchange and routing key are kept only with "
-    "--route. The queue's deduplication window applies as usual.\n\n"
+    "--original-exchange. The queue's deduplication window applies as usual.\n\n"
     "A corrupt or truncated file is imported up to the first bad block. Running the command "
     "again publishes every message again, so after a failure it prints the --skip value that "
     "resumes without a gap.\n\n"
@@ -40,7 +40,7 @@ class ImportCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
     if (route_ && options.argument_given("QUEUE")) {
-      return usage_error("--route and QUEUE are mutually exclusive");
+      return usage_error("--original-exchange and QUEUE are mutually exclusive");
     }
     if (queue_.empty() && options.argument_given("QUEUE")) {
       return usage_error("the queue's name is empty; omit QUEUE to use the exported queue's name");
@@ -53,8 +53,9 @@ class ImportCommand final : public SessionCommand {
     options.positional(
         queue_, {"QUEUE", "the destination queue (default: the exported queue's name)", false,
                  OptionTable::Names::kQueues});
-    options.flag(route_,
-                 {"route", 0, "", "publish with each message's original exchange and routing key"});
+    options.flag(route_, {"original-exchange", 0, "",
+                          "publish with each message's original exchange and routing key"});
+    options.alias("original-exchange", "route");
     options.number(skip_, {"skip", 0, "N", "skip the first N messages"}, 0, UINT64_MAX);
   }
   std::string timeout_help() const override { return "to connect (does not apply to confirms)"; }

@@ -114,6 +114,7 @@ class Migrate final : public SessionCommand {
                   "migrate only the queues that match, such as 'billing.*', where * stands for any "
                   "text; repeatable"});
     options.flag(check_, {"check", 0, "", "only list the backlogs, and what would differ"});
+    options.alias("check", "dry-run");
     options.flag(json_, {"json", 0, "", "print the result of --check as JSON"});
     options.flag(options_.follows,
                  {"follow", 'f', "",

@@ -31,7 +31,7 @@ constexpr const char* kMoveDescription =
     "Exits with 1 if a matching message could not be moved, and with 3 if no message matched.\n\n"
     "Examples:\n"
     "  segue move orders-dlq\n"
-    "  segue move orders-dlq --filter reason=rejected --max 100 --rate 20 --dry-run\n"
+    "  segue move orders-dlq --filter reason=rejected --count 100 --rate 20 --dry-run\n"
     "  segue move orders-dlq --to-exchange orders --copy\n"
     "  segue move old --to-queue new\n";
 
@@ -78,7 +78,8 @@ class MoveCommand final : public SessionCommand {
          "redrive to the first or last queue that dead-lettered the message (default: last)"},
         {"last", "first"});
     options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});
-    options.number(options_.max, {"max", 'n', "N", "move at most N messages"}, 1, UINT64_MAX);
+    options.number(options_.max, {"count", 'n', "N", "move at most N messages"}, 1, UINT64_MAX);
+    options.alias("count", "max");
     options.custom({"rate", 0, "N", "maximum messages per second, e.g. 50 or 50/s"},
                    [this](std::string_view value) {
                      if (value.ends_with("/s")) value.remove_suffix(2);

@@ -83,7 +83,7 @@ class PublishCommand final : public SessionCommand {
                  {"mandatory", 0, "",
                   "set the mandatory flag, and fail if a message is returned as unroutable"});
     options.custom(
-        {"header", 0, "NAME=VALUE",
+        {"header", 'H', "NAME=VALUE",
          "a header (repeatable); VALUE is an integer, true, false or a string; double quotes force "
          "a string"},
         [this](std::string_view value) { return add_header(header_.properties.headers, value); });

@@ -38,7 +38,7 @@ class RequestCommand final : public SessionCommand {
     options.text(message_.body, {"body", 'b', "TEXT", "the request body (default: empty)"});
     options.text(message_.header.properties.content_type,
                  {"content-type", 0, "TYPE", "the MIME type, e.g. text/plain"});
-    options.custom({"header", 0, "NAME=VALUE",
+    options.custom({"header", 'H', "NAME=VALUE",
                     "a header (repeatable); VALUE is an integer, true, false or a string; double "
                     "quotes force a string"},
                    [this](std::string_view value) {

@@ -81,7 +81,8 @@ class ShardGrow final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(count_text_, {"TOTAL", "the number of shards that the cluster will have"});
-    options.flag(plan_, {"plan", 0, "", "check the change without making it"});
+    options.flag(plan_, {"dry-run", 0, "", "check the change without making it"});
+    options.alias("dry-run", "plan");
     declare_json(options);
   }
 
@@ -100,13 +101,14 @@ class Rebalance final : public ChangeCommand {
 
   Status check(const OptionTable& options) override {
     if (plan_ + apply_ + cancel_ != 1)
-      return usage_error("specify one of --plan, --apply and --cancel");
+      return usage_error("specify one of --dry-run, --apply and --cancel");
     return ChangeCommand::check(options);
   }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.flag(plan_, {"plan", 0, "", "show the moves without starting them"});
+    options.flag(plan_, {"dry-run", 0, "", "show the moves without starting them"});
+    options.alias("dry-run", "plan");
     options.flag(apply_, {"apply", 0, "", "start the moves"});
     declare_move_options(options, "cancel all moves, except those that drain a node");
   }
@@ -163,7 +165,7 @@ CommandEntry rebalance_command() {
           "node that stores far more than the average. Nodes without free space are skipped. The "
           "moves continue if this command or any process is restarted.\n\n"
           "Examples:\n"
-          "  segue rebalance --plan\n"
+          "  segue rebalance --dry-run\n"
           "  segue rebalance --apply --wait\n",
           make_command<Rebalance>};
 }

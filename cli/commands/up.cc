@@ -444,7 +444,7 @@ class UpCommand final : public Command {
   static void report_idle_nodes(Console& console, const v1::ClusterStatusOk& status) {
     const std::vector<std::string> idle = nodes_without_shards(status);
     if (idle.empty()) return;
-    console.note(fmt::format("segue: note: {}{} no shards; see `segue rebalance --plan`",
+    console.note(fmt::format("segue: note: {}{} no shards; see `segue rebalance --dry-run`",
                              fmt::join(idle, ", "), idle.size() == 1 ? " holds" : " hold"));
   }
 

@@ -68,7 +68,7 @@ TEST_F(PlacementCommands, RefusalsGiveTheReasonAndChangeNothing) {
   expect({"node", "add", "n3", "nowhere"}, 64, "port");
   expect({"shard", "move", "6", "n1"}, 1, "no shard 6");
   expect({"shard", "move", "0"}, 64, "target");
-  expect({"rebalance"}, 64, "--plan");
+  expect({"rebalance"}, 64, "--dry-run");
   const TestCluster other({.nodes = 1, .shards = 5});
   expect({"cluster", "apply", other.config()}, 1, "describes node n1 at");
   expect({"cluster", "apply", cluster_.config()}, 0, "Nothing to do");

@@ -257,7 +257,7 @@ TEST_F(SegueTool, CompletesPositionalArguments) {
   for (const char* line :
        {"segments o", "gc run o", "gc status o", "gc pause --json o", "gc resume o", "consume o",
         "get o", "queue show --timeout 1s o", "queue show --timeout = 1s o", "queue delete x o",
-        "binding create amq.topic o", "binding create -k key amq.topic o"}) {
+        "binding create amq.topic o", "binding create -k key amq.topic o", "browse --max 1 o"}) {
     EXPECT_EQ(complete(line), "1|only") << line;
   }
   EXPECT_EQ(complete("binding create amq.to"), "1|amq.topic");
@@ -398,9 +398,9 @@ TEST_F(SegueTool, RefusesAnEmptyNameAndAZeroDuration) {
   const CommandResult unnamed = run({"queue", "declare", ""});
   EXPECT_EQ(unnamed.code, 64);
   EXPECT_NE(unnamed.err.find("omit NAME"), std::string::npos) << unnamed.err;
-  const CommandResult nothing = run({"bench", "--seconds", "0"});
+  const CommandResult nothing = run({"bench", "--for", "0"});
   EXPECT_EQ(nothing.code, 64);
-  EXPECT_NE(nothing.err.find("--seconds"), std::string::npos) << nothing.err;
+  EXPECT_NE(nothing.err.find("--for"), std::string::npos) << nothing.err;
 }
 
 TEST_F(SegueTool, ShowsTheStatusOfOneMember) {
