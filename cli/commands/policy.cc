@@ -108,6 +108,11 @@ class PolicySet final : public SessionCommand {
     policy_.set_priority(priority_);
     policy_.set_no_inherit(!inherit_);
     policy_.set_is_operator(is_operator_);
+    for (const auto& [key, value] : definition_) {
+      const auto why = is_policy_key(key, is_operator_) ? why_ineffective(policy_, key) : "";
+      if (!why.empty())
+        console.note(fmt::format("segue: warning: the key '{}' has no effect: {}", key, why));
+    }
     if (dry_run_) return preview(console, connection);
     const auto before = list_policies(connection, is_operator_, policy_.name());
     if (!before)
@@ -136,10 +141,16 @@ class PolicySet final : public SessionCommand {
     Table table({{"QUEUE"}, {"CHANGES"}});
     for (const PolicyPreview::Change& change : result.changes)
       table.add({change.queue, fmt::to_string(fmt::join(change.settings, ", "))});
-    console.write(json_ ? result.json() + "\n"
-                        : fmt::format("{}The policy would apply to {} and change {}.\n",
-                                      table.empty() ? "" : table.text(),
-                                      counted(result.matched, "queue"), grouped(result.changed)));
+    for (const PolicyPreview::Override& kept : result.overrides)
+      table.add({kept.queue, "none: policy " + in_quotes(kept.policy) + " takes precedence"});
+    std::string text = fmt::format("{}The policy would apply to {} and change {}.\n",
+                                   table.empty() ? "" : table.text(),
+                                   counted(result.matched, "queue"), grouped(result.changed));
+    if (result.overridden > 0) {
+      text += fmt::format("{} would keep another policy; raise --priority to override it.\n",
+                          counted(result.overridden, "matching queue"));
+    }
+    console.write(json_ ? result.json() + "\n" : text);
     return result.complete
                ? kExitOk
                : fail(console, "the patterns are too slow to try on all queues; simplify them",

@@ -224,6 +224,15 @@ bool is_policy_key(std::string_view key, bool is_operator) {
   return rule_for_key(key) != nullptr && key != kMaxPartitionsKey.name;
 }
 
+std::string_view why_ineffective(const v1::PolicyDefinition& policy, std::string_view key) {
+  if (std::ranges::count(kMirroringKeys, key) > 0)
+    return "the cluster's replication.factor sets the number of copies of every queue";
+  if (std::ranges::count(kStorageHints, key, &QueueArgument::name) > 0)
+    return "it only tunes RabbitMQ's storage";
+  if (policy.apply_to() == "exchanges") return key == kAlternateExchange ? "" : "it is for queues";
+  return key == kAlternateExchange && policy.apply_to() != "all" ? "it is for exchanges" : "";
+}
+
 bool sets_partitions(const v1::PolicyDefinition& policy) {
   return policy.definition().contains(std::string(kPartitions.name.substr(kArgumentPrefix.size())));
 }

@@ -15,6 +15,8 @@ namespace segue {
 /// prefix, and for RabbitMQ's storage hints. An operator policy has fewer keys, and also
 /// max-partitions.
 bool is_policy_key(std::string_view key, bool is_operator);
+/// Returns why `key` has no effect in `policy`, or "" if it can have one. Requires a valid key.
+std::string_view why_ineffective(const v1::PolicyDefinition& policy, std::string_view key);
 /// Returns true if the policy has the key `partitions`.
 bool sets_partitions(const v1::PolicyDefinition& policy);
 /// Validates a policy, failing with PRECONDITION_FAILED. See is_policy_key() for the valid keys.

@@ -1,5 +1,6 @@
 """The advice that `segue` adds to an error."""
 
+import re
 import subprocess
 
 import pytest
@@ -72,3 +73,27 @@ def test_a_tab_in_yaml_is_named(no_cluster, tmp_path, text):
 def test_up_refuses_more_nodes_than_its_cluster_has_shards(no_cluster, tmp_path):
     errors = failure(no_cluster, "up", "--nodes", 33, "--data-dir", tmp_path / "data")
     assert "option --nodes" in errors and "1 to 32" in errors
+
+
+def test_policy_keys_without_an_effect_get_a_warning(cluster):
+    def warned(*arguments):
+        process = cluster.spawn("policy", "set", "p", "--pattern", ".", *arguments, stderr=subprocess.PIPE)
+        errors = process.communicate(timeout=TIMEOUT)[1]
+        assert process.returncode == 0, errors
+        return re.findall(r"warning: the key '(.*)' has no effect", errors)
+
+    keys = ("max-length=1", "alternate-exchange=lost")
+    assert warned(*keys, "ha-mode=all", "queue-mode=lazy") == ["ha-mode", "queue-mode"]
+    assert warned(*keys, "--apply-to", "queues") == ["alternate-exchange"]
+    assert warned(*keys, "--apply-to", "exchanges", "--dry-run") == ["max-length"]
+
+
+def test_the_dry_run_of_a_policy_names_the_queues_that_keep_a_higher_one(cluster):
+    for queue in "kept", "changed", "other":
+        cluster.segue("queue", "declare", queue)
+    cluster.segue("policy", "set", "high", "--pattern", "kept|other", "--priority", 5, "max-length=1")
+    preview = ("policy", "set", "low", "--pattern", "kept|changed", "max-length=2", "--dry-run")
+    output = cluster.segue(*preview)
+    assert re.search(r"^kept +none: policy 'high' takes precedence$", output, re.MULTILINE)
+    assert "1 matching queue would keep another policy" in output and "\nother" not in output
+    assert "would keep" not in cluster.segue(*preview, "--priority", 6)
