@@ -45,7 +45,8 @@ constexpr std::array kIgnoredArguments = {
 constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
                                   "rabbit_password_hashing_sha512",
                                   "segue_password_hashing_argon2id"};
-/// Global parameters that only describe the exporting cluster. Nearly every export has one.
+/// Global parameters that only describe the exporting cluster. Nearly every export has one, so
+/// they are ignored without a note.
 constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal_cluster_id",
                                        "imported_definition_hash_value"};
 constexpr std::array kRoleTags = {kAdministratorTag, kManagementTag, kPolicymakerTag,
@@ -229,9 +230,8 @@ class RabbitReader {
   Status global_parameter(const JsonValue& item, const std::string& path) {
     Members members(item, path);
     const std::string name = members.text("name");
-    const bool label = contains(kClusterLabels, name);
-    note(!label, fmt::format("global parameter '{}'", printable(name)),
-         label ? "only describes the RabbitMQ cluster and is ignored" : "not supported by Segue");
+    if (!contains(kClusterLabels, name))
+      note(true, fmt::format("global parameter '{}'", printable(name)), "not supported by Segue");
     return members.status();
   }
   Status take_limits(const std::string& vhost, const JsonValue& limits, const std::string& path) {

@@ -171,3 +171,10 @@ def test_the_export_of_one_virtual_host_keeps_its_limits(cluster):
     cluster.api("PUT", "vhosts/v")
     cluster.api("POST", "definitions/v", document)
     assert cluster.get("vhost-limits/v")[0]["value"] == limits and cluster.get("queues/v/q")
+
+
+def test_the_internal_parameters_of_rabbitmq_get_no_note(cluster):
+    document = {"queues": [], "global_parameters": [
+        {"name": name, "value": []} for name in ("cluster_tags", "internal_cluster_id", "mqtt_default_vhosts")]}
+    report = json.loads(cluster.segue("definitions", "import", "--json", stdin=json.dumps(document), code=1))
+    assert [note["object"] for note in report["notes"]] == ["global parameter 'mqtt_default_vhosts'"]
