@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <tuple>
 
 #include "common/monitoring/cluster_health.h"
 #include "common/text/enum_text.h"
@@ -13,9 +12,10 @@ namespace segue::router {
 
 namespace {
 
-void add_event(std::vector<v1::ClusterEvent>& events, v1::ClusterEvent::Kind kind,
-               std::string text) {
+void add_event(std::vector<v1::ClusterEvent>& events, v1::ClusterEvent::Kind kind, std::string text,
+               const std::vector<std::uint32_t>& shards = {}) {
   events.emplace_back().set_kind(kind);
+  events.back().mutable_shards()->Add(shards.begin(), shards.end());
   events.back().set_text(std::move(text));
 }
 
@@ -61,13 +61,16 @@ void ClusterEvents::compare_alarms(const v1::ClusterStatusOk& status, bool is_re
 
 void ClusterEvents::compare_shards(const v1::ClusterStatusOk& status,
                                    std::vector<v1::ClusterEvent>& events) {
-  std::map<std::tuple<std::string, std::string, bool>, std::vector<std::uint32_t>> changes;
+  std::map<std::pair<v1::ClusterEvent::Kind, std::string>, std::vector<std::uint32_t>> changes;
   std::map<std::string, std::vector<std::uint32_t>> replica_changes;  // by the start of the text
   shards_.resize(static_cast<std::size_t>(status.shards_size()));
   for (const v1::ShardDescription& shard : status.shards()) {
     if (shard.node().empty()) continue;
     Shard& now = shards_[shard.shard()];
-    const Shard before = std::exchange(now, {shard.node(), home_of(shard), {}});
+    const std::uint64_t epoch = shard.placement().epoch();
+    // Only the new leader knows how it took over, so wait until it serves the shard.
+    if (!now.leader.empty() && now.epoch != epoch && !shard.available()) continue;
+    const Shard before = std::exchange(now, {shard.node(), epoch, home_of(shard), {}});
     for (const auto& replica : newest_replica_set(shard).replicas()) {
       now.replicas.insert(replica.node());
       if (!before.replicas.empty() && !before.replicas.contains(replica.node()))
@@ -77,24 +80,24 @@ void ClusterEvents::compare_shards(const v1::ClusterStatusOk& status,
       if (!now.replicas.empty() && !now.replicas.contains(node))
         replica_changes[node + " gave up its replica"].push_back(shard.shard());
     }
-    if (before.leader.empty() || before.leader == shard.node()) continue;
+    if (before.leader.empty()) continue;
+    const bool was_elected = shard.elected_epoch() > before.epoch;
     const bool was_moved = !has_replicas(shard) || before.home != home_of(shard) ||
                            shard.placement().move().target() == shard.node();
-    changes[{before.leader, shard.node(), was_moved}].push_back(shard.shard());
+    const auto kind = was_elected ? v1::ClusterEvent::KIND_FAILOVER : v1::ClusterEvent::KIND_MOVE;
+    if (before.leader != shard.node()) {
+      const char* const verb = was_elected ? "failed over" : was_moved ? "moved" : "changed leader";
+      changes[{kind, fmt::format("{} from {} to {}", verb, before.leader, shard.node())}].push_back(
+          shard.shard());
+    } else if (was_elected &&
+               !before.replicas.empty()) {  // otherwise, replication has just started
+      changes[{kind, fmt::format("elected {} again", shard.node())}].push_back(shard.shard());
+    }
   }
   for (const auto& [change, shards] : replica_changes)
-    add_event(events, v1::ClusterEvent::KIND_MOVE, change + " of " + shards_text(shards));
-  for (const auto& [change, shards] : changes) {
-    const auto& [from, to, was_moved] = change;
-    const v1::NodeDescription* const previous = find_node(status, from);
-    const bool has_failed = !was_moved && (previous == nullptr || !previous->connected());
-    add_event(events, has_failed ? v1::ClusterEvent::KIND_FAILOVER : v1::ClusterEvent::KIND_MOVE,
-              fmt::format("{} {} from {} to {}", shards_text(shards),
-                          has_failed  ? "failed over"
-                          : was_moved ? "moved"
-                                      : "changed leader",
-                          from, to));
-  }
+    add_event(events, v1::ClusterEvent::KIND_MOVE, change + " of " + shards_text(shards), shards);
+  for (const auto& [change, shards] : changes)
+    add_event(events, change.first, shards_text(shards) + " " + change.second, shards);
 }
 
 }  // namespace segue::router

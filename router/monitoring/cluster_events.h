@@ -22,6 +22,7 @@ class ClusterEvents {
  private:
   struct Shard {
     std::string leader;
+    std::uint64_t epoch = 0;
     std::string home;
     std::set<std::string> replicas;  // their nodes
   };

@@ -155,6 +155,8 @@ void ShardLeaders::on_node_state(const Node& node) {
     const ShardId shard(static_cast<std::uint16_t>(announced.shard()));
     notices[shard] = announced;
     if (announced.leads()) raise(shard, node.id, announced.epoch());
+    if (announced.elected())
+      elected_epochs_[shard] = std::max(elected_epoch(shard), announced.epoch());
   }
 }
 

@@ -32,6 +32,10 @@ class ShardLeaders {
   ShardLeader of(ShardId shard) const {
     return leadership(shard).leader(catalog_.placement(shard));
   }
+  /// Returns the latest epoch whose leader has announced that it was elected, or 0.
+  std::uint64_t elected_epoch(ShardId shard) const {
+    return elected_epochs_.contains(shard) ? elected_epochs_.at(shard) : 0;
+  }
   /// Returns true if another node can take the shard over without the help of its leader.
   bool can_fail_over(ShardId shard) const;
   /// Returns true if the shard's leader is connected and has not reported that it cannot serve.
@@ -56,6 +60,7 @@ class ShardLeaders {
   const CatalogState& catalog_;
   NodeTable& nodes_;
   std::map<ShardId, std::unique_ptr<Replicated>> replicated_;
+  std::map<ShardId, std::uint64_t> elected_epochs_;
   std::map<std::string, std::map<ShardId, v1::ShardNotice>> notices_;  // by node id
 };
 

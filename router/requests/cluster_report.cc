@@ -214,6 +214,7 @@ void ClusterReport::add_shards(v1::ClusterStatusOk& status) const {
     description.set_node(leader.node);
     description.mutable_placement()->set_node(leader.node);
     description.mutable_placement()->set_epoch(leader.epoch);
+    description.set_elected_epoch(leaders_.elected_epoch(shard));
     description.set_available(leaders_.is_available(shard));
     description.set_problem(leaders_.problem(shard));
     description.set_queues(number < queues.size() ? queues[number] : 0);

@@ -82,6 +82,7 @@ void Replica::follow_record() {
     context_.node.log.warn("shard_claimed", {{"shard", shard_}, {"epoch", current->epoch()}});
   }
   led_epoch_ = current->epoch();
+  elected_ = !handed_over;
   end_election();
   become(Role::kLeader);
   follower_->set_complete();
@@ -519,6 +520,7 @@ std::optional<v1::ShardNotice> Replica::notice() const {
   announced.set_shard(shard_.value);
   announced.set_epoch(leader_ ? leader_->epoch() : record()->epoch());
   announced.set_leads(leader_.has_value());
+  announced.set_elected(leader_ && elected_);
   announced.set_problem(problem());
   if (!leader_ && announced.problem().empty()) return std::nullopt;
   return announced;

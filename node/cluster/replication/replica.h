@@ -108,6 +108,7 @@ class Replica {
   std::uint64_t seen_version_ = 0;
   std::uint64_t seen_epoch_ = 0;
   std::uint64_t led_epoch_ = 0;
+  bool elected_ = false;  // led_epoch_ began with an election, not with a handover
   TimePoint heard_at_;
   bool leader_restarted_ = false;  // if true, an election starts without the failure timeout
   std::uint64_t claim_token_ = 0;  // the token of this node's last claim to the leadership
