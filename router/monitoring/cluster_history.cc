@@ -162,8 +162,10 @@ void ClusterHistory::read(const RequestContext& context, const v1::ReadHistory& 
     return context.fail(Code::kPreconditionFailed, "",
                         "the period must be between 1 second and 24 hours");
   if (const std::string& queue = request.subject().queue(); !queue.empty()) {
-    if (catalog_.state().find_queue(context.vhost(), queue) == nullptr)
-      return context.fail(no_such_object("queue", queue), queue);
+    const v1::QueueDefinition* const found = catalog_.state().find_queue(context.vhost(), queue);
+    if (found == nullptr) return context.fail(no_such_object("queue", queue), queue);
+    wanted.add_shards(found->shard());
+    for (const v1::Partition& partition : found->partitions()) wanted.add_shards(partition.shard());
     wanted.mutable_subject()->set_queue(queue);
     wanted.mutable_subject()->set_vhost(context.vhost());
   } else if (const std::string& node = request.subject().node(); !node.empty()) {

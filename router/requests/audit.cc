@@ -202,7 +202,8 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
       is_logged,
       is_logged ? std::string(audited_text(change_summary(request, operation->name(), *changed)))
                 : "",
-      Rights(catalog.users(), session.principal()).has_role(kAdministratorTag)});
+      Rights(catalog.users(), session.principal()).has_role(kAdministratorTag),
+      std::string(audited_text(name))});
 }
 
 void AuditRecord::write(AuditLog& log, const Session* session, const v1::Error& error) const {
@@ -225,8 +226,9 @@ v1::ClusterEvent AuditRecord::event() const {
   event.set_user(user.name);
   event.set_token_subject(user.subject());
   event.set_by_administrator(by_administrator);
-  if (action.starts_with("queue_") || action.starts_with("exchange_") ||
-      action.ends_with("_policy") || action == "change_position")
+  const bool is_about_queue = action.starts_with("queue_") || action == "change_position";
+  if (is_about_queue && name.size() <= kMaxNameBytes) event.set_queue(name);
+  if (is_about_queue || action.starts_with("exchange_") || action.ends_with("_policy"))
     event.set_vhost(vhost);
   return event;
 }

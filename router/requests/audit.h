@@ -24,6 +24,7 @@ struct AuditRecord {
   bool is_event = false;
   std::string summary;  // the text for the event log, if `is_event` is true
   bool by_administrator = false;
+  std::string name;  // of the queue, exchange or other object
 
   static std::shared_ptr<const AuditRecord> of(const Session& session, const v1::Request& request,
                                                const CatalogState& catalog);

@@ -91,6 +91,18 @@ bool has_valid_rings(const v1::StoredHistory::Series& series) {
       });
 }
 
+/// Returns false if the request is for a queue, and the event is about other objects or shards.
+bool concerns(const v1::ClusterEvent& event, const v1::ReadHistory& request) {
+  const v1::HistorySubject& subject = request.subject();
+  if (subject.queue().empty()) return true;
+  if (event.kind() == v1::ClusterEvent::KIND_CHANGE)
+    return event.queue() == subject.queue() && event.vhost() == subject.vhost();
+  // The shards of an event are in ascending order.
+  return event.shards().empty() || std::ranges::any_of(request.shards(), [&](std::uint32_t shard) {
+           return std::binary_search(event.shards().begin(), event.shards().end(), shard);
+         });
+}
+
 }  // namespace
 
 HistoryStore::HistoryStore(std::uint64_t queue_bytes)
@@ -144,11 +156,15 @@ v1::HistoryOk HistoryStore::read(const v1::ReadHistory& request, std::int64_t no
   v1::HistoryOk history;
   const std::int64_t period_ms = std::int64_t{request.seconds()} * 1000;
   for (const auto& events : events_) {
-    const std::size_t count =
-        std::min(events.size(), request.only_events() ? kMaxEvents : kChartedEvents);
-    for (std::size_t i = events.size() - count; i < events.size(); ++i) {
-      if (events[i].time_ms() >= now_ms - period_ms) *history.add_events() = events[i];
+    std::vector<const v1::ClusterEvent*> found;
+    for (const v1::ClusterEvent& event : events) {
+      if (event.time_ms() >= now_ms - period_ms && concerns(event, request))
+        found.push_back(&event);
     }
+    const std::size_t count =
+        std::min(found.size(), request.only_events() ? kMaxEvents : kChartedEvents);
+    for (std::size_t i = found.size() - count; i < found.size(); ++i)
+      *history.add_events() = *found[i];
   }
   std::size_t level = 0;
   while (level + 1 < kResolutions.size() &&
