@@ -2,6 +2,7 @@
 
 #include "common/api/object_json.h"
 #include "common/definitions/definitions_members.h"
+#include "common/json/field_json.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 
@@ -107,8 +108,14 @@ Reply list_bindings(Call& call) {
   }
   return list(call, [&](const AddRow& add) {
     const auto add_one = [&](const Binding& binding) {
-      return add(binding.queue() + binding.to_exchange(),
-                 binding_json(call.session.vhost(), binding));
+      // The name filter skips the end that the path names, because it would match every binding.
+      std::string text = call.has("queue") || call.has("destination")
+                             ? binding.exchange()
+                             : binding.queue() + binding.to_exchange();
+      text += " " + binding.routing_key();
+      for (const auto& [name, value] : binding.arguments())
+        text += " " + name + "=" + json_of(value);
+      return add(text, binding_json(call.session.vhost(), binding));
     };
     return in_each_vhost(call, [&] { return each_binding_in_path(call, add_one); });
   });

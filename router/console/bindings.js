@@ -45,6 +45,7 @@ export function bindingsCard(scope, title, url, fixed) {
     url,
     seconds: () => 60,
     noun: 'bindings',
+    search: true,
     hint: 'A binding routes messages from an exchange to a queue or another exchange.',
     key: (binding) => [address(binding), binding.properties_key],
     columns: () => [

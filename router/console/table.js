@@ -42,7 +42,7 @@ export const vhostColumn = (cell = (row) => row.vhost, sort) =>
  *   columns     a function that returns the columns
  *   key         see table()
  *   main        whether this is the page's main list, whose state is kept in the address
- *   search      whether to offer a search by name
+ *   search      whether to offer a search; only a main list has it with a single page
  *   byVhost     whether to offer a choice of virtual host
  */
 export function list(scope, options) {
@@ -138,8 +138,9 @@ export function list(scope, options) {
                       : empty(`No ${noun}`, options.hint);
   }
 
+  const isLong = () => main || 'name' in state || poll.data?.total_count > pageSize;
   return () => [
-    (search || byVhost) && toolbar(),
+    (byVhost || search && isLong()) && toolbar(),
     h('div.results', {'aria-busy': poll.outdated}, loaded(poll, body)),
   ];
 }
