@@ -34,13 +34,20 @@ const address = (kind, vhost, name) => kind.url + path`/${vhost}/${name}`;
 
 async function previewPolicy(url, settings) {
   if (!settings.pattern || !Object.keys(settings.definition).length) return null;
-  const {matched, changed, complete, queues} = await put(`${url}?dry_run=true`, settings);
+  const {matched, changed, overridden, complete, queues, overridden_queues: kept} =
+    await put(`${url}?dry_run=true`, settings);
+  const rest = (total, {length}) =>
+    total > length && h('li.muted', `and ${count(total - length)} more`);
   return [
     h('strong', `It would apply to ${complete ? '' : 'at least '}${plural(matched, 'queue')}, ` +
       `and change ${count(changed)}.`),
     h('ul', queues.map(({name, changes}) =>
       h('li', name, ' ', h('span.chips', changes.map((change) => h('code', change))))),
-    changed > queues.length && h('li.muted', `and ${count(changed - queues.length)} more`)),
+    rest(changed, queues)),
+    overridden > 0 && h('strong', `Another policy takes precedence in ${
+      plural(overridden, 'matching queue')}.`),
+    h('ul', kept.map(({name, policy}) => h('li', `${name} keeps policy `, h('code', policy))),
+      rest(overridden, kept)),
   ];
 }
 
