@@ -20,6 +20,7 @@ const PATHS = {
   dark: 'M16.5 12A7 7 0 1 1 8 3.5a6.2 6.2 0 0 0 8.5 8.5z',
   light: `${circle(10, 10, 3)}M10 2v2M10 16v2M2 10h2M16 10h2M4.5 4.5l1 1M14.5 14.5l1 1` +
     'M4.5 15.5l1-1M14.5 5.5l1-1',
+  menu: 'M3 5h14M3 10h14M3 15h14',
   leave: 'M8 3H4v14h4M8 10h9M14 7l3 3-3 3',
   warning: 'M10 3l8 14H2zM10 8.5v3.5M10 14.5v.1',
   lock: 'M4.5 9h11v8h-11zM7 9V6a3 3 0 0 1 6 0v3',

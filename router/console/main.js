@@ -44,6 +44,7 @@ const MAX_ALARMS = 3; // on pages other than the overview
 const sessionScope = new Scope(redraw);
 const pageScope = new Scope(redraw);
 let view;
+let menuOpen = false; // on a narrow screen
 
 function redraw() {
   if (view) render(document.getElementById('app'), view());
@@ -139,16 +140,24 @@ function warnings(limit) {
   ];
 }
 
+function toggleMenu() {
+  menuOpen = !menuOpen;
+  redraw();
+}
+
 function sidebar(current) {
   const {name} = session.user;
-  return h('aside.sidebar',
+  return h('aside.sidebar', {class: menuOpen && 'open'},
     h('div.brand', h('img', {src: 'logo.svg', alt: ''}),
       h('div', h('strong', 'Segue'), h('small.muted', session.overview.data?.cluster_name))),
-    h('nav', {'aria-label': 'Pages'}, SECTIONS.map((section) => [
-      section.group && h('span.group', section.group),
-      h('a', {href: `#/${section.id}`, 'aria-current': section === current && 'page'},
-        icon(section.id), section.title),
-    ])),
+    h('button.menu', {type: 'button', 'aria-expanded': String(menuOpen), onclick: toggleMenu},
+      icon('menu'), 'Menu'),
+    h('nav', {'aria-label': 'Pages', onclick: menuOpen ? toggleMenu : null},
+      SECTIONS.map((section) => [
+        section.group && h('span.group', section.group),
+        h('a', {href: `#/${section.id}`, 'aria-current': section === current && 'page'},
+          icon(section.id), section.title),
+      ])),
     h('footer',
       button([icon(otherTheme()), `Use ${otherTheme()} theme`], toggleTheme),
       name && session.user.is_internal_user &&
