@@ -8,6 +8,7 @@
 
 #include "common/monitoring/cluster_health.h"
 #include "common/protocol/error_cause.h"
+#include "common/protocol/listing.h"
 #include "router/audit/audit_log.h"
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"
@@ -74,7 +75,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         shares{config.find_router(router_id)->memory_limit},
         request_pool(shares.request_bytes()),
         incarnation(random.next_u64()),
-        sessions(random.next_u64() << 24),
+        sessions(random.next_u64() << kSessionNumberBits),
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
         // reply before its own timeout expires.
         catalog(time, config.timeouts.request / 2, shares.hash_ring_bytes()),

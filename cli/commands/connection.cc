@@ -25,15 +25,15 @@ namespace segue::cli {
 namespace {
 
 std::string connection_id(const v1::SessionDescription& session) {
-  return fmt::format("{}/{}", session.router(), session.id());
+  return segue::connection_id(session.router(), session.id());
 }
 
 std::string or_dash(const std::string& text) {
   return text.empty() ? "-" : text;
 }
 
-/// Returns the session id in a connection's id, which may start with its router.
-Result<std::uint64_t> session_of(const std::string& id) {
+/// Returns the number in a connection's id, which may start with its router.
+Result<std::uint64_t> number_of(const std::string& id) {
   const std::size_t slash = id.rfind('/');
   auto session = parse_number(id.substr(slash + 1), 1, std::numeric_limits<std::uint64_t>::max());
   if (slash != 0 && session) return session;
@@ -83,6 +83,22 @@ class ClientsCommand : public SessionCommand {
       console.note(fmt::format("segue: router {} did not answer, so its clients are missing",
                                printable(router)));
     return missing.empty() ? kExitOk : kExitRefused;
+  }
+  /// Sets `session` to the session id of the connection `id`, or reports why it cannot.
+  int resolve(Console& console, client::Connection& connection, const std::string& id,
+              std::uint64_t& session) {
+    const auto find = [&](RequestSender& sender) -> Status {
+      SEGUE_ASSIGN_OR_RETURN(found, find_session(sender, id, *number_of(id)));
+      session = found;
+      return {};
+    };
+    const int code = list(console, connection, "find connection " + id, find, [] { return ""; });
+    return session != 0 ? kExitOk : code != kExitOk ? code : no_connection(console, id);
+  }
+  static int no_connection(Console& console, const std::string& id) {
+    return fail(console,
+                fmt::format("there is no connection {}; it may have closed", printable(id)),
+                kExitRefused);
   }
   static bool is_own(client::Connection& connection, std::uint64_t session) {
     const auto server = connection.server();
@@ -136,16 +152,17 @@ class ConnectionList final : public ClientsCommand {
 
 class ConnectionShow final : public ClientsCommand {
  public:
-  Status check(const OptionTable& /*options*/) override { return session_of(id_).status(); }
+  Status check(const OptionTable& /*options*/) override { return number_of(id_).status(); }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(id_, {"ID", "the connection's name, such as 17, or r1/17 with its router"});
+    options.positional(id_, {"ID", "the connection's id, such as r1/17, or its session id"});
     declare_json(options);
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const std::uint64_t id = *session_of(id_);
+    std::uint64_t id = 0;
+    if (const int code = resolve(console, connection, id_, id); code != kExitOk) return code;
     const auto fetch = [&](RequestSender& sender) {
       v1::ListSessions filter;
       filter.add_ids(id);
@@ -168,15 +185,13 @@ class ConnectionShow final : public ClientsCommand {
     const int code = list(console, connection, "show connection " + id_, fetch, [&] {
       return session_.id() != id ? "" : json_ ? as_json() : as_text();
     });
-    if (code != kExitOk || session_.id() == id) return code;
-    return fail(console,
-                fmt::format("there is no connection {}; it may have closed", printable(id_)),
-                kExitRefused);
+    return code != kExitOk || session_.id() == id ? code : no_connection(console, id_);
   }
 
  private:
   std::string as_text() const {
     Table table({{"connection"}, {connection_id(session_)}});
+    table.add({"session id", std::to_string(session_.id())});
     table.add({"client", client_text(session_)});
     table.add({"virtual host", session_.vhost()});
     table.add({"protocol", session_.protocol() + ", " + counted(session_.channels(), "channel")});
@@ -213,26 +228,27 @@ class ConnectionShow final : public ClientsCommand {
 
 class ConnectionClose final : public ClientsCommand {
  public:
-  Status check(const OptionTable& /*options*/) override { return session_of(id_).status(); }
+  Status check(const OptionTable& /*options*/) override { return number_of(id_).status(); }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(id_, {"ID", "the connection's name, such as 17, or r1/17 with its router"});
+    options.positional(id_, {"ID", "the connection's id, such as r1/17, or its session id"});
     options.text(reason_, {"reason", 0, "TEXT", "an explanation for the client, up to 200 bytes"});
     declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
+    std::uint64_t id = 0;
+    if (const int code = resolve(console, connection, id_, id); code != kExitOk) return code;
     v1::Request request;
-    request.mutable_close_session()->set_session(*session_of(id_));
+    request.mutable_close_session()->set_session(id);
     request.mutable_close_session()->set_reason(reason_);
     const client::Result<v1::Reply> closed =
-        is_own(connection, request.close_session().session())
+        is_own(connection, id)
             ? client::Error{client::ErrorCode::kNotFound, {}, "it does not exist"}
             : call(connection.admin(), request);
     if (!closed) return report(console, "close connection " + id_, closed.error());
-    print_outcome(console, json_, "connection", json_ ? std::to_string(*session_of(id_)) : id_,
-                  "closed");
+    print_outcome(console, json_, "connection", json_ ? std::to_string(id) : id_, "closed");
     return kExitOk;
   }
 

@@ -11,6 +11,7 @@
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
 #include "common/api/monitoring_json.h"
+#include "common/protocol/listing.h"
 #include "common/text/enum_text.h"
 
 namespace segue::cli {
@@ -33,8 +34,8 @@ std::string trace_line(const v1::TraceEvent& event) {
   if (!event.detail().empty()) line += ": " + event.detail();
   if (!event.message_id().empty()) line += "  id " + event.message_id();
   if (event.session() != 0)
-    line += fmt::format("  connection {}{}{}", event.session(), event.client().empty() ? "" : ", ",
-                        event.client());
+    line += fmt::format("  connection {}{}{}", connection_id(event.router(), event.session()),
+                        event.client().empty() ? "" : ", ", event.client());
   return printable(line);
 }
 

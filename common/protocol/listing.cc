@@ -122,6 +122,22 @@ Status each_policy(RequestSender& session, bool is_operator, const OnlyName& nam
                      visit, [&](const auto& last) { next.set_after(last.name()); });
 }
 
+std::string connection_id(const std::string& router, std::uint64_t session) {
+  if (router.empty()) return std::to_string(session);
+  return router + "/" + std::to_string(session % (std::uint64_t{1} << kSessionNumberBits));
+}
+
+Result<std::uint64_t> find_session(RequestSender& session, const std::string& id,
+                                   std::uint64_t number) {
+  if (number >> kSessionNumberBits != 0) return number;
+  std::uint64_t found = 0;
+  SEGUE_RETURN_IF_ERROR(each_session(session, {}, [&](const v1::SessionDescription& one) {
+    if (connection_id(one.router(), one.id()) == id) found = one.id();
+    return Status();
+  }));
+  return found;
+}
+
 std::string client_text(const v1::SessionDescription& session) {
   const std::string origin =
       (session.user().empty() ? "" : session.user() + " at ") + session.address();

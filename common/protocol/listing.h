@@ -47,6 +47,16 @@ Status each_binding(RequestSender& session, v1::ListBindings filter,
 Status each_policy(RequestSender& session, bool is_operator, const OnlyName& name,
                    const Visit<v1::PolicyDefinition>& visit);
 
+/// The low bits of a session id count the router's sessions. The others are random.
+inline constexpr int kSessionNumberBits = 32;
+/// Returns the id under which people see a connection, such as "r1/17". Unlike the session id, it
+/// is reused after the router restarts. Returns the whole session id if `router` is empty.
+std::string connection_id(const std::string& router, std::uint64_t session);
+/// Returns the session id that "ROUTER/NUMBER" stands for, or 0 if there is no such connection. A
+/// `number` that is already a whole session id is returned unchanged.
+Result<std::uint64_t> find_session(RequestSender& session, const std::string& id,
+                                   std::uint64_t number);
+
 /// Describes a client for people, such as "billing (alice at 10.0.0.7)".
 std::string client_text(const v1::SessionDescription& session);
 

@@ -44,7 +44,8 @@ Status each_connection(Call& call, bool with_channels, const Visit<Connection>& 
 
 /// Returns the text that the query's name filter searches.
 std::string search_text(const Connection& connection) {
-  return fmt::format("{} {} {} {}", connection.id(), connection.client_name(), connection.user(),
+  return fmt::format("{} {} {} {} {}", connection_id(connection.router(), connection.id()),
+                     connection.id(), connection.client_name(), connection.user(),
                      connection.address());
 }
 
@@ -123,8 +124,9 @@ Reply list_consumers(Call& call) {
 Result<std::uint64_t> connection_in_path(const Call& call) {
   // `segue connection list` puts the router's id first.
   const std::string name = call["name"];
-  const Result<std::uint64_t> id = parse_number("name", name.substr(name.rfind('/') + 1));
-  return id ? id : no_such_object("connection", name);
+  Result<std::uint64_t> id = parse_number("name", name.substr(name.rfind('/') + 1));
+  if (id) id = find_session(call.session, name, *id);
+  return id && *id != 0 ? id : no_such_object("connection", name);
 }
 
 Status add_consumers(Call& call, const std::string& queue, const AddRow& add) {
@@ -132,7 +134,7 @@ Status add_consumers(Call& call, const std::string& queue, const AddRow& add) {
   filter.set_queue(queue);
   if (call.has("name")) {
     const Result<std::uint64_t> id = connection_in_path(call);
-    if (!id || *id == 0) return {};
+    if (!id) return {};
     filter.set_session(*id);
   }
   return each_consumer(call.session, filter,

@@ -16,10 +16,13 @@ const seconds = (data) => Math.max(5, (data?.total_count ?? 0) / 500);
 const unlessLimited = (text) => (session.admin || session.user.tags.includes('monitoring')
   ? text : 'You see only your own clients. The tag monitoring shows all of them.');
 
-const closeConnection = (id, client) => openForm({
+/** Returns the id that people see, such as r1/17. See connection_id() in listing.h. */
+const shortId = (id, router) => `${router}/${BigInt.asUintN(32, BigInt(id))}`;
+
+const closeConnection = (id, router, client) => openForm({
   title: 'Close this connection?',
   text: [
-    h('p.subject', client ? `${client} (${id})` : id),
+    h('p.subject', client ? `${client} (${shortId(id, router)})` : shortId(id, router)),
     h('p', 'All its consumers stop, their unacknowledged messages are requeued, and its ' +
       'exclusive queues are deleted. The client may reconnect.'),
   ],
@@ -32,14 +35,20 @@ const closeConnection = (id, client) => openForm({
   danger: true,
   submit: async ({reason}) => {
     await remove(path`connections/${id}`, {'X-Reason': reason});
-    return `Closed connection ${id}.`;
+    return `Closed connection ${shortId(id, router)}.`;
   },
 });
+
+const closeButton = (id, {node}, client) =>
+  rowButton('Close', `connection ${shortId(id, node)}`, () => closeConnection(id, node, client));
 
 export const connectionLink = (id, name) =>
   h('a.name', {href: path`#/connections/${id}`}, name || id);
 
-const client = (id, name) => [connectionLink(id, name), name && h('div', h('small.muted', id))];
+const client = (id, router, name) => [
+  connectionLink(id, name || shortId(id, router)),
+  name && h('div', h('small.muted', shortId(id, router))),
+];
 const clientName = (connection) => connection.client_properties?.connection_name;
 
 const STATE_TONES = {running: 'good', flow: 'warn', blocked: 'bad'};
@@ -57,7 +66,7 @@ export function connectionsPage(scope) {
     noun: 'connections',
     hint: unlessLimited('Clients appear here while they are connected.'),
     columns: () => [
-      text('Client', (row) => client(row.name, clientName(row)),
+      text('Client', (row) => client(row.name, row.node, clientName(row)),
         'client_properties.connection_name'),
       text('State', connectionState, 'state'),
       text('Address', (row) => row.peer_host, 'peer_host'),
@@ -69,8 +78,7 @@ export function connectionsPage(scope) {
       counter('Unconfirmed', 'unconfirmed'),
       counter('Delivered', 'delivered'),
       number('Age', (row) => duration(Date.now() - row.connected_at)),
-      buttons((row) => rowButton('Close', `connection ${row.name}`,
-        () => closeConnection(row.name, clientName(row)))),
+      buttons((row) => closeButton(row.name, row, clientName(row))),
     ],
     key: (row) => row.name,
     main: true,
@@ -92,7 +100,8 @@ export const consumerList = (scope, {within, ...options}) => list(scope, {
       text('Queue', ({queue}) => queueLink(queue.vhost, queue.name), 'queue.name'),
     options.main && vhostColumn(({queue}) => queue.vhost),
     within !== 'connection' &&
-      text('Client', (row) => client(row.channel_details.connection_name, row.client_name)),
+      text('Client', ({channel_details: channel, client_name: name}) =>
+        client(channel.connection_name, channel.node, name)),
     text('State', (row) => [
       row.stalled ? badge('stalled', 'warn', 'It has settled no message for a minute.')
       : row.active ? badge('active', 'good') : badge('waiting'),
@@ -105,8 +114,8 @@ export const consumerList = (scope, {within, ...options}) => list(scope, {
     number('Held for', (row) => duration(row.unacked ? row.held_ms : null), 'held_ms'),
     number('Delivered', (row) => count(row.delivered), 'delivered'),
     within !== 'connection' &&
-      buttons(({channel_details: {connection_name: id}, client_name: name}) =>
-        rowButton('Close', `connection ${id}`, () => closeConnection(id, name))),
+      buttons(({channel_details: channel, client_name: name}) =>
+        closeButton(channel.connection_name, channel, name)),
   ],
   key: (row) => [row.channel_details.name, row.consumer_tag],
   ...options,
@@ -140,7 +149,7 @@ const publishList = (scope, url, noun, columns) => list(scope, {
 /** Returns a view of the clients that publish to the queue or exchange at `url`. */
 export function publishersCard(scope, url) {
   const publishers = publishList(scope, `${url}/publishers`, 'publishers', [
-    text('Client', (row) => (row.connection ? client(row.connection, row.client_name)
+    text('Client', (row) => (row.connection ? client(row.connection, row.router, row.client_name)
       : [row.client_name, ' ', badge('disconnected')])),
     text('Address', (row) => row.peer_host),
     text('Router', (row) => row.router),
@@ -158,11 +167,12 @@ export function connectionPage(scope, id) {
       (row.destination_type === 'queue' ? queueLink : exchangeLink)(row.vhost, row.destination)),
     text('Kind', (row) => row.destination_type),
   ]);
+  const heading = ({name, node, ...connection}) =>
+    header(clientName(connection) || shortId(name, node), `Connection ${shortId(name, node)}`,
+      button('Close', () => closeConnection(name, node, clientName(connection)), 'danger'));
   return () => [
     h('a.back', {href: '#/connections'}, 'Connections'),
-    header(poll.data && clientName(poll.data) || id,
-      poll.data && `Connection ${id} · router ${poll.data.node}`,
-      poll.data && button('Close', () => closeConnection(id, clientName(poll.data)), 'danger')),
+    poll.data ? heading(poll.data) : header('Connection'),
     loaded(poll, (connection) => [
       h('dl.tiles',
         tile('State', connectionState(connection)),
@@ -175,6 +185,7 @@ export function connectionPage(scope, id) {
       card('Publishes to', null, destinations()),
       card('Consumers', null, consumers()),
       card('Client', null, h('div.body', facts(
+        ['Session id', connection.name],
         ['Address', connection.peer_host],
         ['Protocol', connection.protocol],
         ['User', connection.user || muted('anonymous')],

@@ -84,7 +84,8 @@ void TraceRequests::finish_one(const std::shared_ptr<Collection>& collection) {
                             std::pair(other->time_ms(), !other->queue().empty());
                    });
   std::set<std::uint64_t> unnamed;
-  for (const v1::TraceEvent& event : output.events()) {
+  for (v1::TraceEvent& event : *output.mutable_events()) {
+    if (event.kind() == v1::TraceEvent::KIND_PUBLISH) event.set_router(event.member());
     if (event.session() != 0 && event.client().empty() && unnamed.size() < 1000)
       unnamed.insert(event.session());
   }
@@ -94,13 +95,15 @@ void TraceRequests::finish_one(const std::shared_ptr<Collection>& collection) {
   peers_.gather(
       collection->context, std::move(request),
       [collection](RouterPeers::Replies& replies, const v1::Reply&) {
-        std::map<std::uint64_t, std::string> names;
+        std::map<std::uint64_t, std::pair<std::string, std::string>> names;  // router and client
         for (const auto& [router, reply] : replies) {
           for (const v1::SessionDescription& session : reply.list_sessions_ok().sessions())
-            names[session.id()] = client_text(session);
+            names[session.id()] = {router, client_text(session)};
         }
         for (v1::TraceEvent& event : *collection->reply.mutable_trace_ok()->mutable_events()) {
-          if (event.client().empty()) event.set_client(names[event.session()]);
+          if (!event.client().empty()) continue;
+          event.set_router(names[event.session()].first);
+          event.set_client(names[event.session()].second);
         }
         collection->context.reply(std::move(collection->reply));
       });

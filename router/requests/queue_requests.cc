@@ -79,7 +79,8 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
         for (const auto& [router, reply] : replies) {
           for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
             if (consumer.held_ms() > holder.held_ms()) holder = consumer;
-            if (blocking != 0 && consumer.session().id() == blocking) blocking_consumer = consumer;
+            if (blocking != 0 && consumer.session().id() == blocking)
+              (blocking_consumer = consumer).mutable_session()->set_router(router);
           }
         }
         v1::QueueDescription& queue = *status.mutable_queue_status_ok()->mutable_queue();
