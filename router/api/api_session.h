@@ -66,6 +66,8 @@ class ApiSession final : public RequestSender {
   /// Selects the virtual host of the following operations. "" selects none.
   Status enter(const std::string& vhost);
 
+  /// See Rights::list().
+  Result<std::vector<std::string>> rights(const std::string& vhost, const std::string& object);
   /// Writes a read to the audit log. `action` must be a constant.
   void audit_read(std::string_view action);
 

@@ -47,6 +47,23 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/WhoAmI"}
         default: {$ref: "#/components/responses/Error"}
+  /rights:
+    get:
+      summary: List the logged-in user's rights in each virtual host
+      description: Segue only. A right is listed if the user's permissions grant it on some possible name.
+      responses:
+        "200": {$ref: "#/components/responses/RightsList"}
+        default: {$ref: "#/components/responses/Error"}
+  /rights/{vhost}/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List the logged-in user's rights on a queue or exchange
+      description: Segue only. The list has one entry. The object need not exist.
+      responses:
+        "200": {$ref: "#/components/responses/RightsList"}
+        default: {$ref: "#/components/responses/Error"}
   /health/checks/alarms:
     get:
       summary: Check for alarms
@@ -1710,6 +1727,17 @@ components:
         nodes: {type: array, items: {$ref: "#/components/schemas/Node"}, description: "With members=true."}
         routers: {type: array, items: {$ref: "#/components/schemas/Router"}, description: "With members=true."}
         shards: {type: array, items: {$ref: "#/components/schemas/Shard"}, description: "With shards=true."}
+    RightsList:
+      description: The rights, by virtual host.
+      content:
+        application/json:
+          schema:
+            type: array
+            items:
+              type: object
+              properties:
+                vhost: {type: string}
+                rights: {type: array, items: {enum: [access, configure, write, read]}}
     WhoAmI:
       type: object
       properties:

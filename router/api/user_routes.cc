@@ -97,6 +97,17 @@ Reply who_am_i(Call& call) {
   return ok(json.array_field("tags", user_tags(call.session.account())).end_object());
 }
 
+/// Adds the caller's rights in each virtual host, or on the object that the path names.
+Status add_rights(Call& call, const AddRow& add) {
+  return in_each_vhost(call, [&]() -> Status {
+    const std::string& vhost = call.session.vhost();
+    SEGUE_ASSIGN_OR_RETURN(rights, call.session.rights(vhost, call["name"]));
+    JsonWriter json;
+    json.begin_object().field("vhost", vhost).array_field("rights", rights);
+    return add(vhost, json.end_object().take());
+  });
+}
+
 // ---- user limits
 
 Reply list_user_limits(Call& call) {
@@ -241,6 +252,8 @@ Reply delete_topic_permissions(Call& call) {
 
 Routes user_routes() {
   return {{"GET", "whoami", who_am_i},
+          {"GET", "rights", list_of<add_rights>},
+          {"GET", "rights/{vhost}/{name}", list_of<add_rights>},
           {"GET", "users", list_of<add_users>},
           {"GET", "users/without-permissions", list_of<add_users_without_permissions>},
           {"POST", "users/bulk-delete", delete_users},

@@ -3,6 +3,7 @@
 import {path, post, remove} from './api.js';
 import {confirmDelete, input, openForm, pairs, select} from './dialog.js';
 import {h} from './dom.js';
+import {rightsIn} from './session.js';
 import {buttons, list, text} from './table.js';
 import {badge, button, card, chips, exchangeLink, muted, queueLink, rowButton} from './widgets.js';
 
@@ -41,6 +42,8 @@ function destination({vhost, destination: name, destination_type: type}) {
 
 /** Lists the bindings at `url`. `fixed` has the vhost and the end that they all share. */
 export function bindingsCard(scope, title, url, fixed) {
+  const may = rightsIn(scope, fixed.vhost);
+  const mayChange = (binding) => may('read', binding.source) && may('write', binding.destination);
   const bindings = list(scope, {
     url,
     seconds: () => 60,
@@ -53,9 +56,10 @@ export function bindingsCard(scope, title, url, fixed) {
                    : text('From', (binding) => exchangeLink(binding.vhost, binding.source)),
       text('Key', ({routing_key: key}) => (key ? h('code', key) : muted('empty'))),
       text('Arguments', (binding) => chips(binding.arguments)),
-      buttons((binding) => binding.source &&
+      buttons((binding) => binding.source && mayChange(binding) &&
         rowButton('Delete', describe(binding), () => deleteBinding(binding))),
     ],
   });
-  return () => card(title, button('Add binding', () => addBinding(fixed)), bindings());
+  return () =>
+    card(title, mayChange(fixed) && button('Add binding', () => addBinding(fixed)), bindings());
 }

@@ -4,7 +4,7 @@ import {path, remove} from './api.js';
 import {input, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {count, dateTime, duration, rate} from './format.js';
-import {session} from './session.js';
+import {hasRole, session} from './session.js';
 import {buttons, list, number, text, vhostColumn} from './table.js';
 import {badge, button, card, chips, exchangeLink, facts, header, loaded, muted, queueLink,
   rowButton, tile} from './widgets.js';
@@ -13,7 +13,7 @@ import {badge, button, card, chips, exchangeLink, facts, header, loaded, muted, 
 const seconds = (data) => Math.max(5, (data?.total_count ?? 0) / 500);
 
 /** Returns `text`, unless the user sees only their own clients. */
-const unlessLimited = (text) => (session.admin || session.user.tags.includes('monitoring')
+const unlessLimited = (text) => (hasRole('monitoring')
   ? text : 'You see only your own clients. The tag monitoring shows all of them.');
 
 /** Returns the id that people see, such as r1/17. See connection_id() in listing.h. */
@@ -39,7 +39,8 @@ const closeConnection = (id, router, client) => openForm({
   },
 });
 
-const closeButton = (id, {node}, client) =>
+const mayClose = (user) => session.admin || user === session.user.name;
+const closeButton = (id, {node, user}, client) => mayClose(user) &&
   rowButton('Close', `connection ${shortId(id, node)}`, () => closeConnection(id, node, client));
 
 export const connectionLink = (id, name) =>
@@ -169,7 +170,8 @@ export function connectionPage(scope, id) {
   ]);
   const heading = ({name, node, ...connection}) =>
     header(clientName(connection) || shortId(name, node), `Connection ${shortId(name, node)}`,
-      button('Close', () => closeConnection(name, node, clientName(connection)), 'danger'));
+      mayClose(connection.user) &&
+        button('Close', () => closeConnection(name, node, clientName(connection)), 'danger'));
   return () => [
     h('a.back', {href: '#/connections'}, 'Connections'),
     poll.data ? heading(poll.data) : header('Connection'),

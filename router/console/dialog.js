@@ -61,8 +61,8 @@ export const checkbox = (name, label, checked = false) => ({
   read: (element) => element.checked,
 });
 
-export const vhostField = () => select('vhost', 'Virtual host', session.vhosts,
-  new URLSearchParams(location.hash.split('?')[1]).get('vhost') ?? undefined);
+export const vhostField = (vhosts = session.vhosts) => select('vhost', 'Virtual host', vhosts,
+  vhosts.find((name) => name === new URLSearchParams(location.hash.split('?')[1]).get('vhost')));
 
 /** Edits an object as lines of NAME=VALUE, and offers the names in `suggestions`. */
 export function pairs(name, label, suggestions = [], value = {}) {

@@ -8,6 +8,7 @@ import {h} from './dom.js';
 import {count, rate, rateOf} from './format.js';
 import {publish} from './messages.js';
 import {routeCard} from './route.js';
+import {rightsIn, vhostsWith} from './session.js';
 import {list, number, text, vhostColumn} from './table.js';
 import {badge, button, card, chips, exchangeLink, facts, flags, header, loaded, tile}
   from './widgets.js';
@@ -29,7 +30,7 @@ const addExchange = () => openForm({
   title: 'Add an exchange',
   fields: [
     input('name', 'Name', {required: true}),
-    vhostField(),
+    vhostField(vhostsWith('configure')),
     select('type', 'Type', Object.keys(TYPES)),
     checkbox('durable', 'Durable: survives a restart', true),
     checkbox('auto_delete', 'Delete when the last binding is removed'),
@@ -67,7 +68,7 @@ export function exchangesPage(scope) {
   });
   return () => [
     header('Exchanges', 'Exchanges route messages to queues through bindings.',
-      button('Add exchange', addExchange, 'primary')),
+      vhostsWith('configure').length > 0 && button('Add exchange', addExchange, 'primary')),
     h('section.card', exchanges()),
   ];
 }
@@ -76,6 +77,7 @@ export function exchangePage(scope, vhost, name) {
   const url = path`exchanges/${vhost}/${name}`;
   const isDefault = name === 'amq.default';
   const poll = scope.poll(url, 5);
+  const may = rightsIn(scope, vhost);
   const route = routeCard(scope, vhost, name);
   const publishers = publishersCard(scope, url);
   const bindings = isDefault ? [] : [
@@ -93,8 +95,10 @@ export function exchangePage(scope, vhost, name) {
   return () => [
     h('a.back', {href: '#/exchanges'}, 'Exchanges'),
     header(isDefault ? 'Default exchange' : name, `Virtual host ${vhost}`, poll.data && [
-      !poll.data.internal && button('Publish', () => publish(vhost, name), 'primary'),
-      !builtIn(poll.data) && button('Delete', deleteExchange, 'danger'),
+      // Write permission on a queue also allows publishing to it through the default exchange.
+      !poll.data.internal && may('write', !isDefault && name) &&
+        button('Publish', () => publish(vhost, name), 'primary'),
+      !builtIn(poll.data) && may('configure', name) && button('Delete', deleteExchange, 'danger'),
     ]),
     loaded(poll, (exchange) => [
       h('dl.tiles', Object.entries(RATES).map(([counter, title]) => tile(title,

@@ -16,7 +16,7 @@ import {policiesPage} from './policies.js';
 import {queuePage} from './queue.js';
 import {queuesPage} from './queues.js';
 import {Scope, unreachable} from './scope.js';
-import {session, startSession} from './session.js';
+import {hasRole, session, startSession} from './session.js';
 import {accessToken, finishSignOn} from './sso.js';
 import {otherTheme, toggleTheme} from './theme.js';
 import {tracePage} from './trace.js';
@@ -25,6 +25,7 @@ import {vhostsPage} from './vhosts.js';
 import {banner, button, empty, failure, loaded} from './widgets.js';
 
 // A page is a function of a Scope that returns a view. `detail` also takes the address's names.
+// A section with a `role` is in the menu only for users who have it.
 const SECTIONS = [
   {id: 'overview', title: 'Overview', page: overviewPage},
   {id: 'cluster', title: 'Cluster', page: clusterPage, detail: nodePage},
@@ -33,11 +34,11 @@ const SECTIONS = [
   {id: 'exchanges', title: 'Exchanges', page: exchangesPage, detail: exchangePage},
   {id: 'connections', title: 'Connections', page: connectionsPage, detail: connectionPage},
   {id: 'consumers', title: 'Consumers', page: consumersPage},
-  {id: 'trace', title: 'Trace', page: tracePage},
-  {id: 'users', title: 'Users', page: usersPage, group: 'Administration'},
+  {id: 'trace', title: 'Trace', page: tracePage, role: 'monitoring'},
+  {id: 'users', title: 'Users', page: usersPage, group: 'Administration', role: 'administrator'},
   {id: 'vhosts', title: 'Virtual hosts', page: vhostsPage},
   {id: 'policies', title: 'Policies', page: policiesPage},
-  {id: 'definitions', title: 'Definitions', page: definitionsPage},
+  {id: 'definitions', title: 'Definitions', page: definitionsPage, role: 'administrator'},
 ];
 const MAX_ALARMS = 3; // on pages other than the overview
 
@@ -155,8 +156,9 @@ function sidebar(current) {
     h('nav', {'aria-label': 'Pages', onclick: menuOpen ? toggleMenu : null},
       SECTIONS.map((section) => [
         section.group && h('span.group', section.group),
-        h('a', {href: `#/${section.id}`, 'aria-current': section === current && 'page'},
-          icon(section.id), section.title),
+        (!section.role || hasRole(section.role)) &&
+          h('a', {href: `#/${section.id}`, 'aria-current': section === current && 'page'},
+            icon(section.id), section.title),
       ])),
     h('footer',
       button([icon(otherTheme()), `Use ${otherTheme()} theme`], toggleTheme),

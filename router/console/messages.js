@@ -127,7 +127,7 @@ export function messagesCard(scope, queueUrl) {
         stepButton('Next', more && next !== cursors.at(-1) && go([...cursors, next])))),
   ];
 
-  return (canRedrive) =>
+  return (canRedrive) => (poll.error?.forbidden ? card('Messages', null, loaded(poll)) :
     card('Messages', [muted('Browsing changes nothing'), button('Reload', go([]))],
       h('div.toolbar', {onchange},
         h('input', {
@@ -139,5 +139,5 @@ export function messagesCard(scope, queueUrl) {
         h('select', {name: 'reason', 'aria-label': 'Cause of dead-lettering'},
           h('option', {value: ''}, 'All messages'), Object.entries(REASONS).map(([value, label]) =>
             h('option', {value}, `Dead letters: ${label}`)))),
-      loaded(poll, (page) => body(page, canRedrive)));
+      loaded(poll, (page) => body(page, canRedrive))));
 }

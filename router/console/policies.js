@@ -5,7 +5,7 @@ import {checkbox, confirmDelete, input, openForm, pairs, select, vhostField} fro
 import {h} from './dom.js';
 import {count, plural} from './format.js';
 import {POLICY_KEYS} from './queues.js';
-import {session} from './session.js';
+import {hasRole, session, vhostsWith} from './session.js';
 import {buttons, list, number, text, vhostColumn} from './table.js';
 import {button, card, chips, header, rowButton} from './widgets.js';
 
@@ -27,8 +27,9 @@ const OPERATOR = {
   keys: ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'delivery-limit'],
 };
 
-const mayChange = (kind) =>
-  session.admin || (kind === ORDINARY && session.user.tags.includes('policymaker'));
+/** Returns the virtual hosts in which the user may change policies of this kind. */
+const changeable = (kind) => (session.admin ? session.vhosts
+  : kind === ORDINARY && hasRole('policymaker') ? vhostsWith('access') : []);
 
 const address = (kind, vhost, name) => kind.url + path`/${vhost}/${name}`;
 
@@ -59,7 +60,7 @@ const editPolicy = (kind, policy) => openForm({
     h('p', 'It applies to existing queues at once. A length limit can delete queued messages.'),
   ],
   fields: [
-    ...(policy ? [] : [input('name', 'Name', {required: true}), vhostField()]),
+    ...(policy ? [] : [input('name', 'Name', {required: true}), vhostField(changeable(kind))]),
     input('pattern', 'Pattern',
       {required: true, placeholder: '^orders\\.', value: policy?.pattern}),
     select('apply-to', 'Applies to', kind.targets, policy?.['apply-to']),
@@ -93,7 +94,7 @@ const policyList = (scope, kind) => list(scope, {
     text('Definition', ({definition}) => chips(definition)),
     text('Inherits', ({inherit}) => inherit ? 'yes' : 'no'),
     number('Priority', ({priority}) => priority, 'priority'),
-    mayChange(kind) && buttons((policy) => [
+    buttons((policy) => changeable(kind).includes(policy.vhost) && [
       rowButton('Edit', policy.name, () => editPolicy(kind, policy)),
       rowButton('Delete', policy.name, () => deletePolicy(kind, policy)),
     ]),
@@ -109,7 +110,8 @@ export function policiesPage(scope) {
   const operatorPolicies = policyList(scope, OPERATOR);
   return () => [
     header('Policies', 'Settings for all queues or exchanges whose names match a pattern.',
-      mayChange(ORDINARY) && button('Add policy', () => editPolicy(ORDINARY), 'primary'),
+      changeable(ORDINARY).length > 0 &&
+        button('Add policy', () => editPolicy(ORDINARY), 'primary'),
       session.admin && button('Add operator policy', () => editPolicy(OPERATOR))),
     h('section.card', policies()),
     card('Operator policies', null, operatorPolicies()),

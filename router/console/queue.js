@@ -11,6 +11,7 @@ import {bytes, count, plural, rate, rateOf} from './format.js';
 import {messagesCard, publish} from './messages.js';
 import {oldestAge} from './queues.js';
 import {segmentsCard} from './segments.js';
+import {rightsIn} from './session.js';
 import {number, table, text} from './table.js';
 import {badge, banner, button, card, chips, facts, flags, header, loaded, meter, muted, tile}
   from './widgets.js';
@@ -132,6 +133,7 @@ const partitions = (queue) => card('Partitions', null, table([
 
 export function queuePage(scope, vhost, name) {
   const url = path`queues/${vhost}/${name}`;
+  const may = rightsIn(scope, vhost);
   const live = new LiveSamples();
   const poll = scope.poll(`${url}?allow_down=true`, 2, (queue) => live.add(queue));
   const diagnosis = scope.poll(`${url}/diagnosis`, 5);
@@ -147,6 +149,8 @@ export function queuePage(scope, vhost, name) {
   return () => {
     const queue = poll.data;
     const down = queue?.state === 'down';
+    const mayTake = !queue?.stream && may('read', name);
+    const mayRedrive = mayTake && may('write');
     return [
       h('a.back', {href: '#/queues'}, 'Queues'),
       header(name,
@@ -157,12 +161,14 @@ export function queuePage(scope, vhost, name) {
         ],
         queue && [
           !down && [
-            button('Publish', () => publish(vhost, '', name), 'primary'),
-            !queue.stream && button('Redrive', () => redrive(url, queue)),
-            button(queue.paused ? 'Resume' : 'Pause', () => pause(url, queue)),
-            !queue.stream && button('Purge', () => purge(url, queue), 'danger'),
+            (may('write', name) || may('write', 'amq.default')) &&
+              button('Publish', () => publish(vhost, '', name), 'primary'),
+            mayRedrive && button('Redrive', () => redrive(url, queue)),
+            may('configure', name) &&
+              button(queue.paused ? 'Resume' : 'Pause', () => pause(url, queue)),
+            mayTake && button('Purge', () => purge(url, queue), 'danger'),
           ],
-          button('Delete', () => deleteQueue(url, queue), 'danger'),
+          may('configure', name) && button('Delete', () => deleteQueue(url, queue), 'danger'),
         ]),
       loaded(poll, () => [
         down && banner('warn', 'The contents of this queue are unknown.',
@@ -174,7 +180,7 @@ export function queuePage(scope, vhost, name) {
         publishers(),
         diagnosis.data && busiestKeys(diagnosis.data),
         queue.partitions && partitions(queue),
-        !down && [messages(!queue.stream), !queue.partitions && segments()],
+        !down && [messages(mayRedrive), !queue.partitions && segments()],
         h('div.columns', bindings(), settings(queue)),
       ]),
     ];

@@ -5,6 +5,7 @@ import {ATTENTION_PAGE, attentionTable, causeBadge, pollAttention} from './atten
 import {checkbox, input, openForm, pairs, vhostField} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, duration, rate, rateOf} from './format.js';
+import {vhostsWith} from './session.js';
 import {list, number, text, vhostColumn} from './table.js';
 import {badge, button, flags, header, loaded, queueLink} from './widgets.js';
 
@@ -54,7 +55,7 @@ const addQueue = () => openForm({
   title: 'Add a queue',
   fields: [
     input('name', 'Name', {required: true}),
-    vhostField(),
+    vhostField(vhostsWith('configure')),
     checkbox('durable', 'Durable: survives a restart', true),
     checkbox('auto_delete', 'Delete when the last consumer leaves'),
     pairs('arguments', 'Arguments', ARGUMENTS),
@@ -91,7 +92,7 @@ export function queuesPage(scope) {
     header('Queues', 'Queues store messages until consumers acknowledge them.',
       attention.data?.total_count > 0 && h('a', {href: ATTENTION_PAGE},
         `Show only those that need attention (${count(attention.data.total_count)})`),
-      button('Add queue', addQueue, 'primary')),
+      vhostsWith('configure').length > 0 && button('Add queue', addQueue, 'primary')),
     h('section.card', queues()),
   ];
 }

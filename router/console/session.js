@@ -1,11 +1,13 @@
 // What every page knows: the user, the virtual hosts, and the cluster's overview.
 
+import {path} from './api.js';
 import {LiveSamples} from './charts.js';
 
 export const session = {
   user: null, // the answer of /api/whoami; the name is empty while the cluster has no users
   admin: false,
   vhosts: [],
+  rights: [], // the answer of /api/rights
   // A poll. The alarms, nodes, routers and shards of all pages come from it, so they always agree.
   overview: null,
   wantsShards: false,
@@ -15,13 +17,34 @@ export const session = {
 /** Starts the polls that run on every page, and waits for the virtual hosts. */
 export async function startSession(scope, user) {
   const live = new LiveSamples();
-  Object.assign(session, {user, admin: user.tags.includes('administrator'), vhosts: [], live});
+  Object.assign(session, {user, admin: user.tags.includes('administrator'), live});
+  Object.assign(session, {vhosts: [], rights: []});
   const url = () => `overview?members=true&shards=${session.wantsShards}`;
   const seconds = (data) => (data?.shards?.some((shard) => shard.move) ? 2 : 5);
   session.overview = scope.poll(url, seconds, (data) => {
     live.add({...data, ...data.queue_totals});
   });
-  await scope.poll('vhosts?columns=name', 60, (vhosts) => {
-    session.vhosts = vhosts.map((vhost) => vhost.name);
+  await scope.poll('rights', 60, (rights) => {
+    Object.assign(session, {rights, vhosts: rights.map(({vhost}) => vhost)});
   }).started;
+}
+
+export const hasRole = (tag) => session.admin || session.user.tags.includes(tag);
+
+/** Returns the virtual hosts in which the user has `right` on some possible object. */
+export const vhostsWith = (right) =>
+  session.rights.filter(({rights}) => rights.includes(right)).map(({vhost}) => vhost);
+
+/**
+ * Returns may(right, name), which says whether the user has a right on a queue or exchange, or
+ * without a name on some possible one. It is false until the router has answered for that name.
+ */
+export function rightsIn(scope, vhost) {
+  const polls = new Map();
+  return (right, name) => {
+    if (!vhostsWith(right).includes(vhost)) return false;
+    if (!name || (session.admin && session.user.is_internal_user)) return true;
+    if (!polls.has(name)) polls.set(name, scope.poll(path`rights/${vhost}/${name}`, Infinity));
+    return Boolean(polls.get(name).data?.[0].rights.includes(right));
+  };
 }

@@ -5,8 +5,9 @@ import {connectionLink} from './connections.js';
 import {input, readFields, select, vhostField} from './dialog.js';
 import {h} from './dom.js';
 import {clock, count, duration, plural, sentence} from './format.js';
+import {hasRole} from './session.js';
 import {table, text} from './table.js';
-import {badge, banner, button, card, empty, exchangeLink, header, muted, queueLink}
+import {badge, banner, button, card, empty, exchangeLink, failure, header, muted, queueLink}
   from './widgets.js';
 
 const COLLECT_MS = 500;
@@ -81,6 +82,9 @@ const results = (trace) => [
 ];
 
 export function tracePage(scope) {
+  if (!hasRole('monitoring')) {
+    return () => failure({forbidden: true, message: 'Tracing requires the tag monitoring.'});
+  }
   const fields = [
     vhostField(),
     input('message_id', 'Message id'),

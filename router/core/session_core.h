@@ -74,7 +74,10 @@ class SessionCore {
   /// Returns the session's user, or null if it is anonymous or the user was deleted. The pointer is
   /// valid until the catalog changes.
   const v1::UserDefinition* account_of(const Session& session) const {
-    return Rights(catalog_.state().users(), session.principal()).account();
+    return rights_of(session).account();
+  }
+  Rights rights_of(const Session& session) const {
+    return {catalog_.state().users(), session.principal()};
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }

@@ -74,6 +74,9 @@ class Rights {
   bool may_enter(std::string_view vhost) const;
   /// Returns true if the principal has a right on some possible object in the virtual host.
   bool has_any_pattern(std::string_view vhost) const;
+  /// Lists which of "access", "configure", "write" and "read" the principal has on the queue or
+  /// exchange `object`. If that is empty, lists the rights on some possible object.
+  std::vector<std::string> list(std::string_view vhost, std::string_view object) const;
   /// These are documented in Users. A token's tag "administrator" grants no right on an object.
   Pattern::Match match(std::string_view vhost, Right right, std::string_view object) const;
   bool may(std::string_view vhost, Right right, std::string_view object) const {
