@@ -30,6 +30,10 @@ def connection_of(consumer):
     return consumer["channel_details"]["connection_name"]
 
 
+def short_id(router, name):
+    return f"{router}/{int(name) % 2**32}"
+
+
 def top(cluster, *arguments):
     return json.loads(cluster.segue("top", "--json", *arguments))
 
@@ -44,17 +48,19 @@ def test_lists_cover_all_routers_and_name_a_silent_one(make_cluster):
     assert [(c["channel_details"]["node"], c["queue"]["name"], c["prefetch_count"]) for c in consumers] == [
         ("r1", HOSTILE, 7), ("r2", "b", 7)]
     assert [c["queue"]["name"] for c in listed(cluster, "consumer", "b")] == ["b"]
-    ids = [f"{c['channel_details']['node']}/{connection_of(c)}" for c in consumers]
-    eventually(lambda: sorted(f"{c['node']}/{c['name']}" for c in listed(cluster, "connection")) == ids)
+    ids = [short_id(c["channel_details"]["node"], connection_of(c)) + " " for c in consumers]
+    eventually(lambda: sorted(short_id(c["node"], c["name"]) + " " for c in listed(cluster, "connection")) == ids)
     code, output, errors = run(cluster, "consumer", "list")
     assert (code, errors) == (0, "") and "evil" in output and "\x1b" not in output
 
     cluster.pause("r2")
     code, output, errors = run(cluster, "connection", "list")
     assert ids[0] in output and ids[1] not in output and "r2" in errors
+    code, _, errors = run(cluster, "connection", "close", ids[1].strip())
+    assert code == 1 and "r2 did not answer" in errors
     cluster.resume("r2")
     eventually(lambda: ids[1] in run(cluster, "connection", "list")[1])  # fails while r2 is silent
-    cluster.segue("connection", "close", ids[1])
+    cluster.segue("connection", "close", ids[1].strip())
     assert ids[1] not in cluster.segue("connection", "list")
 
 
@@ -66,6 +72,11 @@ def test_show_lists_only_the_consumers_of_one_connection(cluster):
     for consumer in listed(cluster, "consumer"):
         shown = json.loads(cluster.segue("connection", "show", connection_of(consumer), "--json"))
         assert shown["name"] == connection_of(consumer)
+        short = short_id("r1", shown["name"])
+        assert len(short) < 8 and shown["name"] in cluster.segue("connection", "show", short)
+        assert cluster.get(f"connections/{short.replace('/', '%2F')}")["name"] == shown["name"]
+        for unknown in short.replace("r1", "r9"), short[3:]:
+            cluster.segue("connection", "show", unknown, code=1)
         assert shown["consumer_details"] == [consumer] == cluster.get(f"connections/{shown['name']}/consumers")
 
 

@@ -1,6 +1,7 @@
 """The web console, in headless Chromium against a real cluster."""
 
 import json
+import re
 import signal
 import subprocess
 from urllib.parse import quote
@@ -235,17 +236,150 @@ def test_exchanges_and_bindings(cluster, console):
     assert "events" not in names(cluster, "exchanges")
 
 
+def test_only_permitted_actions_are_offered(cluster, console):
+    declare(cluster, "read", "write", "configure", "read-write")
+    cluster.api("PUT", "vhosts/other")
+    cluster.api("PUT", "exchanges/%2F/read-x", {"type": "fanout"})
+    for queue in "read", "write":
+        cluster.api("POST", f"bindings/%2F/e/read-x/q/{queue}", {})
+    for vhost in "%2F", "other":
+        cluster.api("PUT", f"policies/{vhost}/p", {"pattern": "^none", "definition": {"max-length": 1}})
+    cluster.api("PUT", "users/root", {"password": "password", "tags": "administrator"})
+    cluster.login = ("root", "password")
+    for user, tags in ("watcher", "monitoring"), ("app", "monitoring,policymaker"), ("plain", "management"):
+        cluster.api("PUT", f"users/{user}", {"password": "password", "tags": tags})
+    cluster.api("PUT", "permissions/%2F/app", {right: right for right in ("configure", "write", "read")})
+    cluster.api("PUT", "permissions/%2F/plain", {"configure": "^$", "write": "^$", "read": "^$"})
+    client = Connection(cluster.address(listener="amqp"), user="root", password="password")
+
+    def sign_in(user):
+        console.open()
+        console.run("sessionStorage.clear()")
+        console.open()
+        console.sign_in(user, "password")
+        console.find("aside", f"Signed in as {user}")
+
+    def expect(page, *actions):
+        console.open(*page)
+        console.find("main .card, main .notice.lock")
+        console.gone(".loading")
+        offered = lambda: console.texts(":is(.page-header, .card > header, td) button")
+        eventually(lambda: sorted(offered()) == sorted(actions))
+
+    sign_in("watcher")
+    for page in (("queues",), ("queues", "/", "read"), ("exchanges",), ("exchanges", "/", "read-x"), ("policies",),
+                 ("exchanges", "/", "amq.default"), ("vhosts",), ("cluster",), ("cluster", "n1"), ("connections",)):
+        expect(page)
+    console.click_element("a", scope=console.find("tr", "root"))
+    console.find(".page-header", "Connection r1/")
+    assert console.texts(".page-header button") == []
+    client.close()
+
+    sign_in("plain")
+    expect(["queues"])
+    expect(["trace"])
+    assert not console.query("form") and not {"Trace", "Users", "Definitions"} & set(console.texts("nav a"))
+
+    sign_in("app")
+    expect(["queues", "/", "read"], "Redrive", "Purge", "Reload")
+    expect(["queues", "/", "write"], "Publish", "Add binding", "Delete")  # deletes the binding
+    expect(["queues", "/", "configure"], "Pause", "Delete")
+    expect(["exchanges", "/", "read-x"], "Add binding", "Delete")
+    console.find("tr", "Delete").find_element("link text", "write")
+    expect(["policies"], "Add policy", "Edit", "Delete")
+    expect(["queues"], "Add queue")
+    console.click("Add queue")
+    assert console.texts("dialog [name=vhost] option") == ["/"]
+
+
+def test_bindings_are_searched(cluster, console):
+    declare(cluster, "orders", "audit")
+    binding = lambda queue, key, **arguments: {"source": "amq.topic", "destination": queue, "routing_key": key,
+                                               "destination_type": "queue", "arguments": arguments}
+    bindings = [binding("orders", f"shop.{number}.paid") for number in range(5000)]
+    cluster.api("POST", "definitions/%2F", {"bindings": [*bindings, binding("audit", "all", region="north")]})
+
+    def search(text, *cells):
+        field = console.find("[aria-label='Search bindings']")
+        field.clear()
+        field.send_keys(text)
+        eventually(lambda: console.texts("[aria-label$=indings] td:nth-child(2)") == list(cells))
+
+    console.open("exchanges", "/", "amq.topic")
+    search("shop.4321.", "shop.4321.paid")
+    search("audit", "all")
+    search("nothing")
+    search("north", "all")
+    console.open("queues", "/", "orders")
+    search(".77.", "shop.77.paid")
+    search("orders", "orders")  # only the default exchange's key, although the queue is in every binding
+
+
+def test_a_policy_preview_names_the_higher_policy(cluster, console):
+    declare(cluster, "orders.eu", "orders.us", "other")
+    cluster.api("PUT", "policies/%2F/high", {"pattern": "eu|other", "priority": 9, "definition": {"max-length": 1}})
+    cluster.api("PUT", "operator-policies/%2F/cap", {"pattern": ".", "priority": 9, "definition": {"expires": 10**8}})
+    console.open("policies")
+    console.click("Add policy")
+    console.fill(definition="max-length=5")
+    console.find("dialog [name=pattern]").send_keys("^orders")
+    eventually(lambda: console.texts(".preview li") == ["orders.us max-length: none -> 5", "orders.eu keeps policy high"])
+
+
+def test_a_queue_chart_marks_only_its_own_events(cluster, console):
+    cluster.api("PUT", "vhosts/other")
+    declare(cluster, "q", "another")
+    cluster.api("PUT", "queues/other/q", {"durable": True})
+    cluster.api("DELETE", "queues/%2F/q/contents")
+    cluster.api("DELETE", "queues/other/q/contents")
+    for number in range(101):  # more than a chart shows
+        cluster.api("DELETE", "queues/%2F/another/contents")
+    own = cluster.get("queues/%2F/q")["shard"]
+    for shard in own, (own + 1) % len(cluster.shards()):
+        cluster.segue("shard", "move", shard, "n1" if cluster.shards()[shard]["node"] == "n2" else "n2", "--wait")
+        eventually(lambda: any(f"shard {shard} moved" in event["text"] for event in cluster.get("events")))
+
+    events = [event for event in cluster.get("queues/%2F/q/history")["events"] if event["kind"] in ("change", "move")]
+    assert [(event["text"].split(" from ")[0], event.get("vhost")) for event in events] == [
+        ("purged queue q", "/"), (f"shard {own} moved", None)]
+    console.open("queues", "/", "q")
+    assert "another" not in console.find(".marks", "purged queue q").get_attribute("textContent")
+
+
+def test_the_menu_is_folded_on_a_phone(console):
+    console.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
+                                   {"width": 390, "height": 844, "deviceScaleFactor": 1, "mobile": True})
+    try:
+        console.open()
+        assert console.find("main .card") and console.find("main").rect["y"] < 60
+        console.click("Menu")
+        console.find("button", "theme")
+        console.click("Queues", console.find("nav"))
+        console.find("h1", "Queues")
+        console.gone("nav a")
+    finally:
+        console.driver.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+    console.find("nav a")
+    assert not console.query("button", "Menu")
+
+
 def test_closing_a_connection(cluster, console):
     declare(cluster, "q")
     cluster.spawn("consume", "q")
     consumer, = eventually(lambda: cluster.get("consumers"))
     connection = consumer["channel_details"]["connection_name"]
+    short_id, = re.findall(r"^r1/\d{1,5}\b", cluster.segue("connection", "list"), re.MULTILINE)
     console.open("consumers")
-    console.click("q", console.find("tr", connection))
-    console.find("tr", connection, console.card("Consumers"))
+    console.click("q", console.find("tr", short_id))
+    console.find("tr", short_id, console.card("Consumers"))
+    console.open("connections", query=f"?name={short_id}")
+    console.click_element("a", scope=console.find("tr", short_id))
+    console.find(".page-header", f"Connection {short_id}")
+    console.find(".facts", connection)
     console.click("Connections")
     console.find("h1", "Connections")
-    console.click("Close", console.find("tr", connection))
+    assert connection not in console.find("tr", short_id).text
+    console.click("Close", console.find("tr", short_id))
     console.submit()
     eventually(lambda: connection not in names(cluster, "connections"))
 
@@ -322,8 +456,9 @@ def test_users_and_login(cluster, console):
     console.click("Queues")
     eventually(lambda: console.texts("tbody a") == ["mine", "theirs"])
     console.click("mine")
-    console.click("Publish")
-    console.submit(payload="x", error="Not permitted")
+    console.click("Purge")
+    cluster.api("PUT", "permissions/%2F/app", {"configure": "", "write": "", "read": ""})
+    console.submit(error="permission")
 
     cluster.api("DELETE", "users/app")
     console.after_refresh("form.login", "sign in again")

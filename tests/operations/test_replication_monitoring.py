@@ -101,3 +101,38 @@ def test_nodes_are_not_ready_while_etcd_is_down_or_empty(replicated):
     eventually(lambda: "Done" in cluster.segue("cluster", "recover"))
     for node in NODES:
         wait_for_readiness(cluster, node, "ok")
+
+
+def leader_changes(cluster, node):
+    """Returns the kinds of the events in which `node` has lost shards or was elected again."""
+    return {event["kind"] for event in cluster.get("events")
+            if f" from {node} " in event["text"] or f"elected {node} " in event["text"]}
+
+
+def start_recording(cluster):
+    eventually(lambda: cluster.get("history")["points"])
+    return cluster.shards()[1]["node"]
+
+
+def test_a_crash_is_a_failover_even_if_the_node_is_back_before_the_router_looks(replicated):
+    cluster = replicated
+    victim = start_recording(cluster)
+    cluster.pause("r1")
+    cluster.kill(victim)
+    cluster.start(victim)
+    eventually(lambda: any("shard_claimed" in cluster.log(node) for node in NODES))
+    cluster.resume("r1")
+    assert eventually(lambda: leader_changes(cluster, victim)) == {"failover"}
+
+
+def test_a_hung_leader_is_a_failover_although_its_link_is_open(replicated):
+    victim = start_recording(replicated)
+    replicated.pause(victim)
+    assert eventually(lambda: leader_changes(replicated, victim)) == {"failover"}
+    replicated.resume(victim)
+
+
+def test_an_orderly_stop_is_no_failover(replicated):
+    victim = start_recording(replicated)
+    replicated.stop(victim)
+    assert eventually(lambda: leader_changes(replicated, victim)) == {"move"}

@@ -213,7 +213,7 @@ def test_the_blocking_key_and_its_consumer_are_named(cluster, channel, method):
     else:
         worker.get("k", no_ack=False)
         holder = ""
-    assert f"the key 'acme', held by {holder}" in diagnosis() and " on connection " in diagnosis()
+    assert f"the key 'acme', held by {holder}" in diagnosis() and " on connection r1/" in diagnosis()
     assert "2 partitions, resizing" in cluster.segue("queue", "list")
 
     def resize_ms():
