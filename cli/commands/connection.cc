@@ -25,7 +25,7 @@ namespace segue::cli {
 namespace {
 
 std::string connection_id(const v1::SessionDescription& session) {
-  return segue::connection_id(session.router(), session.id());
+  return short_connection_id(session.router(), session.id());
 }
 
 std::string or_dash(const std::string& text) {

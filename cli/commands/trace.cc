@@ -34,7 +34,7 @@ std::string trace_line(const v1::TraceEvent& event) {
   if (!event.detail().empty()) line += ": " + event.detail();
   if (!event.message_id().empty()) line += "  id " + event.message_id();
   if (event.session() != 0)
-    line += fmt::format("  connection {}{}{}", connection_id(event.router(), event.session()),
+    line += fmt::format("  connection {}{}{}", short_connection_id(event.router(), event.session()),
                         event.client().empty() ? "" : ", ", event.client());
   return printable(line);
 }

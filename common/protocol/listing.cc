@@ -122,7 +122,7 @@ Status each_policy(RequestSender& session, bool is_operator, const OnlyName& nam
                      visit, [&](const auto& last) { next.set_after(last.name()); });
 }
 
-std::string connection_id(const std::string& router, std::uint64_t session) {
+std::string short_connection_id(const std::string& router, std::uint64_t session) {
   if (router.empty()) return std::to_string(session);
   return router + "/" + std::to_string(session % (std::uint64_t{1} << kSessionNumberBits));
 }
@@ -132,7 +132,7 @@ Result<std::uint64_t> find_session(RequestSender& session, const std::string& id
   if (number >> kSessionNumberBits != 0) return number;
   std::uint64_t found = 0;
   SEGUE_RETURN_IF_ERROR(each_session(session, {}, [&](const v1::SessionDescription& one) {
-    if (connection_id(one.router(), one.id()) == id) found = one.id();
+    if (short_connection_id(one.router(), one.id()) == id) found = one.id();
     return Status();
   }));
   return found;

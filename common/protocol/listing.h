@@ -51,7 +51,7 @@ Status each_policy(RequestSender& session, bool is_operator, const OnlyName& nam
 inline constexpr int kSessionNumberBits = 32;
 /// Returns the id under which people see a connection, such as "r1/17". Unlike the session id, it
 /// is reused after the router restarts. Returns the whole session id if `router` is empty.
-std::string connection_id(const std::string& router, std::uint64_t session);
+std::string short_connection_id(const std::string& router, std::uint64_t session);
 /// Returns the session id that "ROUTER/NUMBER" stands for, or 0 if there is no such connection. A
 /// `number` that is already a whole session id is returned unchanged.
 Result<std::uint64_t> find_session(RequestSender& session, const std::string& id,

@@ -44,7 +44,7 @@ Status each_connection(Call& call, bool with_channels, const Visit<Connection>& 
 
 /// Returns the text that the query's name filter searches.
 std::string search_text(const Connection& connection) {
-  return fmt::format("{} {} {} {} {}", connection_id(connection.router(), connection.id()),
+  return fmt::format("{} {} {} {} {}", short_connection_id(connection.router(), connection.id()),
                      connection.id(), connection.client_name(), connection.user(),
                      connection.address());
 }

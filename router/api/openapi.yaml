@@ -1423,6 +1423,7 @@ components:
       description: OK
       content: {application/json: {schema: {type: object, properties: {name: {type: string}}}}}
     Overview: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Overview"}}}}
+    RightsList: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/RightsList"}}}}
     WhoAmI: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/WhoAmI"}}}}
     Health: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}}
     Node: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Node"}}}}
@@ -1728,16 +1729,12 @@ components:
         routers: {type: array, items: {$ref: "#/components/schemas/Router"}, description: "With members=true."}
         shards: {type: array, items: {$ref: "#/components/schemas/Shard"}, description: "With shards=true."}
     RightsList:
-      description: The rights, by virtual host.
-      content:
-        application/json:
-          schema:
-            type: array
-            items:
-              type: object
-              properties:
-                vhost: {type: string}
-                rights: {type: array, items: {enum: [access, configure, write, read]}}
+      type: array
+      items:
+        type: object
+        properties:
+          vhost: {type: string}
+          rights: {type: array, items: {enum: [access, configure, write, read]}}
     WhoAmI:
       type: object
       properties:

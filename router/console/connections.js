@@ -16,7 +16,7 @@ const seconds = (data) => Math.max(5, (data?.total_count ?? 0) / 500);
 const unlessLimited = (text) => (hasRole('monitoring')
   ? text : 'You see only your own clients. The tag monitoring shows all of them.');
 
-/** Returns the id that people see, such as r1/17. See connection_id() in listing.h. */
+/** Returns the id that people see, such as r1/17. See short_connection_id() in listing.h. */
 const shortId = (id, router) => `${router}/${BigInt.asUintN(32, BigInt(id))}`;
 
 const closeConnection = (id, router, client) => openForm({

@@ -59,6 +59,7 @@ function show(title, next) {
 
 function endSession() {
   session.user = null;
+  menuOpen = false;
   sessionScope.close();
   closePage();
 }

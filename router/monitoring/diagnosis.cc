@@ -247,7 +247,7 @@ void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescript
                              ? ""
                              : fmt::format("the consumer '{}' of ", printable(consumer.tag())),
                          client_text(consumer.session()),
-                         connection_id(consumer.session().router(), consumer.session().id()));
+                         short_connection_id(consumer.session().router(), consumer.session().id()));
   }
   if (diagnosis.cause() == v1::Diagnosis::CAUSE_NONE)
     diagnosis = cause(v1::Diagnosis::CAUSE_RESIZE, "An old partition is still draining.");
