@@ -10,6 +10,7 @@
 
 #include "common/catalog/user_tags.h"
 #include "common/protocol/reply_queue.h"
+#include "common/rules/catalog_checks.h"
 #include "common/text/enum_text.h"
 
 namespace segue::router {
