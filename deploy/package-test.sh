@@ -24,19 +24,21 @@ cleanup() {
 trap cleanup EXIT
 exec </dev/null
 
-scripts/deps.sh --quiet package
+scripts/deps.sh --quiet package lintian
 prepare_podman
 say "building the package, and a later version of it"
 mkdir "$work/old" "$work/new"
 old=$(deploy/debian/build.sh "$bin" "$work/old")
 new=$(SEGUE_PACKAGE_VERSION=$(dpkg-deb --field "$old" Version)+1 deploy/debian/build.sh "$bin" "$work/new")
 dpkg-deb --field "$old" Version Depends
+say "running lintian"
+quietly lintian --fail-on error,warning "$old"
 
 # The container has no network, so download the declared dependencies now, without installing them.
-# Docker's base image forbids starting services and deletes downloaded packages.
+# Docker's base image forbids starting services, deletes downloaded packages and omits documents.
 say "booting Debian"
 derive_image localhost/segue-test-systemd \
-  'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean' \
+  'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean /etc/dpkg/dpkg.cfg.d/docker' \
   'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl amqp-tools' \
   "RUN apt-get satisfy -y --no-install-recommends --download-only '$(dpkg-deb --field "$old" Depends)'"
 # systemd needs CAP_SYS_ADMIN to set up the services' sandboxes.
@@ -59,6 +61,14 @@ quietly run segue queue declare orders
 seq 10000 >"$work/sent"
 quietly run segue publish --queue orders --lines --confirm <"$work/sent"
 quietly run segue backup --online /var/backups/segue/test
+quietly run runuser -u segue segue check /var/backups/segue/test
+
+say "checking the documents"
+mkdir "$work/documents"
+scripts/documents.py "$work/documents"
+(cd "$work/documents" && find . -type f -exec md5sum {} +) >"$work/documents.md5"
+quietly run sh -c "cd /usr/share/doc/segue && md5sum --check $work/documents.md5 && cat cluster.example.yaml"
+expect_output /usr/share/doc/segue run zcat /usr/share/man/man1/segue.1.gz
 
 say "checking the sandbox"
 pid=$(process_ids segue-server)
@@ -88,6 +98,24 @@ say "changing to separate processes"
 quietly run systemctl disable --now segue-server
 quietly run systemctl enable --now segue-node@n1 segue-router@r1
 for port in 15692 15693; do eventually curl "http://127.0.0.1:$port/readyz"; done
+
+say "stopping, starting and restarting the target"
+# The node takes two more seconds to stop, so a command that does not wait for it cannot pass by chance.
+run sh -ec 'mkdir /run/systemd/system/segue-node@.service.d
+  printf "[Service]\nExecStop=sleep 2\n" >/run/systemd/system/segue-node@.service.d/slow.conf
+  systemctl daemon-reload'
+expect_states() {
+  local states
+  states=$(run sh -c "systemctl $1 segue.target && systemctl is-active segue-node@n1 segue-router@r1" | xargs) || true
+  [ "$states" = "$2 $2" ] || fail "after systemctl $1 segue.target, the services are: $states"
+}
+expect_states stop inactive
+expect_states start active
+eventually run segue status
+pid=$(process_ids segue-node@n1)
+expect_states restart active
+[ "$(process_ids segue-node@n1)" != "$pid" ] || fail "the restart kept the node's process"
+eventually run segue status
 
 say "adding a second node, on a port without a key, and retiring the first"
 run sed -i '/^nodes:/a\  - {id: n2, endpoint: "tcp://127.0.0.1:7412"}' $config
@@ -119,6 +147,8 @@ eventually run segue status
 { stopped segue-node@n1 && stopped segue-server; } || fail "a disabled service was started"
 
 say "removing and reinstalling"
+# The removal must also stop services that were started without the target.
+quietly run sh -c 'systemctl stop segue.target && systemctl start segue-node@n2 segue-router@r1'
 quietly run apt-get remove -y segue
 { stopped segue-node@n2 && stopped segue-router@r1; } || fail "a service survived the removal"
 quietly install_package "$new"

@@ -162,7 +162,8 @@ std::string command_list(const std::vector<CommandEntry>& table, const OptionTab
   const bool is_complete = !is_brief && group.empty();
   return out + options_help(globals, is_complete) +
          (is_complete ? wrap_paragraphs(kConventionsHelp) : "") +
-         "\nRun `segue COMMAND --help` for options and examples.\n";
+         "\nRun `segue COMMAND --help` for options and examples.\n"
+         "Paths in docs/ and deploy/ are in /usr/share/doc/segue, or the source tree.\n";
 }
 
 }  // namespace

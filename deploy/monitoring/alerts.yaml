@@ -1,5 +1,5 @@
 # Prometheus alert rules for Segue. The name of the scrape job must start with "segue".
-# Each runbook_url is relative to the root of Segue's source tree.
+# Each runbook_url is relative to /usr/share/doc/segue, or to the root of Segue's source tree.
 groups:
   - name: segue
     rules:
