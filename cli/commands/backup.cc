@@ -15,6 +15,7 @@
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
 #include "client/wire/convert.h"
+#include "common/base/random.h"
 #include "common/text/enum_text.h"
 #include "common/text/json_output.h"
 
@@ -54,10 +55,13 @@ constexpr const char* kRestoreHelp =
     "If BACKUP contains all nodes of a cluster, restores them to DATA_DIR/n1, DATA_DIR/n2, ... "
     "Each node's directory must be empty or must not exist, and nothing is restored on failure. "
     "Start the nodes with the node ids, cluster name and shard count recorded in the backup.\n\n"
+    "A cluster's backup is refused if it lacks a node, or mixes different backups. To restore each "
+    "node on its own machine, specify its subdirectory, and compare the backup id that each "
+    "restore prints.\n\n"
     "Runs offline and needs segue-node in the same directory as this program.\n\n"
-    "Exit codes: 0 success; 1 backup is corrupt or incomplete; 66 BACKUP missing or unreadable; 71 "
-    "disk error or "
-    "disk full; 73 DATA_DIR not empty or in use, or BACKUP is not a backup.\n\n"
+    "Exit codes: 0 success; 1 backup is corrupt, incomplete or mixed; 66 BACKUP missing or "
+    "unreadable; 71 disk error or disk full; 73 DATA_DIR not empty or in use, or BACKUP is not a "
+    "backup.\n\n"
     "Examples:\n"
     "  segue restore /backup/monday /var/lib/segue\n"
     "  segue restore /backup/monday/n1 /var/lib/segue/n1\n";
@@ -67,11 +71,12 @@ constexpr int kBackupPollMs = 100;
 /// Starts, queries or cancels the online backup of `node`.
 client::Result<v1::NodeBackupOk> node_backup(client::Connection& connection,
                                              v1::NodeBackup::Action action, const std::string& node,
-                                             const std::string& target = {}) {
+                                             const std::string& target = {}, std::uint64_t id = 0) {
   v1::Request request;
   request.mutable_node_backup()->set_action(action);
   request.mutable_node_backup()->set_node(node);
   request.mutable_node_backup()->set_target(target);
+  request.mutable_node_backup()->set_id(id);
   const auto reply = call(connection.admin(), request);
   if (!reply) return reply.error();
   return reply->node_backup_ok();
@@ -155,6 +160,7 @@ class BackupCommand final : public SessionCommand {
       if (code != kExitOk) return code;
       if (json_) {
         json.begin_object().field("node", node).field("directory", directory);
+        json.field("backup_id", fmt::format("{:016x}", id_));
         json.field("files", result.files()).field("bytes", result.copied_bytes()).end_object();
       } else {
         console.write(fmt::format("backup of node {}: {}, {}, in {}\n", printable(node),
@@ -163,7 +169,7 @@ class BackupCommand final : public SessionCommand {
         console.flush();
       }
     }
-    if (json_) console.write(json.end_array().take() + "\n");
+    console.write(json_ ? json.end_array().take() + "\n" : fmt::format("backup id {:016x}\n", id_));
     return kExitOk;
   }
 
@@ -265,7 +271,7 @@ class BackupCommand final : public SessionCommand {
   int back_up(Console& console, client::Connection& connection, const std::string& node,
               const std::string& target, v1::NodeBackupOk& result) const {
     const std::string what = "back up node " + node;
-    auto current = node_backup(connection, v1::NodeBackup::ACTION_START, node, target);
+    auto current = node_backup(connection, v1::NodeBackup::ACTION_START, node, target, id_);
     if (!current) return report(console, what, current.error());
     bool cancelled = false;
     while (current->state() == v1::NodeBackupOk::STATE_RUNNING) {
@@ -307,6 +313,8 @@ class BackupCommand final : public SessionCommand {
 
   // The status at the start of a backup of the whole cluster.
   std::optional<v1::ClusterStatusOk> layout_;
+  // Recorded in each node's manifest, so that parts of different backups can be told apart.
+  const std::uint64_t id_ = SystemRandom().next_u64();
   std::string first_;
   std::string second_;
   std::string node_;

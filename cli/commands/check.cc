@@ -12,6 +12,8 @@ constexpr const char* kCheckDescription =
     "segment files and catalog. If DATA_DIR contains several node directories, as created by "
     "`segue up`, each is checked. Changes nothing unless --repair is given. Needs segue-node in "
     "the same directory as this program.\n\n"
+    "DATA_DIR may also be a backup, whose id and time are then printed. A cluster's backup must "
+    "have every node, with the same id. To check one node's part, specify its subdirectory.\n\n"
     "A PROBLEM is corruption, data loss or a misplaced file. A note describes a harmless leftover "
     "of a crash, which the next start cleans up.\n\n"
     "--repair makes a damaged directory usable again and keeps as much data as possible. It "

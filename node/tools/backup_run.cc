@@ -3,8 +3,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <array>
-#include <ctime>
 #include <fstream>
 #include <functional>
 #include <string>
@@ -28,8 +26,6 @@ namespace segue::node {
 
 namespace {
 
-using storage::BackupManifest;
-
 /// Shows copy progress on a terminal, and aborts the copy when a shutdown signal arrives.
 class CopyProgress {
  public:
@@ -52,35 +48,12 @@ class CopyProgress {
   bool stopped_ = false;
 };
 
-std::string utc(std::int64_t ms) {
-  const auto seconds = static_cast<std::time_t>(ms / 1000);
-  std::tm parts{};
-  std::array<char, 32> text{};
-  if (::gmtime_r(&seconds, &parts) == nullptr ||
-      std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S UTC", &parts) == 0) {
-    return fmt::format("time {} ms", ms);
-  }
-  return text.data();
-}
-
-std::string text_of(const BackupManifest& manifest, const char* action, const std::string& where) {
-  return fmt::format("{} node {} of cluster {}, as of {}: {}, {}, in {}\n", action,
-                     manifest.identity.node_id, manifest.identity.cluster, utc(manifest.taken_ms),
-                     counted(manifest.files.size(), "file"), human_bytes(manifest.bytes()),
-                     escape_unprintable(where));
-}
-
 /// Returns an object if `root` is one node's directory, and an array if it is their parent.
 std::string json_of(const std::vector<CopiedNode>& nodes, const std::string& root) {
   const bool is_parent = nodes.front().directory != root;
   JsonWriter json;
   if (is_parent) json.begin_array();
-  for (const auto& [directory, manifest] : nodes) {
-    json.begin_object().field("directory", directory).field("cluster", manifest.identity.cluster);
-    json.field("node", manifest.identity.node_id).field("taken_ms", manifest.taken_ms);
-    json.field("online", manifest.online).field("files", manifest.files.size());
-    json.field("bytes", manifest.bytes()).end_object();
-  }
+  for (const CopiedNode& node : nodes) json.raw(backup_json(node));
   if (is_parent) json.end_array();
   return json.take() + "\n";
 }
@@ -97,7 +70,7 @@ int print_backup_result(const Result<std::vector<CopiedNode>>& result, CopyProgr
     return result.status().code() == Code::kCorruption ? kExitProblems : code;
   }
   std::string text;
-  for (const auto& [directory, manifest] : *result) text += text_of(manifest, action, directory);
+  for (const CopiedNode& node : *result) text += backup_text(node, action);
   return print_output(json ? json_of(*result, where) : text) ? kExitOk : kExitOutput;
 }
 

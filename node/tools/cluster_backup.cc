@@ -1,12 +1,14 @@
 #include "node/tools/cluster_backup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <functional>
 #include <set>
 #include <utility>
 
+#include "common/base/random.h"
 #include "common/catalog/catalog_state.h"
+#include "node/tools/data_check_text.h"
 #include "storage/catalog/catalog_db.h"
 #include "storage/directory/node_directories.h"
 
@@ -44,51 +46,77 @@ Result<std::vector<CopiedNode>> copy_nodes(storage::FileSystem& files,
   return copied;
 }
 
-/// Checks that `backups` includes the catalog leader and every shard's owner, according to their
-/// newest catalog.
-Status check_owners_present(storage::FileSystem& files, const std::string& root,
-                            const std::vector<std::string>& backups) {
+/// Returns the members of the cluster that are not in `present`, according to `catalog`.
+std::vector<std::string> missing_members(const PackedEntries& catalog,
+                                         const std::set<std::string>& present) {
+  CatalogState state;
+  state.reset(catalog, catalog.last_index());
+  std::vector<std::string> missing;
+  for (const auto& [id, member] : state.members()) {
+    if (member.state() != v1::NodeMember::STATE_REMOVED && !present.contains(id))
+      missing.push_back(id);
+  }
+  return missing;
+}
+
+}  // namespace
+
+std::vector<CopiedNode> find_backups(storage::FileSystem& files, const std::string& root) {
+  std::vector<CopiedNode> backups;
+  for (const std::string& directory : nodes_to_copy(files, root)) {
+    auto manifest = storage::read_backup_manifest(files, directory);
+    if (manifest) backups.push_back({directory, *std::move(manifest)});
+  }
+  return backups;
+}
+
+Status check_cluster_backup(storage::FileSystem& files, const std::string& root) {
+  const std::vector<std::string> backups = nodes_to_copy(files, root);
+  if (backups.front() == root) return {};
   std::set<std::string> present;
+  std::set<std::uint64_t> ids;
+  std::vector<std::string> origins;
   PackedEntries newest;
   for (const std::string& backup : backups) {
     SEGUE_ASSIGN_OR_RETURN(manifest, storage::read_backup_manifest(files, backup));
     present.insert(manifest.identity.node_id);
+    ids.insert(manifest.id);
+    origins.push_back(manifest.identity.node_id + " " + backup_origin(manifest));
     SEGUE_ASSIGN_OR_RETURN(catalog, storage::CatalogDb::peek(files, backup + "/catalog.db"));
     if (catalog.last_index() > newest.last_index()) newest = std::move(catalog);
   }
-  CatalogState state;
-  state.reset(newest, newest.last_index());
-  std::set<std::string> needed{state.leader().id()};
-  for (const v1::ShardPlacement& placement : state.placements()) needed.insert(placement.node());
-  for (const std::string& node : needed) {
-    if (node.empty() || present.contains(node)) continue;
-    return Status(Code::kCorruption,
-                  fmt::format("{}: has no backup of node {}. Use a complete backup, or restore "
-                              "each subdirectory separately; nothing was restored",
-                              root, node));
+  if (ids.size() > 1) {
+    return Status(
+        Code::kCorruption,
+        fmt::format("{}: mixes different backups: {}. Use the directories of one backup. If "
+                    "the nodes were backed up separately on purpose, specify each subdirectory",
+                    root, fmt::join(origins, ", ")));
   }
-  return {};
+  const std::vector<std::string> missing = missing_members(newest, present);
+  if (missing.empty()) return {};
+  return Status(
+      Code::kCorruption,
+      fmt::format("{}: has no backup of node{} {}. Each node writes its backup on its own "
+                  "machine. Collect them here, or specify one node's subdirectory, such as {}",
+                  root, missing.size() > 1 ? "s" : "", fmt::join(missing, ", "), backups.front()));
 }
-
-}  // namespace
 
 Result<std::vector<CopiedNode>> back_up_nodes(storage::FileSystem& files, const Clock& clock,
                                               const std::string& directory,
                                               const std::string& target,
                                               const storage::BackupProgress& progress) {
+  const std::uint64_t id = SystemRandom().next_u64();
   return copy_nodes(files, nodes_to_copy(files, directory), directory, target,
                     [&](const std::string& from, const std::string& to) {
-                      return storage::back_up(files, clock, from, to, progress);
+                      return storage::back_up(files, clock, from, to, id, progress);
                     });
 }
 
 Result<std::vector<CopiedNode>> restore_nodes(storage::FileSystem& files, const std::string& source,
                                               const std::string& directory,
                                               const storage::BackupProgress& progress) {
-  const std::vector<std::string> backups = nodes_to_copy(files, source);
-  if (backups.front() != source)
-    SEGUE_RETURN_IF_ERROR(check_owners_present(files, source, backups));
-  return copy_nodes(files, backups, source, directory,
+  SEGUE_RETURN_IF_ERROR(check_cluster_backup(files, source));
+  return copy_nodes(files, nodes_to_copy(files, source), source, directory,
                     [&](const std::string& from, const std::string& to) {
                       return storage::restore(files, from, to, progress);
                     });

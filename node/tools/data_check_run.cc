@@ -18,6 +18,17 @@ namespace {
 /// Findings beyond this limit are counted but not printed.
 constexpr std::size_t kMaxFindings = 1000;
 
+/// Lists the backups in the checked directory, and reports it if they do not form one backup.
+void add_backups(storage::FileSystem& files, DataCheckResult& result) {
+  result.backups = find_backups(files, result.directory);
+  if (result.backups.empty()) return;
+  const Status complete = check_cluster_backup(files, result.directory);
+  if (complete) return;
+  ++result.totals.problems;
+  result.findings.push_back(
+      {storage::CheckFinding::Kind::kProblem, ".", {}, {}, {}, 0, complete.message()});
+}
+
 }  // namespace
 
 void ProgressLine::show(const std::string& text) {
@@ -68,8 +79,9 @@ Result<DataCheckResult> check_directory(storage::FileSystem& files, const std::s
 
 int run_data_check(const std::string& directory, bool json) {
   storage::PosixFileSystem files;
-  const auto result = check_directory(files, directory);
+  auto result = check_directory(files, directory);
   if (!result.is_ok()) return report_failure(result.status());
+  add_backups(files, *result);
   if (!print_output(json ? data_check_json(*result) : data_check_text(*result))) return kExitOutput;
   return result->totals.problems > 0 ? kExitProblems : kExitOk;
 }

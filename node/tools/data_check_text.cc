@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <ctime>
 #include <string_view>
 
 #include "common/base/utf8.h"
@@ -51,6 +52,17 @@ std::string table(const std::vector<CheckFinding>& findings) {
   return text;
 }
 
+std::string utc(std::int64_t ms) {
+  const auto seconds = static_cast<std::time_t>(ms / 1000);
+  std::tm parts{};
+  std::array<char, 32> text{};
+  if (::gmtime_r(&seconds, &parts) == nullptr ||
+      std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S UTC", &parts) == 0) {
+    return fmt::format("time {} ms", ms);
+  }
+  return text.data();
+}
+
 }  // namespace
 
 std::string escape_unprintable(std::string_view text) {
@@ -71,6 +83,33 @@ std::string escape_unprintable(std::string_view text) {
   return escaped;
 }
 
+std::string backup_origin(const storage::BackupManifest& manifest) {
+  return fmt::format(
+      "as of {} ({})", utc(manifest.taken_ms),
+      manifest.id == 0 ? "no backup id" : fmt::format("backup id {:016x}", manifest.id));
+}
+
+std::string backup_text(const CopiedNode& node, std::string_view action) {
+  const storage::BackupManifest& manifest = node.manifest;
+  return escape_unprintable(fmt::format("{} node {} of cluster {}, {}: {}, {}, in {}", action,
+                                        manifest.identity.node_id, manifest.identity.cluster,
+                                        backup_origin(manifest),
+                                        counted(manifest.files.size(), "file"),
+                                        human_bytes(manifest.bytes()), node.directory)) +
+         "\n";
+}
+
+std::string backup_json(const CopiedNode& node) {
+  const storage::BackupManifest& manifest = node.manifest;
+  JsonWriter json;
+  json.begin_object().field("directory", node.directory);
+  json.field("cluster", manifest.identity.cluster).field("node", manifest.identity.node_id);
+  json.field("backup_id", manifest.id == 0 ? "" : fmt::format("{:016x}", manifest.id));
+  json.field("taken_ms", manifest.taken_ms).field("online", manifest.online);
+  json.field("files", manifest.files.size()).field("bytes", manifest.bytes());
+  return json.end_object().take();
+}
+
 std::string data_check_amount(const storage::CheckTotals& totals) {
   return fmt::format("{}, {}, {}", counted(totals.files, "file"),
                      counted(totals.messages + totals.log_messages, "message"),
@@ -83,6 +122,7 @@ std::string data_check_text(const DataCheckResult& result) {
   if (!result.findings.empty()) text = table(result.findings);
   if (result.omitted > 0) text += "(" + counted(result.omitted, "more finding") + ")\n";
   if (!text.empty()) text += "\n";
+  for (const CopiedNode& backup : result.backups) text += backup_text(backup, "backup of");
   return text + fmt::format("{}, {}: {}, {}, {}{} in {:.1f} s\n",
                             counted(totals.problems, "problem"), counted(totals.notes, "note"),
                             counted(totals.nodes, "node"), data_check_amount(totals),
@@ -118,6 +158,8 @@ std::string data_check_json(const DataCheckResult& result) {
   json.field("notes", totals.notes).field("lost_messages", totals.lost_messages);
   json.field("left_out", result.omitted).key("findings").begin_array();
   for (const CheckFinding& finding : result.findings) json.raw(data_check_finding_json(finding));
+  json.end_array().key("backups").begin_array();
+  for (const CopiedNode& backup : result.backups) json.raw(backup_json(backup));
   return json.end_array().end_object().take() + "\n";
 }
 

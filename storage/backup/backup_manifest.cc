@@ -16,7 +16,7 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint32_t kFormatVersion = 1;
+constexpr std::uint32_t kFormatVersion = 2;
 constexpr std::uint64_t kMaxBytes = 1u << 30;
 constexpr std::size_t kMaxPath = 4096;
 constexpr std::size_t kMeasureChunkBytes = 1u << 20;
@@ -53,7 +53,9 @@ std::optional<BackupFile> parse_file(std::string_view line) {
   return BackupFile{std::string(line), *bytes, *checksum};
 }
 
-std::optional<BackupManifest> parse_lines(std::string_view lines) {
+std::optional<BackupManifest> parse_lines(std::string_view lines, std::uint32_t version) {
+  const auto id =
+      parse_integer<std::uint64_t>(version == 1 ? "0" : take_line(lines, "id: ").value_or(""), 16);
   const auto cluster = take_line(lines, "cluster: ");
   const auto node = take_line(lines, "node: ");
   const auto shards = take_number_line<std::uint32_t>(lines, "shards: ");
@@ -61,10 +63,11 @@ std::optional<BackupManifest> parse_lines(std::string_view lines) {
   const auto mode = take_line(lines, "mode: ");
   const auto count = take_number_line<std::uint64_t>(lines, "files: ");
   const auto bytes = take_number_line<std::uint64_t>(lines, "bytes: ");
-  if (!cluster || !node || !shards || !taken || !count || !bytes) return {};
+  if (!id || !cluster || !node || !shards || !taken || !count || !bytes) return {};
   if (mode != "online" && mode != "offline") return {};
   BackupManifest manifest;
   manifest.identity = {std::string(*cluster), std::string(*node), *shards};
+  manifest.id = *id;
   manifest.taken_ms = *taken;
   manifest.online = mode == "online";
   std::set<std::string_view> names;
@@ -92,8 +95,9 @@ std::uint64_t BackupManifest::bytes() const {
 
 std::string format_backup_manifest(const BackupManifest& manifest) {
   std::string lines = fmt::format(
-      "{}{}\ncluster: {}\nnode: {}\nshards: {}\ntaken ms: {}\nmode: {}\nfiles: {}\nbytes: {}\n",
-      kTitle, kFormatVersion, manifest.identity.cluster, manifest.identity.node_id,
+      "{}{}\nid: {:016x}\ncluster: {}\nnode: {}\nshards: {}\n"
+      "taken ms: {}\nmode: {}\nfiles: {}\nbytes: {}\n",
+      kTitle, kFormatVersion, manifest.id, manifest.identity.cluster, manifest.identity.node_id,
       manifest.identity.shard_count, manifest.taken_ms, manifest.online ? "online" : "offline",
       manifest.files.size(), manifest.bytes());
   for (const BackupFile& file : manifest.files) {
@@ -112,7 +116,7 @@ Result<BackupManifest> parse_backup_manifest(const std::string& path, std::strin
   const auto version = take_number_line<std::uint32_t>(rest, kTitle);
   if (!version || *version == 0) return damaged;
   SEGUE_RETURN_IF_ERROR(check_format_version(path, *version, kFormatVersion));
-  auto manifest = parse_lines(rest);
+  auto manifest = parse_lines(rest, *version);
   if (!manifest) return damaged;
   return *std::move(manifest);
 }

@@ -73,7 +73,8 @@ Status check_disjoint(const std::string& directory, const std::string& target) {
 }
 
 Result<BackupManifest> back_up_to(BackupTarget& target, FileSystem& files, const Clock& clock,
-                                  const std::string& root, const BackupProgress& progress) {
+                                  const std::string& root, std::uint64_t id,
+                                  const BackupProgress& progress) {
   SEGUE_RETURN_IF_ERROR(check_disjoint(root, target.path()));
   SEGUE_RETURN_IF_ERROR(expect_directory(files, root));
   SEGUE_ASSIGN_OR_RETURN(identity, identity_of(files, root));
@@ -85,6 +86,7 @@ Result<BackupManifest> back_up_to(BackupTarget& target, FileSystem& files, const
   }
   BackupManifest manifest;
   manifest.identity = std::move(identity);
+  manifest.id = id;
   manifest.taken_ms = clock.wall_ms();
   SEGUE_ASSIGN_OR_RETURN(paths, files_of(files, root));
   std::uint64_t total = 0;
@@ -153,9 +155,10 @@ Result<BackupManifest> restore_to(BackupTarget& target, FileSystem& files, const
 }  // namespace
 
 Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std::string& directory,
-                               const std::string& target_path, const BackupProgress& progress) {
+                               const std::string& target_path, std::uint64_t id,
+                               const BackupProgress& progress) {
   BackupTarget target(files, without_slash(target_path));
-  auto manifest = back_up_to(target, files, clock, without_slash(directory), progress);
+  auto manifest = back_up_to(target, files, clock, without_slash(directory), id, progress);
   if (!manifest) (void)target.discard();
   return manifest;
 }

@@ -76,6 +76,7 @@ Status OnlineBackup::begin(BackupOptions options) {
   work_->options = std::move(options);
   work_->target = std::make_unique<BackupTarget>(parts_.files, state_.target);
   work_->manifest.identity = parts_.identity;
+  work_->manifest.id = work_->options.id;
   work_->manifest.taken_ms = parts_.clock.wall_ms();
   work_->manifest.online = true;
   work_->walk = std::make_unique<BackupWalk>(parts_.files, parts_.root);

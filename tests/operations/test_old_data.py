@@ -83,6 +83,15 @@ def test_old_data_opens(make_cluster, version, source, restart):
     assert old.get("queues/%2F/later")["messages_delayed"] == 3
 
 
+@pytest.mark.parametrize("version", VERSIONS)
+def test_an_old_backup_is_checked_for_missing_nodes(make_cluster, version):
+    old = unpack(make_cluster, version)
+    backup = old.directory / "online"
+    assert "backup of node n2" in old.segue("check", backup)
+    (backup / "n2").rename(old.directory / "elsewhere")
+    assert "has no backup of node n2." in old.segue("check", backup, code=1)
+
+
 def test_an_older_directory_is_refused_and_left_unchanged(make_cluster):
     old = unpack(make_cluster, VERSIONS[0])
     with contextlib.closing(sqlite3.connect(old.data_dir("n1") / "catalog.db")) as catalog:

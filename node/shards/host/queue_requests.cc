@@ -516,6 +516,7 @@ void QueueRequests::backup(const v1::NodeBackup& wanted, v1::QueueReply& reply) 
       break;
     case v1::NodeBackup::ACTION_START:
       options.target = wanted.target();
+      options.id = wanted.id();
       result = check_backup_target(options);
       if (result) result = disk_.begin_backup(std::move(options));
       break;

@@ -13,6 +13,7 @@ namespace {
 BackupManifest example_manifest() {
   BackupManifest manifest;
   manifest.identity = {"a cluster", "n1", 32};
+  manifest.id = 0xf0e1d2c3b4a59687;
   manifest.taken_ms = 1'700'000'000'123;
   manifest.online = true;
   manifest.files = {{"wal/0000000000000001.wal", 4096, 1},
@@ -31,6 +32,7 @@ TEST(BackupManifest, RoundTrips) {
   const auto read = parse_backup_manifest("/b/manifest", format_backup_manifest(manifest));
   ASSERT_TRUE(read.is_ok()) << read.status().to_string();
   EXPECT_EQ(read->identity, manifest.identity);
+  EXPECT_EQ(read->id, manifest.id);
   EXPECT_EQ(read->taken_ms, manifest.taken_ms);
   EXPECT_EQ(read->online, manifest.online);
   EXPECT_EQ(read->files, manifest.files);
@@ -54,7 +56,17 @@ TEST(BackupManifest, DetectsEveryFlippedBitAndTruncation) {
 }
 
 TEST(BackupManifest, RejectsANewerVersion) {
-  EXPECT_EQ(code_of(with_checksum("segue-backup 2\nwhatever: new\n")), Code::kInvalidConfig);
+  EXPECT_EQ(code_of(with_checksum("segue-backup 3\nwhatever: new\n")), Code::kInvalidConfig);
+}
+
+TEST(BackupManifest, OnlyVersionOneLacksAnId) {
+  const std::string rest =
+      "cluster: c\nnode: n\nshards: 1\ntaken ms: 1\nmode: offline\nfiles: 1\nbytes: 2\n"
+      "file: 0000000000000001 2 identity\n";
+  const auto old = parse_backup_manifest("/b/manifest", with_checksum("segue-backup 1\n" + rest));
+  ASSERT_TRUE(old.is_ok()) << old.status().to_string();
+  EXPECT_EQ(old->id, 0u);
+  EXPECT_EQ(code_of(with_checksum("segue-backup 2\n" + rest)), Code::kCorruption);
 }
 
 TEST(BackupManifest, RejectsUnsafePathsDespiteAValidChecksum) {

@@ -17,7 +17,9 @@ class OfflineBackup : public ::testing::Test {
     node.stop();
   }
 
-  Result<BackupManifest> take_backup() { return back_up(files_, clock_, "/data", "/backup", {}); }
+  Result<BackupManifest> take_backup() {
+    return back_up(files_, clock_, "/data", "/backup", 7, {});
+  }
   Result<BackupManifest> restore_backup() { return restore(files_, "/backup", "/restored", {}); }
 
   /// Counts the check findings that would make a restore fail.
@@ -85,7 +87,7 @@ TEST_F(OfflineBackup, RejectsNonEmptyAndNestedDirectories) {
   EXPECT_EQ(restore(files_, "/backup", "/backup/x", {}).status().code(), Code::kInvalidConfig);
   EXPECT_EQ(restore(files_, "/backup", "/data/x", {}).status().code(), Code::kInvalidConfig);
   EXPECT_EQ(restore(files_, "/", "/x", {}).status().code(), Code::kInvalidConfig);
-  EXPECT_EQ(back_up(files_, clock_, "/", "/x", {}).status().code(), Code::kInvalidConfig);
+  EXPECT_EQ(back_up(files_, clock_, "/", "/x", 7, {}).status().code(), Code::kInvalidConfig);
 }
 
 TEST_F(OfflineBackup, RestoresNothingOfADamagedBackup) {
@@ -146,7 +148,7 @@ TEST_F(OfflineBackup, LeavesNothingWhenAnyCallFails) {
 
 TEST_F(OfflineBackup, CanBeInterrupted) {
   int calls = 0;
-  const auto backup = back_up(files_, clock_, "/data", "/backup",
+  const auto backup = back_up(files_, clock_, "/data", "/backup", 7,
                               [&](std::uint64_t, std::uint64_t) { return ++calls < 3; });
   EXPECT_EQ(backup.status().code(), Code::kConnectionForced);
   EXPECT_EQ(calls, 3);
