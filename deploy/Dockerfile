@@ -1,4 +1,4 @@
-# One image with all programs: segue-server, segue-router, segue-node and segue. By default it runs segue-server.
+# One image with segue-server, segue-router, segue-node, segue and Debian's etcd. By default it runs segue-server.
 #   docker build -t segue -f deploy/Dockerfile .
 FROM debian:bookworm-slim AS build
 WORKDIR /src
@@ -18,15 +18,16 @@ FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends \
       libprotobuf32 libzmq5 libsqlite3-0 libyaml-cpp0.7 libfmt9 libxxhash0 libre2-9 libsodium23 \
       libpcre2-8-0 librabbitmq4 ca-certificates \
-      libssl3 libcurl4 libprometheus-cpp-core1.0 curl \
-    && rm -rf /var/lib/apt/lists/* \
+      libssl3 libcurl4 libprometheus-cpp-core1.0 curl etcd-server etcd-client \
+    && rm -rf /var/lib/apt/lists/* /var/lib/etcd \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue
 COPY --from=build /out/ /usr/local/bin/
 COPY --from=build /licenses/ /usr/share/licenses/segue/
 COPY deploy/make-secrets.sh deploy/standalone/cluster.yaml /etc/segue/
 COPY deploy/standalone/start.sh /usr/local/bin/segue-standalone
+COPY deploy/start-etcd.sh /usr/local/bin/segue-etcd
 # A new volume takes the owner and mode of the directory that it is mounted on. Mode 1777 allows any --user.
-RUN install -d -o segue -g segue -m 700 /etc/segue/secrets \
+RUN install -d -o segue -g segue -m 700 /etc/segue/secrets /etc/segue/etcd /var/lib/etcd \
     && install -d -o segue -g segue -m 1777 /var/lib/segue /backup
 USER 10001
 ENV HOME=/var/lib/segue
@@ -36,6 +37,9 @@ VOLUME /var/lib/segue
 EXPOSE 5672 5680 7101 15672 15692
 # Makes `auto` the default memory_limit.
 ENV SEGUE_CONTAINER=1
+# Lets etcdctl reach the member that segue-etcd runs in the same container.
+ENV ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/segue/etcd/ca.crt \
+    ETCDCTL_CERT=/etc/segue/etcd/tls.crt ETCDCTL_KEY=/etc/segue/etcd/tls.key
 HEALTHCHECK --interval=5s --timeout=5s --start-period=1m \
   CMD ["curl", "--silent", "--fail", "--noproxy", "*", "http://127.0.0.1:15692/readyz"]
 CMD ["segue-standalone"]

@@ -20,7 +20,6 @@ start() {
 
 prepare_podman
 build_image
-build_etcd_image
 
 say "starting three etcd members, three nodes and two routers"
 start_topology deploy/compose.ha.yaml
@@ -41,6 +40,13 @@ expect_refusal certificate podman exec "$(container n1)" "${version[@]}"
 expect_refusal 'curl: (\(7\|28\))' podman exec "$(container r1)" "${version[@]}"
 expect_refusal 'curl: (\(7\|28\))' client "${version[@]}"
 expect_refusal 'No such file' podman exec "$(container r1)" ls /etc/segue/etcd/tls.key
+
+say "checking that another start keeps etcd's certificate"
+read_certificate() { podman exec "$(container e1)" cat /etc/segue/etcd/ca.crt; }
+first_certificate=$(read_certificate)
+quietly podman start --attach "$(container init)"
+[ "$(read_certificate)" = "$first_certificate" ] || fail "the certificate changed"
+expect_output https://e3:2379 podman exec "$(container e1)" etcdctl member list
 
 for queue in "${queues[@]}"; do
   quietly client segue queue declare "$queue"

@@ -73,8 +73,7 @@ is_healthy() { podman healthcheck run "$(container "$1")"; }
 # start_topology FILE: starts a compose file, and waits until the cluster is up.
 start_topology() {
   # Let podman choose the host's ports, so that the test cannot conflict with a running cluster.
-  sed -E -e 's/"127.0.0.1:[0-9]+:/"127.0.0.1::/g' -e "s|segue:latest|$image|" -e "s|segue-etcd:latest|$etcd_image|" \
-    "$1" >"$work/compose.yaml"
+  sed -E -e 's/"127.0.0.1:[0-9]+:/"127.0.0.1::/g' -e "s|segue:latest|$image|" "$1" >"$work/compose.yaml"
   cp -r deploy/config "$work"
   compose up -d --no-build >"$work/up.log" 2>&1 || { cat "$work/up.log" >&2; fail "compose up"; }
   [ "$(podman wait "$(container init)")" = 0 ] || { cat "$work/up.log" >&2; fail "generating the secrets"; }

@@ -12,7 +12,6 @@ x-process: &process
     dockerfile: deploy/Dockerfile
   depends_on:
     init: {condition: service_completed_successfully}
-    etcd-init: {condition: service_completed_successfully}
   environment:
     SEGUE_ROUTER: tcp://r1:5680,tcp://r2:5680
     SEGUE_CONFIG: /etc/segue/secrets/cli.json
@@ -29,12 +28,10 @@ x-process: &process
     start_period: 10s
 
 x-etcd: &etcd
-  image: segue-etcd:latest
-  build: &etcd-build
-    context: ..
-    dockerfile: deploy/etcd.Dockerfile
+  image: segue:latest
+  build: *build
   depends_on:
-    etcd-init: {condition: service_completed_successfully}
+    init: {condition: service_completed_successfully}
   environment:
     ETCD_INITIAL_CLUSTER: e1=https://e1:2380,e2=https://e2:2380,e3=https://e3:2380
   networks: [etcd]
@@ -51,26 +48,20 @@ services:
   init:
     image: segue:latest
     build: *build
-    command: ["sh", "/etc/segue/make-secrets.sh"]
+    command: sh /etc/segue/make-secrets.sh --etcd e1 --etcd e2 --etcd e3
     networks: [cluster]
-    volumes: ["secrets:/etc/segue/secrets"]
-  etcd-init:
-    image: segue-etcd:latest
-    build: *etcd-build
-    command: ["sh", "/etc/segue/make-etcd-certificate.sh", "e1", "e2", "e3"]
-    networks: [etcd]
-    volumes: ["etcd-secrets:/etc/segue/etcd"]
+    volumes: ["secrets:/etc/segue/secrets", "etcd-secrets:/etc/segue/etcd"]
   e1:
     <<: *etcd
-    command: etcd --name e1 --advertise-client-urls https://e1:2379 --initial-advertise-peer-urls https://e1:2380
+    command: segue-etcd --name e1 --advertise-client-urls https://e1:2379 --initial-advertise-peer-urls https://e1:2380
     volumes: ["etcd-secrets:/etc/segue/etcd:ro", "e1-data:/var/lib/etcd"]
   e2:
     <<: *etcd
-    command: etcd --name e2 --advertise-client-urls https://e2:2379 --initial-advertise-peer-urls https://e2:2380
+    command: segue-etcd --name e2 --advertise-client-urls https://e2:2379 --initial-advertise-peer-urls https://e2:2380
     volumes: ["etcd-secrets:/etc/segue/etcd:ro", "e2-data:/var/lib/etcd"]
   e3:
     <<: *etcd
-    command: etcd --name e3 --advertise-client-urls https://e3:2379 --initial-advertise-peer-urls https://e3:2380
+    command: segue-etcd --name e3 --advertise-client-urls https://e3:2379 --initial-advertise-peer-urls https://e3:2380
     volumes: ["etcd-secrets:/etc/segue/etcd:ro", "e3-data:/var/lib/etcd"]
   r1:
     <<: *process

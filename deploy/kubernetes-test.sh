@@ -38,7 +38,6 @@ trap cleanup EXIT
 require_conda_programs kubernetes "${programs[*]}" "${conda_packages[@]}"
 prepare_podman
 build_image
-build_etcd_image
 derive_image localhost/segue-test-pause 'CMD ["sleep", "infinity"]'
 derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get install -y --no-install-recommends \
   amqp-tools containerd containernetworking-plugins curl iproute2 iptables openssl'
@@ -51,7 +50,7 @@ quietly podman run --detach --name "$machine" --hostname machine --privileged --
   --pids-limit -1 --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
   localhost/segue-test-kubernetes /deploy/kubernetes-test-machine.sh
 eventually kubectl wait --for condition=Ready node/machine
-for name in "$image" "$etcd_image" localhost/segue-test-pause; do
+for name in "$image" localhost/segue-test-pause; do
   podman save --quiet "$name" | quietly podman exec -i "$machine" ctr --namespace k8s.io images import -
 done
 kubectl version
@@ -110,23 +109,23 @@ expect_plain() {
   [ "$(grep -cE '(amqp|http)_listen: 0' "$work/rendered.yaml")" -eq "$1" ] || fail "expected $1 plain ports with $2"
 }
 expect_plain 0 $ingress
+expect_plain 2 console.tlsSecret=
 expect_plain 1 amqp.plain=true
 expect_plain 1 $ingress,ingress.plainBackend=true
 expect_plain 2 $ingress,console.tlsSecret=
 expect_output 'kind: ServiceMonitor' render --set serviceMonitor.enabled=true
-expect_refusal 'could not find template' render --set secret.name=mine --show-only templates/keys.yaml
 # Also validate the options that the installation below does not use.
 for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,networkPolicy.monitoring=null \
   secret.name=mine "$ingress,ingress.className=web,ingress.tlsSecret=web" \
   'image.pullSecrets={registry},secret.clientKeys=clients.pub,nodes.storage.className=fast,service.type=LoadBalancer' \
   'service.type=NodePort,service.externalTrafficPolicy=Local,service.trustedProxies={10.0.9.0/24}' \
-  'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a'; do
+  'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a' \
+  'nodes.podLabels.tier=1,routers.priorityClassName=high,setup.podAnnotations.inject=false'; do
   render --set "$options" >"$work/rendered.yaml"
   quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
 done
 
 cat >"$work/ha.yaml" <<END
-etcd: {image: {repository: ${etcd_image%:*}, tag: latest}}
 nodes: {replicas: 3, zones: [a, b, c]}
 routers: {replicas: 2}
 END
@@ -134,7 +133,6 @@ ha=(--values /deploy/helm/segue/values-ha.yaml --values /test/ha.yaml)
 expect_refusal 'needs etcd' render --set replication.factor=3
 expect_refusal 'exceeds nodes.replicas' render "${ha[@]}" --set nodes.replicas=2
 expect_refusal nodes.zones render "${ha[@]}" --set nodes.replicas=4
-expect_refusal etcd.tlsSecret render "${ha[@]}" --set etcd.tlsSecret=
 expect_refusal 'existing etcd' render "${ha[@]}" --set 'etcd.endpoints={https://etcd:2379}'
 for options in etcd.storage.className=fast \
   'etcd.replicas=0,etcd.endpoints={https://etcd:2379},etcd.credentialsSecret=login'; do
@@ -144,12 +142,46 @@ done
 
 say "installing the chart"
 install_chart() { quietly helm install segue "$chart" --values /test/values.yaml --wait --timeout 10m "$@"; }
-install_chart
+expect_refusal max_sesions helm install segue "$chart" --values /test/values.yaml --set config.limits.max_sesions=1
+expect_output max_sesions kubectl logs job/segue-setup
+[ -z "$(kubectl get statefulsets,deployments -o name)" ] || fail "servers started with an invalid configuration"
+quietly helm uninstall segue
+install_chart --set console.tlsSecret= --set-json 'definitions={"segue_definitions": 2, "queues": [{"name": "defined"}],
+  "users": [{"name": "autoscaler", "tags": ["monitoring"]}]}'
 read_secret() { kubectl exec segue-node-0 -- cat "/etc/segue/secrets/$1"; }
 password=$(read_secret admin-password)
 secret_data() { kubectl get secret segue -o 'jsonpath={.data}'; }
 generated=$(secret_data)
 expect_same_secret() { [ "$(secret_data)" = "$generated" ] || fail "the keys or the password changed"; }
+
+say "reading a queue of the definitions from another namespace, as an autoscaler does"
+quietly in_machine kubectl run autoscaler --image "$image" --image-pull-policy Never -- sleep infinity
+autoscaler() { in_machine kubectl exec autoscaler -- curl --silent --show-error --fail --max-time 60 "$@"; }
+for host in segue-console.messaging{,.svc.cluster.local}; do
+  eventually autoscaler --user "admin:$password" "http://$host:15672/api/queues/%2F/defined"
+  expect_refusal 401 autoscaler "http://$host:15672/api/queues/%2F/defined"
+done
+expect_output autoscaler segue user list
+
+say "installing again with TLS, and with files from extra volumes"
+quietly kubectl create configmap authorities --from-file ca.crt=/test/tls.crt
+quietly kubectl create secret generic definitions \
+  --from-literal 'more.yaml={segue_definitions: 2, queues: [{name: mounted}]}'
+cat >"$work/files.yaml" <<END
+routers:
+  extraVolumes: [{name: authorities, configMap: {name: authorities}}]
+  extraVolumeMounts: [{name: authorities, mountPath: /etc/segue/authorities}]
+nodes:
+  extraVolumes: [{name: more, secret: {secretName: definitions}}]
+  extraVolumeMounts: [{name: more, mountPath: /etc/segue/more}]
+config:
+  definitions: /etc/segue/more/more.yaml
+  amqp: {client_ca_file: /etc/segue/authorities/ca.crt}
+  oauth: {issuer: "https://login.example.com", ca_file: /etc/segue/authorities/ca.crt}
+END
+quietly helm uninstall segue --cascade foreground --wait
+install_chart --values /test/files.yaml
+eventually segue queue delete mounted
 expect_refusal 'refused' in_machine curl --verbose --max-time 10 \
   "$(kubectl get pods --selector app.kubernetes.io/component=router -o 'jsonpath={.items[0].status.podIP}'):5672"
 
@@ -209,6 +241,12 @@ quietly segue_in segue-node-3 cluster apply /etc/segue/config/cluster.yaml --wai
 expect_output '"node":"segue-node-3"' segue shard list --json
 [ "$(pod_ids segue-node-{0,1,2})" = "$before" ] || fail "scaling up replaced running nodes"
 
+say "mistyping a setting, which changes nothing"
+state() { pod_ids --selector 'app.kubernetes.io/component in (node,router)' && kubectl get configmap segue -o yaml; }
+before=$(state)
+expect_refusal max_sesions helm upgrade segue "$chart" --reuse-values --set config.limits.max_sesions=5000
+[ "$(state)" = "$before" ] || fail "an invalid configuration reached the servers"
+
 say "changing a setting, which replaces every pod"
 before=$(pod_ids)
 upgrade --set config.limits.max_sessions=5000
@@ -265,10 +303,6 @@ quietly kubectl delete pod recovery segue-node-1 --now
 eventually segue status
 
 say "converting to the highly available variant while the client publishes"
-mkdir "$work/etcd"
-quietly podman run --rm --network none --user 0 -v "$work/etcd:/etc/segue/etcd" "$etcd_image" \
-  sh /etc/segue/make-etcd-certificate.sh segue-etcd-{0,1,2}.segue-etcd
-quietly kubectl create secret generic segue-etcd --from-file /test/etcd
 for number in {5..10}; do add_volume "data-$number" ReadWriteOnce; done
 for queue in "${queues[@]}"; do
   quietly segue queue declare "$queue"
@@ -287,9 +321,14 @@ expect_refusal certificate client curl --silent --show-error --insecure --tls-ma
 expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/segue/etcd/tls.key
 
 say "restarting the nodes and etcd, and deleting a node's volume"
-quietly kubectl rollout restart statefulset/segue-node statefulset/segue-etcd
+certificate() { kubectl get secret segue-etcd -o 'jsonpath={.data}'; }
+before=$(certificate)
+upgrade --set etcd.podLabels.tier=1 --set-json 'definitions={"segue_definitions": 2, "queues": [{"name": "added"}]}'
+[ "$(certificate)" = "$before" ] || fail "etcd's certificate changed"
+expect_same_secret
 quietly kubectl rollout status statefulset/segue-node statefulset/segue-etcd --timeout 10m
 eventually in_sync
+eventually segue queue delete added
 quietly kubectl delete pvc/data-segue-node-1 pod/segue-node-1
 eventually kubectl wait --for condition=Ready pod/segue-node-1
 eventually in_sync

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Creates the keys and the first administrator's password for compose.yaml. Keeps existing files.
+# Usage: make-secrets.sh [--etcd HOST]...
+# Creates the keys, the first administrator's password and etcd's certificate for Compose. Keeps existing files.
 set -eu
 cd /etc/segue/secrets
 umask 077
@@ -8,6 +9,11 @@ for key in cluster.key router.key; do
   [ -e "$key" ] || segue keygen "$key"
 done
 [ -s admin-password ] || head -c 24 /dev/urandom | base64 >admin-password
+# ca.crt is written last, so any other file without it is left from an interrupted start.
+if [ $# -gt 0 ] && [ ! -e ../etcd/ca.crt ]; then
+  rm -f ../etcd/tls.*
+  segue keygen ../etcd "$@"
+fi
 
 # These settings let the `segue` command log in from inside the containers.
 [ -s cli.json ] || cat >cli.json <<END

@@ -7,7 +7,6 @@
 readonly base_image=docker.io/library/debian:bookworm-slim
 # Set SEGUE_TEST_IMAGE to test an existing image instead of building one.
 readonly image=${SEGUE_TEST_IMAGE:-localhost/segue:latest}
-readonly etcd_image=localhost/segue-etcd:latest
 work=$(mktemp -d)
 amqp=()
 
@@ -130,8 +129,6 @@ assemble_image() {
   copy_licenses "$work/stage/licenses"
   podman_build --build-context "build=$work/stage" "${@:2}" -f deploy/Dockerfile .
 }
-
-build_etcd_image() { podman_build -t "$etcd_image" -f deploy/etcd.Dockerfile .; }
 
 # derive_image NAME INSTRUCTION...: builds an image from the base image and some Dockerfile instructions.
 derive_image() {

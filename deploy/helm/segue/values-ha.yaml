@@ -6,7 +6,6 @@ replication:
 
 etcd:
   replicas: 3
-  tlsSecret: segue-etcd
 
 topologySpread:
   # The first three nodes never share a machine, and neither do the etcd members or the routers.

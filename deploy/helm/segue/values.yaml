@@ -40,20 +40,32 @@ nodes:
   # The zone of each node, in the order of the pods' numbers. Replicas are placed in different zones.
   # This only matters with more nodes than replication.factor.
   zones: []
+  # The remaining values customize the pods. `routers` and `etcd` accept them too.
+  podLabels: {}
   podAnnotations: {}
+  priorityClassName: ""
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  # Unless empty, replaces the top-level topologySpread for these pods.
+  topologySpread: []
+  # Entries for the container's `env` and `volumeMounts`, and the pod's `volumes`. The setup Job gets those of the
+  # nodes too, so create their Secrets and ConfigMaps before the release.
+  extraEnv: []
+  extraVolumeMounts: []
+  extraVolumes: []
 
 routers:
   replicas: 2
   resources:
     requests: {cpu: 250m}
     limits: {memory: 1Gi}
+
+# The Job that checks the configuration and generates the Secrets before each installation and upgrade. It has the
+# routers' nodeSelector, tolerations and priorityClassName.
+setup:
+  podLabels: {}
   podAnnotations: {}
-  nodeSelector: {}
-  tolerations: []
-  affinity: {}
 
 # Replication is on if etcd.replicas or etcd.endpoints is set, and cannot be turned off again.
 # values-ha.yaml turns it on. Further keys, such as min_in_sync, go under config.replication.
@@ -65,21 +77,17 @@ etcd:
   replicas: 0
   # The URLs of an existing etcd cluster, instead of `replicas`.
   endpoints: []
-  # A Secret with ca.crt, tls.crt and tls.key. Required with `replicas`.
+  # A Secret with ca.crt, tls.crt and tls.key. If empty, a Job generates RELEASE-etcd for the chart's own members.
   tlsSecret: ""
   # Set to false if an existing cluster needs no client certificate. The Secret then needs only ca.crt.
   clientCertificate: true
   # Optional Secret with the `username` and `password` for an existing cluster.
   credentialsSecret: ""
-  # The remaining values apply to the chart's own members. Build the image from deploy/etcd.Dockerfile.
-  image: {repository: "", tag: ""}
+  # The remaining values apply to the chart's own members.
   resources:
     requests: {cpu: 100m}
     limits: {memory: 512Mi}
   storage: {size: 2Gi, className: ""}
-  nodeSelector: {}
-  tolerations: []
-  affinity: {}
 
 # Topology spread constraints. The chart applies them separately to nodes, routers and etcd members.
 topologySpread:
@@ -100,14 +108,15 @@ amqp:
   # One of true, false and auto, which is true unless console.tlsSecret is set.
   plain: auto
 
-# The console and the HTTP API are always available through `kubectl port-forward`.
+# The console and the HTTP API. The Service RELEASE-console serves them inside the cluster, on port 15672.
 console:
-  # Optional Secret of type kubernetes.io/tls. Adds HTTPS on port 15671 of the Service, and AMQPS on port 5671.
+  # Optional Secret of type kubernetes.io/tls. Replaces that port with HTTPS on port 15671 of both Services, and adds
+  # AMQPS on port 5671. `kubectl port-forward` still reaches port 15672.
   tlsSecret: ""
-  # Host names of the console, besides the Service's own names and ingress.host.
+  # Host names of the console, besides the Services' own names and ingress.host.
   allowedHosts: []
 
-# An Ingress for the console and the HTTP API. Add its controller's pods to networkPolicy.clients.
+# An Ingress for the console and the HTTP API.
 ingress:
   enabled: false
   host: ""
@@ -130,6 +139,10 @@ networkPolicy:
   # An empty list admits nobody.
   clients:
     - podSelector: {}
+  # Further peers that may reach only the console and the HTTP API, which require a login. The default is every pod
+  # in the cluster, because autoscalers and ingress controllers run in namespaces of their own.
+  management:
+    - namespaceSelector: {}
   # Peers that may reach port 15692, which has no login and whose metrics include queue names. They may
   # also reach etcd's metrics on port 2381.
   monitoring:
@@ -144,7 +157,12 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
+# A definitions file in Segue's or RabbitMQ's format, as a mapping or as text (`--set-file definitions=FILE`). A change
+# restarts the nodes, which create the missing objects. See docs/how-to/manage-definitions.md.
+definitions:
+
 # Further sections of cluster.yaml; deploy/cluster.example.yaml lists the keys. A change restarts the pods.
+# If the setup Job refuses them, `kubectl logs job/RELEASE-setup` shows the reason.
 config:
   logging:
     format: json

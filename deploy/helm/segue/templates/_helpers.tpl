@@ -1,5 +1,5 @@
-{{/* Templates that describe a pod take a dict of "root" (the chart's context) and "role" (node, router or
-etcd). */}}
+{{/* Templates that describe a pod take a dict of "root" (the chart's context), "role" (node, router, etcd or
+setup) and "values" (the role's section of the values). */}}
 
 {{- define "segue.selector" -}}
 app.kubernetes.io/name: segue
@@ -26,7 +26,40 @@ labels:
 {{- end }}
 
 {{- define "segue.plainHttp" -}}
-{{- if and .Values.ingress.enabled (or .Values.ingress.plainBackend (not .Values.console.tlsSecret)) }}true{{ end }}
+{{- if or (not .Values.console.tlsSecret) (and .Values.ingress.enabled .Values.ingress.plainBackend) }}true{{ end }}
+{{- end }}
+
+{{/* The name of the Secret with etcd's certificate, if any. Running members keep their Secret, because they would
+refuse a member with another certificate. */}}
+{{- define "segue.etcdSecret" -}}
+{{- if or .Values.etcd.tlsSecret (not .Values.etcd.replicas) }}
+{{- .Values.etcd.tlsSecret | default "" }}
+{{- else }}
+{{- $name := print .Release.Name "-etcd" }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- dig "spec" "template" "spec" "volumes" (list dict) $running | first | dig "secret" "secretName" $name }}
+{{- end }}
+{{- end }}
+
+{{/* The definitions file, encoded for a Secret. */}}
+{{- define "segue.definitions" -}}
+{{- with .Values.definitions }}{{ ternary . (toJson .) (kindIs "string" .) | b64enc }}{{ end }}
+{{- end }}
+
+{{- define "segue.clusterFile" -}}
+{{ include "segue.settings" . }}
+nodes:
+{{- $service := print .Release.Name "-node" }}
+{{- range $number := until (int .Values.nodes.replicas) }}
+- id: {{ $service }}-{{ . }}
+  endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7101
+  listen: tcp://0.0.0.0:7101
+  metrics_listen: 0.0.0.0:15692
+  {{- with $.Values.nodes.zones }}
+  {{- if ge $number (len .) }}{{ fail "nodes.zones must name a zone for every node" }}{{ end }}
+  zone: {{ index . $number | quote }}
+  {{- end }}
+{{- end }}
 {{- end }}
 
 {{/* Everything in cluster.yaml except the nodes. Only a change to this part restarts the pods. */}}
@@ -58,9 +91,12 @@ http:
   certificate_file: /etc/segue/tls/tls.crt
   key_file: /etc/segue/tls/tls.key
   {{- end }}
-  {{- $service := printf "%s.%s" $name .Release.Namespace }}
-  {{- $hosts := list $name $service (print $service ".svc") (print $service ".svc.cluster.local") }}
-  allowed_hosts: {{ concat $hosts .Values.console.allowedHosts (list .Values.ingress.host) | compact | toJson }}
+  {{- $hosts := append (.Values.console.allowedHosts | default list) .Values.ingress.host }}
+  {{- range list $name (print $name "-console") }}
+  {{- $service := print . "." $.Release.Namespace }}
+  {{- $hosts = concat $hosts (list . $service (print $service ".svc") (print $service ".svc.cluster.local")) }}
+  {{- end }}
+  allowed_hosts: {{ compact $hosts | toJson }}
 storage:
   data_dir: /var/lib/segue
   backup_directory: /backup
@@ -89,7 +125,7 @@ replication:
       {{- range until (int $etcd.replicas) }}
       - https://{{ $name }}-etcd-{{ . }}.{{ $name }}-etcd:2379
       {{- end }}
-    {{- if $etcd.tlsSecret }}
+    {{- if include "segue.etcdSecret" . }}
     ca_file: /etc/segue/etcd/ca.crt
     {{- if $etcd.clientCertificate }}
     certificate_file: /etc/segue/etcd/tls.crt
@@ -104,21 +140,32 @@ replication:
 {{- end }}
 {{- end }}
 
+{{/* The chart's labels take precedence over podLabels, because they select the pods. */}}
 {{- define "segue.podMetadata" -}}
+{{- $annotations := dict }}
+{{- if has .role (list "node" "router") }}
+{{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" "15692" }}
+{{- /* Nodes read the definitions only when they start. */}}
+{{- $definitions := ternary (include "segue.definitions" .root) "" (eq .role "node") }}
+{{- $_ := set $annotations "checksum/settings" (print (include "segue.settings" .root) $definitions | sha256sum) }}
+{{- end -}}
 labels:
-  {{- include "segue.selector" . | nindent 2 }}
-annotations:
-  checksum/settings: {{ include "segue.settings" .root | sha256sum | quote }}
-  prometheus.io/scrape: "true"
-  prometheus.io/port: "15692"
-  {{- with (get .root.Values (print .role "s")).podAnnotations }}
-  {{- toYaml . | nindent 2 }}
+  {{- range $key, $value := merge (include "segue.selector" . | fromYaml) (.values.podLabels | default dict) }}
+  {{ quote $key }}: {{ quote $value }}
   {{- end }}
+annotations:
+  {{- range $key, $value := mergeOverwrite $annotations (.values.podAnnotations | default dict) }}
+  {{ quote $key }}: {{ quote $value }}
+  {{- end }}
+{{- end }}
+
+{{/* Continues a YAML list with the entries of a list, such as extraEnv. */}}
+{{- define "segue.entries" -}}
+{{- with . }}{{ toYaml . }}{{ end }}
 {{- end }}
 
 {{/* The fields that all pods share. */}}
 {{- define "segue.podSpec" -}}
-{{- $values := get .root.Values (print .role "s") | default .root.Values.etcd -}}
 automountServiceAccountToken: false
 # Service links would define variables that start with SEGUE_.
 enableServiceLinks: false
@@ -130,14 +177,14 @@ imagePullSecrets:
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-{{- range $field, $value := pick $values "nodeSelector" "tolerations" "affinity" }}
+{{- range $field, $value := pick .values "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}
 {{- end }}
 {{- $selector := dict "labelSelector" (dict "matchLabels" (include "segue.selector" . | fromYaml)) }}
 topologySpreadConstraints:
-  {{- range .root.Values.topologySpread }}
+  {{- range .values.topologySpread | default .root.Values.topologySpread }}
   - {{ merge (dict) . $selector | toJson }}
   {{- end }}
 {{- end }}
@@ -165,7 +212,8 @@ volumeClaimTemplates:
 {{- define "segue.image" -}}
 {{- $image := .Values.image -}}
 {{- $repository := required "set image.repository to an image built from deploy/Dockerfile" $image.repository -}}
-image: "{{ $repository }}:{{ $image.tag | default .Chart.AppVersion }}"
+{{- /* toJson prints a large number without an exponent. */ -}}
+image: "{{ $repository }}:{{ dig "tag" "" $image | toJson | trimAll "\"" | default .Chart.AppVersion }}"
 imagePullPolicy: {{ $image.pullPolicy }}
 {{- end }}
 
@@ -173,7 +221,7 @@ imagePullPolicy: {{ $image.pullPolicy }}
 {{- define "segue.container" -}}
 name: {{ .role }}
 {{ include "segue.image" .root }}
-resources: {{ toJson (get .root.Values (print .role "s")).resources }}
+resources: {{ toJson .values.resources }}
 {{ include "segue.containerSecurity" . }}
 # Allow an hour to start. Killing a node while it replays its WAL would only start the replay again.
 startupProbe:

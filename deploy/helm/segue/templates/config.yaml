@@ -10,25 +10,19 @@
 {{- if and (gt (int .Values.replication.factor) 1) (not (or .Values.etcd.replicas .Values.etcd.endpoints)) }}
 {{- fail "replication needs etcd; set etcd.replicas or etcd.endpoints" }}
 {{- end }}
-{{- $zones := .Values.nodes.zones }}
-{{- if and $zones (lt (len $zones) (int .Values.nodes.replicas)) }}
-{{- fail "nodes.zones must name a zone for every node" }}
-{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "segue.metadata" (dict "root" .) | nindent 2 }}
 data:
   cluster.yaml: |
-    {{- include "segue.settings" . | nindent 4 }}
-    nodes:
-    {{- $service := print .Release.Name "-node" }}
-    {{- range until (int .Values.nodes.replicas) }}
-    - id: {{ $service }}-{{ . }}
-      endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7101
-      listen: tcp://0.0.0.0:7101
-      metrics_listen: 0.0.0.0:15692
-      {{- if $zones }}
-      zone: {{ index $zones . | quote }}
-      {{- end }}
-    {{- end }}
+    {{- include "segue.clusterFile" . | nindent 4 }}
+{{- with include "segue.definitions" . }}
+---
+# Definitions can contain password hashes.
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "segue.metadata" (dict "root" $ "role" "definitions") | nindent 2 }}
+data: {definitions: {{ quote . }}}
+{{- end }}

@@ -3,9 +3,7 @@
 {{- if or $values.endpoints $values.credentialsSecret (not $values.clientCertificate) }}
 {{- fail "etcd.endpoints, credentialsSecret and clientCertificate are for an existing etcd; set etcd.replicas to 0" }}
 {{- end }}
-{{- $repository := required "set etcd.image.repository; see deploy/etcd.Dockerfile" $values.image.repository }}
-{{- $secret := required "set etcd.tlsSecret; etcd admits only holders of its certificate" $values.tlsSecret }}
-{{- $etcd := dict "root" . "role" "etcd" }}
+{{- $etcd := dict "root" . "role" "etcd" "values" $values }}
 {{- $service := print .Release.Name "-etcd" }}
 {{- $members := list }}
 {{- range until (int $values.replicas) }}
@@ -39,23 +37,23 @@ spec:
       {{- include "segue.selector" $etcd | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "segue.selector" $etcd | nindent 8 }}
+      {{- include "segue.podMetadata" $etcd | nindent 6 }}
     spec:
       {{- include "segue.podSpec" $etcd | nindent 6 }}
       containers:
         - name: etcd
-          image: "{{ $repository }}:{{ $values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "segue.image" . | nindent 10 }}
           resources: {{ toJson $values.resources }}
           {{- include "segue.containerSecurity" . | nindent 10 }}
-          # The image sets the listeners and requires TLS with client certificates.
+          # This script sets the listeners and requires TLS with client certificates.
+          command: [segue-etcd]
           env:
             - name: ETCD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(ETCD_NAME).{{ $service }}:2379"}
             - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://$(ETCD_NAME).{{ $service }}:2380"}
             - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $members | quote }}}
+            {{- include "segue.entries" $values.extraEnv | nindent 12 }}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
@@ -68,8 +66,11 @@ spec:
           volumeMounts:
             - {name: tls, mountPath: /etc/segue/etcd, readOnly: true}
             - {name: data, mountPath: /var/lib/etcd}
+            {{- include "segue.entries" $values.extraVolumeMounts | nindent 12 }}
       volumes:
+        # segue.etcdSecret expects this volume first.
         - name: tls
-          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+          secret: {secretName: {{ include "segue.etcdSecret" . | quote }}, defaultMode: 0440}
+        {{- include "segue.entries" $values.extraVolumes | nindent 8 }}
   {{- include "segue.dataClaim" $values.storage | nindent 2 }}
 {{- end }}

@@ -22,6 +22,10 @@ spec:
     - ports: [{port: 5671}, {port: 5672}, {port: 5680}, {port: 15671}, {port: 15672}]
       from: {{ toJson $.Values.networkPolicy.clients }}
     {{- end }}
+    {{- if and (eq $role "router") $.Values.networkPolicy.management }}
+    - ports: [{port: 15671}, {port: 15672}]
+      from: {{ toJson $.Values.networkPolicy.management }}
+    {{- end }}
     {{- with $.Values.networkPolicy.monitoring }}
     - ports: [{port: 15692}]
       from: {{ toJson . }}

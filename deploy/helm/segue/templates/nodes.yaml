@@ -1,4 +1,5 @@
-{{- $node := dict "root" . "role" "node" }}
+{{- $node := dict "root" . "role" "node" "values" .Values.nodes }}
+{{- $etcdSecret := include "segue.etcdSecret" . }}
 {{- $publicKey := print .Values.secret.routerKey ".pub" -}}
 apiVersion: v1
 kind: Service
@@ -36,6 +37,9 @@ spec:
       containers:
         - {{- include "segue.container" $node | nindent 10 }}
           command: [segue-node, --config, /etc/segue/config/cluster.yaml, --id, $(SEGUE_NODE_ID)]
+          {{- if .Values.definitions }}
+          args: [--definitions, /etc/segue/definitions/definitions]
+          {{- end }}
           env:
             - name: SEGUE_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -49,6 +53,7 @@ spec:
             # For the `segue` command in this pod.
             - {name: SEGUE_ROUTER, value: "tcp://{{ .Release.Name }}:5680"}
             - {name: SEGUE_ROUTER_KEY_FILE, value: /etc/segue/secrets/{{ $publicKey }}}
+            {{- include "segue.entries" .Values.nodes.extraEnv | nindent 12 }}
           ports:
             - {name: cluster, containerPort: 7101}
             - {name: metrics, containerPort: 15692}
@@ -59,17 +64,26 @@ spec:
             {{- if .Values.nodes.backupClaim }}
             - {name: backup, mountPath: /backup}
             {{- end }}
-            {{- if .Values.etcd.tlsSecret }}
+            {{- if $etcdSecret }}
             - {name: etcd, mountPath: /etc/segue/etcd, readOnly: true}
             {{- end }}
+            {{- if .Values.definitions }}
+            - {name: definitions, mountPath: /etc/segue/definitions, readOnly: true}
+            {{- end }}
+            {{- include "segue.entries" .Values.nodes.extraVolumeMounts | nindent 12 }}
       volumes:
         {{- include "segue.volumes" (dict "root" . "files" (list "admin-password" $publicKey)) | nindent 8 }}
         {{- with .Values.nodes.backupClaim }}
         - name: backup
           persistentVolumeClaim: {claimName: {{ quote . }}}
         {{- end }}
-        {{- with .Values.etcd.tlsSecret }}
+        {{- with $etcdSecret }}
         - name: etcd
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
+        {{- if .Values.definitions }}
+        - name: definitions
+          secret: {secretName: {{ .Release.Name }}-definitions, defaultMode: 0440}
+        {{- end }}
+        {{- include "segue.entries" .Values.nodes.extraVolumes | nindent 8 }}
   {{- include "segue.dataClaim" .Values.nodes.storage | nindent 2 }}

@@ -1,4 +1,4 @@
-{{- $router := dict "root" . "role" "router" }}
+{{- $router := dict "root" . "role" "router" "values" .Values.routers }}
 {{- $tls := .Values.console.tlsSecret -}}
 apiVersion: v1
 kind: Service
@@ -47,6 +47,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: SEGUE_ROUTER_ADDRESS
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- include "segue.entries" .Values.routers.extraEnv | nindent 12 }}
           ports:
             - {name: segue, containerPort: 5680}
             - {name: metrics, containerPort: 15692}
@@ -67,6 +68,7 @@ spec:
             {{- if $tls }}
             - {name: tls, mountPath: /etc/segue/tls, readOnly: true}
             {{- end }}
+            {{- include "segue.entries" .Values.routers.extraVolumeMounts | nindent 12 }}
       volumes:
         {{- $files := list .Values.secret.routerKey .Values.secret.clientKeys }}
         {{- include "segue.volumes" (dict "root" . "files" $files) | nindent 8 }}
@@ -74,3 +76,4 @@ spec:
         - name: tls
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
+        {{- include "segue.entries" .Values.routers.extraVolumes | nindent 8 }}

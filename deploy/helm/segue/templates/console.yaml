@@ -1,7 +1,5 @@
 {{- $values := .Values.ingress }}
-{{- if $values.enabled }}
-{{- $console := dict "root" . "role" "console" }}
-{{- $host := required "set ingress.host to the console's host name" $values.host -}}
+{{- $console := dict "root" . "role" "console" -}}
 # The clients' Service may be a load balancer, which must not expose plain HTTP.
 apiVersion: v1
 kind: Service
@@ -13,6 +11,8 @@ spec:
   ports:
     {{- $port := ternary "https" "http" (empty (include "segue.plainHttp" .)) }}
     - {name: {{ $port }}, appProtocol: {{ $port }}, port: {{ ternary 15671 15672 (eq $port "https") }}}
+{{- if $values.enabled }}
+{{- $host := required "set ingress.host to the console's host name" $values.host }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress

@@ -1,0 +1,17 @@
+#!/bin/sh
+# Usage: start-etcd.sh [ETCD_OPTION...]
+# Runs an etcd member of compose.ha.yaml or the Helm chart, with the files of `segue keygen --etcd`.
+set -eu
+cd /etc/segue/etcd
+
+export ETCD_DATA_DIR=/var/lib/etcd/data ETCD_AUTO_COMPACTION_RETENTION=1h ETCD_LISTEN_METRICS_URLS=http://0.0.0.0:2381
+# Members and clients must present a certificate that ca.crt has signed.
+export ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379 ETCD_CLIENT_CERT_AUTH=true
+export ETCD_TRUSTED_CA_FILE=ca.crt ETCD_CERT_FILE=tls.crt ETCD_KEY_FILE=tls.key
+export ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380 ETCD_PEER_CLIENT_CERT_AUTH=true
+export ETCD_PEER_TRUSTED_CA_FILE=ca.crt ETCD_PEER_CERT_FILE=tls.crt ETCD_PEER_KEY_FILE=tls.key
+# Members are not also checked by address, because a replaced container gets a new one before DNS shows it.
+export ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
+# At the default level, etcd 3.4 logs a warning about the client's certificate for every request of a node.
+export ETCD_LOGGER=zap ETCD_LOG_LEVEL="${ETCD_LOG_LEVEL:-error}"
+exec etcd "$@"
