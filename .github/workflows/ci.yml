@@ -74,6 +74,12 @@ jobs:
           apt-get install -y -q --no-install-recommends podman runc netavark aardvark-dns iptables
           podman --events-backend file pull docker.io/library/debian:bookworm-slim
 
+      # Debian has no package of Helm, which the chart's tests need.
+      - uses: azure/setup-helm@v4
+        if: matrix.name == 'tests'
+        with:
+          version: v4.2.0
+
       - run: ${{ matrix.command }}
 
       - name: Build the release

@@ -1,0 +1,223 @@
+"""Renders the Helm chart, and runs its setup script with the real programs. deploy/kubernetes-test.sh installs it."""
+
+import base64
+import json
+import os
+import shutil
+import subprocess
+
+import pytest
+import yaml
+from cryptography import x509
+
+from cluster import BIN, SOURCE, TIMEOUT
+
+CHART = SOURCE / "deploy/helm/segue"
+HA = ("--values", CHART / "values-ha.yaml")
+WORKLOADS = {"nodes": "StatefulSet/segue-node", "routers": "Deployment/segue-router", "etcd": "StatefulSet/segue-etcd"}
+DEFINITIONS = {"segue_definitions": 2, "queues": [{"name": "orders", "arguments": {"x-max-length-bytes": 10**9}}]}
+
+# Stands in for the API server. It stores each Secret in a file, unless that exists.
+FAKE_CURL = """#!/usr/bin/python3
+import json, pathlib, sys
+secret = json.load(sys.stdin)
+file = pathlib.Path(__file__).parent.parent / "created" / secret["metadata"]["name"]
+print(409 if file.exists() else 201, end="")
+if not file.exists():
+    file.write_text(json.dumps(secret["data"]))
+"""
+
+
+@pytest.fixture(scope="module")
+def helm():
+    """Returns the path of Helm. Debian has no package of it."""
+    prefix = SOURCE / "build/helm"
+    if found := shutil.which("helm") or shutil.which("helm", path=prefix / "bin"):
+        return found
+    if not shutil.which("micromamba"):
+        pytest.skip("needs helm or micromamba on PATH")
+    subprocess.run(["micromamba", "create", "--yes", "--prefix", prefix, "--channel", "conda-forge", "kubernetes-helm"],
+                   check=True, timeout=400)
+    return prefix / "bin/helm"
+
+
+@pytest.fixture
+def render(helm):
+    """Returns a function that renders the chart, and returns its objects by KIND/NAME."""
+    def run(*options, **values):
+        command = [helm, "template", "segue", CHART, "--namespace", "messaging", "--set", "image.repository=image",
+                   "--values", "-", *options]
+        result = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=TIMEOUT)
+        if result.returncode != 0:
+            raise ValueError(result.stderr)
+        objects = filter(None, yaml.safe_load_all(result.stdout))
+        return {f"{item['kind']}/{item['metadata']['name']}": item for item in objects}
+    return run
+
+
+def pod(objects, name):
+    return objects[name]["spec"]["template"]
+
+
+def container(objects, name):
+    return pod(objects, name)["spec"]["containers"][0]
+
+
+def configuration(objects):
+    return yaml.safe_load(objects["ConfigMap/segue"]["data"]["cluster.yaml"])
+
+
+class Setup:
+    """Runs the setup Job's script in a directory that stands in for /etc/segue."""
+
+    def __init__(self, root):
+        self.root = root
+        for name in ("bin", "created"):
+            (root / name).mkdir()
+        (root / "bin/curl").write_text(FAKE_CURL)
+        (root / "bin/curl").chmod(0o755)
+
+    def run(self, objects):
+        etc = self.root / "etc"
+        shutil.rmtree(etc, ignore_errors=True)
+        job = container(objects, "Job/segue-setup")
+        for mount in job["volumeMounts"]:
+            (etc / mount["mountPath"].removeprefix("/etc/segue/")).mkdir(parents=True)
+        for name, data in objects["Secret/segue-setup"]["data"].items():
+            (etc / "config" / name).write_text(base64.b64decode(data).decode().replace("/etc/segue", str(etc)))
+        environment = {**os.environ, "PATH": f"{self.root}/bin:{BIN}:{os.environ['PATH']}",
+                       **{entry["name"]: entry["value"] for entry in job["env"]}}
+        return subprocess.run([word.replace("/etc/segue", str(etc)) for word in job["command"]], env=environment,
+                              capture_output=True, text=True, timeout=TIMEOUT)
+
+    def secrets(self):
+        return {file.name: json.loads(file.read_text()) for file in (self.root / "created").iterdir()}
+
+
+@pytest.fixture
+def job(tmp_path):
+    return Setup(tmp_path)
+
+
+@pytest.mark.parametrize("role", WORKLOADS)
+def test_the_pods_of_each_role_can_be_customized(render, role):
+    volume, mount = {"name": "ca", "configMap": {"name": "ca"}}, {"name": "ca", "mountPath": "/etc/segue/ca"}
+    variable = {"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "token", "key": "token"}}}
+    spread = {"topologyKey": "rack", "maxSkew": 2, "whenUnsatisfiable": "DoNotSchedule"}
+    plain = render(*HA)
+    objects = render(*HA, **{role: {
+        "podLabels": {"tier": 1, "app.kubernetes.io/name": "other"}, "podAnnotations": {"prometheus.io/scrape": False},
+        "priorityClassName": "high", "topologySpread": [spread], "extraEnv": [variable], "extraVolumes": [volume],
+        "extraVolumeMounts": [mount]}})
+
+    name = WORKLOADS[role]
+    changed, selector = pod(objects, name), objects[name]["spec"]["selector"]
+    assert changed["metadata"]["labels"] == {"tier": "1", **selector["matchLabels"]}
+    assert changed["metadata"]["annotations"]["prometheus.io/scrape"] == "false"
+    assert changed["spec"]["priorityClassName"] == "high"
+    assert changed["spec"]["topologySpreadConstraints"] == [{**spread, "labelSelector": selector}]
+    assert changed["spec"]["volumes"] == pod(plain, name)["spec"]["volumes"] + [volume]
+    assert container(objects, name)["volumeMounts"] == container(plain, name)["volumeMounts"] + [mount]
+    assert container(objects, name)["env"] == container(plain, name)["env"] + [variable]
+    assert all(objects[other] == plain[other] for other in WORKLOADS.values() if other != name)
+    assert (volume in pod(objects, "Job/segue-setup")["spec"]["volumes"]) == (role == "nodes")
+    with pytest.raises(ValueError, match="extraVolume"):
+        render(**{role: {"extraVolume": [volume]}})
+
+
+@pytest.mark.parametrize("options, values, tag", [
+    (("--set", "image.tag=1"), {}, "1"), (("--set", "image.tag=0"), {}, "0"), (("--set", "image.tag=1.10"), {}, "1.10"),
+    ((), {"image": {"tag": 20270101}}, "20270101"), ((), {}, "latest")])
+def test_every_pod_runs_the_one_image(render, options, values, tag):
+    objects = render(*HA, *options, **values)
+    assert {container(objects, name)["image"] for name in [*WORKLOADS.values(), "Job/segue-setup"]} == {f"image:{tag}"}
+
+
+def test_the_values_of_a_release_with_two_images_are_accepted(render):
+    objects = render(*HA, etcd={"image": {"repository": "old", "tag": "1"}, "tlsSecret": "mine"})
+    for name in ("StatefulSet/segue-node", "StatefulSet/segue-etcd"):
+        volumes = pod(objects, name)["spec"]["volumes"]
+        assert "mine" in [volume["secret"]["secretName"] for volume in volumes if "secret" in volume]
+
+
+def test_pods_of_other_namespaces_reach_the_management_api_by_default(render):
+    objects = render(service={"type": "LoadBalancer"})
+    config = configuration(objects)
+    assert config["routers"][0]["http_listen"] == "0.0.0.0:15672"
+    assert config["security"]["require_login"]
+    for host in ("segue-console.messaging", "segue-console.messaging.svc.cluster.local"):
+        assert host in config["http"]["allowed_hosts"]
+    assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15672]
+    assert "type" not in objects["Service/segue-console"]["spec"]
+    assert 15672 not in [port["port"] for port in objects["Service/segue"]["spec"]["ports"]]
+
+    def open_ports(objects):
+        return [port["port"] for rule in objects["NetworkPolicy/segue-router"]["spec"]["ingress"]
+                if rule.get("from") in (None, [], [{"namespaceSelector": {}}]) for port in rule["ports"]]
+    assert open_ports(objects) == [15671, 15672]
+    assert open_ports(render(networkPolicy={"management": []})) == []
+
+
+def test_a_certificate_closes_the_plain_port_of_the_management_api(render):
+    objects = render(console={"tlsSecret": "console"})
+    assert configuration(objects)["routers"][0]["http_listen"] == "127.0.0.1:15672"
+    assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15671]
+
+
+@pytest.mark.parametrize("definitions", [DEFINITIONS, yaml.safe_dump(DEFINITIONS)], ids=["mapping", "text"])
+def test_definitions_reach_only_the_nodes(render, job, definitions):
+    plain, objects = render(), render(definitions=definitions)
+    assert yaml.safe_load(base64.b64decode(objects["Secret/segue-definitions"]["data"]["definitions"])) == DEFINITIONS
+    assert job.run(objects).returncode == 0
+    for name in ("ConfigMap/segue", "Deployment/segue-router"):
+        assert objects[name] == plain[name]
+    nodes = "StatefulSet/segue-node"
+    assert pod(objects, nodes)["metadata"] != pod(render(definitions={"segue_definitions": 2}), nodes)["metadata"]
+
+
+@pytest.mark.parametrize("options", [(), HA, ("--set", "secret.name=mine")], ids=["default", "ha", "own-secret"])
+@pytest.mark.parametrize("values, reason", [
+    ({"config": {"limits": {"max_sesions": 5}}}, "max_sesions"),
+    ({"config": {"oauth": {"isuer": "https://login.example.com"}}}, "isuer"),
+    ({"definitions": {"segue_definitions": 2, "queus": []}}, "queus")], ids=["node", "router", "definitions"])
+def test_the_setup_job_refuses_a_mistyped_key(render, job, options, values, reason):
+    objects = render(*options, **values)
+    assert objects["Job/segue-setup"]["metadata"]["annotations"]["helm.sh/hook"] == "pre-install,pre-upgrade"
+    result = job.run(objects)
+    assert result.returncode == 78 and reason in result.stderr
+    assert job.secrets() == {}
+
+
+def test_the_check_needs_the_variables_of_the_nodes_but_no_files_of_the_routers(render, job):
+    config = {"oauth": {"issuer": "${ISSUER}", "ca_file": "/etc/segue/ca/provider.crt"},
+              "amqp": {"client_ca_file": "/etc/segue/ca/clients.crt"}}
+    nodes = {"extraEnv": [{"name": "ISSUER", "value": "https://login.example.com"}]}
+    result = job.run(render(config=config, nodes=nodes, console={"tlsSecret": "console"}))
+    assert result.returncode == 0, result.stderr
+
+
+def test_turning_on_replication_adds_a_certificate_and_keeps_the_keys(render, job):
+    assert job.run(render()).returncode == 0
+    first = job.secrets()
+    assert {name: set(files) for name, files in first.items()} == {
+        "segue": {"admin-password", "cluster.key", "cluster.key.pub", "router.key", "router.key.pub"}}
+
+    objects = render(*HA)
+    assert job.run(objects).returncode == 0
+    second = job.secrets()
+    assert second["segue"] == first["segue"]
+    assert set(second["segue-etcd"]) == {"ca.crt", "tls.crt", "tls.key"}
+    certificate = x509.load_pem_x509_certificate(base64.b64decode(second["segue-etcd"]["tls.crt"]))
+    names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    endpoints = configuration(render(*HA, etcd={"replicas": 5}))["replication"]["etcd"]["endpoints"]
+    assert [f"https://{name}:2379" for name in names.get_values_for_type(x509.DNSName)] == endpoints
+
+    assert job.run(objects).returncode == 0
+    assert job.secrets() == second
+
+
+def test_the_setup_job_needs_no_role_if_the_secrets_exist(render, job):
+    objects = render(*HA, secret={"name": "mine"}, etcd={"tlsSecret": "mine-too"})
+    assert not [name for name in objects if name.startswith(("Role", "ServiceAccount"))]
+    assert job.run(objects).returncode == 0
+    assert job.secrets() == {}
