@@ -7,6 +7,7 @@ namespace segue::cli {
 // Each function returns one row of the command table, or the rows of a group of commands.
 
 CommandEntry up_command();
+std::vector<CommandEntry> setup_commands();
 CommandEntry status_command();
 CommandEntry top_command();
 std::vector<CommandEntry> history_commands();

@@ -37,6 +37,7 @@ std::vector<CommandEntry> all_commands() {
       {"Set up and operate a cluster",
        {
            {up_command()},
+           setup_commands(),
            {cluster_apply_command(), cluster_recover_command()},
            node_commands(),
            {router_remove_command()},

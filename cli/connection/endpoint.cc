@@ -18,6 +18,8 @@ namespace segue::cli {
 namespace {
 
 constexpr std::size_t kMaxFileBytes = std::size_t{1} << 20;
+// `segue cluster install` writes the administrator's login here, where only root can read it.
+constexpr const char* kMachineSettings = "/etc/segue/cli.json";
 constexpr const char* kRightPort = "`segue` needs the router's own port, which is 5680 by default";
 
 Status invalid_setting(const std::string& source, const std::string& what) {
@@ -139,9 +141,13 @@ EndpointLookup system_lookup() {
 Result<Endpoint> choose_endpoint(const std::vector<std::string>& flags,
                                  const EndpointLookup& lookup) {
   Endpoint endpoint;
-  const auto [path, required] = config_path(lookup);
+  auto [path, required] = config_path(lookup);
   Result<std::optional<std::string>> text = std::optional<std::string>();
   if (!path.empty()) text = lookup.read_file(path);
+  if (!required && !(text && text->has_value())) {
+    path = kMachineSettings;
+    text = lookup.read_file(path);
+  }
   if (text.is_ok() && text->has_value()) {
     endpoint.source = path;
     SEGUE_RETURN_IF_ERROR(read_file(endpoint, **text));

@@ -61,7 +61,8 @@ std::string_view hint_of(const client::Error& error) {
       return "the operation may or may not have completed; check `segue status`";
     case client::ErrorCode::kDisconnected:
       if (error.reason == client::ErrorReason::kHandshakeFailed) {
-        return "check --router-key-file and --client-key-file";
+        return "check --router-key-file and --client-key-file; on a machine of the cluster, try "
+               "sudo";
       }
       return "is the router up? `segue up` starts a local cluster";
     case client::ErrorCode::kShardUnavailable:

@@ -49,12 +49,13 @@ std::optional<Result<v1::PeerHelloOk>> NodeProbe::poll(TimePoint now) {
   return std::nullopt;
 }
 
-Result<v1::PeerHelloOk> NodeProbe::read_reply(const WireMessage& message) const {
+Result<v1::PeerHelloOk> NodeProbe::read_reply(const WireMessage& message) {
   v1::NodeFrame frame;
   if (!frame.ParseFromArray(message.header.data(), static_cast<int>(message.header.size())) ||
       (!frame.has_close() && !frame.has_hello_ok())) {
     return failure(Code::kPreconditionFailed, "is not a Segue node; check the endpoint");
   }
+  node_version_ = frame.version();
   if (frame.has_close()) {
     return failure(Code::kPreconditionFailed, "refuses the connection: " + frame.close().text());
   }

@@ -22,10 +22,12 @@ class NodeProbe {
   /// The result is SHARD_UNAVAILABLE if the node does not answer, and PRECONDITION_FAILED if it has
   /// another id or key, or refuses the handshake.
   std::optional<Result<v1::PeerHelloOk>> poll(TimePoint now);
+  /// Returns the member_version() with which the node has answered, or an empty string.
+  const std::string& node_version() const { return node_version_; }
 
  private:
   void send_hello();
-  Result<v1::PeerHelloOk> read_reply(const WireMessage& message) const;
+  Result<v1::PeerHelloOk> read_reply(const WireMessage& message);
   Status failure(Code code, const std::string& what) const;
 
   const NodeLink::Options options_;
@@ -33,6 +35,7 @@ class NodeProbe {
   const TimePoint deadline_;
   Status opened_;
   int attempts_ = 0;
+  std::string node_version_;
 };
 
 }  // namespace segue

@@ -24,6 +24,8 @@ for role in node router; do
   sed "s/@ROLE@/$role/g" segue@.service.in >"$root/lib/systemd/system/segue-$role@.service"
 done
 sed 's/@ROLE@/server/g; s/ --id %i//; s/ %i//' segue@.service.in >"$root/lib/systemd/system/segue-server.service"
+# etcd gets the same sandbox as the servers.
+sed -n '/^UMask=/,$p' segue@.service.in | cat segue-etcd.service.in - >"$root/lib/systemd/system/segue-etcd.service"
 install -m 644 ../../LICENSE "$documents/copyright"
 ln -s deploy/cluster.example.yaml "$documents"
 install -D -m 644 lintian-overrides "$root/usr/share/lintian/overrides/segue"

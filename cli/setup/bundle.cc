@@ -1,0 +1,71 @@
+#include "cli/setup/bundle.h"
+
+#include <fmt/core.h>
+
+#include <nlohmann/json.hpp>
+
+#include "cli/setup/setup_files.h"
+#include "common/json/json_input.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr const char* kBundleFormat = "segue bundle 1";
+
+}  // namespace
+
+Result<Bundle> Bundle::read(const std::string& path) {
+  SEGUE_ASSIGN_OR_RETURN(text, read_setup_file(path));
+  const Status invalid(Code::kInvalidConfig,
+                       fmt::format("{} is not an intact bundle of this version; copy the file "
+                                   "HOST.bundle that `segue cluster init` wrote",
+                                   path));
+  const Result<JsonValue> json = parse_json(text);
+  if (!json) return invalid;
+  Bundle bundle;
+  try {
+    if (json->at("format") != kBundleFormat) return invalid;
+    json->at("host").get_to(bundle.host);
+    json->at("node").get_to(bundle.node);
+    json->at("router").get_to(bundle.router);
+    json->at("retired").get_to(bundle.retired);
+    json->at("files").get_to(bundle.files);
+  } catch (const JsonValue::exception&) {
+    return invalid;
+  }
+  for (const auto& [name, content] : bundle.files) {
+    if (name.empty() || name.starts_with('.') || name.find('/') != std::string::npos)
+      return invalid;
+  }
+  return bundle;
+}
+
+std::string Bundle::serialize() const {
+  const JsonValue json = {{"format", kBundleFormat}, {"host", host},       {"node", node},
+                          {"router", router},        {"retired", retired}, {"files", files}};
+  return json.dump(2, ' ', false, JsonValue::error_handler_t::replace) + "\n";
+}
+
+std::string Bundle::file(const std::string& name) const {
+  const auto found = files.find(name);
+  return found == files.end() ? "" : found->second;
+}
+
+std::string host_of(const std::string& address) {
+  const std::size_t scheme = address.find("://");
+  const std::size_t start = scheme == std::string::npos ? 0 : scheme + 3;
+  std::string host = address.substr(start, address.rfind(':') - start);
+  return host.starts_with('[') ? host.substr(1, host.size() - 2) : host;
+}
+
+std::string port_of(const std::string& address) {
+  return address.substr(address.rfind(':') + 1);
+}
+
+std::string make_address(std::string_view prefix, const std::string& host, std::string_view port) {
+  const bool is_ip6 = host.find(':') != std::string::npos;
+  return fmt::format("{}{}:{}", prefix, is_ip6 ? "[" + host + "]" : host, port);
+}
+
+}  // namespace segue::cli

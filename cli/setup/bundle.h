@@ -1,0 +1,48 @@
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "common/base/status.h"
+
+namespace segue::cli {
+
+// The names of a bundle's files, apart from those that the operator adds to the configuration.
+inline constexpr const char* kConfigFile = "cluster.yaml";
+inline constexpr const char* kAuthorityFile = "cluster-ca.crt";
+/// A machine's certificate and key. They share a file, so that a renewal replaces both at once.
+inline constexpr const char* kMachineFile = "machine.pem";
+inline constexpr const char* kLoginFile = "cli.json";
+/// The environment of the router and the node, and that of the etcd member if there is one.
+inline constexpr const char* kEnvironmentFile = "environment";
+inline constexpr const char* kEtcdFile = "etcd.env";
+
+/// The ports of Segue's own etcd. Debian's etcd service has 2379 and 2380.
+inline constexpr const char* kEtcdClientPort = "7379";
+inline constexpr const char* kEtcdPeerPort = "7380";
+
+/// Everything that one machine needs to take part in a cluster. It is stored as one JSON file,
+/// which `segue cluster init` writes and `segue cluster install` reads.
+struct Bundle {
+  std::string host;
+  std::string node;
+  std::string router;  // empty if the machine has none
+  /// The ids of the nodes and routers whose machines have left the cluster.
+  std::set<std::string> retired;
+  std::map<std::string, std::string> files;  // the content of each file in /etc/segue
+
+  /// Returns INVALID_CONFIG if the file is not an intact bundle, and IO_ERROR if it is unreadable.
+  static Result<Bundle> read(const std::string& path);
+  std::string serialize() const;
+  /// Returns a file's content, or an empty string if the bundle has no such file.
+  std::string file(const std::string& name) const;
+};
+
+/// Returns the host of an endpoint, URL or host:port, without the brackets of an IPv6 address.
+std::string host_of(const std::string& address);
+std::string port_of(const std::string& address);
+/// Returns `prefix` followed by host:port, with an IPv6 address in brackets.
+std::string make_address(std::string_view prefix, const std::string& host, std::string_view port);
+
+}  // namespace segue::cli

@@ -1,0 +1,372 @@
+#include "cli/setup/doctor.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <grp.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <map>
+
+#include "cli/args/command.h"
+#include "cli/setup/bundle.h"
+#include "cli/setup/etcd_member.h"
+#include "cli/setup/machine.h"
+#include "cli/setup/setup_files.h"
+#include "cli/terminal/exit_codes.h"
+#include "common/base/utf8.h"
+#include "common/config/config_values.h"
+#include "common/config/server_startup.h"
+#include "common/fetch/certificate_expiry.h"
+#include "common/monitoring/cluster_health.h"
+#include "common/net/cluster_protocol.h"
+#include "common/net/node_probe.h"
+#include "common/text/number_format.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr std::int64_t kDoctorClockToleranceMs = 2000;
+// Descriptors that a process needs apart from those of its clients.
+constexpr std::uint64_t kSpareDescriptors = 1024;
+constexpr std::size_t kSyncSamples = 21;
+
+bool is_on_this_machine(const std::string& endpoint) {
+  return endpoint.starts_with("ipc://") || is_own_host(host_of(endpoint));
+}
+
+/// Returns the lowest limit on open files among this user's running servers. Without any, returns
+/// the limit that a server would get if this process started it.
+std::uint64_t server_descriptor_limit() {
+  std::optional<std::uint64_t> lowest;
+  std::error_code ignored;
+  for (const auto& process : std::filesystem::directory_iterator("/proc", ignored)) {
+    std::string name;
+    std::ifstream(process.path() / "comm") >> name;
+    rlimit limit{};
+    // prlimit() fails for the processes of other users.
+    if ((name == "segue-node" || name == "segue-router" || name == "segue-server") &&
+        ::prlimit(std::atoi(process.path().filename().c_str()), RLIMIT_NOFILE, nullptr, &limit) ==
+            0) {
+      lowest = std::min<std::uint64_t>(lowest.value_or(limit.rlim_cur), limit.rlim_cur);
+    }
+  }
+  rlimit own{};
+  ::getrlimit(RLIMIT_NOFILE, &own);
+  return lowest.value_or(own.rlim_max);
+}
+
+/// Returns the median time to write and sync 4 KiB in `directory`, or the reason why that fails.
+Result<Duration> sync_latency(const std::filesystem::path& directory) {
+  std::string path = directory / ".doctor-XXXXXX";
+  const int file = ::mkostemp(path.data(), O_CLOEXEC);
+  if (file < 0) return Status(Code::kIoError, std::strerror(errno));
+  ::unlink(path.c_str());
+  const std::string block(4096, 'x');
+  std::vector<Duration> samples;
+  // On a very slow disk, fewer samples keep the check short.
+  const TimePoint deadline = SystemClock().now() + std::chrono::seconds(3);
+  Status status;
+  for (TimePoint start = SystemClock().now();
+       status && samples.size() < kSyncSamples && start < deadline; start = SystemClock().now()) {
+    if (::pwrite(file, block.data(), block.size(), 0) < 0 || ::fdatasync(file) != 0)
+      status = Status(Code::kIoError, std::strerror(errno));
+    samples.push_back(SystemClock().now() - start);
+  }
+  ::close(file);
+  SEGUE_RETURN_IF_ERROR(status);
+  std::ranges::sort(samples);
+  return samples.empty() ? Duration() : samples[samples.size() / 2];
+}
+
+class Doctor {
+ public:
+  Doctor(Console& console, std::string config_path)
+      : console_(console), path_(std::move(config_path)) {}
+
+  int run() {
+    if (check_configuration()) {
+      check_files();
+      check_ports();
+      check_peers();
+      check_etcd();
+      check_descriptors();
+      for (const NodeConfig& node : config_.nodes) {
+        if (is_on_this_machine(node.endpoint)) check_disk(node);
+      }
+    }
+    console_.write(total_ == 0 ? "\nNo problems.\n"
+                               : fmt::format("\n{}.\n", counted(total_, "problem")));
+    return total_ == 0 ? kExitOk : kExitRefused;
+  }
+
+ private:
+  void problem(std::string_view check, const std::string& text, const std::string& remedy = "") {
+    ++total_;
+    ++problems_[check];
+    console_.write(fmt::format("PROBLEM  {:14}{}\n", check, printable(text)));
+    if (!remedy.empty()) console_.write(fmt::format("{:23}remedy: {}\n", "", remedy));
+    console_.flush();
+  }
+
+  /// Ends a check. Prints `summary` if the check has found no problem.
+  void finish(std::string_view check, const std::string& summary) {
+    if (std::exchange(problems_[check], 0) == 0)
+      console_.write(fmt::format("ok       {:14}{}\n", check, summary));
+    console_.flush();
+  }
+
+  bool check_readable(const std::string& path) {
+    if (::access(path.c_str(), R_OK) == 0) return true;
+    const int error = errno;
+    problem(
+        "files", fmt::format("cannot read {}: {}", path, std::strerror(error)),
+        error == ENOENT
+            ? "copy the file to this machine, or run `sudo segue cluster install` again"
+            : fmt::format("run `sudo chgrp {} {}` and `sudo chmod 640 {}`, and check its directory",
+                          group_name(), path, path));
+    return false;
+  }
+
+  static std::string group_name() {
+    const group* const own = ::getgrgid(::getegid());
+    return own == nullptr ? std::to_string(::getegid()) : own->gr_name;
+  }
+
+  bool check_configuration() {
+    if (!check_readable(path_)) return false;
+    Result<ClusterConfig> config = load_cluster_config(path_, process_environment());
+    if (!config) {
+      problem("configuration", config.status().message(), "correct the file");
+      return false;
+    }
+    config_ = *std::move(config);
+    std::vector<std::string> own;
+    for (const RouterConfig& router : config_.routers) {
+      if (is_on_this_machine(router.endpoint)) own.push_back(router.id);
+    }
+    has_router_ = !own.empty();
+    for (const NodeConfig& node : config_.nodes) {
+      if (is_on_this_machine(node.endpoint)) own.push_back(node.id);
+    }
+    if (own.empty()) {
+      problem("configuration", "no router or node has an address of this machine",
+              "check the endpoints in " + path_ + ", and that their host names resolve");
+    }
+    finish("configuration",
+           fmt::format("{}; this machine has {}", config_.summary(), fmt::join(own, ", ")));
+    return true;
+  }
+
+  void check_files() {
+    std::vector<std::string> paths = configured_files(config_);
+    const std::vector<std::string> secrets = {
+        config_.security.router_key_file, config_.tls.key_file, config_.replication.etcd.key_file};
+    if (const auto password = environment("SEGUE_ADMIN_PASSWORD_FILE")) paths.push_back(*password);
+    for (const std::string& path : paths) {
+      struct stat file {};
+      if (!check_readable(path) || ::stat(path.c_str(), &file) != 0) continue;
+      if ((file.st_mode & S_IROTH) != 0 &&
+          std::ranges::count(secrets, path) +
+                  std::ranges::count(config_.security.cluster_key_files, path) >
+              0)
+        problem("files", "every user can read the key " + path,
+                "run `sudo chmod o-r " + path + "`");
+      if (path != config_.tls.certificate_file && path != config_.replication.etcd.certificate_file)
+        continue;
+      const Result<std::string> pem = read_setup_file(path);
+      const std::string expiry =
+          certificate_problem(pem ? certificate_expiry_ms(*pem) : 0, SystemClock().wall_ms());
+      if (!expiry.empty()) problem("files", path + ": " + expiry);
+    }
+    // The servers' own check also covers the files' content. It finds the key that peers need.
+    for (const ServerRole role : {ServerRole::kNode, ServerRole::kRouter}) {
+      if (role == ServerRole::kRouter && !has_router_) continue;
+      ServerArguments arguments;
+      arguments.config = path_;
+      const Result<ClusterConfig> loaded = load_server_config(role, arguments);
+      if (loaded) cluster_keys_ = loaded->security.cluster_keys;
+      if (!loaded && problems_["files"] == 0) problem("files", loaded.status().message());
+    }
+    finish("files", "the keys and certificates are readable and current");
+  }
+
+  void check_ports() {
+    std::vector<std::string> checked;
+    const auto check_member = [&](const auto& member, const char* role) {
+      if (!is_on_this_machine(member.endpoint)) return;
+      for (const std::string& port : listen_ports(member)) {
+        const Result<bool> listens = check_port(port, ::geteuid());
+        if (!listens) problem("ports", listens.status().message());
+        if (listens && *listens) checked.push_back(port);
+        if (!listens || *listens || port != port_of(member.listen)) continue;
+        problem("ports", fmt::format("{} {} does not listen on port {}", role, member.id, port),
+                "if it is running, it is waiting for etcd or for other nodes. Otherwise run `sudo "
+                "systemctl start segue.target`. `sudo journalctl -u 'segue-*'` shows the reason");
+      }
+    };
+    for (const RouterConfig& router : config_.routers) check_member(router, "router");
+    for (const NodeConfig& node : config_.nodes) check_member(node, "node");
+    finish("ports", fmt::format("listening on {}", fmt::join(checked, ", ")));
+  }
+
+  /// Shakes hands with every node, as a router would. The replies have their clocks and versions.
+  void check_peers() {
+    if (!cluster_keys_) return;
+    ZmqContext context;
+    Poller poller;
+    const LinkConnector connect = [&](const std::string& endpoint) {
+      return std::make_unique<ZmqLinkTransport>(context, poller, endpoint, ZmqSocket::Options(),
+                                                &*cluster_keys_);
+    };
+    std::map<std::string, std::string> versions;  // by member
+    for (const NodeConfig& node : config_.nodes) {
+      NodeLink::Options options{node.id, node.endpoint, {}};
+      options.hello.set_protocol_version(kClusterProtocolVersion);
+      options.hello.set_cluster(config_.cluster);
+      options.hello.set_id("doctor");
+      NodeProbe probe(options, connect, SystemClock().now());
+      std::optional<Result<v1::PeerHelloOk>> reply;
+      while (!(reply = probe.poll(SystemClock().now()))) poller.wait(std::chrono::milliseconds(10));
+      if (!probe.node_version().empty()) versions[node.id] = probe.node_version();
+      if (*reply) {
+        const v1::NodeState& state = (*reply)->state();
+        versions.insert(state.router_versions().begin(), state.router_versions().end());
+        check_clock(node.id, state.wall_ms() - SystemClock().wall_ms());
+        continue;
+      }
+      problem(
+          "peers", reply->status().message(),
+          reply->status().code() == Code::kShardUnavailable
+              ? "run `sudo segue doctor` on its machine, and let that port through the firewalls"
+              : "give all machines the same cluster key and configuration");
+    }
+    finish("peers", counted(config_.nodes.size(), "node") + " can be reached");
+    if (versions.empty()) return;
+    finish("clocks", "the nodes that answer have this machine's time");
+    for (const auto& [id, version] : versions) {
+      if (version == member_version()) continue;
+      problem("versions",
+              fmt::format("{} runs {}, but this machine has {}", id, version, member_version()),
+              "install the same package everywhere, and restart one machine's services at a time");
+    }
+    finish("versions", member_version());
+  }
+
+  void check_clock(const std::string& node, std::int64_t difference_ms) {
+    // A reply is up to one heartbeat old, so a node may seem to be that much behind.
+    const std::int64_t age_ms = difference_ms < 0 ? config_.timeouts.link_heartbeat.count() : 0;
+    if (std::abs(difference_ms) <= kDoctorClockToleranceMs + age_ms) return;
+    problem("clocks",
+            fmt::format("the clock of {} is {} {}", node, human_duration(std::abs(difference_ms)),
+                        difference_ms < 0 ? "behind" : "ahead"),
+            "run an NTP client, such as systemd-timesyncd, on both machines");
+  }
+
+  void check_etcd() {
+    const EtcdConfig& etcd = config_.replication.etcd;
+    if (etcd.endpoints.empty()) return;
+    for (const std::string& url : etcd.endpoints) {
+      HttpOptions options = etcd_request(etcd);
+      if (url.starts_with("unix://")) options.socket_file = url.substr(std::strlen("unix://"));
+      const HttpResponse response = HttpClient().send(
+          (options.socket_file.empty() ? url : "http://localhost") + "/health", options);
+      if (response.status == 200) continue;
+      const bool is_managed = etcd.certificate_file == installed_path(kMachineFile);
+      problem(
+          "etcd",
+          fmt::format("{}: {}", url,
+                      response.status == 0 ? response.problem : "the member is not healthy"),
+          is_managed
+              ? fmt::format(
+                    "let the ports {} and {} through the firewalls, and run `sudo segue cluster "
+                    "install` on its machine. Two members must be running",
+                    kEtcdClientPort, kEtcdPeerPort)
+              : "check that this member and most others are running, and that etcd accepts "
+                "the files under replication.etcd");
+    }
+    finish("etcd", counted(etcd.endpoints.size(), "healthy member"));
+  }
+
+  void check_descriptors() {
+    const std::uint64_t limit = server_descriptor_limit();
+    const std::uint64_t needed =
+        kSpareDescriptors + (has_router_ ? config_.limits.max_sessions : 0);
+    if (limit < needed) {
+      problem(
+          "descriptors",
+          fmt::format("a server may open {} files, but needs {}", grouped(limit), grouped(needed)),
+          "raise LimitNOFILE in the service (or `ulimit -Hn`) and restart it, or lower "
+          "limits.max_sessions");
+    }
+    finish("descriptors", fmt::format("a server may open {} files", grouped(limit)));
+  }
+
+  void check_disk(const NodeConfig& node) {
+    // Before a node's first start, its directory does not exist.
+    std::filesystem::path directory = std::filesystem::absolute(node.data_dir);
+    while (!may_exist(directory)) directory = directory.parent_path();
+    std::error_code error;
+    const std::uint64_t free = std::filesystem::space(directory, error).available;
+    // The WAL can grow by this much before a checkpoint reclaims it.
+    const std::uint64_t needed =
+        config_.storage.free_disk_limit + config_.storage.checkpoint_wal_bytes;
+    if (free < needed) {
+      problem("free space",
+              fmt::format("{} has {} free, and publishes stop at {}", directory.string(),
+                          human_bytes(free), human_bytes(config_.storage.free_disk_limit)),
+              "enlarge the volume, delete other files on it, or consume the backlog");
+    }
+    if (!error)
+      finish("free space", fmt::format("{} in {}", human_bytes(free), directory.string()));
+
+    const Result<Duration> latency = sync_latency(directory);
+    if (!latency) {
+      return problem(
+          "disk",
+          fmt::format("cannot write in {}: {}", directory.string(), latency.status().message()),
+          fmt::format(
+              "mount it for writing, and give {} to the user of the service with `chown -R`",
+              node.data_dir));
+    }
+    const std::string measured =
+        fmt::format("a sync in {} takes {:.1f} ms", directory.string(),
+                    std::chrono::duration<double, std::milli>(*latency).count());
+    if (*latency > config_.replication.slow_threshold) {
+      problem("disk", measured + ", and every confirm waits for one",
+              "use an SSD or a volume with more IOPS. To accept this delay, raise "
+              "replication.slow_threshold");
+    }
+    finish("disk", measured);
+  }
+
+  Console& console_;
+  const std::string path_;
+  ClusterConfig config_;
+  bool has_router_ = false;
+  std::optional<CurveKeys> cluster_keys_;             // unset if the configuration cannot be used
+  std::map<std::string_view, std::size_t> problems_;  // of each check that has not finished
+  std::size_t total_ = 0;
+};
+
+}  // namespace
+
+int run_doctor(Console& console, const std::optional<std::string>& config_path) {
+  if (!config_path) {
+    const Result<ServiceUser> user = enter_service_environment();
+    if (!user) return fail(console, user.status().message() + ", or use --config", kExitUsage);
+    if (::initgroups("segue", user->gid) != 0 || ::setgid(user->gid) != 0 ||
+        ::setuid(user->uid) != 0)
+      return fail(console, fmt::format("cannot become the user segue: {}", std::strerror(errno)),
+                  kExitRefused);
+  }
+  return Doctor(console, config_path.value_or(installed_path(kConfigFile))).run();
+}
+
+}  // namespace segue::cli

@@ -1,0 +1,232 @@
+#include "cli/setup/etcd_member.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "cli/setup/machine.h"
+#include "cli/setup/setup_files.h"
+#include "common/base/clock.h"
+#include "common/base/utf8.h"
+#include "common/json/json_input.h"
+#include "common/text/json_output.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr int kEtcdRetryMs = 500;
+constexpr std::chrono::seconds kEtcdStartTime{15};
+// etcd refuses a new member until the others have been connected for 5 seconds.
+constexpr std::chrono::seconds kEtcdChangeTime{30};
+
+struct EtcdMember {
+  std::string id;
+  std::string name;  // empty until a member that was added later has started
+  std::string peer_url;
+  bool has_started;
+};
+
+/// Reads and changes the list of members, through those on other machines.
+class EtcdMembership {
+ public:
+  EtcdMembership(Console& console, const ClusterConfig& config, const Bundle& bundle)
+      : console_(console), config_(config), bundle_(bundle), wanted_(etcd_members(config)) {}
+
+  /// Returns the members as a member on another machine knows them, or nothing if none answers.
+  std::vector<EtcdMember> list() {
+    for (const std::string& endpoint : config_.replication.etcd.endpoints) {
+      if (host_of(endpoint) == bundle_.host) continue;
+      endpoint_ = endpoint;
+      const Result<JsonValue> reply = call(endpoint, "list", "{}");
+      if (!reply || !reply->contains("members")) continue;
+      std::vector<EtcdMember> members;
+      for (const JsonValue& member : reply->at("members")) {
+        members.push_back({member.value("ID", ""), member.value("name", ""),
+                           member.value("/peerURLs/0"_json_pointer, ""),
+                           member.contains("clientURLs")});
+      }
+      return members;
+    }
+    return {};
+  }
+
+  /// Returns true if this machine's member serves clients, which it does only once it has joined.
+  bool has_joined() const {
+    return call(make_address("https://", "127.0.0.1", kEtcdClientPort), "list", "{}").is_ok();
+  }
+
+  /// Changes the members until the list has a place for this machine that was never used, and
+  /// returns that list. `is_used` tells that this machine has run as the member that is listed.
+  Result<std::vector<EtcdMember>> make_place(bool is_used) {
+    const std::string& own_url = wanted_.at(bundle_.node);
+    const TimePoint deadline = SystemClock().now() + kEtcdChangeTime;
+    Status last(Code::kIoError, "no member answers");
+    for (; SystemClock().now() < deadline && !console_.stop_requested();
+         console_.wait_readable(-1, kEtcdRetryMs)) {
+      const std::vector<EtcdMember> members = list();
+      if (members.empty()) continue;
+      SEGUE_RETURN_IF_ERROR(check_known(members));
+      const auto obsolete = std::ranges::find_if(members, [&](const EtcdMember& member) {
+        if (bundle_.retired.contains(member.name)) return true;
+        if (member.peer_url == own_url) return is_used || member.has_started;
+        return member.name.empty() && name_of(member).empty();
+      });
+      if (obsolete != members.end()) {
+        last = call(endpoint_, "remove", fmt::format(R"({{"ID":{}}})", json_quoted(obsolete->id)))
+                   .status();
+        if (last)
+          console_.write(fmt::format("Removed the old etcd member at {}.\n", obsolete->peer_url));
+      } else if (std::ranges::count(members, own_url, &EtcdMember::peer_url) == 0) {
+        is_used = false;
+        last = call(endpoint_, "add", fmt::format(R"({{"peerURLs":["{}"]}})", own_url)).status();
+      } else {
+        return members;
+      }
+    }
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("cannot join etcd: {}. Start segue-etcd on the other machines, and "
+                              "repeat this command. If most of them are lost, see "
+                              "docs/how-to/set-up-a-cluster.md#replace-two-machines",
+                              last.message()));
+  }
+
+  /// Returns the member's name, or the one that it will have. It is empty if neither is known.
+  std::string name_of(const EtcdMember& member) const {
+    const auto wanted = std::ranges::find_if(
+        wanted_, [&](const auto& entry) { return entry.second == member.peer_url; });
+    return wanted == wanted_.end() ? member.name : wanted->first;
+  }
+
+ private:
+  /// Keeps an old bundle from displacing a machine that has been added since.
+  Status check_known(const std::vector<EtcdMember>& members) const {
+    for (const EtcdMember& member : members) {
+      if (member.name.empty() || config_.find_node(member.name) ||
+          bundle_.retired.contains(member.name))
+        continue;
+      return {Code::kPreconditionFailed,
+              fmt::format("this bundle is outdated, because it lacks the etcd member at {}; copy "
+                          "the latest bundle that `segue cluster init` wrote",
+                          member.peer_url)};
+    }
+    return {};
+  }
+
+  Result<JsonValue> call(const std::string& endpoint, const char* action, std::string body) const {
+    HttpOptions options = etcd_request(config_.replication.etcd);
+    options.method = "POST";
+    options.json = std::move(body);
+    const HttpResponse response =
+        HttpClient().send(endpoint + "/v3/cluster/member/" + action, options);
+    if (response.status == 200) return parse_json(response.body);
+    return Status(Code::kIoError,
+                  printable(fmt::format("{}: {}{}", endpoint, response.problem, response.body)));
+  }
+
+  Console& console_;
+  const ClusterConfig& config_;
+  const Bundle& bundle_;
+  const std::map<std::string, std::string> wanted_;
+  std::string endpoint_;  // of the member that answered last
+};
+
+}  // namespace
+
+std::map<std::string, std::string> etcd_members(const ClusterConfig& config) {
+  std::map<std::string, std::string> members;
+  for (const NodeConfig& node : config.nodes) {
+    const std::string host = host_of(node.endpoint);
+    if (std::ranges::count(config.replication.etcd.endpoints, host, host_of) > 0)
+      members[node.id] = make_address("https://", host, kEtcdPeerPort);
+  }
+  return members;
+}
+
+std::string etcd_settings(const ClusterConfig& config, const NodeConfig& node) {
+  std::vector<std::string> members;
+  for (const auto& [name, url] : etcd_members(config)) members.push_back(name + "=" + url);
+  const std::string host = host_of(node.endpoint);
+  return fmt::format(
+      R"(ETCD_NAME={name}
+ETCD_DATA_DIR={directory}/data
+ETCD_INITIAL_CLUSTER={members}
+ETCD_INITIAL_CLUSTER_TOKEN={cluster}
+ETCD_AUTO_COMPACTION_RETENTION=1h
+ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:{client_port}
+ETCD_ADVERTISE_CLIENT_URLS={client_url}
+ETCD_CLIENT_CERT_AUTH=true
+ETCD_TRUSTED_CA_FILE={authority}
+ETCD_CERT_FILE={machine}
+ETCD_KEY_FILE={machine}
+ETCD_LISTEN_PEER_URLS=https://0.0.0.0:{peer_port}
+ETCD_INITIAL_ADVERTISE_PEER_URLS={peer_url}
+ETCD_PEER_CLIENT_CERT_AUTH=true
+ETCD_PEER_TRUSTED_CA_FILE={authority}
+ETCD_PEER_CERT_FILE={machine}
+ETCD_PEER_KEY_FILE={machine}
+# A machine with several addresses may connect from one that its certificate does not name.
+ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
+# At the default level, etcd 3.4 logs a warning for every request of a node.
+ETCD_LOGGER=zap
+ETCD_LOG_LEVEL=error
+)",
+      fmt::arg("name", node.id), fmt::arg("directory", kEtcdDirectory),
+      fmt::arg("members", fmt::format("{}", fmt::join(members, ","))),
+      fmt::arg("cluster", config.cluster), fmt::arg("client_port", kEtcdClientPort),
+      fmt::arg("peer_port", kEtcdPeerPort),
+      fmt::arg("client_url", make_address("https://", host, kEtcdClientPort)),
+      fmt::arg("peer_url", make_address("https://", host, kEtcdPeerPort)),
+      fmt::arg("authority", installed_path(kAuthorityFile)),
+      fmt::arg("machine", installed_path(kMachineFile)));
+}
+
+HttpOptions etcd_request(const EtcdConfig& etcd) {
+  return {.timeout = std::chrono::seconds(3),
+          .max_bytes = 1 << 20,
+          .ca_file = etcd.ca_file,
+          .certificate_file = etcd.certificate_file,
+          .key_file = etcd.key_file,
+          .use_proxy = false};
+}
+
+Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle) {
+  const std::string data = kEtcdDirectory + std::string("/data");
+  const bool has_data = may_exist(data + "/member/wal");
+  if (has_data) SEGUE_RETURN_IF_ERROR(systemctl({"start", "segue-etcd"}));
+  EtcdMembership membership(console, config, bundle);
+  if (has_data && membership.has_joined()) return {};
+  if (membership.list().empty()) {
+    console.write(fmt::format(
+        "No other etcd member answers, which is normal until two machines of a new cluster run.\n"
+        "Otherwise, open the ports {} and {} between the machines, and repeat this command.\n",
+        kEtcdClientPort, kEtcdPeerPort));
+    return systemctl({"start", "segue-etcd"});
+  }
+  for (const TimePoint deadline = SystemClock().now() + kEtcdStartTime;
+       has_data && SystemClock().now() < deadline; console.wait_readable(-1, kEtcdRetryMs)) {
+    if (membership.has_joined() || console.stop_requested()) return {};
+  }
+  // A member that has forgotten its votes, or cannot start, must join under a new identity.
+  SEGUE_ASSIGN_OR_RETURN(members, membership.make_place(has_data));
+  SEGUE_RETURN_IF_ERROR(systemctl({"stop", "segue-etcd"}));
+  if (has_data) console.write(fmt::format("Deleting {}, which etcd no longer accepts.\n", data));
+  std::error_code error;
+  std::filesystem::remove_all(data, error);
+  if (error) return {Code::kIoError, fmt::format("cannot delete {}: {}", data, error.message())};
+  std::vector<std::string> urls;
+  for (const EtcdMember& member : members)
+    urls.push_back(membership.name_of(member) + "=" + member.peer_url);
+  // This file is beside the data, so that emptying the directory on all machines forms a new etcd.
+  ::mkdir(kEtcdDirectory, 0700);
+  SEGUE_RETURN_IF_ERROR(
+      replace_file(kEtcdDirectory + std::string("/join.env"),
+                   fmt::format("ETCD_INITIAL_CLUSTER_STATE=existing\nETCD_INITIAL_CLUSTER={}\n",
+                               fmt::join(urls, ","))));
+  return systemctl({"start", "segue-etcd"});
+}
+
+}  // namespace segue::cli

@@ -1,0 +1,33 @@
+#pragma once
+
+// Sets up the members of the etcd that Segue runs itself, in the service segue-etcd. A member has
+// the name of its machine's node. See https://etcd.io/docs/v3.4/op-guide/runtime-configuration/
+
+#include <map>
+#include <string>
+
+#include "cli/setup/bundle.h"
+#include "cli/terminal/console.h"
+#include "common/config/config.h"
+#include "common/fetch/http_client.h"
+
+namespace segue::cli {
+
+inline constexpr const char* kEtcdDirectory = "/var/lib/segue-etcd";
+
+/// Returns the peer URL of each member, by name.
+std::map<std::string, std::string> etcd_members(const ClusterConfig& config);
+
+/// Returns the EnvironmentFile of the member on the machine of `node`. With these settings, a
+/// member without data helps to form a new etcd.
+std::string etcd_settings(const ClusterConfig& config, const NodeConfig& node);
+
+/// Returns the options for a request to `etcd` with the nodes' certificate.
+HttpOptions etcd_request(const EtcdConfig& etcd);
+
+/// Starts this machine's member. If the other members are running without it, adds it in place of
+/// its lost predecessor or of a retired machine's member. Requires that `bundle` is installed.
+/// Returns PRECONDITION_FAILED if etcd refuses the change, or has a member that `bundle` lacks.
+Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle);
+
+}  // namespace segue::cli
