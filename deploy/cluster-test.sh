@@ -1,0 +1,250 @@
+#!/usr/bin/env bash
+# Runs the commands of docs/how-to/set-up-a-cluster.md, and those that restore such a cluster, exactly as the pages
+# show them. The machines are Debian 12 containers with systemd and sshd. Called by `./dev test cluster`.
+# Usage: deploy/cluster-test.sh BIN_DIR [PART...], where the parts are new, convert and disaster.
+set -euo pipefail
+bin=$(realpath "${1:?usage: deploy/cluster-test.sh BIN_DIR [PART...]}")
+parts=("${@:2}")
+[ ${#parts[@]} -gt 0 ] || parts=(new convert disaster)
+cd "$(dirname "$0")/.."
+# shellcheck source=deploy/test-lib.sh
+. deploy/test-lib.sh
+
+readonly network=segue-cluster-$$
+readonly guide=docs/how-to/set-up-a-cluster.md
+readonly hosts=(desk mq1 mq2 mq3 mq4 mq5)
+
+# on HOST COMMAND: runs a shell command as the operator.
+on() {
+  podman exec -i --user operator --workdir /home/operator -e USER=operator "$network-$1" \
+    timeout 600 bash -ec "[ $1 != desk ] || export SEGUE_CONFIG=~/segue-cluster/cli.json; $2"
+}
+destroy() { for host in "$@"; do podman rm --force --time 0 "$network-$host" >/dev/null 2>&1 || true; done; }
+
+cleanup() {
+  local code=$?
+  if [ "$code" -ne 0 ]; then
+    [ -z "${SEGUE_KEEP_MACHINES:-}" ] || fail "keeping the containers $network-*"
+    for host in "${hosts[@]:1}"; do on "$host" "sudo journalctl --no-pager -n 15 -u 'segue-*'" >&2 2>/dev/null || true; done
+  fi
+  destroy "${hosts[@]}"
+  podman network rm "$network" >/dev/null 2>&1 || true
+  rm -rf "$work"
+  exit "$code"
+}
+trap cleanup EXIT
+exec </dev/null
+
+# block PAGE HEADING N: prints the Nth block of shell commands under a heading.
+block() {
+  awk -v heading="$2" -v wanted="$3" '
+    /^#+ / && !inside { here = (substr($0, index($0, " ") + 1) == heading) }
+    /^```/ { inside = !inside; shown = inside && here && $0 == "```sh" && ++count == wanted; next }
+    shown { print; found = 1 }
+    END { exit !found }' "$1" || fail "$1 has no block $3 under \"$2\""
+}
+# follow HEADING N [HOST [PAGE]]: runs that block of the guide on the operator's computer, or on HOST.
+follow() {
+  local commands
+  commands=$(block "${4:-$guide}" "$1" "$2")
+  quietly on "${3:-desk}" "$commands"
+}
+
+# boot HOST...: starts empty machines. Each name keeps its address.
+boot() {
+  local host number names=() address=()
+  for number in "${!hosts[@]}"; do
+    names+=(--add-host "${hosts[number]}:$subnet.$((number + 10))")
+    address+=("$subnet.$((number + 10))")
+  done
+  for number in "${!hosts[@]}"; do
+    host=${hosts[number]}
+    [[ " $* " == *" $host "* ]] || continue
+    # systemd needs CAP_SYS_ADMIN to set up the services' sandboxes, and sshd needs CAP_AUDIT_WRITE.
+    quietly podman run --detach --name "$network-$host" --hostname "$host" --network "$network" --ip "${address[number]}" \
+      "${names[@]}" --systemd always --cap-add SYS_ADMIN,AUDIT_WRITE --cgroupns private \
+      --security-opt apparmor=unconfined --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 \
+      localhost/segue-test-machine /lib/systemd/systemd
+  done
+  for host in "$@"; do eventually on "$host" 'systemctl is-active ssh multi-user.target'; done
+}
+# prepare HOST...: starts empty machines, and installs the packages.
+prepare() {
+  boot "$@"
+  quietly on desk "$(block $guide 'Create the cluster' 1 | sed "s/mq1 mq2 mq3/$*/")"
+}
+
+# Publishes to eight queues until stop_publishing, which then requires every confirmed message in order.
+start_publishing() {
+  # shellcheck disable=SC2016  # the container expands the variables
+  quietly on desk 'rm -f stop; for i in {1..8}; do segue queue declare q$i; segue binding create amq.fanout q$i; done'
+  # shellcheck disable=SC2016
+  on desk 'for ((i = 1; ; i++)); do [ ! -e stop ] || break; echo $i; sleep 0.2; done | tee sent |
+    segue publish --exchange amq.fanout --lines --confirm --timeout 5m' >"$work/publish.log" 2>&1 &
+  publisher=$!
+}
+stop_publishing() {
+  on desk 'touch stop'
+  wait "$publisher" || { cat "$work/publish.log" >&2; fail "publishing"; }
+  # shellcheck disable=SC2016
+  quietly on desk 'for i in {1..8}; do segue consume q$i --count $(wc -l <sent) --ack | cmp - sent; done'
+}
+process_ids() { for host in mq1 mq2 mq3; do on $host "systemctl show --value -p MainPID 'segue-*'"; done; }
+served_certificate() { on desk "openssl s_client -connect $1 </dev/null 2>/dev/null | openssl x509 -noout -serial"; }
+
+create_cluster() {
+  destroy "${hosts[@]:1}"
+  on desk 'rm -rf segue-cluster'
+  boot mq1 mq2 mq3
+  follow 'Create the cluster' 1
+  follow 'Create the cluster' 2
+  follow 'Create the cluster' 3
+  grep -q '^Healthy, links between members are encrypted' "$work/quiet.log" || fail "the status lacks its summary"
+}
+
+part_new() {
+  say "creating the cluster"
+  create_cluster
+  expect_output '^3 replicas' on mq3 'sudo segue status'
+  expect_output '^active' on mq1 'systemctl is-active etcd'
+  expect_output '^root:segue 640' on mq1 'stat -c "%U:%G %a" /etc/segue/machine.pem'
+  expect_refusal 'No such file' on mq1 'sudo ls /etc/segue/cluster-ca.key'
+  expect_refusal 'sudo' on mq1 'segue status --timeout 1s'
+
+  say "connecting with AMQP and HTTPS, and to etcd without a certificate"
+  amqp=(--server mq2 --username admin --password "$(on desk 'cat segue-cluster/admin-password')")
+  expect_amqp_round_trip podman exec "$network-desk"
+  amqp+=(--port 5671 --ssl --cacert /home/operator/segue-cluster/cluster-ca.crt)
+  expect_amqp_round_trip podman exec "$network-desk"
+  expect_output '<html' on desk 'curl -fsS --cacert segue-cluster/cluster-ca.crt https://mq3:15671/'
+  expect_refusal certificate on desk 'curl -fsS -k --tls-max 1.2 https://mq1:7379/version'
+
+  say "failing over"
+  follow 'Try a failover' 1
+  grep -q '^orders .* n2' "$work/quiet.log" || fail "the guide freezes a node that does not lead the queue"
+  follow 'Try a failover' 2
+  grep -qx 1000 "$work/quiet.log" || fail "the last message was not consumed"
+  follow 'Try a failover' 3
+
+  say "checking a machine"
+  eventually on desk "$(block $guide 'Check a machine' 1)"
+  quietly on mq1 'sudo chmod 600 /etc/segue/cluster.key'
+  expect_refusal 'chgrp segue /etc/segue/cluster.key' on mq1 'sudo segue doctor'
+  quietly on mq1 'sudo segue cluster install'
+  eventually on mq1 'sudo segue doctor'
+
+  say "changing a setting and renewing the certificates, without a restart"
+  start_publishing
+  local before serials
+  before=$(process_ids)
+  serials=$(served_certificate mq1:5671; served_certificate mq2:7379 || true)
+  on desk 'echo "logging: {level: warn}" >>segue-cluster/cluster.yaml'
+  follow 'Change a setting' 1
+  quietly on mq3 'sudo grep "level: warn" /etc/segue/cluster.yaml'
+  follow 'Renew the certificates' 1
+  is_renewed() { [[ $(served_certificate "$1") == serial=* && $serials != *$(served_certificate "$1")* ]]; }
+  for address in mq1:5671 mq2:7379; do eventually is_renewed $address; done
+  [ "$(process_ids)" = "$before" ] || fail "a process was restarted"
+  say "restarting the machines in turn"
+  follow 'Change a setting' 2
+  stop_publishing
+
+  say "backing up and restoring"
+  quietly on desk 'seq 500 | segue publish --queue orders --lines --confirm'
+  follow 'Back up a cluster without a shared volume' 1 desk docs/how-to/backup-and-restore.md
+  quietly on desk 'segue queue delete orders'
+  follow 'Restore a replicated cluster' 1 desk docs/how-to/backup-and-restore.md
+  quietly on desk 'segue consume orders --count 500 --ack | cmp - <(seq 500)'
+
+  say "adding a machine"
+  start_publishing
+  prepare mq4
+  follow 'Add a machine' 1
+  eventually on desk 'segue status'
+  stop_publishing
+
+  say "replacing a machine at the same address, and one at another"
+  start_publishing
+  destroy mq2
+  prepare mq2
+  follow 'Replace a machine' 1
+  on desk 'cp segue-cluster/mq3.bundle old.bundle'
+  destroy mq3
+  prepare mq5
+  follow 'Replace a machine' 2
+  stop_publishing
+  expect_output '3 healthy members' on mq5 'sudo segue doctor || true'
+
+  say "installing the bundle of the removed machine"
+  prepare mq3
+  expect_refusal 'bundle is outdated' on desk 'scp old.bundle mq3: && ssh mq3 sudo segue cluster install old.bundle'
+  say "rebooting two machines"
+  for host in mq4 mq1; do
+    quietly podman restart --time 120 "$network-$host"
+    eventually on desk 'segue status'
+  done
+}
+
+part_convert() {
+  say "converting a single broker"
+  destroy "${hosts[@]:1}"
+  prepare mq1 mq2 mq3
+  eventually on mq1 'segue status'
+  quietly on mq1 'segue queue declare orders; seq 5000 | segue publish --queue orders --lines --confirm
+    echo old-password >password; segue user create admin --administrator --set-password password
+    export SEGUE_USER=admin SEGUE_PASSWORD=old-password
+    segue user create shop --set-password password; segue permission set shop --configure ".*" --write ".*" --read ".*"'
+  # Without --from, the broker's data would be left out.
+  quietly on mq1 'segue cluster init mq1 mq2 mq3 --directory mistake'
+  expect_refusal 'may hold queues or users' on mq1 'sudo segue cluster install mistake/mq1.bundle'
+  quietly on mq1 "exec <password; $(block $guide 'Convert a single broker' 1)"
+  follow 'Convert a single broker' 2 mq1
+  destroy mq1
+  amqp=(--server mq2 --username shop --password old-password)
+  eventually on mq3 'sudo segue queue declare after-failover'
+  expect_amqp_round_trip podman exec "$network-desk"
+  quietly on mq3 'sudo segue consume orders --count 4000 --ack | cmp - <(seq 4000)'
+
+  say "replacing the converted machine, and then the certificate authority"
+  prepare mq1
+  quietly on mq2 'echo old-password | sudo segue cluster init --from /etc/segue/cluster.yaml --user admin --password-file -
+    sudo chown -R operator segue-cluster'
+  expect_refusal 'another certificate authority' on mq2 'sudo segue cluster install segue-cluster/mq2.bundle'
+  # shellcheck disable=SC2016
+  quietly on mq2 'for host in mq2 mq3 mq1; do
+    scp segue-cluster/$host.bundle $host: && ssh $host sudo segue cluster install --yes $host.bundle; done'
+  eventually on mq1 'sudo segue status'
+  quietly on mq1 'sudo segue consume orders --count 1000 --ack | cmp - <(seq 4001 5000)'
+}
+
+part_disaster() {
+  say "replacing two of three machines"
+  create_cluster
+  follow 'Try a failover' 1
+  destroy mq1 mq2
+  prepare mq1 mq2
+  follow 'Replace two machines' 1
+  quietly on desk 'segue consume orders --count 1000 --ack | cmp - <(seq 1000)'
+}
+
+scripts/deps.sh --quiet package
+prepare_podman
+say "building the package and the machines' image"
+package=$(deploy/debian/build.sh "$bin" "$work")
+# The machines cannot reach the outside, so download the packages now, without installing them.
+derive_image localhost/segue-test-machine \
+  'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean' \
+  'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl amqp-tools openssl ssh sudo' \
+  "RUN apt-get satisfy -y --download-only '$(dpkg-deb --field "$package" Depends), etcd-server'" \
+  'RUN useradd -m -s /bin/bash -N operator && echo "operator ALL=NOPASSWD: ALL" >/etc/sudoers.d/operator' \
+  'RUN echo "StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nLogLevel error" >/etc/ssh/ssh_config.d/test.conf' \
+  'RUN runuser operator -c "ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cp ~/.ssh/*.pub ~/.ssh/authorized_keys"'
+quietly podman network create --internal --disable-dns "$network"
+subnet=$(podman network inspect "$network" --format '{{(index .Subnets 0).Subnet}}')
+subnet=${subnet%.*}
+
+boot desk
+quietly podman cp "$package" "$network-desk:/home/operator"
+quietly on desk 'sudo apt-get install -y ./segue_*.deb && sudo systemctl disable --now segue.target'
+for part in "${parts[@]}"; do "part_$part"; done
+say "cluster: all checks passed"
