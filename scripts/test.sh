@@ -37,6 +37,7 @@ Phases of ./dev soak:
   separate    compile each file separately, including the benchmarks, to find missing includes
   tidy        run clang-tidy
   package     install the Debian package in a container that runs systemd
+  cluster     set up, change, convert and restore a cluster of such containers, as the guides describe
   artifacts   build a release, and install and run each of its files on a fresh Debian
   compose-ha  build the container image from source, and test the highly available compose topology
 
@@ -163,6 +164,11 @@ phase_package() {
     step package deploy/package-test.sh build/release/bin
 }
 
+phase_cluster() {
+  step 'build programs' build release segue_programs &&
+    step cluster deploy/cluster-test.sh build/release/bin
+}
+
 phase_release() {
   step 'build programs' build release segue_programs &&
     step 'build tests' build release &&
@@ -257,7 +263,7 @@ while [ $# -gt 0 ]; do
       ;;
     soak)
       phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy)
-      phases+=(package artifacts compose-ha upgrade endurance)
+      phases+=(package cluster artifacts compose-ha upgrade endurance)
       ;;
     *)
       declare -F "phase_$1" >/dev/null || usage_error "test: unknown phase or option '$1'"

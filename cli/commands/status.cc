@@ -49,7 +49,7 @@ class StatusCommand final : public DiagnosticCommand {
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (member_) return report_member(console, *cluster);
     auto pending = request_attention(connection.admin());
-    add_unserved_shards(connection.admin(), *cluster);
+    add_details(connection.admin(), *cluster);
     const client::Result<v1::Reply> attention = pending.get();
     if (json_) {
       const std::string line = cluster_json(*cluster);
@@ -75,12 +75,23 @@ class StatusCommand final : public DiagnosticCommand {
     return call_async(admin, std::move(request));
   }
 
-  // Only a node knows that it cannot serve one of its shards. The router's view stands if the user
-  // is no administrator or a node is slow.
-  static void add_unserved_shards(client::Admin& admin, v1::ClusterStatusOk& cluster) {
+  // Only a node knows that it cannot serve one of its shards, and only a router knows when its
+  // certificate expires. The connected router's view stands if the user may not ask the others, or
+  // if one of them is slow.
+  static void add_details(client::Admin& admin, v1::ClusterStatusOk& cluster) {
     admin.set_timeout(std::chrono::milliseconds(500));
+    v1::Request request;
+    request.mutable_cluster_status()->set_all_routers(true);
+    auto pending = call_async(admin, std::move(request));
     auto detailed = shard_status(admin);
     if (detailed) cluster.mutable_shards()->Swap(detailed->mutable_shards());
+    const client::Result<v1::Reply> all = pending.get();
+    if (!all) return;
+    for (v1::RouterDescription& router : *cluster.mutable_routers()) {
+      for (const v1::RouterDescription& reported : all->cluster_status_ok().routers()) {
+        if (reported.id() == router.id()) *router.mutable_listeners() = reported.listeners();
+      }
+    }
   }
 
   int report_member(Console& console, const v1::ClusterStatusOk& cluster) const {

@@ -46,6 +46,25 @@ TEST(ClusterHealth, ReportsAResizeOnceItHasBeenBlockedForMinutes) {
   EXPECT_FALSE(degraded(cluster)) << "one tenant's long job must not hold up a rolling restart";
 }
 
+TEST(ClusterHealth, WarnsAMonthBeforeACertificateExpires) {
+  constexpr std::int64_t kDayMs = 86'400'000;
+  auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      catalog_available: true nodes {id: 'n1' connected: true} nodes {id: 'n2' connected: true}
+      routers {id: 'r1' listeners {} listeners {} listeners {}})");
+  cluster.mutable_nodes(0)->set_certificate_expires_ms(40 * kDayMs);
+  cluster.mutable_routers(0)->mutable_listeners(1)->set_certificate_expires_ms(50 * kDayMs);
+  cluster.set_wall_ms(8 * kDayMs);
+  EXPECT_TRUE(alarms_of(cluster).empty());
+  cluster.set_wall_ms(10 * kDayMs);
+  ASSERT_EQ(alarms_of(cluster).size(), 1u);
+  EXPECT_TRUE(alarms_of(cluster)[0].reason.starts_with("its certificate expires on 1970-02-10."));
+  EXPECT_FALSE(degraded(cluster)) << "the warning must not hold up a rolling restart";
+  cluster.set_wall_ms(45 * kDayMs);
+  ASSERT_EQ(alarms_of(cluster).size(), 2u);
+  EXPECT_TRUE(alarms_of(cluster)[0].reason.starts_with("its certificate expired on"));
+  EXPECT_EQ(alarms_of(cluster)[1].member, "r1");
+}
+
 TEST(ClusterHealth, CountsTheReplicasOfADeadNodeThatLeadsNothing) {
   const auto cluster = text_proto<v1::ClusterStatusOk>(R"(
       catalog_available: true nodes {id: 'n1'}

@@ -1,0 +1,228 @@
+"""`segue cluster init`, `segue cluster install` and `segue doctor`, as far as they work without systemd.
+
+deploy/cluster-test.sh runs them on machines with systemd.
+"""
+
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from cluster import BIN, SOURCE, TIMEOUT, eventually, make_certificate
+
+HOSTS = ["mq1", "10.0.0.2", "fd00::3"]
+
+
+def segue(*arguments, status=0, **options):
+    result = subprocess.run([BIN / "segue", *arguments], capture_output=True, text=True, timeout=TIMEOUT, **options)
+    assert result.returncode == status, result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+def openssl(*arguments):
+    return subprocess.run(["openssl", *arguments], capture_output=True, text=True, check=True).stdout
+
+
+class Directory:
+    """The directory of `segue cluster init`."""
+
+    def __init__(self, parent):
+        self.path = parent / "segue-cluster"
+
+    def init(self, *arguments, **options):
+        return segue("cluster", "init", *arguments, cwd=self.path.parent, **options)
+
+    def bundle(self, host):
+        return json.loads((self.path / f"{host}.bundle").read_text())
+
+    def contents(self):
+        return {file.name: file.read_bytes() for file in self.path.iterdir()}
+
+    def unpack(self, host):
+        """Writes a bundle's files to a new directory, and checks them with the servers."""
+        bundle, target = self.bundle(host), self.path.parent / f"etc-{host}"
+        target.mkdir(exist_ok=True)
+        for name, content in bundle["files"].items():
+            (target / name).write_text(content)
+        for role in "node", "router":
+            subprocess.run([BIN / f"segue-{role}", "--config", target / "cluster.yaml", "--id", bundle[role], "--check"],
+                           check=True)
+        return target
+
+
+@pytest.fixture
+def directory(tmp_path):
+    return Directory(tmp_path)
+
+
+def test_writes_private_bundles_that_the_servers_accept(directory):
+    directory.init(*HOSTS)
+    assert {file.stat().st_mode & 0o077 for file in [directory.path, *directory.path.glob("*.bundle")]} == {0}
+    authority_key = (directory.path / "cluster-ca.key").read_text()
+    for number, host in enumerate(HOSTS, 1):
+        bundle, files = directory.bundle(host), directory.unpack(host)
+        assert (bundle["node"], bundle["router"]) == (f"n{number}", f"r{number}")
+        assert all(authority_key not in content for content in bundle["files"].values())
+        assert "n3=https://[fd00::3]:7380" in bundle["files"]["etcd.env"]
+        for purpose in "sslserver", "sslclient":
+            openssl("verify", "-x509_strict", "-CAfile", files / "cluster-ca.crt", "-purpose", purpose,
+                    "-verify_hostname" if host == "mq1" else "-verify_ip", host, files / "machine.pem")
+    assert len({directory.bundle(host)["files"]["machine.pem"] for host in HOSTS}) == 3
+
+
+def test_repeating_changes_nothing_and_renewing_only_the_certificates(directory):
+    directory.init(*HOSTS)
+    config = directory.path / "cluster.yaml"
+    config.write_text(config.read_text() + "# our note\ndefinitions: shop.yaml\n")
+    assert "shop.yaml" in directory.init(status=74)
+    (directory.path / "shop.yaml").write_text("queues: []\n")
+    assert directory.init().count("(updated)") == 3
+    before, files = directory.contents(), directory.bundle("mq1")["files"]
+    assert "# our note" in files["cluster.yaml"] and files["shop.yaml"] == "queues: []\n"
+    assert directory.init("MQ1", *HOSTS[1:]).count("(unchanged)") == 3
+    assert directory.contents() == before
+    directory.init("--renew")
+    assert [name for name, content in directory.bundle("mq1")["files"].items() if content != files[name]] == [
+        "machine.pem"]
+
+
+def test_adds_and_replaces_machines_without_reusing_ids(directory):
+    directory.init("a", "b", "c")
+    assert "cluster apply" in directory.init("d")
+    assert "etcd.env" not in directory.bundle("d")["files"]
+    directory.init("--remove", "a")
+    assert "n2=https://b:7380" in directory.bundle("d")["files"]["etcd.env"]
+    assert not (directory.path / "a.bundle").exists() and "tcp://a:" in (directory.path / "cluster.yaml.old").read_text()
+    before = directory.contents()
+    assert "at least three machines" in directory.init("--remove", "b", status=64)
+    assert "no machine a" in directory.init("--remove", "a")
+    assert directory.contents() == before
+    directory.init("a", "--remove", "d")
+    assert directory.bundle("a")["node"] == "n5" and directory.bundle("a")["retired"] == ["n1", "n4", "r1", "r4"]
+    directory.unpack("a")
+
+
+@pytest.mark.parametrize("hosts", [[], ["a", "b"], ["a", "b", "a"], ["a", "b", "localhost"], ["a", "b", "c:5672"],
+                                   ["a", "b", "../c"], ["a", "b", "c", "--name", "no spaces"]])
+def test_refuses_bad_arguments_and_writes_nothing(directory, hosts):
+    directory.init(*hosts, status=64)
+    assert not directory.path.exists()
+
+
+def test_converts_a_brokers_settings_and_files(directory, tmp_path):
+    (tmp_path / "old").mkdir()
+    certificate = {key: Path(path).name for key, path in make_certificate(tmp_path / "old", "shop").items()}
+    segue("keygen", tmp_path / "old/clients-trust.key")
+    (tmp_path / "old/cluster.yaml").write_text(
+        (SOURCE / "deploy/debian/cluster.yaml").read_text() + f"shards: 8\nhttp: {json.dumps(certificate)}\n"
+        f"security: {{router_key_file: {tmp_path}/old/clients-trust.key}}\n")
+    output = directory.init("a", "b", "c", "--from", "old/cluster.yaml", "--user", "boss", "--password-file", "-",
+                            input="secret\n")
+    assert "cluster apply" in output
+    directory.init()
+    files = directory.unpack("b")
+    assert (files / "router.key.pub").read_text() == (tmp_path / "old/clients-trust.key.pub").read_text()
+    assert (files / "shop.key").read_text() == (tmp_path / "old/shop.key").read_text()
+    config = (files / "cluster.yaml").read_text()
+    for setting in "cluster: local", "shards: 8", '"0.0.0.0:5672"', '"127.0.0.1:15692"', 'memory_limit: "1GiB"':
+        assert setting in config
+    login = json.loads((files / "cli.json").read_text())
+    assert (login["user"], login["password"], login["routers"][0]) == ("boss", "secret", "tcp://b:5680")
+
+
+def test_uses_an_existing_etcd_as_documented(directory, tmp_path):
+    page = (SOURCE / "docs/how-to/set-up-a-cluster.md").read_text()
+    (tmp_path / "etcd.yaml").write_text(re.search(r"```yaml\n(.*?)```", page, re.S)[1])
+    for name in "etcd-ca", "etcd-client":
+        make_certificate(tmp_path, name)
+    directory.init("a", "b", "c", "--etcd", "etcd.yaml")
+    files = directory.unpack("c")
+    assert "https://etcd3:2379" in (files / "cluster.yaml").read_text() and not (files / "etcd.env").exists()
+
+
+def test_keygen_creates_a_certificate_for_etcd_once(tmp_path):
+    segue("keygen", tmp_path / "tls", "--etcd", "*.etcd.svc")
+    openssl("verify", "-CAfile", tmp_path / "tls/ca.crt", "-verify_hostname", "e1.etcd.svc", tmp_path / "tls/tls.crt")
+    assert "already exists" in segue("keygen", tmp_path / "tls", "--etcd", "e1", status=74)
+    assert "a host name" in segue("keygen", tmp_path / "other", "--etcd", "a,DNS:b", status=74)
+
+
+def test_install_refuses_a_truncated_bundle(directory):
+    directory.init(*HOSTS)
+    path = directory.path / "mq1.bundle"
+    for text in path.read_text()[:-100], path.read_text().replace('"cli.json"', '"../cli.json"'), "[]":
+        path.write_text(text)
+        assert "not an intact bundle" in segue("cluster", "install", path, status=74)
+
+
+# The machine's disk and limits must not count as problems.
+TOLERANT = {"limits": {"max_sessions": 100}, "storage": {"checkpoint_wal_bytes": "4MiB"},
+            "replication": {"slow_threshold": "1m"}}
+
+
+def problems_of(cluster, **options):
+    """Returns the lines of `segue doctor` for each check that fails."""
+    result = subprocess.run([BIN / "segue", "doctor", "--config", cluster.config_file], capture_output=True, text=True,
+                            timeout=TIMEOUT, **options)
+    found = {}
+    for check, text in re.findall(r"^PROBLEM  (.{14})(.*(?:\n +remedy.*)?)", result.stdout, re.M):
+        found[check.strip()] = found.get(check.strip(), "") + text
+    assert result.returncode == bool(found), result.stdout + result.stderr
+    return found
+
+
+def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
+    for name in "cluster.key", "other.key":
+        segue("keygen", tmp_path / name)
+    cluster = make_cluster(nodes=2, replicas=2, host="127.0.0.1", slow_disks=True,
+                           settings=TOLERANT | {"security": {"cluster_key_file": str(tmp_path / "cluster.key")}})
+    assert problems_of(cluster) == {}
+
+    def problems_with(section, key, value, **options):
+        settings = cluster.config[section]
+        cluster.config[section] = settings | {key: value}
+        cluster.write_config()
+        found = problems_of(cluster, **options)
+        cluster.config[section] = settings
+        cluster.write_config()
+        return found
+
+    assert "same cluster key" in problems_with("security", "cluster_key_file", str(tmp_path / "other.key"))["peers"]
+    assert "copy the file" in problems_with("security", "cluster_key_file", "missing.key")["files"]
+    assert "enlarge the volume" in problems_with("storage", "free_disk_limit", "16TiB")["free space"]
+    assert "expected" in problems_with("storage", "direct_io", "maybe")["configuration"]
+    (tmp_path / "delay").write_text("30000")
+    slow = os.environ | {"LD_PRELOAD": str(cluster.directory / "failing_sync.so"),
+                         "SEGUE_TEST_SYNC_DELAY": str(tmp_path / "delay"), "ASAN_OPTIONS": "verify_asan_link_order=0"}
+    assert "every confirm waits" in problems_with("replication", "slow_threshold", "15ms", env=slow)["disk"]
+    subprocess.run(["prlimit", f"--pid={cluster.processes['r1'].pid}", "--nofile=1000"], check=True)
+    assert "LimitNOFILE" in problems_of(cluster)["descriptors"]
+
+    (tmp_path / "cluster.key").chmod(0o644)
+    cluster.kill("n2")
+    cluster.etcd.kill()
+    found = problems_of(cluster)
+    assert "chmod o-r" in found["files"] and "n2 does not listen" in found["ports"]
+    assert "node n2" in found["peers"] and cluster.etcd.url in found["etcd"]
+
+
+def test_status_warns_before_a_certificate_expires(make_cluster, tmp_path):
+    # These certificates are valid for 30 days.
+    cluster = make_cluster(start=False, nodes=1, routers=2, router={"https_listen": "127.0.0.1:0"},
+                           settings={"http": make_certificate(tmp_path, "console")})
+    cluster.configure_replication(1, secure=True)
+    cluster.start_all()
+
+    def warned():
+        status = cluster.segue("status")
+        return re.findall(r"Warning for (\w+): its certificate expires on", status) if "\nHealthy" in status else None
+
+    eventually(lambda: warned() == ["n1", "r1", "r2"])
+    # The node notices a renewal without a reload.
+    etcd = cluster.etcd.settings
+    renewed = openssl("req", "-x509", "-key", etcd["key_file"], "-subj", "/O=client", "-days", "32")
+    Path(etcd["certificate_file"]).write_text(renewed)
+    eventually(lambda: warned() == ["r1", "r2"])
