@@ -98,6 +98,15 @@ class DoctorCommand final : public Command {
 
 std::vector<CommandEntry> setup_commands() {
   return {
+      {"doctor", "check this machine, and name the remedy for each problem",
+       "Checks, as the user of the services: the configuration, keys and certificates, ports, the "
+       "other nodes with their clocks and versions, etcd, the limit on open files, free space and "
+       "the latency of syncs. Needs no login, and works while the services are down. Exits with 1 "
+       "if it finds a problem.\n\n"
+       "Examples:\n"
+       "  sudo segue doctor\n"
+       "  sudo -u broker segue doctor --config cluster.yaml\n",
+       make_command<DoctorCommand>},
       {"cluster init", "prepare a highly available cluster, or change its machines",
        "Writes one bundle per machine, with its configuration, keys and certificate. Each machine "
        "gets a router and a node, and three get an etcd member. Connects to nothing.\n\n"
@@ -118,16 +127,7 @@ std::vector<CommandEntry> setup_commands() {
        "Both are moved aside, not deleted.\n\n"
        "Example:\n"
        "  sudo segue cluster install mq1.bundle\n",
-       make_command<ClusterInstall>},
-      {"doctor", "check this machine, and name the remedy for each problem",
-       "Checks, as the user of the services: the configuration, keys and certificates, ports, the "
-       "other nodes with their clocks and versions, etcd, the limit on open files, free space and "
-       "the latency of syncs. Needs no login, and works while the services are down. Exits with 1 "
-       "if it finds a problem.\n\n"
-       "Examples:\n"
-       "  sudo segue doctor\n"
-       "  sudo -u broker segue doctor --config cluster.yaml\n",
-       make_command<DoctorCommand>}};
+       make_command<ClusterInstall>}};
 }
 
 }  // namespace segue::cli
