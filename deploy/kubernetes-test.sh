@@ -177,7 +177,7 @@ nodes:
 config:
   definitions: /etc/segue/more/more.yaml
   amqp: {client_ca_file: /etc/segue/authorities/ca.crt}
-  oauth: {issuer: "https://login.example.com", ca_file: /etc/segue/authorities/ca.crt}
+  oauth: {issuer: "https://login.example.com", resource_server_id: segue, ca_file: /etc/segue/authorities/ca.crt}
 END
 quietly helm uninstall segue --cascade foreground --wait
 install_chart --values /test/files.yaml

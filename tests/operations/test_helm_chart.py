@@ -189,7 +189,7 @@ def test_the_setup_job_refuses_a_mistyped_key(render, job, options, values, reas
 
 
 def test_the_check_needs_the_variables_of_the_nodes_but_no_files_of_the_routers(render, job):
-    config = {"oauth": {"issuer": "${ISSUER}", "ca_file": "/etc/segue/ca/provider.crt"},
+    config = {"oauth": {"issuer": "${ISSUER}", "resource_server_id": "segue", "ca_file": "/etc/segue/ca/provider.crt"},
               "amqp": {"client_ca_file": "/etc/segue/ca/clients.crt"}}
     nodes = {"extraEnv": [{"name": "ISSUER", "value": "https://login.example.com"}]}
     result = job.run(render(config=config, nodes=nodes, console={"tlsSecret": "console"}))
@@ -209,7 +209,7 @@ def test_turning_on_replication_adds_a_certificate_and_keeps_the_keys(render, jo
     assert set(second["segue-etcd"]) == {"ca.crt", "tls.crt", "tls.key"}
     certificate = x509.load_pem_x509_certificate(base64.b64decode(second["segue-etcd"]["tls.crt"]))
     names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    endpoints = configuration(render(*HA, etcd={"replicas": 5}))["replication"]["etcd"]["endpoints"]
+    endpoints = configuration(render(*HA, "--set", "etcd.replicas=5"))["replication"]["etcd"]["endpoints"]
     assert [f"https://{name}:2379" for name in names.get_values_for_type(x509.DNSName)] == endpoints
 
     assert job.run(objects).returncode == 0
