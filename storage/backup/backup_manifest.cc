@@ -17,6 +17,7 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint32_t kFormatVersion = 2;
+constexpr std::uint32_t kVersionWithoutId = 1;
 constexpr std::uint64_t kMaxBytes = 1u << 30;
 constexpr std::size_t kMaxPath = 4096;
 constexpr std::size_t kMeasureChunkBytes = 1u << 20;
@@ -54,8 +55,8 @@ std::optional<BackupFile> parse_file(std::string_view line) {
 }
 
 std::optional<BackupManifest> parse_lines(std::string_view lines, std::uint32_t version) {
-  const auto id =
-      parse_integer<std::uint64_t>(version == 1 ? "0" : take_line(lines, "id: ").value_or(""), 16);
+  const auto id = parse_integer<std::uint64_t>(
+      version == kVersionWithoutId ? "0" : take_line(lines, "id: ").value_or(""), 16);
   const auto cluster = take_line(lines, "cluster: ");
   const auto node = take_line(lines, "node: ");
   const auto shards = take_number_line<std::uint32_t>(lines, "shards: ");
@@ -115,7 +116,9 @@ Result<BackupManifest> parse_backup_manifest(const std::string& path, std::strin
   std::string_view rest = *lines;
   const auto version = take_number_line<std::uint32_t>(rest, kTitle);
   if (!version || *version == 0) return damaged;
-  SEGUE_RETURN_IF_ERROR(check_format_version(path, *version, kFormatVersion));
+  if (*version != kVersionWithoutId) {
+    SEGUE_RETURN_IF_ERROR(check_format_version(path, *version, kFormatVersion));
+  }
   auto manifest = parse_lines(rest, *version);
   if (!manifest) return damaged;
   return *std::move(manifest);
