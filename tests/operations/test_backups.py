@@ -41,7 +41,7 @@ def expect_refusal(cluster, backup, text):
     return output
 
 
-@pytest.mark.parametrize("replicas, is_online", [(1, True), (1, False), (3, True), (3, False)])
+@pytest.mark.parametrize("replicas, is_online", [(None, True), (None, False), (3, True), (3, False)])
 def test_an_incomplete_or_mixed_backup_is_refused(make_cluster, replicas, is_online):
     cluster = make_cluster(nodes=3, replicas=replicas, settings={"shards": 3})
     cluster.segue("queue", "declare", "q")
