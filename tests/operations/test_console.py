@@ -592,6 +592,26 @@ def test_outages_are_never_shown_as_empty_queues(cluster, console):
     eventually(lambda: console.refresh() or not console.query("[role=alert], .stale"))
 
 
+@pytest.mark.parametrize("page", ["overview", "cluster"])
+def test_the_banner_and_the_nodes_never_disagree(cluster, console, page):
+    console.open(page)
+    console.find(".badge", "catalog leader")
+    console.gone(".loading")
+    # Hold back every answer except that to the banner's request, and look at each state of the page.
+    console.run("""
+        const {fetch} = window;
+        window.fetch = (url, options) => url.includes('overview') ? fetch(url, options) : new Promise(() => {});
+        window.states = new Set();
+        const shows = (selector, text) =>
+          [...document.querySelectorAll(selector)].some((element) => element.textContent.startsWith(text));
+        new MutationObserver(() => states.add(`${shows('[role=alert]', 'Node down')} ${shows('.badge', 'down')}`))
+          .observe(document.body, {subtree: true, childList: true, characterData: true});
+    """)
+    cluster.kill("n2")
+    console.after_refresh("[role=alert]", "Node down: n2")
+    assert set(console.run("return [...states]")) - {"false false"} == {"true true"}
+
+
 def test_keyboard_use_survives_polling(cluster, console):
     def tab_to(text):
         for _ in range(40):

@@ -78,6 +78,7 @@ def test_responses_match_their_schemas(make_cluster, replicas):
         if "get" in item:
             url = re.sub(r"{\w+}", special.get(path, "x"), path.replace("{within}/{unit}", "1/days"))
             validate("get", path, cluster.get(url[1:]))
+    assert validate("get", "/overview", cluster.get("overview?members=true&shards=true"))["shards"]
 
 
 def test_troubleshooting_responses_match_their_schemas(make_cluster):
@@ -141,5 +142,6 @@ def test_troubleshooting_responses_match_their_schemas(make_cluster):
         cluster.api(method, "nodes/n2/draining", status=204)
         assert call("get", "/nodes/{name}", name="n2")["draining"] == draining
     eventually(lambda: any("user" in event for event in call("get", "/events", query="seconds=600")))
+    eventually(lambda: call("get", "/attention")["items"])  # the remaining dead letter
     for path in "/history", "/nodes/{node}/history", queue + "/history":
         eventually(lambda: call("get", path, query="seconds=60", node="n1")["points"])

@@ -73,6 +73,17 @@ def diagnosis(cluster, console, queue, pattern, meanwhile=lambda: None):
     return eventually(shown, timeout=120)[0]
 
 
+def needs_attention(cluster, queue, cause, meanwhile=lambda: None):
+    """Calls `meanwhile` until `segue status` lists the queue with this cause."""
+
+    def listed():
+        meanwhile()
+        items = (json.loads(cluster.segue("status", "--json"))["attention"] or {}).get("items", [])
+        return (queue, cause) in [(item["name"], item["cause"]) for item in items]
+
+    eventually(listed)
+
+
 def chart_points(console):
     return console.run("const canvas = document.querySelector('canvas');"
                        "return Chart.getChart(canvas)?.data.datasets[0].data.map((point) => point.y) ?? []")
@@ -134,6 +145,7 @@ def test_why_is_this_queue_growing(cluster, console):
     tag = worker.basic_consume("looping", lambda channel, method, *_: channel.basic_nack(method.delivery_tag))
     diagnosis(cluster, console, "looping", "Redelivery loop", work)
     console.find(".legend li", "Redeliver")
+    needs_attention(cluster, "looping", "redelivery_loop", work)
     worker.basic_cancel(tag)
 
     # A consumer that acknowledged between polls of a slow browser would not reach the limit.
@@ -148,13 +160,24 @@ def test_why_is_this_queue_growing(cluster, console):
     # The page estimates the time to drain only once the node has counted an ack, so wait for the entire sentence.
     growing = r"Consumers are behind.* grows by \S+/s; without new arrivals it would drain in about"
     diagnosis(cluster, console, "slow", growing, lambda: (send(shop, "slow", 5), ack_one()))
+    needs_attention(cluster, "slow", "growing", lambda: (send(shop, "slow", 5), ack_one()))
     assert "will be empty in about" in diagnosis(cluster, console, "slow", "Catching up", ack_one)
     worker.connection.close()
 
     # By now, most of the minute after which a consumer counts as stalled has passed.
     assert re.search("mailer.* has held 5 messages for 1", diagnosis(cluster, console, "stuck", "Stalled consumer"))
     assert "mailer" in cluster.segue("queue", "show", "stuck")
+    needs_attention(cluster, "stuck", "stalled_consumer")
+    needs_attention(cluster, "slow", "no_consumer")
+    shop.queue_declare("healthy", durable=True)
+    console.open("queues")
+    console.after_refresh("td", "stuckStalled consumer")
+    console.find("td", "healthy", exact=True)
+    console.click_element("a", "Show only those that need attention")
+    console.find("tbody tr:first-child", "stuckStalled consumerA consumer has held 5 messages")
+    assert console.query("td", "healthy") is None
     console.click("Overview")
+    console.find("tr", "slowNo consumer", console.card("Queues that need attention"))
     console.after_refresh(".page-header .badge", "1 stalled consumer")
     console.click_element(".page-header .badge", "1 stalled consumer")
     assert console.query(".badge", "No alarms") is None
