@@ -27,6 +27,7 @@ void QueueAttention::list(const RequestContext& context, const v1::ListAttention
   if (scan_.phase == Phase::kScanning) return;
   scan_.phase = Phase::kScanning;
   scan_.started = time_.now;
+  scan_.partial = !lookup_.catalog().complete();
   ask_nodes();
 }
 
