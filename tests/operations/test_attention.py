@@ -16,6 +16,12 @@ def publish(cluster, queue, count, vhost="/"):
     cluster.segue("publish", "--vhost", vhost, "--queue", queue, "--lines", stdin="x\n" * count)
 
 
+def status_json(cluster, *arguments):
+    """Repeats `segue status` until it has the list, for which it waits only a second."""
+    return eventually(lambda: (status := json.loads(cluster.segue("status", "--json", *arguments)))["attention"]
+                      and status)
+
+
 def listed(cluster, **options):
     return [(queue["vhost"], queue["name"]) for queue in cluster.get("attention", **options)["items"]]
 
@@ -38,9 +44,9 @@ def test_lists_each_queue_once_to_the_users_who_may_see_it(cluster):
     assert cluster.get("attention?limit=0")["total_count"] == 3
     diagnosis = cluster.get("queues/%2F/split/diagnosis")
     assert (split["cause"], split["text"], split["messages_ready"]) == ("no_consumer", diagnosis["text"], 40)
-    status = cluster.segue("status")  # exits with 0
-    assert "Queues that need attention: 3" in status and diagnosis["text"] in status
-    status = json.loads(cluster.segue("status", "--json"))
+    text = eventually(lambda: "Queues that need attention: 3" in (text := cluster.segue("status")) and text)
+    assert diagnosis["text"] in text
+    status = status_json(cluster)
     assert status["healthy"] and status["attention"]["items"][0] == split
 
     cluster.api("POST", "definitions", {
@@ -51,7 +57,7 @@ def test_lists_each_queue_once_to_the_users_who_may_see_it(cluster):
     assert listed(cluster, login=("watcher", "p")) == everything
     assert listed(cluster, login=("manager", "p")) == everything[1:]
     cluster.login = ("app", "p")
-    own = json.loads(cluster.segue("status", "--json", "--vhost", "shop"))["attention"]
+    own = status_json(cluster, "--vhost", "shop")["attention"]
     assert (own["total_count"], [queue["name"] for queue in own["items"]]) == (1, ["mine"])
 
     cluster.login = ("admin", "p")
@@ -69,7 +75,7 @@ def test_counts_the_queues_of_a_failed_node(cluster):
     cluster.kill("n2")
     eventually(lambda: cluster.get("attention")["unavailable"] == nodes.count("n2"))
     assert listed(cluster) == []
-    assert f"Not checked: {nodes.count('n2')} unavailable queue" in cluster.segue("status", code=1)
+    eventually(lambda: f"Not checked: {nodes.count('n2')} unavailable queue" in cluster.segue("status", code=1))
     cluster.kill("n1")
     eventually(lambda: cluster.get("attention")["unavailable"] == 8)
     cluster.start("n1")
