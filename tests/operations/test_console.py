@@ -250,7 +250,7 @@ def test_only_permitted_actions_are_offered(cluster, console):
         cluster.api("PUT", f"users/{user}", {"password": "password", "tags": tags})
     cluster.api("PUT", "permissions/%2F/app", {right: right for right in ("configure", "write", "read")})
     cluster.api("PUT", "permissions/%2F/plain", {"configure": "^$", "write": "^$", "read": "^$"})
-    client = Connection(cluster.address(listener="amqp"), user="root", password="password")
+    client = Connection(cluster.address(listener="amqp"), login=cluster.login)
 
     def sign_in(user):
         console.open()
@@ -335,6 +335,7 @@ def test_a_queue_chart_marks_only_its_own_events(cluster, console):
     for number in range(101):  # more than a chart shows
         cluster.api("DELETE", "queues/%2F/another/contents")
     own = cluster.get("queues/%2F/q")["shard"]
+    eventually(lambda: cluster.get("history")["points"])  # the router has started to watch the shards
     for shard in own, (own + 1) % len(cluster.shards()):
         cluster.segue("shard", "move", shard, "n1" if cluster.shards()[shard]["node"] == "n2" else "n2", "--wait")
         eventually(lambda: any(f"shard {shard} moved" in event["text"] for event in cluster.get("events")))

@@ -1,5 +1,7 @@
 """How the metrics, the readiness probe and the HTTP API show replication."""
 
+import pytest
+
 from cluster import eventually
 from monitoring import Scrape, publish, request, wait_for
 
@@ -114,13 +116,17 @@ def start_recording(cluster):
     return cluster.shards()[1]["node"]
 
 
-def test_a_crash_is_a_failover_even_if_the_node_is_back_before_the_router_looks(replicated):
+@pytest.mark.parametrize("replaced", [True, False], ids=["replaced", "restarted at once"])
+def test_a_crash_is_a_failover_even_if_the_node_is_back_before_the_router_looks(replicated, replaced):
     cluster = replicated
     victim = start_recording(cluster)
+    others = [node for node in NODES if node != victim]
+    claims = lambda: sum(cluster.log(node).count("shard_claimed") for node in others)
+    before = claims()
     cluster.pause("r1")
     cluster.kill(victim)
+    eventually(lambda: not replaced or claims() > before)
     cluster.start(victim)
-    eventually(lambda: any("shard_claimed" in cluster.log(node) for node in NODES))
     cluster.resume("r1")
     assert eventually(lambda: leader_changes(cluster, victim)) == {"failover"}
 
