@@ -56,10 +56,13 @@ def test_lists_cover_all_routers_and_name_a_silent_one(make_cluster):
     cluster.pause("r2")
     code, output, errors = run(cluster, "connection", "list")
     assert ids[0] in output and ids[1] not in output and "r2" in errors
+    cluster.resume("r2")
+    eventually(lambda: ids[1] in run(cluster, "connection", "list")[1])  # fails while r2 is silent
+    cluster.pause("r2")
     code, _, errors = run(cluster, "connection", "close", ids[1].strip())
     assert code == 1 and "r2 did not answer" in errors
     cluster.resume("r2")
-    eventually(lambda: ids[1] in run(cluster, "connection", "list")[1])  # fails while r2 is silent
+    eventually(lambda: ids[1] in run(cluster, "connection", "list")[1])
     cluster.segue("connection", "close", ids[1].strip())
     assert ids[1] not in cluster.segue("connection", "list")
 
