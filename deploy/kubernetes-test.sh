@@ -147,7 +147,7 @@ expect_output max_sesions kubectl logs job/segue-setup
 [ -z "$(kubectl get statefulsets,deployments -o name)" ] || fail "servers started with an invalid configuration"
 quietly helm uninstall segue
 install_chart --set console.tlsSecret= --set-json 'definitions={"segue_definitions": 2, "queues": [{"name": "defined"}],
-  "users": [{"name": "autoscaler", "tags": ["monitoring"]}]}'
+  "users": [{"name": "autoscaler", "password_hash": "", "tags": ["monitoring"]}]}'
 read_secret() { kubectl exec segue-node-0 -- cat "/etc/segue/secrets/$1"; }
 password=$(read_secret admin-password)
 secret_data() { kubectl get secret segue -o 'jsonpath={.data}'; }
