@@ -323,7 +323,8 @@ def test_a_policy_preview_names_the_higher_policy(cluster, console):
     console.click("Add policy")
     console.fill(definition="max-length=5")
     console.find("dialog [name=pattern]").send_keys("^orders")
-    eventually(lambda: console.texts(".preview li") == ["orders.us max-length: none -> 5", "orders.eu keeps policy high"])
+    expected = ["orders.us max-length: none -> 5", "orders.eu keeps policy high"]
+    eventually(lambda: console.texts(".preview li") == expected)
 
 
 def test_a_queue_chart_marks_only_its_own_events(cluster, console):
