@@ -15,7 +15,8 @@ from cluster import BIN, SOURCE, TIMEOUT
 CHART = SOURCE / "deploy/helm/segue"
 HA = ("--values", CHART / "values-ha.yaml")
 WORKLOADS = {"nodes": "StatefulSet/segue-node", "routers": "Deployment/segue-router", "etcd": "StatefulSet/segue-etcd"}
-DEFINITIONS = {"segue_definitions": 2, "queues": [{"name": "orders", "arguments": {"x-max-length-bytes": 10**9}}]}
+DEFINITIONS = {"segue_definitions": 2, "queues": [{"name": "orders", "arguments": {"x-max-length-bytes": 10**9}}],
+               "users": [{"name": "autoscaler", "password_hash": "", "tags": ["monitoring"]}]}
 
 # Stands in for the API server. It stores each Secret in a file, unless that exists.
 FAKE_CURL = """#!/usr/bin/python3

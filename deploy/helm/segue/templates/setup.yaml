@@ -92,6 +92,8 @@ spec:
               done
               head -c 20 /dev/urandom | base32 -w 0 >secrets/admin-password
               segue keygen etcd $(seq -f '--etcd {{ .Release.Name }}-etcd-%g.{{ .Release.Name }}-etcd' 0 4) >/dev/null
+              # Without this first user, definitions could only have users if one were an administrator.
+              export SEGUE_ADMIN_PASSWORD_FILE=secrets/admin-password
               segue-node --check --config config/cluster.yaml
                 {{- if .Values.definitions }} --definitions config/definitions{{ end }}
               {{- if $createsKeys }}
