@@ -166,7 +166,7 @@ expect_output autoscaler segue user list
 say "installing again with TLS, and with files from extra volumes"
 quietly kubectl create configmap authorities --from-file ca.crt=/test/tls.crt
 quietly kubectl create secret generic definitions \
-  --from-literal 'more.yaml={segue_definitions: 2, queues: [{name: mounted}]}'
+  --from-literal 'more.json={"segue_definitions": 2, "queues": [{"name": "mounted"}]}'
 cat >"$work/files.yaml" <<END
 routers:
   extraVolumes: [{name: authorities, configMap: {name: authorities}}]
@@ -175,7 +175,7 @@ nodes:
   extraVolumes: [{name: more, secret: {secretName: definitions}}]
   extraVolumeMounts: [{name: more, mountPath: /etc/segue/more}]
 config:
-  definitions: /etc/segue/more/more.yaml
+  definitions: /etc/segue/more/more.json
   amqp: {client_ca_file: /etc/segue/authorities/ca.crt}
   oauth: {issuer: "https://login.example.com", resource_server_id: segue, ca_file: /etc/segue/authorities/ca.crt}
 END
