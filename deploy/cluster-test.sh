@@ -17,7 +17,7 @@ readonly hosts=(desk mq1 mq2 mq3 mq4 mq5)
 # on HOST COMMAND: runs a shell command as the operator.
 on() {
   podman exec -i --user operator --workdir /home/operator -e USER=operator "$network-$1" \
-    timeout 600 bash -ec "[ $1 != desk ] || export SEGUE_CONFIG=~/segue-cluster/cli.json; $2"
+    timeout 240 bash -ec "[ $1 != desk ] || export SEGUE_CONFIG=~/segue-cluster/cli.json; $2"
 }
 destroy() { for host in "$@"; do podman rm --force --time 0 "$network-$host" >/dev/null 2>&1 || true; done; }
 
@@ -112,9 +112,11 @@ part_new() {
   expect_refusal 'sudo' on mq1 'segue status --timeout 1s'
 
   say "connecting with AMQP and HTTPS, and to etcd without a certificate"
-  amqp=(--server mq2 --username admin --password "$(on desk 'cat segue-cluster/admin-password')")
+  local login
+  login=admin:$(on desk 'cat segue-cluster/admin-password')
+  amqp=(--url "amqp://$login@mq2")
   expect_amqp_round_trip podman exec "$network-desk"
-  amqp+=(--port 5671 --ssl --cacert /home/operator/segue-cluster/cluster-ca.crt)
+  amqp=(--url "amqps://$login@mq2:5671" --cacert /home/operator/segue-cluster/cluster-ca.crt)
   expect_amqp_round_trip podman exec "$network-desk"
   expect_output '<html' on desk 'curl -fsS --cacert segue-cluster/cluster-ca.crt https://mq3:15671/'
   expect_refusal certificate on desk 'curl -fsS -k --tls-max 1.2 https://mq1:7379/version'
@@ -236,7 +238,7 @@ derive_image localhost/segue-test-machine \
   'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean' \
   'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl amqp-tools openssl ssh sudo' \
   "RUN apt-get satisfy -y --download-only '$(dpkg-deb --field "$package" Depends), etcd-server'" \
-  'RUN useradd -m -s /bin/bash -N operator && echo "operator ALL=NOPASSWD: ALL" >/etc/sudoers.d/operator' \
+  'RUN useradd -m -s /bin/bash -N operator && echo "operator ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/operator' \
   'RUN echo "StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nLogLevel error" >/etc/ssh/ssh_config.d/test.conf' \
   'RUN runuser operator -c "ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cp ~/.ssh/*.pub ~/.ssh/authorized_keys"'
 quietly podman network create --internal --disable-dns "$network"

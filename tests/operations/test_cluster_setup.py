@@ -211,16 +211,16 @@ def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
 
 def test_status_warns_before_a_certificate_expires(make_cluster, tmp_path):
     # These certificates are valid for 30 days.
-    cluster = make_cluster(start=False, nodes=1, routers=2, router={"https_listen": "127.0.0.1:0"},
+    cluster = make_cluster(start=False, nodes=2, routers=2, router={"https_listen": "127.0.0.1:0"},
                            settings={"http": make_certificate(tmp_path, "console")})
-    cluster.configure_replication(1, secure=True)
+    cluster.configure_replication(2, secure=True)
     cluster.start_all()
 
     def warned():
         status = cluster.segue("status")
         return re.findall(r"Warning for (\w+): its certificate expires on", status) if "\nHealthy" in status else None
 
-    eventually(lambda: warned() == ["n1", "r1", "r2"])
+    eventually(lambda: warned() == ["n1", "n2", "r1", "r2"])
     # The node notices a renewal without a reload.
     etcd = cluster.etcd.settings
     renewed = openssl("req", "-x509", "-key", etcd["key_file"], "-subj", "/O=client", "-days", "32")
