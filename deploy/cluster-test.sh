@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the commands of docs/how-to/set-up-a-cluster.md, and those that restore such a cluster, exactly as the pages
 # show them. The machines are Debian 12 containers with systemd and sshd. Called by `./dev test cluster`.
+# With SEGUE_KEEP_MACHINES=1, a failed run leaves its containers running.
 # Usage: deploy/cluster-test.sh BIN_DIR [PART...], where the parts are new, convert and disaster.
 set -euo pipefail
 bin=$(realpath "${1:?usage: deploy/cluster-test.sh BIN_DIR [PART...]}")
@@ -91,6 +92,8 @@ stop_publishing() {
 }
 process_ids() { for host in mq1 mq2 mq3; do on $host "systemctl show --value -p MainPID 'segue-*'"; done; }
 served_certificate() { on desk "openssl s_client -connect $1 </dev/null 2>/dev/null | openssl x509 -noout -serial"; }
+# is_renewed ADDRESS OLD_SERIALS
+is_renewed() { [[ $(served_certificate "$1") == serial=* && $2 != *$(served_certificate "$1")* ]]; }
 
 create_cluster() {
   destroy "${hosts[@]:1}"
@@ -139,13 +142,12 @@ part_new() {
   start_publishing
   local before serials
   before=$(process_ids)
-  serials=$(served_certificate mq1:5671; served_certificate mq2:7379 || true)
+  serials=$(served_certificate mq1:5671; served_certificate mq2:7379)
   on desk 'echo "logging: {level: warn}" >>segue-cluster/cluster.yaml'
   follow 'Change a setting' 1
   quietly on mq3 'sudo grep "level: warn" /etc/segue/cluster.yaml'
   follow 'Renew the certificates' 1
-  is_renewed() { [[ $(served_certificate "$1") == serial=* && $serials != *$(served_certificate "$1")* ]]; }
-  for address in mq1:5671 mq2:7379; do eventually is_renewed $address; done
+  for address in mq1:5671 mq2:7379; do eventually is_renewed $address "$serials"; done
   [ "$(process_ids)" = "$before" ] || fail "a process was restarted"
   say "restarting the machines in turn"
   follow 'Change a setting' 2

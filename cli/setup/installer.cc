@@ -1,5 +1,6 @@
 #include "cli/setup/installer.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <ctime>
@@ -146,7 +147,7 @@ class Installer {
           warnings_.push_back(kept +
                               " Its broker does not answer. Check that it is the one to convert.");
         } else {
-          console_.write(kept + "\n");
+          console_.write(kept + " Afterwards, add the other nodes with `segue cluster apply`.\n");
         }
         continue;
       }
@@ -176,7 +177,8 @@ class Installer {
                                           "this command",
                                           path.string(), error.message())};
     }
-    console_.write(fmt::format("Moved {} to {}.\n", path.string(), directory.string()));
+    if (path.extension() != ".started" && path.extension() != ".log_ends")
+      console_.write(fmt::format("Moved {} to {}.\n", path.string(), directory.string()));
     return {};
   }
 
@@ -203,10 +205,8 @@ class Installer {
     for (const std::string& unit : units)
       SEGUE_RETURN_IF_ERROR(systemctl({"reload-or-restart", unit}));
     if (has_etcd()) units.emplace_back("segue-etcd");
-    units.emplace_back("segue.target");
-    for (const std::string& unit : units)
-      SEGUE_RETURN_IF_ERROR(systemctl({"enable", "--now", unit}));
-    units.pop_back();
+    for (const std::string& unit : units) SEGUE_RETURN_IF_ERROR(systemctl({"enable", unit}));
+    SEGUE_RETURN_IF_ERROR(systemctl({"enable", "--now", "segue.target"}));
     console_.wait_readable(-1, kServiceTrialMs);
     for (const std::string& unit : units) SEGUE_RETURN_IF_ERROR(systemctl({"is-active", unit}));
     console_.write(
@@ -218,7 +218,7 @@ class Installer {
 
   Console& console_;
   const Bundle bundle_;
-  const std::string time_ = std::to_string(std::time(nullptr));
+  const std::string time_ = fmt::format("{:%Y%m%d-%H%M%S}", fmt::gmtime(std::time(nullptr)));
   ServiceUser user_{};
   ClusterConfig config_;
   bool takes_over_ = false;  // true unless the machine already has this role in this cluster

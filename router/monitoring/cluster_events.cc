@@ -89,8 +89,8 @@ void ClusterEvents::compare_shards(const v1::ClusterStatusOk& status,
       const char* const verb = was_elected ? "failed over" : was_moved ? "moved" : "changed leader";
       changes[{kind, fmt::format("{} from {} to {}", verb, before.leader, shard.node())}].push_back(
           shard.shard());
-    } else if (was_elected &&
-               !before.replicas.empty()) {  // otherwise, replication has just started
+    } else if (was_elected && !before.replicas.empty()) {
+      // A shard that had no replicas has only just started to replicate.
       changes[{kind, fmt::format("elected {} again", shard.node())}].push_back(shard.shard());
     }
   }

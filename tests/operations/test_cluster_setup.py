@@ -158,6 +158,64 @@ def test_install_refuses_a_truncated_bundle(directory):
         assert "not an intact bundle" in segue("cluster", "install", path, status=74)
 
 
+@pytest.fixture
+def machine(tmp_path):
+    """Returns a function that runs a shell command as root on 10.9.0.1, which has the package's files and user.
+
+    The machine consists of a mount and a network namespace. Its systemctl only records the arguments.
+    """
+    if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "--net", "true"]).returncode != 0:
+        pytest.skip("needs root and namespaces")
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/systemctl").write_text(f'#!/bin/sh\necho "$*" >>{tmp_path}/systemctl.log\n')
+    (tmp_path / "bin/systemctl").chmod(0o755)
+    setup = f"""
+        mkdir etc && cp -a /etc/alternatives /etc/ld.so.cache /etc/ssl etc && mount --bind etc /etc
+        mount -t tmpfs tmpfs /var/lib && mkdir /etc/segue /var/lib/segue
+        echo segue:x:990:991::/:/bin/false >/etc/passwd && cp {SOURCE}/deploy/debian/cluster.yaml /etc/segue
+        ip link set lo up && ip address add 10.9.0.1/32 dev lo && echo ready && read -r _"""
+    environment = {"PATH": f"{tmp_path}/bin:{BIN}:{os.environ['PATH']}"}
+    with subprocess.Popen(["unshare", "--mount", "--net", "sh", "-ec", setup], cwd=tmp_path, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, text=True) as holder:
+        assert holder.stdout.readline() == "ready\n"
+
+        def run(command, status=0):
+            result = subprocess.run(["nsenter", f"--target={holder.pid}", "--mount", "--net", "--wd", "sh", "-c", command],
+                                    env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                                    timeout=TIMEOUT)
+            assert result.returncode == status, result.stdout + result.stderr
+            return result.stdout + result.stderr
+
+        yield run
+
+
+def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_path):
+    (tmp_path / "etcd.yaml").write_text("endpoints: [https://etcd1:2379]\n")
+    directory.init("10.9.0.1", "10.9.0.2", "10.9.0.3", "--etcd", "etcd.yaml")
+    install = "segue cluster install segue-cluster/10.9.0.1.bundle"
+    assert "not an address of this machine" in machine(install.replace("0.1.", "0.2."), status=1)
+    occupy = f"import os, socket; s = socket.create_server(('', 5672)); exit(os.system('{install}') >> 8)"
+    assert "listens on port 5672" in machine(f'/usr/bin/python3 -c "{occupy}"', status=1)
+    machine("mkdir /var/lib/segue/n1; echo data >/var/lib/segue/n1/wal; touch /var/lib/segue/n1.started")
+    assert "may hold queues or users" in machine(install, status=1)
+    assert not (tmp_path / "systemctl.log").exists() and machine("ls /etc/segue") == "cluster.yaml\n"
+
+    machine(install + " --yes")
+    assert machine("cd /var/lib/segue; cat replaced-*/n1/wal; ls | grep -v replaced", status=1) == "data\n"
+    assert machine("cd /etc/segue; stat -c '%u:%g %a' cluster.key machine.pem cli.json cluster-ca.crt").split() == [
+        "0:991", "640", "0:991", "640", "0:991", "600", "0:991", "644"]
+    assert "enable segue-node@n1" in (tmp_path / "systemctl.log").read_text()
+
+    (tmp_path / "systemctl.log").unlink()
+    directory.init("--renew")
+    assert "Updated /etc/segue/machine.pem" in machine(install)
+    assert "stop" not in (tmp_path / "systemctl.log").read_text()
+    machine("echo '# edited' >>/etc/segue/cluster.yaml")
+    assert "cluster.yaml was edited" in machine("segue cluster install", status=1)
+    machine("segue cluster install --yes && grep edited /etc/segue/replaced-*/cluster.yaml")
+    machine("grep edited /etc/segue/cluster.yaml", status=1)
+
+
 # The machine's disk and limits must not count as problems.
 TOLERANT = {"limits": {"max_sessions": 100}, "storage": {"checkpoint_wal_bytes": "4MiB"},
             "replication": {"slow_threshold": "1m"}}
