@@ -105,7 +105,7 @@ class EtcdMembership {
   /// Keeps an old bundle from displacing a machine that has been added since.
   Status check_known(const std::vector<EtcdMember>& members) const {
     for (const EtcdMember& member : members) {
-      if (member.name.empty() || config_.find_node(member.name) ||
+      if (member.name.empty() || wanted_.contains(member.name) ||
           bundle_.retired.contains(member.name))
         continue;
       return {Code::kPreconditionFailed,
