@@ -355,6 +355,12 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
   if (const auto numbers = under_replicated_shards(cluster); !numbers.empty()) {
     out += fmt::format("\n{} under-replicated ({}); see `segue shard list`",
                        counted(numbers.size(), "shard"), ranges(numbers));
+    const std::uint32_t factor = newest_replica_set(cluster.shards(0)).factor();
+    if (factor > static_cast<std::uint32_t>(cluster.nodes_size())) {
+      out += fmt::format(
+          "\n{0} replicas need {0} nodes. Add the others with `segue cluster apply cluster.yaml`",
+          factor);
+    }
   }
   for (const v1::NodeDescription& node : cluster.nodes()) {
     const std::string left = progress_clause(progress_of_recovery(cluster, node));

@@ -7,6 +7,7 @@
 #include "cli/setup/cluster_directory.h"
 #include "cli/setup/doctor.h"
 #include "cli/setup/installer.h"
+#include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
@@ -19,7 +20,8 @@ class ClusterInit final : public Command {
     options.positional(init_.hosts,
                        {"HOST", "a machine's name or address, as the others reach it", false});
     options.text(init_.directory,
-                 {"directory", 'd', "DIR", "the cluster's directory (default: segue-cluster)"});
+                 {"directory", 'd', "DIR",
+                  "the cluster's directory (default: segue-cluster, unless you are in it)"});
     options.text(init_.name, {"name", 0, "NAME", "the name of a new cluster (default: segue)"});
     options.text(init_.from,
                  {"from", 0, "FILE",
@@ -37,7 +39,8 @@ class ClusterInit final : public Command {
                   "the administrator's password, or - to type it (default: a generated one)"});
   }
 
-  Status check(const OptionTable& /*options*/) override {
+  Status check(const OptionTable& options) override {
+    if (!options.given("directory") && may_exist(kAuthorityKeyFile)) init_.directory = ".";
     // Host names ignore case, so two spellings must not become two machines.
     for (auto* hosts : {&init_.hosts, &init_.removed}) {
       for (std::string& host : *hosts)

@@ -28,7 +28,6 @@ namespace segue::cli {
 
 namespace {
 
-constexpr const char* kAuthorityKeyFile = "cluster-ca.key";
 constexpr const char* kPasswordFile = "admin-password";
 constexpr const char* kRouterPublicKeyFile = "router.key.pub";
 constexpr const char* kRetiredFile = "retired-ids";
@@ -96,7 +95,9 @@ class ClusterDirectory {
   }
 
  private:
-  std::string path(const std::string& name) const { return options_.directory + "/" + name; }
+  std::string path(const std::string& name) const {
+    return std::filesystem::path(options_.directory) / name;
+  }
 
   /// Writes a file of the directory that only its owner can read, unless it is up to date.
   Status save(const std::string& name, const std::string& content) const {

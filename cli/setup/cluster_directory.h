@@ -9,6 +9,9 @@
 
 namespace segue::cli {
 
+/// The key of the certificate authority. Only the operator's directory has this file.
+inline constexpr const char* kAuthorityKeyFile = "cluster-ca.key";
+
 /// The arguments of `segue cluster init`.
 struct InitOptions {
   std::string directory = "segue-cluster";

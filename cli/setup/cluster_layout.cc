@@ -89,7 +89,7 @@ void add_cluster_settings(JsonValue& config) {
   set_default(config["http"], "certificate_file", kMachineFile);
   set_default(config["http"], "key_file", kMachineFile);
   JsonValue& replication = config["replication"];
-  if (replication["factor"] == 1) replication.erase("factor");
+  if (setting_text(replication["factor"]) == "1") replication.erase("factor");
   set_default(replication, "factor", 3);
   if (replication["etcd"].contains("endpoints")) return;
   replication["etcd"] = {{"endpoints", JsonValue::array()},

@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
+#include <set>
 
 #include "cli/args/command.h"
 #include "cli/setup/bundle.h"
@@ -107,6 +108,8 @@ class Doctor {
   }
 
  private:
+  bool is_package() const { return path_ == installed_path(kConfigFile); }
+
   void problem(std::string_view check, const std::string& text, const std::string& remedy = "") {
     ++total_;
     ++problems_[check];
@@ -159,27 +162,45 @@ class Doctor {
       problem("configuration", "no router or node has an address of this machine",
               "check the endpoints in " + path_ + ", and that their host names resolve");
     }
+    if (is_package()) check_enabled(own);
     finish("configuration",
            fmt::format("{}; this machine has {}", config_.summary(), fmt::join(own, ", ")));
     return true;
   }
 
+  /// Checks the links that `systemctl enable` creates.
+  void check_enabled(const std::vector<std::string>& members) {
+    const auto require = [this](const char* target, const std::string& unit) {
+      if (may_exist(fmt::format("/etc/systemd/system/{}.target.wants/{}", target, unit))) return;
+      problem("configuration", unit + " will not start after a reboot",
+              "run `sudo systemctl enable " + unit + "`");
+    };
+    require("multi-user", "segue.target");
+    if (may_exist("/etc/systemd/system/segue.target.wants/segue-server.service")) return;
+    if (may_exist(installed_path(kEtcdFile))) require("segue", "segue-etcd.service");
+    for (const std::string& id : members)
+      require("segue",
+              fmt::format("segue-{}@{}.service", config_.find_node(id) ? "node" : "router", id));
+  }
+
   void check_files() {
-    std::vector<std::string> paths = configured_files(config_);
-    const std::vector<std::string> secrets = {
-        config_.security.router_key_file, config_.tls.key_file, config_.replication.etcd.key_file};
-    if (const auto password = environment("SEGUE_ADMIN_PASSWORD_FILE")) paths.push_back(*password);
-    for (const std::string& path : paths) {
-      struct stat file {};
-      if (!check_readable(path) || ::stat(path.c_str(), &file) != 0) continue;
-      if ((file.st_mode & S_IROTH) != 0 &&
-          std::ranges::count(secrets, path) +
-                  std::ranges::count(config_.security.cluster_key_files, path) >
-              0)
-        problem("files", "every user can read the key " + path,
-                "run `sudo chmod o-r " + path + "`");
-      if (path != config_.tls.certificate_file && path != config_.replication.etcd.certificate_file)
-        continue;
+    std::vector<std::string> secrets = config_.security.cluster_key_files;
+    secrets.insert(secrets.end(), {config_.security.router_key_file, config_.tls.key_file,
+                                   config_.replication.etcd.key_file});
+    std::vector<std::string> needed = configured_files(config_);
+    if (const auto password = environment("SEGUE_ADMIN_PASSWORD_FILE")) {
+      needed.push_back(*password);
+      secrets.push_back(*password);
+    }
+    if (is_package())
+      secrets.insert(secrets.end(), {installed_path(kLoginFile), installed_path(kInstalledBundle)});
+    for (const std::string& path : needed) check_readable(path);
+    for (const std::string& path : std::set(secrets.begin(), secrets.end())) {
+      if (struct stat file{}; ::stat(path.c_str(), &file) == 0 && (file.st_mode & S_IROTH) != 0)
+        problem("files", "every user can read " + path, "run `sudo chmod o-r " + path + "`");
+    }
+    for (const std::string& path :
+         std::set{config_.tls.certificate_file, config_.replication.etcd.certificate_file}) {
       const Result<std::string> pem = read_setup_file(path);
       const std::string expiry =
           certificate_problem(pem ? certificate_expiry_ms(*pem) : 0, SystemClock().wall_ms());
@@ -216,7 +237,7 @@ class Doctor {
     finish("ports", fmt::format("listening on {}", fmt::join(checked, ", ")));
   }
 
-  /// Shakes hands with every node, as a router would. The replies have their clocks and versions.
+  /// Shakes hands with every node, as a router would, and checks what the nodes reply.
   void check_peers() {
     if (!cluster_keys_) return;
     ZmqContext context;
@@ -226,6 +247,7 @@ class Doctor {
                                                 &*cluster_keys_);
     };
     std::map<std::string, std::string> versions;  // by member
+    std::map<std::string, v1::NodeState> states;  // of the nodes that answer
     for (const NodeConfig& node : config_.nodes) {
       NodeLink::Options options{node.id, node.endpoint, {}};
       options.hello.set_protocol_version(kClusterProtocolVersion);
@@ -236,27 +258,62 @@ class Doctor {
       while (!(reply = probe.poll(SystemClock().now()))) poller.wait(std::chrono::milliseconds(10));
       if (!probe.node_version().empty()) versions[node.id] = probe.node_version();
       if (*reply) {
-        const v1::NodeState& state = (*reply)->state();
+        const v1::NodeState& state = states[node.id] = (*reply)->state();
         versions.insert(state.router_versions().begin(), state.router_versions().end());
         check_clock(node.id, state.wall_ms() - SystemClock().wall_ms());
-        continue;
+      } else if (reply->status().code() == Code::kShardUnavailable) {
+        problem(
+            "peers", reply->status().message(),
+            "check that the node's service is running, and that firewalls let its port through");
+      } else {
+        problem("peers", reply->status().message(),
+                "give all machines the same cluster key and configuration");
       }
-      problem(
-          "peers", reply->status().message(),
-          reply->status().code() == Code::kShardUnavailable
-              ? "run `sudo segue doctor` on its machine, and let that port through the firewalls"
-              : "give all machines the same cluster key and configuration");
     }
-    finish("peers", counted(config_.nodes.size(), "node") + " can be reached");
-    if (versions.empty()) return;
-    finish("clocks", "the nodes that answer have this machine's time");
+    if (!states.empty()) {
+      check_reports(states);
+      finish("clocks", "the nodes that answer have this machine's time");
+    }
+    finish("peers", "all nodes can be reached, and all routers reach them");
     for (const auto& [id, version] : versions) {
       if (version == member_version()) continue;
       problem("versions",
               fmt::format("{} runs {}, but this machine has {}", id, version, member_version()),
               "install the same package everywhere, and restart one machine's services at a time");
     }
-    finish("versions", member_version());
+    if (!versions.empty()) finish("versions", member_version());
+  }
+
+  /// Passes on the nodes' own problems, and finds the routers and nodes that have no link.
+  void check_reports(const std::map<std::string, v1::NodeState>& states) {
+    std::set<std::string> routers;  // that are connected to some node
+    for (const auto& [id, state] : states)
+      routers.insert(state.routers().begin(), state.routers().end());
+    for (const RouterConfig& router : config_.routers) {
+      if (routers.contains(router.id)) continue;
+      problem("peers", fmt::format("router {} is connected to no node", router.id),
+              fmt::format("start or restart its service, segue-router@{}", router.id));
+    }
+    for (const auto& [id, state] : states) {
+      if (state.routers().empty() && !routers.empty()) {
+        problem(
+            "peers", fmt::format("no router uses node {}", id),
+            fmt::format("if it is new, add it with `sudo segue cluster apply {} --wait`", path_));
+      }
+      const auto stopped = std::ranges::find_if(
+          state.shards(), [](const auto& shard) { return !shard.problem().empty(); });
+      if (stopped != state.shards().end()) {
+        problem("peers",
+                fmt::format("node {} cannot serve shard {}: {}", id, stopped->shard(),
+                            stopped->problem()),
+                "run `segue status`, and see docs/how-to/respond-to-failures.md");
+      }
+      // These texts include their remedies.
+      for (const std::string& text :
+           {state.etcd_problem(), state.blocked_reason(), state.slow_reason()}) {
+        if (!text.empty()) problem("peers", fmt::format("node {}: {}", id, text));
+      }
+    }
   }
 
   void check_clock(const std::string& node, std::int64_t difference_ms) {

@@ -1,7 +1,7 @@
 #include "cli/setup/etcd_member.h"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -134,6 +134,24 @@ class EtcdMembership {
   std::string endpoint_;  // of the member that answered last
 };
 
+/// Deletes the member's data, and makes its next start join `members`, each of which is NAME=URL.
+Status prepare_to_join(const std::vector<std::string>& members, const ServiceUser& user) {
+  const std::string directory = kEtcdDirectory;
+  std::error_code error;
+  std::filesystem::create_directory(directory, error);
+  if (!error && ::chown(kEtcdDirectory, user.uid, user.gid) != 0)
+    error.assign(errno, std::generic_category());
+  const AsServiceUser owner(user);
+  if (!error) std::filesystem::remove_all(directory + "/data", error);
+  if (error)
+    return {Code::kIoError, fmt::format("cannot empty {}: {}", directory, error.message())};
+  // This file is beside the data, so that emptying the directory on all machines forms a new etcd.
+  return replace_file(
+      directory + "/join.env",
+      fmt::format("ETCD_INITIAL_CLUSTER_STATE=existing\nETCD_INITIAL_CLUSTER='{}'\n",
+                  fmt::join(members, ",")));
+}
+
 }  // namespace
 
 std::map<std::string, std::string> etcd_members(const ClusterConfig& config) {
@@ -193,16 +211,17 @@ HttpOptions etcd_request(const EtcdConfig& etcd) {
           .use_proxy = false};
 }
 
-Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle) {
-  const std::string data = kEtcdDirectory + std::string("/data");
-  const bool has_data = may_exist(data + "/member/wal");
+Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle,
+                         const ServiceUser& user) {
+  const bool has_data = may_exist(kEtcdDirectory + std::string("/data/member/wal"));
   if (has_data) SEGUE_RETURN_IF_ERROR(systemctl({"start", "segue-etcd"}));
   EtcdMembership membership(console, config, bundle);
   if (has_data && membership.has_joined()) return {};
   if (membership.list().empty()) {
     console.write(fmt::format(
         "No other etcd member answers, which is normal until two machines of a new cluster run.\n"
-        "Otherwise, open the ports {} and {} between the machines, and repeat this command.\n",
+        "If the cluster has run before, start its other machines, open the ports {} and {}\n"
+        "between them, and repeat this command. Two empty machines would form a new cluster.\n",
         kEtcdClientPort, kEtcdPeerPort));
     return systemctl({"start", "segue-etcd"});
   }
@@ -213,19 +232,11 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
   // A member that has forgotten its votes, or cannot start, must join under a new identity.
   SEGUE_ASSIGN_OR_RETURN(members, membership.make_place(has_data));
   SEGUE_RETURN_IF_ERROR(systemctl({"stop", "segue-etcd"}));
-  if (has_data) console.write(fmt::format("Deleting {}, which etcd no longer accepts.\n", data));
-  std::error_code error;
-  std::filesystem::remove_all(data, error);
-  if (error) return {Code::kIoError, fmt::format("cannot delete {}: {}", data, error.message())};
+  if (has_data) console.write("Deleting this machine's etcd data, which etcd no longer accepts.\n");
   std::vector<std::string> urls;
   for (const EtcdMember& member : members)
     urls.push_back(membership.name_of(member) + "=" + member.peer_url);
-  // This file is beside the data, so that emptying the directory on all machines forms a new etcd.
-  ::mkdir(kEtcdDirectory, 0700);
-  SEGUE_RETURN_IF_ERROR(
-      replace_file(kEtcdDirectory + std::string("/join.env"),
-                   fmt::format("ETCD_INITIAL_CLUSTER_STATE=existing\nETCD_INITIAL_CLUSTER={}\n",
-                               fmt::join(urls, ","))));
+  SEGUE_RETURN_IF_ERROR(prepare_to_join(urls, user));
   return systemctl({"start", "segue-etcd"});
 }
 

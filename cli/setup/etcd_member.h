@@ -7,6 +7,7 @@
 #include <string>
 
 #include "cli/setup/bundle.h"
+#include "cli/setup/machine.h"
 #include "cli/terminal/console.h"
 #include "common/config/config.h"
 #include "common/fetch/http_client.h"
@@ -28,6 +29,7 @@ HttpOptions etcd_request(const EtcdConfig& etcd);
 /// Starts this machine's member. If the other members are running without it, adds it in place of
 /// its lost predecessor or of a retired machine's member. Requires that `bundle` is installed.
 /// Returns PRECONDITION_FAILED if etcd refuses the change, or has a member that `bundle` lacks.
-Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle);
+Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle,
+                         const ServiceUser& user);
 
 }  // namespace segue::cli

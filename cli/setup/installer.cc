@@ -21,12 +21,10 @@ namespace segue::cli {
 
 namespace {
 
-// The last bundle shows which files the operator has edited since.
-constexpr const char* kInstalledBundle = "installed.bundle";
 // How long a service must keep running to count as started.
 constexpr int kServiceTrialMs = 1500;
 
-enum class BrokerUse { kUnused, kUsed, kUnknown };
+enum class BrokerUse { kUnused, kUsedWithoutLogins, kUsed, kUnknown };
 
 /// Asks a running broker whether it has ever had a queue, a user or any other definition.
 BrokerUse use_of(const ClusterConfig& broker) {
@@ -42,7 +40,7 @@ BrokerUse use_of(const ClusterConfig& broker) {
   }
   const auto status = cluster_status(connection->admin());
   if (!status || !status->catalog_available()) return BrokerUse::kUnknown;
-  return status->catalog_index() > 1 ? BrokerUse::kUsed : BrokerUse::kUnused;
+  return status->catalog_index() > 1 ? BrokerUse::kUsedWithoutLogins : BrokerUse::kUnused;
 }
 
 mode_t mode_of(const std::string& name) {
@@ -88,6 +86,7 @@ class Installer {
       SEGUE_RETURN_IF_ERROR(systemctl({"disable", "segue-server", "segue-node@", "segue-router@"}));
       SEGUE_RETURN_IF_ERROR(
           systemctl({"stop", "segue-server", "segue-node@*", "segue-router@*", "segue-etcd"}));
+      const AsServiceUser owner(user_);
       for (const std::string& path : obsolete_) SEGUE_RETURN_IF_ERROR(set_aside(path));
     }
     SEGUE_RETURN_IF_ERROR(write_files());
@@ -137,18 +136,7 @@ class Installer {
       if (use != BrokerUse::kUnused && old.cluster == config_.cluster && node.id == bundle_.node &&
           node.data_dir == config_.find_node(node.id)->data_dir) {
         continues = true;
-        const std::string kept =
-            fmt::format("Node {} keeps the data in {}.", node.id, node.data_dir);
-        if (had_bundle) {
-          warnings_.push_back(kept +
-                              " But this bundle has another certificate authority, so the "
-                              "cluster is down until most machines have such a bundle.");
-        } else if (use == BrokerUse::kUnknown) {
-          warnings_.push_back(kept +
-                              " Its broker does not answer. Check that it is the one to convert.");
-        } else {
-          console_.write(kept + " Afterwards, add the other nodes with `segue cluster apply`.\n");
-        }
+        plan_continuation(node, use, had_bundle);
         continue;
       }
       obsolete_.insert(obsolete_.end(),
@@ -163,6 +151,23 @@ class Installer {
     for (const char* name : {"/data", "/join.env"})
       obsolete_.push_back(kEtcdDirectory + std::string(name));
     return {};
+  }
+
+  void plan_continuation(const NodeConfig& node, BrokerUse use, bool had_bundle) {
+    console_.write(fmt::format("Node {} keeps the data in {}.\n", node.id, node.data_dir));
+    console_.flush();
+    if (had_bundle) {
+      warnings_.emplace_back(
+          "this bundle has another certificate authority, so the cluster is down until most "
+          "machines have such a bundle.");
+    } else if (use == BrokerUse::kUnknown) {
+      warnings_.emplace_back("the broker does not answer. Check that it is the one to convert.");
+    } else if (use == BrokerUse::kUsedWithoutLogins) {
+      warnings_.emplace_back(
+          "the broker has no users, but the cluster requires logins, so its applications will be "
+          "refused. Create their users first; see "
+          "docs/how-to/set-up-a-cluster.md#convert-a-single-broker");
+    }
   }
 
   /// Moves a file or directory into a subdirectory beside it, where no command takes it for a node.
@@ -201,7 +206,7 @@ class Installer {
   Status start_services() const {
     std::vector<std::string> units = {"segue-node@" + bundle_.node};
     if (!bundle_.router.empty()) units.push_back("segue-router@" + bundle_.router);
-    if (has_etcd()) SEGUE_RETURN_IF_ERROR(start_etcd_member(console_, config_, bundle_));
+    if (has_etcd()) SEGUE_RETURN_IF_ERROR(start_etcd_member(console_, config_, bundle_, user_));
     for (const std::string& unit : units)
       SEGUE_RETURN_IF_ERROR(systemctl({"reload-or-restart", unit}));
     if (has_etcd()) units.emplace_back("segue-etcd");

@@ -1,6 +1,7 @@
 #include "cli/setup/machine.h"
 
 #include <fmt/format.h>
+#include <grp.h>
 #include <netdb.h>
 #include <pwd.h>
 #include <sys/socket.h>
@@ -52,6 +53,14 @@ Result<ServiceUser> enter_service_environment() {
   load_environment(installed_path(kEnvironmentFile));
   load_environment("/etc/default/segue");
   return ServiceUser{account->pw_uid, account->pw_gid};
+}
+
+AsServiceUser::AsServiceUser(const ServiceUser& user) {
+  SEGUE_CHECK(::setgroups(0, nullptr) == 0 && ::setegid(user.gid) == 0 && ::seteuid(user.uid) == 0);
+}
+
+AsServiceUser::~AsServiceUser() {
+  SEGUE_CHECK(::seteuid(0) == 0 && ::setegid(0) == 0);
 }
 
 Status systemctl(std::vector<std::string> arguments) {

@@ -13,6 +13,8 @@
 namespace segue::cli {
 
 inline constexpr const char* kConfigDirectory = "/etc/segue";
+/// A copy of the last bundle, which shows which files the operator has edited since.
+inline constexpr const char* kInstalledBundle = "installed.bundle";
 inline std::string installed_path(const std::string& name) {
   return kConfigDirectory + ("/" + name);
 }
@@ -25,6 +27,16 @@ struct ServiceUser {
 /// returns their user. Requires that no other thread runs. Fails unless the caller is root and the
 /// package is installed.
 Result<ServiceUser> enter_service_environment();
+
+/// Gives root only the rights of the services' user while it exists. That user could otherwise
+/// plant symbolic links in its own directories, and have root move or delete files anywhere.
+class AsServiceUser {
+ public:
+  explicit AsServiceUser(const ServiceUser& user);
+  ~AsServiceUser();
+  AsServiceUser(const AsServiceUser&) = delete;
+  AsServiceUser& operator=(const AsServiceUser&) = delete;
+};
 
 /// Runs systemctl, which prints its own errors.
 Status systemctl(std::vector<std::string> arguments);

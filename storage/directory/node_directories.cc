@@ -26,7 +26,8 @@ bool has_node_data(FileSystem& files, const std::string& directory) {
 Status expect_directory(FileSystem& files, const std::string& directory) {
   if (files.list(directory).is_ok()) return {};
   if (!files.exists(directory)) {
-    return Status(Code::kNotFound, directory + ": there is no such directory");
+    return Status(Code::kNotFound,
+                  directory + ": there is no such directory, or this user cannot reach it");
   }
   return Status(Code::kNotFound, directory + ": is not a directory, or this user cannot read it");
 }

@@ -74,7 +74,8 @@ def test_writes_private_bundles_that_the_servers_accept(directory):
 
 
 def test_repeating_changes_nothing_and_renewing_only_the_certificates(directory):
-    directory.init(*HOSTS)
+    directory.init(*HOSTS, "--directory", "segue-cluster/")
+    assert segue("cluster", "init", cwd=directory.path).count("(unchanged)") == 3
     config = directory.path / "cluster.yaml"
     config.write_text(config.read_text() + "# our note\ndefinitions: shop.yaml\n")
     assert "shop.yaml" in directory.init(status=74)
@@ -171,7 +172,7 @@ def machine(tmp_path):
     (tmp_path / "bin/systemctl").chmod(0o755)
     setup = f"""
         mkdir etc && cp -a /etc/alternatives /etc/ld.so.cache /etc/ssl etc && mount --bind etc /etc
-        mount -t tmpfs tmpfs /var/lib && mkdir /etc/segue /var/lib/segue
+        mount -t tmpfs tmpfs /var/lib && mkdir /etc/segue /var/lib/segue && chown 990 /var/lib/segue
         echo segue:x:990:991::/:/bin/false >/etc/passwd && cp {SOURCE}/deploy/debian/cluster.yaml /etc/segue
         ip link set lo up && ip address add 10.9.0.1/32 dev lo && echo ready && read -r _"""
     environment = {"PATH": f"{tmp_path}/bin:{BIN}:{os.environ['PATH']}"}
@@ -196,7 +197,8 @@ def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_p
     assert "not an address of this machine" in machine(install.replace("0.1.", "0.2."), status=1)
     occupy = f"import os, socket; s = socket.create_server(('', 5672)); exit(os.system('{install}') >> 8)"
     assert "listens on port 5672" in machine(f'/usr/bin/python3 -c "{occupy}"', status=1)
-    machine("mkdir /var/lib/segue/n1; echo data >/var/lib/segue/n1/wal; touch /var/lib/segue/n1.started")
+    machine("mkdir /var/lib/segue/n1; echo data >/var/lib/segue/n1/wal; touch /var/lib/segue/n1.started; "
+            "chown -R 990 /var/lib/segue")
     assert "may hold queues or users" in machine(install, status=1)
     assert not (tmp_path / "systemctl.log").exists() and machine("ls /etc/segue") == "cluster.yaml\n"
 
@@ -214,6 +216,17 @@ def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_p
     assert "cluster.yaml was edited" in machine("segue cluster install", status=1)
     machine("segue cluster install --yes && grep edited /etc/segue/replaced-*/cluster.yaml")
     machine("grep edited /etc/segue/cluster.yaml", status=1)
+
+
+def test_install_follows_no_link_of_the_services_user_as_root(machine, directory, tmp_path):
+    (tmp_path / "etcd.yaml").write_text("endpoints: [https://etcd1:2379]\n")
+    directory.init("10.9.0.1", "10.9.0.2", "10.9.0.3", "--etcd", "etcd.yaml")
+    machine("""mkdir /var/lib/of-root; cd /var/lib/segue; mkdir n1; touch n1.started; chown -R 990 .
+        /usr/bin/python3 -c 'import os, time
+for ahead in range(120):
+    os.symlink("/var/lib/of-root", time.strftime("replaced-%Y%m%d-%H%M%S", time.gmtime(time.time() + ahead)))'""")
+    assert "cannot move" in machine("segue cluster install --yes segue-cluster/10.9.0.1.bundle", status=1)
+    assert machine("ls /var/lib/of-root") == ""
 
 
 # The machine's disk and limits must not count as problems.
@@ -237,7 +250,7 @@ def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
         segue("keygen", tmp_path / name)
     cluster = make_cluster(nodes=2, replicas=2, host="127.0.0.1", slow_disks=True,
                            settings=TOLERANT | {"security": {"cluster_key_file": str(tmp_path / "cluster.key")}})
-    assert problems_of(cluster) == {}
+    eventually(lambda: problems_of(cluster) == {})
 
     def problems_with(section, key, value, **options):
         settings = cluster.config[section]
@@ -258,6 +271,9 @@ def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
     assert "every confirm waits" in problems_with("replication", "slow_threshold", "15ms", env=slow)["disk"]
     subprocess.run(["prlimit", f"--pid={cluster.processes['r1'].pid}", "--nofile=1000"], check=True)
     assert "LimitNOFILE" in problems_of(cluster)["descriptors"]
+
+    cluster.pause("r1")
+    eventually(lambda: "router r1 is connected to no node" in problems_of(cluster).get("peers", ""))
 
     (tmp_path / "cluster.key").chmod(0o644)
     cluster.kill("n2")
