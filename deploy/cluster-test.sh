@@ -135,6 +135,8 @@ part_new() {
   eventually on desk "$(block $guide 'Check a machine' 1)"
   quietly on mq1 'sudo chmod 600 /etc/segue/cluster.key'
   expect_refusal 'chgrp segue /etc/segue/cluster.key' on mq1 'sudo segue doctor'
+  quietly on mq1 'sudo systemctl disable segue-etcd'
+  expect_refusal 'will not start after a reboot' on mq1 'sudo segue doctor'
   quietly on mq1 'sudo segue cluster install'
   eventually on mq1 'sudo segue doctor'
 
@@ -157,7 +159,12 @@ part_new() {
   quietly on desk 'seq 500 | segue publish --queue orders --lines --confirm'
   follow 'Back up a cluster without a shared volume' 1 desk docs/how-to/backup-and-restore.md
   quietly on desk 'segue queue delete orders'
-  follow 'Restore a replicated cluster' 1 desk docs/how-to/backup-and-restore.md
+  # The second block must not touch the cluster unless the first has succeeded.
+  if on desk "$(block docs/how-to/backup-and-restore.md 'Restore a replicated cluster' 2)" &>/dev/null; then
+    fail "the guide switched to data that was not restored"
+  fi
+  quietly on desk 'segue status'
+  for step in 1 2; do follow 'Restore a replicated cluster' $step desk docs/how-to/backup-and-restore.md; done
   quietly on desk 'segue consume orders --count 500 --ack | cmp - <(seq 500)'
 
   say "adding a machine"
@@ -195,13 +202,19 @@ part_convert() {
   prepare mq1 mq2 mq3
   eventually on mq1 'segue status'
   quietly on mq1 'segue queue declare orders; seq 5000 | segue publish --queue orders --lines --confirm
-    echo old-password >password; segue user create admin --administrator --set-password password
+    segue cluster init mq1 mq2 mq3 --from /etc/segue/cluster.yaml --directory early'
+  expect_refusal 'has no users' on mq1 'sudo segue cluster install early/mq1.bundle'
+  eventually on mq1 'sudo segue doctor'
+  quietly on mq1 'echo old-password >password; segue user create admin --administrator --set-password password
     export SEGUE_USER=admin SEGUE_PASSWORD=old-password
     segue user create shop --set-password password; segue permission set shop --configure ".*" --write ".*" --read ".*"'
   # Without --from, the broker's data would be left out.
   quietly on mq1 'segue cluster init mq1 mq2 mq3 --directory mistake'
   expect_refusal 'may hold queues or users' on mq1 'sudo segue cluster install mistake/mq1.bundle'
   quietly on mq1 "exec <password; $(block $guide 'Convert a single broker' 1)"
+  quietly on mq1 "$(block $guide 'Convert a single broker' 2 | sed '/cluster apply/,$d')"
+  eventually on mq1 'sudo segue status | grep "Add the others"'
+  expect_refusal 'no router uses node n3' on mq2 'sudo segue doctor'
   follow 'Convert a single broker' 2 mq1
   destroy mq1
   amqp=(--server mq2 --username shop --password old-password)
