@@ -31,6 +31,7 @@ Result<Bundle> Bundle::read(const std::string& path) {
     json->at("router").get_to(bundle.router);
     json->at("retired").get_to(bundle.retired);
     json->at("files").get_to(bundle.files);
+    json->at("changed_ms").get_to(bundle.changed_ms);
   } catch (const JsonValue::exception&) {
     return invalid;
   }
@@ -43,7 +44,8 @@ Result<Bundle> Bundle::read(const std::string& path) {
 
 std::string Bundle::serialize() const {
   const JsonValue json = {{"format", kBundleFormat}, {"host", host},       {"node", node},
-                          {"router", router},        {"retired", retired}, {"files", files}};
+                          {"router", router},        {"retired", retired}, {"files", files},
+                          {"changed_ms", changed_ms}};
   return json.dump(2, ' ', false, JsonValue::error_handler_t::replace) + "\n";
 }
 

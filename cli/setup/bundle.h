@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
@@ -31,6 +32,7 @@ struct Bundle {
   /// The ids of the nodes and routers whose machines have left the cluster.
   std::set<std::string> retired;
   std::map<std::string, std::string> files;  // the content of each file in /etc/segue
+  std::int64_t changed_ms = 0;               // when the content last changed, in Unix milliseconds
 
   /// Returns INVALID_CONFIG if the file is not an intact bundle, and IO_ERROR if it is unreadable.
   static Result<Bundle> read(const std::string& path);

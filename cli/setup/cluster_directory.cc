@@ -16,6 +16,7 @@
 #include "cli/setup/machine.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/table_output.h"
+#include "common/base/clock.h"
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/config/yaml_text.h"
@@ -179,6 +180,17 @@ class ClusterDirectory {
   }
 
   Status change_machines() {
+    // A new etcd member can only join while most of the others are running.
+    const auto is_removed = [this](const std::string& url) {
+      return std::ranges::count(options_.removed, host_of(url)) > 0;
+    };
+    if (has_own_etcd(layout_) &&
+        std::ranges::count_if(config_.replication.etcd.endpoints, is_removed) > 1) {
+      return init_error(
+          "only one machine with an etcd member can be removed at a time; install the bundles and "
+          "run `segue cluster apply` before you remove the next. If both machines are lost, see "
+          "docs/how-to/set-up-a-cluster.md#replace-two-machines");
+    }
     for (const std::string& host : options_.hosts) {
       if (std::ranges::count(machine_hosts(layout_), host) == 0)
         add_machine(layout_, host, retired_);
@@ -312,8 +324,11 @@ class ClusterDirectory {
     for (const NodeConfig& node : config_.nodes) {
       SEGUE_ASSIGN_OR_RETURN(bundle, make_bundle(node));
       const std::string name = bundle.host + ".bundle";
-      const Result<std::string> old = read_setup_file(path(name));
-      const char* state = !old ? "new" : *old == bundle.serialize() ? "unchanged" : "updated";
+      const Result<Bundle> old = Bundle::read(path(name));
+      if (old) bundle.changed_ms = old->changed_ms;
+      const bool is_same = old && old->serialize() == bundle.serialize();
+      if (!is_same) bundle.changed_ms = std::max(SystemClock().wall_ms(), bundle.changed_ms + 1);
+      const char* state = is_same ? "unchanged" : old ? "updated" : "new";
       SEGUE_RETURN_IF_ERROR(save(name, bundle.serialize()));
       table.add({bundle.host, bundle.node, bundle.router,
                  bundle.files.contains(kEtcdFile) ? "member" : "-",

@@ -202,9 +202,14 @@ class Doctor {
     for (const std::string& path :
          std::set{config_.tls.certificate_file, config_.replication.etcd.certificate_file}) {
       const Result<std::string> pem = read_setup_file(path);
-      const std::string expiry =
-          certificate_problem(pem ? certificate_expiry_ms(*pem) : 0, SystemClock().wall_ms());
-      if (!expiry.empty()) problem("files", path + ": " + expiry);
+      if (!pem) continue;
+      const std::int64_t expires_ms = certificate_expiry_ms(*pem);
+      if (expires_ms == 0)
+        problem("files", path + " contains no certificate",
+                "replace it, or run `sudo segue cluster install` again");
+      if (const std::string text = certificate_problem(expires_ms, SystemClock().wall_ms());
+          !text.empty())
+        problem("files", path + ": " + text);
     }
     // The servers' own check also covers the files' content. It finds the key that peers need.
     for (const ServerRole role : {ServerRole::kNode, ServerRole::kRouter}) {

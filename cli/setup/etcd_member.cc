@@ -70,16 +70,13 @@ class EtcdMembership {
       const std::vector<EtcdMember> members = list();
       if (members.empty()) continue;
       SEGUE_RETURN_IF_ERROR(check_known(members));
-      const auto obsolete = std::ranges::find_if(members, [&](const EtcdMember& member) {
-        if (bundle_.retired.contains(member.name)) return true;
-        if (member.peer_url == own_url) return is_used || member.has_started;
-        return member.name.empty() && name_of(member).empty();
+      std::vector<EtcdMember> obsolete = members;
+      std::erase_if(obsolete, [&](const EtcdMember& member) {
+        if (member.peer_url == own_url) return !is_used && !member.has_started;
+        return !bundle_.retired.contains(member.name) && !name_of(member).empty();
       });
-      if (obsolete != members.end()) {
-        last = call(endpoint_, "remove", fmt::format(R"({{"ID":{}}})", json_quoted(obsolete->id)))
-                   .status();
-        if (last)
-          console_.write(fmt::format("Removed the old etcd member at {}.\n", obsolete->peer_url));
+      if (!obsolete.empty()) {
+        last = remove_one(obsolete);
       } else if (std::ranges::count(members, own_url, &EtcdMember::peer_url) == 0) {
         is_used = false;
         last = call(endpoint_, "add", fmt::format(R"({{"peerURLs":["{}"]}})", own_url)).status();
@@ -102,6 +99,19 @@ class EtcdMembership {
   }
 
  private:
+  /// Tries each of `members`, because etcd keeps a running member until the dead ones are removed.
+  Status remove_one(const std::vector<EtcdMember>& members) {
+    Status removed;
+    for (const EtcdMember& member : members) {
+      removed =
+          call(endpoint_, "remove", fmt::format(R"({{"ID":{}}})", json_quoted(member.id))).status();
+      if (!removed) continue;
+      console_.write(fmt::format("Removed the old etcd member at {}.\n", member.peer_url));
+      break;
+    }
+    return removed;
+  }
+
   /// Keeps an old bundle from displacing a machine that has been added since.
   Status check_known(const std::vector<EtcdMember>& members) const {
     for (const EtcdMember& member : members) {
@@ -212,12 +222,20 @@ HttpOptions etcd_request(const EtcdConfig& etcd) {
 }
 
 Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle,
-                         const ServiceUser& user) {
+                         const ServiceUser& user, bool may_found) {
   const bool has_data = may_exist(kEtcdDirectory + std::string("/data/member/wal"));
   if (has_data) SEGUE_RETURN_IF_ERROR(systemctl({"start", "segue-etcd"}));
   EtcdMembership membership(console, config, bundle);
   if (has_data && membership.has_joined()) return {};
   if (membership.list().empty()) {
+    if (!has_data && !may_found) {
+      return {
+          Code::kPreconditionFailed,
+          fmt::format("no other etcd member answers, so no service was started. Start the other "
+                      "machines, and open the ports {} and {} between them. To form a new etcd "
+                      "instead, add --yes",
+                      kEtcdClientPort, kEtcdPeerPort)};
+    }
     console.write(fmt::format(
         "No other etcd member answers, which is normal until two machines of a new cluster run.\n"
         "If the cluster has run before, start its other machines, open the ports {} and {}\n"

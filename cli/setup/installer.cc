@@ -50,7 +50,8 @@ mode_t mode_of(const std::string& name) {
 
 class Installer {
  public:
-  Installer(Console& console, Bundle bundle) : console_(console), bundle_(std::move(bundle)) {}
+  Installer(Console& console, Bundle bundle, bool confirmed)
+      : console_(console), bundle_(std::move(bundle)), confirmed_(confirmed) {}
 
   /// Checks the machine and decides what to do, without changing anything.
   Status plan() {
@@ -65,6 +66,9 @@ class Installer {
     takes_over_ = !last || last->node != bundle_.node ||
                   last->file(kAuthorityFile) != bundle_.file(kAuthorityFile);
     if (takes_over_) SEGUE_RETURN_IF_ERROR(plan_takeover(last.is_ok()));
+    if (last && last->changed_ms > bundle_.changed_ms)
+      warnings_.emplace_back(
+          "this bundle is older than the installed one, and will undo its changes.");
     for (const auto& [name, content] : bundle_.files) {
       const Result<std::string> old = read_setup_file(installed_path(name));
       if (!old || *old == content || (last && *old == last->file(name))) continue;
@@ -206,7 +210,11 @@ class Installer {
   Status start_services() const {
     std::vector<std::string> units = {"segue-node@" + bundle_.node};
     if (!bundle_.router.empty()) units.push_back("segue-router@" + bundle_.router);
-    if (has_etcd()) SEGUE_RETURN_IF_ERROR(start_etcd_member(console_, config_, bundle_, user_));
+    if (has_etcd()) {
+      // A cluster from which machines were removed has most likely run before.
+      const bool may_found = bundle_.retired.empty() || confirmed_;
+      SEGUE_RETURN_IF_ERROR(start_etcd_member(console_, config_, bundle_, user_, may_found));
+    }
     for (const std::string& unit : units)
       SEGUE_RETURN_IF_ERROR(systemctl({"reload-or-restart", unit}));
     if (has_etcd()) units.emplace_back("segue-etcd");
@@ -223,6 +231,7 @@ class Installer {
 
   Console& console_;
   const Bundle bundle_;
+  const bool confirmed_;  // by --yes
   const std::string time_ = fmt::format("{:%Y%m%d-%H%M%S}", fmt::gmtime(std::time(nullptr)));
   ServiceUser user_{};
   ClusterConfig config_;
@@ -237,7 +246,7 @@ class Installer {
 int install_bundle(Console& console, const std::string& path, bool confirmed) {
   Result<Bundle> bundle = Bundle::read(path.empty() ? installed_path(kInstalledBundle) : path);
   if (!bundle) return fail(console, bundle.status().message(), kExitInputOutput);
-  Installer installer(console, *std::move(bundle));
+  Installer installer(console, *std::move(bundle), confirmed);
   Status status = installer.plan();
   if (!status) return fail(console, status.message(), kExitRefused);
   for (const std::string& warning : installer.warnings())

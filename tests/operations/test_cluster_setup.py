@@ -99,6 +99,7 @@ def test_adds_and_replaces_machines_without_reusing_ids(directory):
     assert not (directory.path / "a.bundle").exists() and "tcp://a:" in (directory.path / "cluster.yaml.old").read_text()
     before = directory.contents()
     assert "at least three machines" in directory.init("--remove", "b", status=64)
+    assert "one machine with an etcd member" in directory.init("x", "y", "--remove", "b", "--remove", "c", status=64)
     assert "no machine a" in directory.init("--remove", "a")
     assert directory.contents() == before
     directory.init("a", "--remove", "d")
@@ -209,13 +210,22 @@ def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_p
     assert "enable segue-node@n1" in (tmp_path / "systemctl.log").read_text()
 
     (tmp_path / "systemctl.log").unlink()
+    machine("cp segue-cluster/10.9.0.1.bundle old.bundle")
     directory.init("--renew")
     assert "Updated /etc/segue/machine.pem" in machine(install)
+    assert "older than the installed one" in machine("segue cluster install old.bundle", status=1)
     assert "stop" not in (tmp_path / "systemctl.log").read_text()
     machine("echo '# edited' >>/etc/segue/cluster.yaml")
     assert "cluster.yaml was edited" in machine("segue cluster install", status=1)
     machine("segue cluster install --yes && grep edited /etc/segue/replaced-*/cluster.yaml")
     machine("grep edited /etc/segue/cluster.yaml", status=1)
+
+
+def test_install_does_not_found_a_second_cluster_on_replacement_machines(machine, directory, tmp_path):
+    directory.init("10.9.0.2", "10.9.0.3", "10.9.0.4")
+    directory.init("10.9.0.1", "--remove", "10.9.0.4")
+    assert "no other etcd member answers" in machine("segue cluster install segue-cluster/10.9.0.1.bundle", status=1)
+    assert "start" not in (tmp_path / "systemctl.log").read_text()
 
 
 def test_install_follows_no_link_of_the_services_user_as_root(machine, directory, tmp_path):
