@@ -189,9 +189,13 @@ part_new() {
   say "installing the bundle of the removed machine"
   prepare mq3
   expect_refusal 'bundle is outdated' on desk 'scp old.bundle mq3: && ssh mq3 sudo segue cluster install old.bundle'
-  say "rebooting two machines"
+  # With cgroup v1, an orderly shutdown of systemd would delete the other containers' control groups.
+  say "cutting the power of two machines in turn"
   for host in mq4 mq1; do
-    quietly podman restart --time 120 "$network-$host"
+    quietly podman kill "$network-$host"
+    quietly podman wait "$network-$host"
+    quietly podman start "$network-$host"
+    eventually on $host 'systemctl is-active segue.target'
     eventually on desk 'segue status'
   done
 }
