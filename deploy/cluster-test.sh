@@ -90,6 +90,7 @@ stop_publishing() {
   # shellcheck disable=SC2016
   quietly on desk 'for i in {1..8}; do segue consume q$i --count $(wc -l <sent) --ack | cmp - sent; done'
 }
+leaders_are_home() { on desk 'segue shard list' | awk '$1 ~ /^[0-9]+$/ && $2 == $5 { home++ } END { exit home != 32 }'; }
 process_ids() { for host in mq1 mq2 mq3; do on $host "systemctl show --value -p MainPID 'segue-*'"; done; }
 served_certificate() { on desk "openssl s_client -connect $1 </dev/null 2>/dev/null | openssl x509 -noout -serial"; }
 # is_renewed ADDRESS OLD_SERIALS
@@ -156,6 +157,8 @@ part_new() {
   stop_publishing
 
   say "backing up and restoring"
+  # A backup fails if a leader changes meanwhile, as they do for a few seconds after a restart.
+  eventually leaders_are_home
   quietly on desk 'seq 500 | segue publish --queue orders --lines --confirm'
   follow 'Back up a cluster without a shared volume' 1 desk docs/how-to/backup-and-restore.md
   quietly on desk 'segue queue delete orders'
