@@ -51,19 +51,17 @@ follow() {
   quietly on "${3:-desk}" "$commands"
 }
 
-# boot HOST...: starts empty machines. Each name keeps its address.
+# boot HOST...: starts empty machines. Each name keeps its IP and MAC addresses, which the others have cached.
 boot() {
-  local host number names=() address=()
-  for number in "${!hosts[@]}"; do
-    names+=(--add-host "${hosts[number]}:$subnet.$((number + 10))")
-    address+=("$subnet.$((number + 10))")
-  done
+  local host number names=()
+  for number in "${!hosts[@]}"; do names+=(--add-host "${hosts[number]}:$subnet.1$number"); done
   for number in "${!hosts[@]}"; do
     host=${hosts[number]}
     [[ " $* " == *" $host "* ]] || continue
     # systemd needs CAP_SYS_ADMIN to set up the services' sandboxes, and sshd needs CAP_AUDIT_WRITE.
-    quietly podman run --detach --name "$network-$host" --hostname "$host" --network "$network" --ip "${address[number]}" \
-      "${names[@]}" --systemd always --cap-add SYS_ADMIN,AUDIT_WRITE --cgroupns private \
+    quietly podman run --detach --name "$network-$host" --hostname "$host" --network "$network" "${names[@]}" \
+      --ip "$subnet.1$number" --mac-address "02:00:00:00:00:1$number" \
+      --systemd always --cap-add SYS_ADMIN,AUDIT_WRITE --cgroupns private \
       --security-opt apparmor=unconfined --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 \
       localhost/segue-test-machine /lib/systemd/systemd
   done
