@@ -279,7 +279,7 @@ class Doctor {
       check_reports(states);
       finish("clocks", "the nodes that answer have this machine's time");
     }
-    finish("peers", "all nodes can be reached, and all routers reach them");
+    finish("peers", "all nodes can be reached, and all routers are connected");
     for (const auto& [id, version] : versions) {
       if (version == member_version()) continue;
       problem("versions",

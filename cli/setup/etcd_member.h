@@ -29,8 +29,8 @@ HttpOptions etcd_request(const EtcdConfig& etcd);
 /// Starts this machine's member. If the other members are running without it, adds it in place of
 /// its lost predecessor or of a retired machine's member. Requires that `bundle` is installed.
 ///
-/// Returns PRECONDITION_FAILED if etcd refuses the change, or has a member that `bundle` lacks. So
-/// it does if the member has no data and no other one answers, unless it `may_found` a new etcd.
+/// Returns PRECONDITION_FAILED if etcd refuses the change, or has a member that `bundle` lacks.
+/// Unless `may_found` is set, also fails rather than start a member that could form a new etcd.
 Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle,
                          const ServiceUser& user, bool may_found);
 
