@@ -48,7 +48,7 @@ class StatusCommand final : public DiagnosticCommand {
     auto cluster = cluster_status(connection.admin());
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (member_) return report_member(console, *cluster);
-    auto pending = request_attention(connection.admin());
+    auto pending = request_attention(connection.admin(), *cluster);
     add_details(connection.admin(), *cluster);
     const client::Result<v1::Reply> attention = pending.get();
     if (json_) {
@@ -68,7 +68,14 @@ class StatusCommand final : public DiagnosticCommand {
  private:
   // A slow node must not delay a health check. After a timeout, the router finishes its scan and
   // keeps the result for the next call.
-  static std::future<client::Result<v1::Reply>> request_attention(client::Admin& admin) {
+  static std::future<client::Result<v1::Reply>> request_attention(
+      client::Admin& admin, const v1::ClusterStatusOk& cluster) {
+    // A router without a catalog would close the session, and so cancel the other requests.
+    if (cluster.catalog_index() == 0) {
+      std::promise<client::Result<v1::Reply>> refusal;
+      refusal.set_value(client::Error{client::ErrorCode::kCatalogUnavailable, {}, {}});
+      return refusal.get_future();
+    }
     admin.set_timeout(std::chrono::seconds(1));
     v1::Request request;
     request.mutable_list_attention()->set_limit(10);
