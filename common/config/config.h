@@ -198,6 +198,17 @@ struct AmqpConfig {
   std::uint64_t max_transaction_bytes = 256ull << 20;
 };
 
+/// Settings of the MQTT listeners. See docs/reference/mqtt.md.
+struct MqttConfig {
+  std::string vhost = "/";
+  std::string exchange = "amq.topic";
+  std::string anonymous_user;  // the user of clients without credentials; empty to refuse them
+  std::uint32_t prefetch = 128;
+  std::chrono::milliseconds max_session_expiry{std::chrono::hours(24)};
+  std::chrono::milliseconds max_keep_alive{0};  // 0 accepts any interval that a client requests
+  std::vector<std::string> allowed_origins;     // for WebSocket; empty allows all
+};
+
 /// Settings of logins with OAuth 2 tokens. See docs/how-to/log-in-with-tokens.md.
 struct OauthConfig {
   std::string resource_server_id;
@@ -245,6 +256,7 @@ struct ClusterConfig {
   TlsConfig tls;
   HttpConfig http;
   AmqpConfig amqp;
+  MqttConfig mqtt;
   OauthConfig oauth;
   MetricsConfig metrics;
   LoggingConfig logging;

@@ -98,6 +98,7 @@ inline constexpr QueueArgument kFair = changeable("x-fair", QueueArgument::Kind:
 inline constexpr QueueArgument kMaxDeliveryRate =
     changeable_number("x-max-delivery-rate", 1, 10'000'000);
 inline constexpr QueueArgument kPaused = changeable("x-paused", QueueArgument::Kind::kBoolean);
+inline constexpr QueueArgument kLastValue{"x-last-value", QueueArgument::Kind::kBoolean};
 inline constexpr QueueArgument kMaxPriority{"x-max-priority", QueueArgument::Kind::kNumber, 1, 255};
 inline constexpr std::string_view kClassicType = "classic";
 inline constexpr std::string_view kQuorumType = "quorum";

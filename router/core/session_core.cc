@@ -177,7 +177,9 @@ void SessionCore::open(Session& session, const Principal& user) {
 void SessionCore::set_principal(Session& session, const Principal& user) {
   if (const auto& token = session.principal().token)
     expiries_.erase({token->expires_ms, session.id()});
-  session.set_user(user, user.name.empty() && !catalog_.complete());
+  Principal principal = user;
+  principal.client_id = session.identity().client_id;
+  session.set_user(std::move(principal), user.name.empty() && !catalog_.complete());
   // A request of the HTTP API may finish with the token that it began with.
   if (user.token != nullptr && !user.expired && !session.identity().management)
     expiries_.emplace(user.token->expires_ms, session.id());
@@ -448,7 +450,7 @@ void SessionCore::recheck_access() {
                            "authentication required: this router has now learned that the cluster "
                            "has users; reconnect and log in");
     }
-    if (session.provisional_login()) return session.set_user("", !catalog_.complete());
+    if (session.provisional_login()) return set_principal(session, "");
     if (session.user_deleted() && users.find(session.user()) != nullptr) {
       return session.close(
           Code::kConnectionForced,

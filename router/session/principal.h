@@ -55,6 +55,9 @@ struct Principal {
   std::string name;
   std::shared_ptr<const TokenGrant> token;
   bool expired = false;  // the token has expired since the login
+  /// The client id of an MQTT session, which is never empty. The client chooses it. The router
+  /// composes all requests of such a session, so the session may use the internal queues.
+  std::string client_id;
 };
 
 /// Answers what a principal may do, from its token or else from the catalog. An anonymous client is

@@ -62,6 +62,9 @@ class Session {
     std::string client_properties = {};
     std::string mechanism = {};
     SocketEnds ends = {};
+    std::string protocol_version = {};
+    /// See Principal::client_id.
+    std::string client_id = {};
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;

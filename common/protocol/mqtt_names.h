@@ -1,0 +1,54 @@
+#pragma once
+
+// How MQTT's topics, sessions and subscriptions map to routing keys, queues and bindings. Names
+// that RabbitMQ's MQTT plugin also has are the same as there.
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+
+namespace segue {
+
+/// The name of a session's queue is the client id between these two.
+inline constexpr std::string_view kMqttSessionPrefix = "mqtt-subscription-";
+inline constexpr std::string_view kMqttSessionSuffix = "qos1";
+/// The name of a shared subscription's queue is this prefix, followed by GROUP/FILTER.
+inline constexpr std::string_view kMqttSharePrefix = "mqtt-share-";
+
+/// Starts the names of the internal queues, which routers declare and use on behalf of MQTT
+/// clients.
+inline constexpr std::string_view kInternalQueuePrefix = "amq.mqtt.";
+/// A last-value queue with the retained messages of a virtual host.
+inline constexpr char kMqttRetainedQueue[] = "amq.mqtt.retained";
+/// A last-value queue with the v1::MqttSessionRecord of each session that has open exchanges.
+inline constexpr char kMqttRecordQueue[] = "amq.mqtt.sessions";
+
+/// The binding argument with a subscription's topic filter, as the client has sent it.
+inline constexpr char kMqttFilterArgument[] = "x-mqtt-filter";
+/// The binding argument with a table of a subscription's options.
+inline constexpr char kMqttOptionsArgument[] = "x-mqtt-subscription-opts";
+/// The key of a binding that only records that a kept session has a shared subscription. No topic
+/// translates to it, so it needs no topic permission.
+inline constexpr char kMqttMembershipKey[] = "$share/";
+
+inline bool is_internal_queue(std::string_view name) {
+  return name.starts_with(kInternalQueuePrefix);
+}
+
+/// Returns the routing key of a topic, or the binding key of a topic filter.
+inline std::string routing_key_of_topic(std::string topic) {
+  std::ranges::replace(topic, '/', '.');
+  std::ranges::replace(topic, '+', '*');
+  return topic;
+}
+
+/// Returns a key with exactly one word for each level of a topic or topic filter. It differs from
+/// the routing key only if a level contains a dot, which becomes a slash.
+inline std::string level_key_of_topic(std::string topic) {
+  for (char& letter : topic) {
+    letter = letter == '/' ? '.' : letter == '.' ? '/' : letter == '+' ? '*' : letter;
+  }
+  return topic;
+}
+
+}  // namespace segue
