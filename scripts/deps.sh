@@ -19,6 +19,8 @@ group_test+=(python3-jwt python3-cryptography)
 group_test+=(etcd-server etcd-client iproute2 nftables spin)
 # For AMQP.
 group_test+=(python3-pika python3-celery amqp-tools amqp-specs)
+# For MQTT.
+group_test+=(mosquitto mosquitto-clients python3-paho-mqtt)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 # For the benchmarks that use peer_load, such as `./dev bench --peers`.
@@ -71,7 +73,7 @@ new_services=()
 for package in "${missing[@]}"; do
   case $package in
     prometheus | etcd-server) new_services+=("${package%-server}") ;;
-    nats-server | redis-server) new_services+=("$package") ;;
+    mosquitto | nats-server | redis-server) new_services+=("$package") ;;
   esac
 done
 for service in "${new_services[@]}"; do

@@ -23,6 +23,7 @@ from processes import pause_process
 SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))
 TIMEOUT = 60
+MQTT_LISTENERS = ("mqtt", "mqtts", "web_mqtt", "web_mqtts")  # TCP, TLS, WebSocket, and WebSocket with TLS
 
 
 def eventually(probe, timeout=TIMEOUT):
@@ -64,7 +65,7 @@ def fetch(address, method, path, body=None, headers=None, login=None, tls=None):
 
 
 def make_certificate(directory, name):
-    """Creates a self-signed certificate for 127.0.0.1, and returns its `http` settings."""
+    """Creates a self-signed certificate for 127.0.0.1, and returns its `tls` settings."""
     certificate, key = str(directory / f"{name}.crt"), str(directory / f"{name}.key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}",
                     "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key],
@@ -82,10 +83,20 @@ class Cluster:
     With `host`, the processes use TCP on that address instead of Unix sockets. With
     `production_defaults`, the shard count, file sizes and limits are not reduced for speed. With
     `slow_disks`, delay_syncs() can slow the nodes' disks down.
+
+    With `mqtt=True`, each router also has a plain MQTT listener. `mqtt` can also be a list of names from
+    MQTT_LISTENERS. mqtt_address() returns a listener's host and port, which stay the same after a restart. Unless
+    `settings` has a certificate, the TLS listeners get a self-signed one, whose path is in `certificate_file`:
+
+        cluster = make_cluster(routers=2, mqtt=True, settings={"mqtt": {"prefetch": 10}})
+        host, port = cluster.mqtt_address("r2")
+
+        with running_cluster(kind=SingleProcess, mqtt=MQTT_LISTENERS) as broker:  # for a fixture of a whole module
+            host, port = broker.mqtt_address(listener="web_mqtts")
     """
 
     def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None, host=None,
-                 production_defaults=False, slow_disks=False):
+                 production_defaults=False, slow_disks=False, mqtt=()):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
         self.processes = {}
@@ -98,10 +109,15 @@ class Cluster:
             endpoint = f"tcp://{host}:{reserve_port(host)}" if host else f"{prefix}-{name}"
             return {"id": name, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"}
 
-        listeners = {"http_listen": "127.0.0.1:0", "amqp_listen": "127.0.0.1:0"}
+        mqtt = ["mqtt"] if mqtt is True else mqtt or ()
+
+        def listeners():
+            return ({"http_listen": "127.0.0.1:0", "amqp_listen": "127.0.0.1:0"}
+                    | {f"{name}_listen": f"127.0.0.1:{reserve_port()}" for name in mqtt})
+
         self.config = {
             "cluster": "test",
-            "routers": [entry(f"r{i + 1}") | listeners | (router or {}) for i in range(routers)],
+            "routers": [entry(f"r{i + 1}") | listeners() | (router or {}) for i in range(routers)],
             "nodes": [entry(f"n{i + 1}") for i in range(nodes)],
             "storage": {"data_dir": str(directory / "data")},
         }
@@ -112,6 +128,9 @@ class Cluster:
         for key, value in (settings or {}).items():
             self.config[key] = self.config.get(key, {}) | value if isinstance(value, dict) else value
         directory.mkdir(parents=True)
+        if any(name.endswith("mqtts") for name in mqtt) and "certificate_file" not in self.config.get("tls", {}):
+            self.config["tls"] = self.config.get("tls", {}) | make_certificate(directory, "broker")
+        self.certificate_file = self.config.get("tls", {}).get("certificate_file")
         self._sync_library = directory / "failing_sync.so" if slow_disks else None
         if slow_disks:
             subprocess.run(["c++", "-shared", "-fPIC", "-o", self._sync_library,
@@ -238,8 +257,13 @@ class Cluster:
         return eventually(find)
 
     def address(self, name="r1", listener="http"):
-        """Returns the host:port of a process's http, https, amqp, amqps or metrics listener."""
+        """Returns the host:port of a process's listener, such as http, https, amqp, amqps, mqtt or metrics."""
         return self.wait_for_log(name, rf"_listening listener={listener} address=(\S+)\n")[1]
+
+    def mqtt_address(self, name="r1", listener="mqtt"):
+        """Waits until a router listens on one of MQTT_LISTENERS, and returns (host, port)."""
+        host, port = self.address(name, listener).rsplit(":", 1)
+        return host, int(port)
 
     def api(self, method, path, body=None, status=None, router="r1", **options):
         """Calls /api/`path`. Asserts `status`, by default any success, and returns the response."""
