@@ -31,6 +31,10 @@ inline constexpr char kMqttOptionsArgument[] = "x-mqtt-subscription-opts";
 /// translates to it, so it needs no topic permission.
 inline constexpr char kMqttMembershipKey[] = "$share/";
 
+inline bool is_mqtt_session_queue(std::string_view name) {
+  return name.starts_with(kMqttSessionPrefix);
+}
+
 inline bool is_internal_queue(std::string_view name) {
   return name.starts_with(kInternalQueuePrefix);
 }

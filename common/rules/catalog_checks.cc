@@ -356,8 +356,9 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
   }
   if (number_of(queue, kPartitions) > 1 && forbids_partitions(queue)) {
     return unmet(object +
-                 ": an exclusive or auto-delete queue, or one with a single active consumer, "
-                 "cannot have 'x-partitions'; use 'x-message-groups' to keep keys in order");
+                 ": an exclusive or auto-delete queue, the queue of an MQTT session, or one with a "
+                 "single active consumer, cannot have 'x-partitions'; use 'x-message-groups' to "
+                 "keep keys in order");
   }
   if (is_set(queue, kFair) && number_of(queue, kMaxPriority)) {
     return unmet(object +

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "common/protocol/mqtt_names.h"
 #include "common/text/parse_integer.h"
 
 namespace segue {
@@ -150,7 +151,7 @@ bool is_stream(const v1::QueueDefinition& definition) {
 
 bool forbids_partitions(const v1::QueueDefinition& definition) {
   return definition.exclusive() || definition.auto_delete() ||
-         is_set(definition, kSingleActiveConsumer);
+         is_set(definition, kSingleActiveConsumer) || is_mqtt_session_queue(definition.name());
 }
 
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument) {

@@ -8,6 +8,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
@@ -207,6 +208,12 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
   };
   if (!has(kDeadLetterExchange)) drop(kDeadLetterRoutingKey);
   if (forbids_partitions(definition) || queue.had_exclusive_consumer()) drop(kPartitions);
+  // MQTT requires one order, and allows a redelivery only after a reconnect.
+  if (is_mqtt_session_queue(queue.name())) {
+    for (const QueueArgument* reordering :
+         {&kFair, &kMessageGroups, &kRetryDelay, &kDelayedRetryType, &kConsumerTimeout})
+      drop(*reordering);
+  }
   if (number_of(definition, kMaxPriority)) drop(kFair);
   if (number_of(definition, kMaxPriority) || number_of(queue, kRetryDelay)) drop(kMessageGroups);
   if (is_set(definition, kMessageGroups)) drop(kRetryDelay);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/catalog/partitions.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 #include "node/shards/host/host_statistics.h"
@@ -79,9 +80,9 @@ std::string PartitionKeeper::refusal(QueueId id) const {
 
 bool PartitionKeeper::advance(QueueId id, Exclusive& exclusive, TimePoint now) {
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
-  // Temporary queues, such as those for direct replies, never have partitions.
+  // Temporary queues, such as those for direct replies, and MQTT sessions never have partitions.
   if (queue == nullptr || queue->had_exclusive_consumer() || queue->exclusive() ||
-      queue->auto_delete())
+      queue->auto_delete() || is_mqtt_session_queue(queue->name()))
     return false;
   v1::PartitionOp report;
   report.set_queue_id(id.value);

@@ -391,6 +391,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     case v1::Request::kConsume:
       // Consuming from amq.reply-to needs no permission: it yields only the session's own replies.
       if (is_reply_queue(request.consume().queue())) return {};
+      if (request.consume().displace()) rights.queue(Right::kConfigure, request.consume().queue());
       return rights.queue(Right::kRead, request.consume().queue()).status();
     case v1::Request::kGet:
       return rights.queue(Right::kRead, request.get().queue()).status();

@@ -105,6 +105,11 @@ Status read_consumer_arguments(const v1::Consume& consume, const v1::QueueDefini
                                const Session::Dialect& dialect, std::int64_t now_ms,
                                v1::Subscribe& subscription) {
   const bool stream = is_stream(queue);
+  if (consume.displace() && (stream || is_partitioned(queue))) {
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("a consumer cannot displace others from {} {}; use an ordinary queue",
+                              stream ? "stream" : "partitioned queue", in_quotes(queue.name())));
+  }
   if (stream) {
     SEGUE_RETURN_IF_ERROR(check_stream_consumer(consume, queue.name()));
     subscription.mutable_stream();

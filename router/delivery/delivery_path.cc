@@ -126,7 +126,10 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   subscription.set_prefetch_bytes(consume.prefetch_bytes());
   subscription.set_no_ack(consume.no_ack());
   if (subscription.priority() == 0) subscription.set_priority(consume.priority());
-  subscription.set_exclusive(consume.exclusive() && !subscription.has_stream());
+  subscription.set_exclusive((consume.exclusive() || consume.displace()) &&
+                             !subscription.has_stream());
+  subscription.set_displace(consume.displace());
+  subscription.set_reports_positions(consume.reports_positions());
   subscription.set_window_bytes(next_window_bytes(session));
   subscription.set_session(session.id().value);
   subscription.set_counts_headers(session.dialect().repeats_headers);
@@ -561,7 +564,14 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       continue;
     }
     Subscription* const subscription = consumers_.find(ConsumerId(event.consumer()));
-    if (subscription == nullptr || subscription->route->node != &node) continue;
+    if (subscription == nullptr) continue;
+    // During a move, either node may report a displacement, and neither repeats it.
+    if (event.cancelled().cause().reason() == v1::ErrorCause::CONSUMER_DISPLACED) {
+      unsubscribe_all(*subscription->consumer, /*interrupted=*/true);
+      end(*subscription->consumer, event.cancelled());
+      continue;
+    }
+    if (subscription->route->node != &node) continue;
     if (event.has_settle_ok() && event.settle_ok().has_error()) {
       if (Session* session = sessions_.find(subscription->consumer->session))
         send_settle_error(*session, event.settle_ok().error());

@@ -39,6 +39,8 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   queue_ = &queue;
   no_ack_ = request.no_ack();
   exclusive_ = request.exclusive();
+  displaces_ = request.displace();
+  reports_positions_ = request.reports_positions();
   counts_headers_ = request.counts_headers();
   pauses_on_timeout_ = request.pauses_on_timeout();
   may_withhold_ = request.may_withhold();
@@ -54,6 +56,8 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_queue_id(queue_id_.value);
   terms.set_no_ack(no_ack_);
   terms.set_exclusive(exclusive_);
+  terms.set_displace(displaces_);
+  terms.set_reports_positions(reports_positions_);
   terms.set_priority(priority_);
   terms.set_window_bytes(window_bytes_);
   terms.set_ack_timeout_ms(static_cast<std::uint64_t>(ack_timeout_ / std::chrono::milliseconds(1)));

@@ -46,7 +46,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void set_get_session(std::uint64_t session) { session_ = session; }
   /// Orders the consumers of a single-active-consumer queue by arrival. 0 on other queues.
   std::uint64_t line_position() const { return line_position_; }
-  /// See v1::Subscribed. Both are 0 unless the queue has a single active consumer.
+  /// See v1::Subscribed. Both are 0 unless the queue has a single active consumer, but a consumer
+  /// that displaces others always has the first.
   std::int64_t subscribed_ms() const { return subscribed_ms_; }
   std::int64_t activated_ms() const { return activated_ms_; }
 
@@ -58,8 +59,11 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void resume() { suspended_ = false; }
 
   void subscribe(Queue& queue, const v1::Subscribe& request);
+  /// Sets the stamp of a consumer that displaces others. See DisplacementOrder.
+  void set_stamp(std::int64_t stamp) { subscribed_ms_ = stamp; }
   void read_stream(StreamCursor cursor) {
     stream_ = std::make_unique<StreamCursor>(std::move(cursor));
+    reports_positions_ = true;
   }
   /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
   /// the consumer's client session. Must be called before the first delivery.
@@ -103,6 +107,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool no_ack() const { return no_ack_; }
   std::int32_t priority() const { return priority_; }
   bool exclusive() const { return exclusive_; }
+  bool displaces() const { return displaces_; }
+  /// Returns true if deliveries state their messages' offsets or positions.
+  bool reports_positions() const { return reports_positions_; }
   bool pauses_on_timeout() const { return pauses_on_timeout_; }
 
   /// Returns true if the prefetch limits and byte budgets allow another delivery.
@@ -177,6 +184,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool queue_gone_ = false;
   bool no_ack_ = false;
   bool exclusive_ = false;
+  bool displaces_ = false;
+  bool reports_positions_ = false;
   bool counts_headers_ = false;
   bool pauses_on_timeout_ = false;
   bool may_withhold_ = false;

@@ -188,7 +188,7 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
     if (count > 0) {
       const MessageRun part = run.part(0, count);
       open.frame.add(consumer.deliver(messages.id(), part, !consumer.no_ack()), messages, part);
-      if (consumer.stream() != nullptr) open.frame.add_offsets(part);
+      if (consumer.reports_positions()) open.frame.add_offsets(messages.id(), part);
       if (const QueueSettings& settings = consumer.queue()->settings;
           settings.message_groups && !consumer.no_ack())
         open.frame.add_keys(*settings.key_source, part);

@@ -27,8 +27,11 @@ void DeliveryFrame::add(std::uint64_t first_number, const LaneMessages& messages
   builder_.add(run.batch, run.begin, run.count);
 }
 
-void DeliveryFrame::add_offsets(const MessageRun& run) {
-  for (std::uint32_t i = 0; i < run.count; ++i) offsets_.push_back(offset_of(run.first.next(i)));
+void DeliveryFrame::add_offsets(QueueId lane, const MessageRun& run) {
+  // Each lane numbers its own messages, so the highest bits identify the lane.
+  constexpr int kSequenceBits = 54;
+  const std::uint64_t first = priority_of_lane(lane) << kSequenceBits | offset_of(run.first);
+  for (std::uint32_t i = 0; i < run.count; ++i) offsets_.push_back(first + i);
 }
 
 void DeliveryFrame::add_keys(const KeySource& source, const MessageRun& run) {
@@ -55,7 +58,7 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
   counts_.clear();
   if (!offsets_.empty()) {
     wire::append_packed(batch, Raw::kOffsetsFieldNumber, offsets_);
-    built.delivery.set_next_offset(offsets_.back() + 1);
+    if (consumer.stream() != nullptr) built.delivery.set_next_offset(offsets_.back() + 1);
     offsets_.clear();
   }
   for (const std::uint64_t key : keys_) built.delivery.add_keys(key);

@@ -22,8 +22,9 @@ class DeliveryFrame {
   /// Appends the messages in `run`, with delivery numbers (tags) starting at `first_number`. Takes
   /// the redelivered flags and delivery counts from `messages`.
   void add(std::uint64_t first_number, const LaneMessages& messages, const MessageRun& run);
-  /// Adds the stream offsets of `run`. Call for each add() of a frame, or for none.
-  void add_offsets(const MessageRun& run);
+  /// Adds the stream offsets or queue positions of `run`, which is from `lane`. Call for each add()
+  /// of a frame, or for none.
+  void add_offsets(QueueId lane, const MessageRun& run);
   /// Adds the keys of `run`. Call for each add() of a frame, or for none.
   void add_keys(const KeySource& source, const MessageRun& run);
 

@@ -29,6 +29,12 @@ constexpr std::size_t kMaxNamedReaders = 10'000;  // of one stream
 // A virtual host may always store this much of positions, so that others cannot lock it out.
 constexpr std::uint64_t kGuaranteedPositionBytes = 64 << 10;
 
+Status displaced_from(const Queue& queue) {
+  const std::string object = "queue " + queue.display_name();
+  return with_cause(Status(Code::kAccessRefused, "a newer consumer has taken over " + object),
+                    Cause::CONSUMER_DISPLACED, {object});
+}
+
 template <typename Event>
 void notify_groups(Queue& queue, Event event, Consumer& consumer) {
   if (!queue.groups) return;
@@ -74,7 +80,7 @@ void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) 
 
 bool Subscriptions::must_wait(const v1::ConsumerCommand& command) {
   const v1::Subscribe& terms = command.subscribe();
-  if (!command.has_subscribe() || terms.subscribed_ms() > 0) return false;
+  if (!command.has_subscribe() || terms.subscribed_ms() > 0 || terms.displace()) return false;
   const Queue* queue = queues_.find_queue(QueueId{terms.queue_id()});
   if (queue == nullptr) return false;
   const ShardId shard = queue->messages.shard();
@@ -145,6 +151,7 @@ void Subscriptions::refuse(PeerId peer, std::uint64_t number, std::string entity
 // queue's first consumer is the last to be refused.
 bool Subscriptions::has_memory_for_consumer(const Queue& queue, const v1::Subscribe& terms) const {
   constexpr std::uint64_t kOwnConsumerWeight = 16;
+  if (terms.displace() && queue.has_consumers()) return true;
   std::uint64_t consumers = 0;
   for (const auto& [id, peer] : peers_) {
     consumers += peer.consumers.size() - std::min(peer.consumers.size(), peer.gone.size());
@@ -195,6 +202,10 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
         peer, number, "",
         Status(Code::kNotAllowed, fmt::format("subscribe: consumer {} is in use", number)));
   }
+  if (terms.displace() && displacements_.is_outdated(queue->messages.shard(), queue->messages.id(),
+                                                     terms.subscribed_ms())) {
+    return refuse(peer, number, queue->display_name(), displaced_from(*queue));
+  }
   if (std::string refusal = refusal_of(*queue, terms); !refusal.empty()) {
     return refuse(peer, number, queue->display_name(),
                   with_cause(Status(Code::kAccessRefused, std::move(refusal)),
@@ -222,6 +233,7 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
                            queue->display_name(),
                            counted(queue->positions->size(), "stored position"), shortage)));
   }
+  if (terms.displace()) displace_consumers(*queue);
   Consumer& consumer = add(peer, number, *queue, terms);
   if (is_new_reader && consumer.stream() != nullptr && !consumer.stream()->search_end) {
     consumer.stream()->stored = consumer.stream()->next;
@@ -237,6 +249,17 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
   if (queue->readers->active != &consumer || !queue->readers->is_decided)
     report_subscribed(consumer);
   queues_.wake(*queue);
+}
+
+void Subscriptions::displace_consumers(Queue& queue) {
+  while (queue.has_consumers()) {
+    const auto consumer = queue.readers->consumers.begin()->second->shared_from_this();
+    refuse(consumer->peer(), consumer->number(), queue.display_name(), displaced_from(queue));
+    interrupt(*consumer);
+  }
+  remove_absent_owners([&](const AbsentOwner& owner) {
+    return owner.placeholder->queue_id() == queue.messages.id();
+  });
 }
 
 void Subscriptions::report_subscribed(const Consumer& consumer) {
@@ -260,7 +283,12 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   consumer->attach_budget(of.budget, terms.session());
   QueueReaders& readers = queues_.make_readers(queue);
   readers.add(*consumer);
-  if (queue.settings.single_active_consumer) readers.join_line(*consumer, terms, clock_.wall_ms);
+  if (terms.displace()) {
+    consumer->set_stamp(displacements_.record(consumer->shard(), consumer->queue_id(),
+                                              terms.subscribed_ms(), clock_.wall_ms));
+  } else if (queue.settings.single_active_consumer) {
+    readers.join_line(*consumer, terms, clock_.wall_ms);
+  }
   return *consumer;
 }
 
@@ -433,7 +461,7 @@ void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::ui
 }
 
 std::string Subscriptions::refusal_of(const Queue& queue, const v1::Subscribe& terms) {
-  if (!queue.has_consumers()) return {};
+  if (!queue.has_consumers() || terms.displace()) return {};
   const std::string label = "queue " + queue.display_name();
   if (queue.readers->consumers.begin()->second->exclusive()) {
     return label + " has an exclusive consumer; retry after that consumer is cancelled";
@@ -536,6 +564,7 @@ void Subscriptions::resume(PeerId peer, ShardId shard) {
 }
 
 std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
+  displacements_.forget(shard);
   // The next leader does not learn the keys of absent owners, so their entire queues must wait.
   remove_absent_owners([&](const AbsentOwner& owner) {
     if (owner.placeholder->shard() != shard) return false;
@@ -560,6 +589,7 @@ std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
 }
 
 void Subscriptions::end_consumers_of(Queue& queue) {
+  displacements_.forget(queue.messages.shard(), queue.messages.id());
   if (!queue.readers) return;
   queue.readers->end_line();
   for (const auto& [key, consumer] : queue.readers->consumers) {
@@ -587,6 +617,7 @@ bool Subscriptions::awaits_group_owners(const Queue& queue) {
   const QueueId id = queue.messages.id();
   if (!queue.settings.message_groups || !awaited_.awaits_role(queue.messages.shard(), id))
     return false;
+  if (queue.has_consumers() && queue.readers->consumers.begin()->second->displaces()) return false;
   undecided_.insert(id);
   return true;
 }

@@ -22,6 +22,7 @@
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/awaited_routers.h"
 #include "node/shards/delivery/delivery_rates.h"
+#include "node/shards/delivery/displacement_order.h"
 #include "node/shards/delivery/held_subscriptions.h"
 #include "node/shards/retention/auto_delete.h"
 #include "node/shards/retention/unused_queues.h"
@@ -179,6 +180,8 @@ class Subscriptions {
   void report_subscribed(const Consumer& consumer);
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
+  /// Cancels the queue's consumers, and requeues their deliveries as interrupt() does.
+  void displace_consumers(Queue& queue);
   void unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms);
   void on_keep_keys(PeerId peer, std::uint64_t number, const v1::KeepKeys& keep);
   void release_keys(const Consumer& consumer, const KeptKeys::Keys& keys);
@@ -247,6 +250,7 @@ class Subscriptions {
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;
   AwaitedRouters awaited_;
   HeldSubscriptions held_;
+  DisplacementOrder displacements_;
   std::set<QueueId> undecided_;  // queues whose active consumer or groups wait for `awaited_`
   std::set<QueueId> exclusively_consumed_;
   std::vector<AbsentOwner> absent_owners_;

@@ -170,6 +170,18 @@ TEST_F(AccessTest, ServerNamedQueuesNeedPermissionButReplyConsumersDoNot) {
   EXPECT_TRUE(allowed(replies));
 }
 
+TEST_F(AccessTest, DisplacingAConsumerNeedsReadAndConfigure) {
+  v1::Request request;
+  request.mutable_consume()->set_queue("q");
+  request.mutable_consume()->set_displace(true);
+  grant("", ".*", ".*");
+  EXPECT_FALSE(allowed(request));
+  grant(".*", ".*", "");
+  EXPECT_FALSE(allowed(request));
+  grant(".*", "", ".*");
+  EXPECT_TRUE(allowed(request));
+}
+
 TEST_F(AccessTest, KeepsDeathHeadersOnlyIfThePublisherCouldReachTheirQueues) {
   const auto kept = [&](const std::string& user, const std::string& name, const char* queue) {
     v1::MessageHeader header;

@@ -1,3 +1,4 @@
+#include "router/delivery/consumer_arguments.h"
 #include "tests/router/delivery/delivery_path_fixture.h"
 
 namespace segue::router {
@@ -38,6 +39,46 @@ TEST_F(DeliveryPathTest, RefusesConsumersThatBreakTheRules) {
   EXPECT_EQ(consume_error(), number(Code::kResourceLocked));
   consume(2, "mine");
   EXPECT_TRUE(client->quiet());
+}
+
+TEST_F(DeliveryPathTest, EndsADisplacedConsumerWhicheverNodeReportsIt) {
+  v1::Request request;
+  request.mutable_consume()->set_queue("a");
+  request.mutable_consume()->set_consumer(5);
+  request.mutable_consume()->set_displace(true);
+  request.mutable_consume()->set_reports_positions(true);
+  client->request(1, request);
+  const v1::ConsumerCommand command = n1.commands().at(0);
+  const v1::Subscribe& terms = command.subscribe();
+  EXPECT_TRUE(terms.displace() && terms.exclusive() && terms.reports_positions());
+  subscribed("n1", command.consumer());
+  EXPECT_TRUE(client->next_reply().has_consume_ok());
+
+  v1::NodeFrame frame;
+  v1::ConsumerEvent& event = *frame.mutable_consumer_events()->add_events();
+  event.set_consumer(command.consumer());
+  event.mutable_cancelled()->mutable_cause()->set_reason(v1::ErrorCause::CONSUMER_DISPLACED);
+  from_node("n2", frame);
+  EXPECT_EQ(client->next().consumer_cancelled().reason().cause().reason(),
+            v1::ErrorCause::CONSUMER_DISPLACED);
+  EXPECT_TRUE(n1.commands().at(0).unsubscribe().interrupted());
+}
+
+TEST_F(DeliveryPathTest, RefusesToDisplaceTheConsumersOfAStreamOrAPartitionedQueue) {
+  v1::Consume request;
+  request.set_displace(true);
+  request.set_prefetch_count(1);
+  v1::QueueDefinition ordinary;
+  v1::QueueDefinition stream;
+  (*stream.mutable_arguments())["x-queue-type"].set_string_value("stream");
+  v1::QueueDefinition partitioned;
+  partitioned.add_partitions()->set_count(2);
+  v1::Subscribe terms;
+  EXPECT_TRUE(read_consumer_arguments(request, ordinary, {}, 0, terms).is_ok());
+  for (const v1::QueueDefinition& queue : {stream, partitioned}) {
+    EXPECT_EQ(read_consumer_arguments(request, queue, {}, 0, terms).code(),
+              Code::kPreconditionFailed);
+  }
 }
 
 TEST_F(DeliveryPathTest, DoesNotLetANumberBeUsedAgainAfterItsConsumerEnded) {

@@ -85,6 +85,21 @@ TEST(QueuePolicies, OmitsInapplicableSettings) {
   EXPECT_EQ(effective.settings.size(), 3u);
 }
 
+TEST(QueuePolicies, DoNotReorderTheQueueOfAnMqttSession) {
+  v1::PolicyDefinition all = with(policy("p", ""), "delayed-retry-type", "all");
+  for (const char* key : {"partitions", "retry-delay", "consumer-timeout", "max-length"})
+    all = with(all, key, 4);
+  for (const char* key : {"fair", "message-groups"})
+    (*all.mutable_definition())[key].set_bool_value(true);
+  Policies policies;
+  policies.set(all);
+  const auto session = effective_of(queue("mqtt-subscription-aqos1"), policies).definition;
+  EXPECT_EQ(session.arguments().size(), 1u);
+  EXPECT_TRUE(session.arguments().contains("x-max-length"));
+  EXPECT_TRUE(
+      effective_of(queue("mqtt-share-g/a"), policies).definition.arguments().contains("x-fair"));
+}
+
 TEST(QueuePolicies, AcceptsEveryMutableArgument) {
   v1::PolicyDefinition all = policy("p", "^a");
   for (const char* key : {"message-ttl", "expires", "max-length", "max-length-bytes",
