@@ -42,7 +42,8 @@ class RouteWalk {
   const std::vector<Hop>& hops() const { return hops_; }
   /// Returns the queues, sorted and without duplicates. Requires a finished walk.
   const std::vector<Destination>& destinations() const { return destinations_; }
-  /// Returns true if the result depends only on the routing keys. Requires a finished walk.
+  /// Returns true if the result depends only on the routing keys and the MQTT topic. Requires a
+  /// finished walk.
   bool by_key_alone() const { return by_key_alone_; }
   bool unfinished() const { return generation_ != 0; }
   /// Gives up an unfinished walk, so that this object can be used for another message.

@@ -53,6 +53,10 @@ struct RoutedMessage {
   static RoutedMessage of(const v1::MessageHeader& header) {
     return {header.routing_key(), header.properties(), &header.extra_routing_keys()};
   }
+  /// Returns true if the message names an MQTT topic, which can match more than its routing key.
+  bool has_dotted_topic() const {
+    return properties.has_mqtt() && !properties.mqtt().topic().empty();
+  }
   std::size_t key_count() const {
     return 1 + (extra_keys == nullptr ? 0 : static_cast<std::size_t>(extra_keys->size()));
   }

@@ -115,8 +115,8 @@ class CatalogView final : private CatalogState::Listener {
   /// Returns the exchange, or the error that a publish to it gets.
   Result<const v1::ExchangeDefinition*> entry_exchange(std::string_view vhost,
                                                        std::string_view name) const;
-  /// Returns the route if route() has cached it, or null. A cached route does not depend on the
-  /// message's properties.
+  /// Returns the route if route() has cached it, or null. A cached route applies to any properties
+  /// without a dotted MQTT topic.
   std::shared_ptr<const Route> cached_route(std::string_view vhost, std::string_view exchange,
                                             std::string_view routing_key);
   /// Returns the minimum catalog version that a node needs to serve `queue` with its current

@@ -63,6 +63,31 @@ bool is_plain_entry(std::uint64_t tag, std::string_view bytes, std::uint64_t /*n
          (bytes != kDelayHeader && bytes.find("-death") == std::string_view::npos);
 }
 
+bool is_plain_text(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
+  return (tag & 7) == wire::kLength && tag >> 3 != 0 && is_utf8(bytes);
+}
+
+/// The topic is not plain, because it affects the route.
+bool is_plain_mqtt_field(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
+  using Mqtt = v1::MqttProperties;
+  switch (tag) {
+    case tag_of(Mqtt::kClientIdFieldNumber, wire::kLength):
+    case tag_of(Mqtt::kContentTypeFieldNumber, wire::kLength):
+    case tag_of(Mqtt::kResponseTopicFieldNumber, wire::kLength):
+      return is_utf8(bytes);
+    case tag_of(Mqtt::kQosFieldNumber, wire::kVarint):
+    case tag_of(Mqtt::kRetainFieldNumber, wire::kVarint):
+    case tag_of(Mqtt::kPayloadIsTextFieldNumber, wire::kVarint):
+    case tag_of(Mqtt::kExpiresMsFieldNumber, wire::kVarint):
+    case tag_of(Mqtt::kCorrelationDataFieldNumber, wire::kLength):
+      return true;
+    case tag_of(Mqtt::kUserPropertiesFieldNumber, wire::kLength):
+      return all_fields(bytes, is_plain_text);
+    default:
+      return false;
+  }
+}
+
 bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
   using Properties = v1::Properties;
   switch (tag) {
@@ -81,6 +106,8 @@ bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t 
       return true;
     case tag_of(Properties::kHeadersFieldNumber, wire::kLength):
       return all_fields(bytes, is_plain_entry);
+    case tag_of(Properties::kMqttFieldNumber, wire::kLength):
+      return all_fields(bytes, is_plain_mqtt_field);
     case tag_of(Properties::kReplyToFieldNumber, wire::kLength):
       return is_utf8(bytes) && !is_reply_queue(bytes);
     case tag_of(Properties::kExpirationFieldNumber, wire::kLength):

@@ -145,6 +145,8 @@ void add_death(const Death& death, v1::MessageHeader& header) {
   }
   // The TTL and delay must not apply again in the target queue.
   header.mutable_properties()->clear_expiration();
+  if (header.properties().has_mqtt())
+    header.mutable_properties()->mutable_mqtt()->clear_expires_ms();
   header.mutable_properties()->clear_delay_ms();
   header.mutable_properties()->clear_deliver_at_ms();
   v1::FieldArray& array = *deaths.mutable_array_value();

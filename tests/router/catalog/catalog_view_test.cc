@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "common/protocol/mqtt_names.h"
 #include "router/base/errors.h"
 #include "segue/v1/peer.pb.h"
 
@@ -45,8 +46,10 @@ class CatalogViewTest : public ::testing::Test {
     apply(entry);
   }
   void bind(std::uint64_t number, const std::string& exchange, const std::string& to,
-            const std::string& key) {
+            const std::string& key, const std::string& filter = "") {
     v1::BindingDefinition& binding = *next().add_changes()->mutable_binding_created();
+    if (!filter.empty())
+      (*binding.mutable_arguments())[kMqttFilterArgument].set_string_value(filter);
     binding.set_number(number);
     binding.set_vhost("/");
     binding.set_exchange(exchange);
@@ -57,7 +60,7 @@ class CatalogViewTest : public ::testing::Test {
   std::shared_ptr<const Route> find_route(const std::string& exchange, const std::string& key) {
     RouteWalk walk;
     RoutingBudget budget;
-    return view.route("/", exchange, {key, v1::Properties::default_instance()}, walk, budget);
+    return view.route("/", exchange, {key, properties}, walk, budget);
   }
   std::string route(const std::string& exchange, const std::string& key) {
     const auto found = find_route(exchange, key);
@@ -72,6 +75,7 @@ class CatalogViewTest : public ::testing::Test {
   LoopTime time{TimePoint(seconds(100)), 0};
   CatalogView view{time};
   v1::CatalogEntry entry;
+  v1::Properties properties;  // of the routed messages
 };
 
 TEST_F(CatalogViewTest, RoutesByNameAndByBindings) {
@@ -249,6 +253,32 @@ TEST_F(CatalogViewTest, BoundsTheTargetsInTheRouteCache) {
   EXPECT_EQ(look_up("second"), first.lock());
   for (int i = 0; i < 6000; ++i) look_up((i % 2 == 1 ? "odd." : "even.") + std::to_string(i));
   EXPECT_TRUE(first.expired());
+}
+
+TEST_F(CatalogViewTest, MatchesADottedTopicByLevelAgainstGenuineFiltersOnly) {
+  create_cluster();
+  const std::vector<std::pair<std::string, std::string>> bindings = {
+      {"a.*.c", "a/+/c"},  {"a.1.2.*", "a/1.2/+"}, {"a.*.c", ""},
+      {"mine.*", "a/+/+"}, {"a.*.d", "a/+/d"},     {kMqttMembershipKey, "$share/g/a/+/c"}};
+  for (std::uint64_t id = 1; id <= bindings.size(); ++id) {
+    queue(id, std::to_string(id), 0);
+    bind(id, "amq.topic", std::to_string(id), bindings[id - 1].first, bindings[id - 1].second);
+  }
+  const auto route_topic = [&](const std::string& key, const std::string& topic) {
+    properties.mutable_mqtt()->set_topic(topic);
+    return route("amq.topic", key);
+  };
+  // These have one routing key, so none may get another's route from the cache.
+  EXPECT_EQ(route_topic("a.1.2.c", "a/1.2/c"), "0:1 0:2 ");
+  EXPECT_EQ(route_topic("a.1.2.c", ""), "0:2 ");
+  EXPECT_EQ(route_topic("a.1.2.c", "a/1.2/c"), "0:1 0:2 ");
+  EXPECT_EQ(route_topic("a.1.2.c.d", "a/1.2/c.d"), "0:2 ");
+  EXPECT_EQ(route_topic("b.1.2.c", "a/1.2/c"), "");
+  EXPECT_EQ(route_topic(kMqttMembershipKey, ""), "");
+  next().add_changes()->set_binding_deleted(1);
+  entry.add_changes()->set_binding_deleted(6);
+  apply(entry);
+  EXPECT_EQ(route_topic("a.1.2.c", "a/1.2/c"), "0:2 ");
 }
 
 }  // namespace

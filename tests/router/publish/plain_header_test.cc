@@ -25,6 +25,13 @@ v1::MessageHeader everyday_header() {
   (*properties.mutable_headers())["x-trace"].set_string_value("abc");
   (*properties.mutable_headers())["attempt"].set_int_value(-3);
   (*properties.mutable_headers())["score"].set_double_value(0.5);
+  v1::MqttProperties& mqtt = *properties.mutable_mqtt();
+  mqtt.set_qos(1);
+  mqtt.set_retain(true);
+  mqtt.set_client_id("sensor");
+  mqtt.set_expires_ms(1'800'000'006'000);
+  mqtt.set_correlation_data("\xff");
+  mqtt.add_user_properties()->set_name("unit");
   return header;
 }
 
@@ -44,6 +51,7 @@ TEST(PlainHeader, ExcludesEveryPropertyThatTheRouterChecks) {
   EXPECT_FALSE(is_plain_with([](auto& to) { to.set_reply_to("amq.reply-to"); }));
   EXPECT_FALSE(is_plain_with([](auto& to) { to.set_expiration("soon"); }));
   EXPECT_FALSE(is_plain_with([](auto& to) { to.set_delay_ms(-1); }));
+  EXPECT_FALSE(is_plain_with([](auto& to) { to.mutable_mqtt()->set_topic("v/1.2"); }));
   EXPECT_FALSE(is_plain_with([](auto& to) { to.set_deliver_at_ms(-1); }));
   EXPECT_FALSE(is_plain_with([](auto& to) { (*to.mutable_headers())["t"].mutable_table_value(); }));
   for (const char* name : {"x-death", "x-first-death-queue", "x-last-death-queue"}) {
