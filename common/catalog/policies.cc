@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "common/protocol/mqtt_names.h"
+
 namespace segue {
 namespace {
 
@@ -173,6 +175,7 @@ bool Policies::match(Target target, std::string_view vhost, std::string_view nam
   if (found == by_vhost_.end()) return true;
   const Vhost& host = found->second;
   matches.generation = host.generation;
+  if (is_internal_queue(name)) matches.next = host.order.size();  // no policy applies to it
   for (std::size_t work = 0; matches.next < host.order.size();) {
     if (work >= kWorkBetweenPauses) {
       if (should_pause && should_pause()) return false;

@@ -3,6 +3,7 @@
 #include <set>
 
 #include "common/catalog/catalog_state.h"
+#include "common/protocol/mqtt_names.h"
 
 namespace segue {
 
@@ -12,7 +13,7 @@ Status export_vhost(RequestSender& session, const ExportVisitor& visit) {
   }));
   std::set<std::string> exported;
   const auto visit_queue = [&](const v1::QueueDescription& listed) {
-    if (listed.exclusive()) return Status();
+    if (listed.exclusive() || is_internal_queue(listed.name())) return Status();
     if (listed.name().starts_with(kReservedNamePrefix)) {
       if (visit.skipped_queue) visit.skipped_queue(listed.name());
       return Status();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/reply_queue.h"
 
 namespace segue {
@@ -59,7 +60,8 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
     budget.spend(kLookupWork * message.key_count());
     for (std::size_t i = 0; i < message.key_count(); ++i) {
       const auto* queue = state_.find_queue(exchange.vhost(), addressed_queue(message.key(i)));
-      if (queue != nullptr) walk.destinations_.push_back({QueueId(queue->id())});
+      if (queue != nullptr && (message.direct || !is_internal_queue(queue->name())))
+        walk.destinations_.push_back({QueueId(queue->id())});
     }
   } else if (walk.generation_ != generation_) {
     walk.restart(generation_);

@@ -49,6 +49,8 @@ struct RoutedMessage {
   const v1::Properties& properties;
   /// Further routing keys, as from AMQP's CC and BCC. May be null.
   const google::protobuf::RepeatedPtrField<std::string>* extra_keys = nullptr;
+  /// True if the key is a MessageHeader.direct_queue, which alone can name an internal queue.
+  bool direct = false;
 
   static RoutedMessage of(const v1::MessageHeader& header) {
     return {header.routing_key(), header.properties(), &header.extra_routing_keys()};

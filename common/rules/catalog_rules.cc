@@ -9,6 +9,7 @@
 
 #include "common/catalog/catalog_memory.h"
 #include "common/protocol/error_cause.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/sharding.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
@@ -239,6 +240,18 @@ Status unbind(const CatalogState& state, v1::BindingDefinition like, const v1::S
   return {};
 }
 
+/// Gives an internal queue its fixed settings. Routers let only MQTT sessions declare one.
+void define_internal_queue(v1::QueueDefinition& queue) {
+  queue.set_durable(true);
+  queue.set_exclusive(false);
+  queue.set_auto_delete(false);
+  Arguments& arguments = *queue.mutable_arguments();
+  arguments.clear();
+  arguments[std::string(kQueueType.name)].set_string_value(std::string(kClassicType));
+  arguments[std::string(kLastValue.name)].set_bool_value(true);
+  arguments[std::string(kKeySource.name)].set_string_value("routing-key");
+}
+
 /// Updates the arguments of `decision.queue`, unless they are the same.
 void replace_arguments(Arguments arguments, CatalogDecision& decision) {
   if (canonical_arguments(decision.queue.arguments()) == canonical_arguments(arguments)) return;
@@ -415,6 +428,8 @@ Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQ
   if (wanted.name().empty()) {
     wanted.set_name(new_queue_name(state, wanted.vhost()));
     decision.entity = wanted.name();
+  } else if (is_internal_queue(wanted.name())) {
+    define_internal_queue(wanted);
   } else if (current == nullptr && is_reserved(wanted.name())) {
     return not_reserved("queue", wanted.name());
   }

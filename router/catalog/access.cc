@@ -9,6 +9,7 @@
 
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/user_tags.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/reply_queue.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
@@ -115,7 +116,9 @@ class PermissionCheck {
     const char* const permission = right == Right::kConfigure ? "configure"
                                    : right == Right::kWrite   ? "write"
                                                               : "read";
-    if (match == Pattern::Match::kNo) {
+    if (is_internal_queue(name) && !user_.has_role(kAdministratorTag)) {
+      status_ = administrator("using an internal queue");
+    } else if (match == Pattern::Match::kNo) {
       const std::string object = fmt::format("{} {}", kind, in_quotes(name));
       status_ = with_cause(missing(permission, kind, name), Cause::NO_PERMISSION,
                            {object, in_quotes(user_.name()), permission});
@@ -208,6 +211,7 @@ Status check_binding(const CatalogState& catalog, const Rights& user, const std:
     rights.exchange(Right::kWrite, binding.to_exchange());
   }
   SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kRead, binding.exchange()).status());
+  if (user.is_mqtt() && binding.routing_key() == kMqttMembershipKey) return {};
   return check_topic(catalog, user, vhost, Right::kRead, binding.exchange(), binding.routing_key());
 }
 
@@ -258,6 +262,7 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
   const auto check_route = [&]() -> Status {
     SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
     if (!header.direct_queue().empty()) {
+      if (user.is_mqtt() && is_internal_queue(header.direct_queue())) return {};
       // Drop the cause, because RabbitMQ has no wording for this refusal.
       if (const Status allowed = rights.administrator("enqueuing with a preserved route"); !allowed)
         return refused(allowed.message());
@@ -348,6 +353,12 @@ bool Visibility::policies() const {
 Status check_request(const CatalogState& catalog, const Principal& principal,
                      const std::string& vhost, const v1::Request& request) {
   const Rights user(catalog.users(), principal);
+  if (const v1::QueueDeclare& declare = request.queue_declare();
+      is_internal_queue(declare.name()) && !declare.passive() && !user.is_mqtt()) {
+    return with_cause(refused(fmt::format("queue {}: names that begin with 'amq.' are reserved",
+                                          in_quotes(declare.name()))),
+                      Cause::RESERVED_NAME, {"queue", in_quotes(declare.name())});
+  }
   if (user.is_anonymous()) return {};
   // Check this for each request, because a session stays open briefly after its user loses access.
   const Users& users = catalog.users();
@@ -371,6 +382,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       return rights.exchange(Right::kConfigure, request.exchange_delete().name()).status();
     case v1::Request::kQueueDeclare: {
       const v1::QueueDeclare& declare = request.queue_declare();
+      if (user.is_mqtt() && is_internal_queue(declare.name())) return {};
       if (declare.passive()) return rights.inspect_queue(declare.name());
       rights.queue(Right::kConfigure, declare.name());
       if (const auto dead_letters =
@@ -396,6 +408,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     case v1::Request::kGet:
       return rights.queue(Right::kRead, request.get().queue()).status();
     case v1::Request::kBrowse:
+      if (user.is_mqtt() && is_internal_queue(request.browse().queue())) return {};
       return rights.queue(Right::kRead, request.browse().queue()).status();
     case v1::Request::kCancelDelayed:
       return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();

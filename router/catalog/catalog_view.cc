@@ -159,7 +159,8 @@ std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::str
                                                 const RoutedMessage& message, RouteWalk& walk,
                                                 RoutingBudget& budget) {
   // The result of a resumed walk may predate a catalog change, so it must not be cached.
-  bool cacheable = message.key_count() == 1 && !walk.unfinished() && !message.has_dotted_topic();
+  bool cacheable = message.key_count() == 1 && !walk.unfinished() && !message.has_dotted_topic() &&
+                   !message.direct;
   if (auto cached = cacheable ? cached_route(vhost, exchange, message.routing_key) : nullptr) {
     return cached;
   }

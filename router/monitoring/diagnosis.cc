@@ -11,6 +11,7 @@
 #include "common/catalog/partitions.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/protocol/listing.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 
@@ -144,6 +145,8 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
   const v1::Traffic& traffic = queue.traffic();
   if (!queue.available())
     return cause(v1::Diagnosis::CAUSE_UNAVAILABLE, "A node that stores the queue does not answer.");
+  if (is_internal_queue(queue.name()))
+    return cause(v1::Diagnosis::CAUSE_NONE, "The queue stores MQTT data, and needs no consumer.");
   if (queue.paused()) {
     return cause(
         v1::Diagnosis::CAUSE_PAUSED,

@@ -375,8 +375,9 @@ bool PublishPath::route_header(Incoming& incoming, Header& header) {
   bool changed = rewrite_header(incoming.session, header);
   if (const std::string& queue = parsed_header_.direct_queue(); !queue.empty()) {
     header.exchange.clear();
-    header.route = catalog_.route(vhost, "", {queue, parsed_header_.properties()}, incoming.walk,
-                                  scheduler_.budget());
+    header.route =
+        catalog_.route(vhost, "", {queue, parsed_header_.properties(), nullptr, /*direct=*/true},
+                       incoming.walk, scheduler_.budget());
     // A returned message keeps the name, so that its publisher can tell which one it is.
     if (header.route == nullptr || !header.route->targets.empty())
       parsed_header_.clear_direct_queue();
@@ -471,6 +472,8 @@ void PublishPath::report_routes(const Incoming& incoming) {
   traces_.examine(session.identity().vhost, *incoming.batch, 0, count, {},
                   [&](TraceTable::Entry& trace, std::uint32_t index, v1::TraceEvent& event) {
                     const Header& header = incoming.header_of(index);
+                    // An MQTT session uses the default exchange only for the internal queues.
+                    if (header.exchange.empty() && !session.identity().client_id.empty()) return;
                     const bool is_invalid =
                         header.too_large || header.bad_property || header.no_reply_queue ||
                         incoming.batch->body_size(index) > limits_.max_message_bytes;

@@ -191,8 +191,10 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
   if (operation == nullptr) return nullptr;
   const std::optional<std::string> changed = audited_object(request);
   const std::string name = named_object(request.GetReflection()->GetMessage(request, operation));
-  const bool is_logged = changed && !(operation->name().starts_with("queue_") &&
-                                      is_temporary_queue(catalog, session.identity().vhost, name));
+  // MQTT clients delete their queues whenever a session ends, which would displace other events.
+  const bool is_logged = changed && session.principal().client_id.empty() &&
+                         !(operation->name().starts_with("queue_") &&
+                           is_temporary_queue(catalog, session.identity().vhost, name));
   // A permission may name a virtual host other than the session's.
   const std::string& named = request.has_set_permission() ? request.set_permission().vhost()
                                                           : request.delete_permission().vhost();
@@ -246,6 +248,8 @@ void audit_read(AuditLog& log, Session& session, const v1::Request& request) {
     case v1::Request::kGet:
       return log.on_read(session, "get", request.get().queue());
     case v1::Request::kBrowse:
+      // The router browses the internal queues for an MQTT session, which can browse nothing else.
+      if (!session.principal().client_id.empty()) return;
       return log.on_read(session, "browse", request.browse().queue());
     case v1::Request::kRemoveMessage:
       return log.on_read(session, "remove_message", request.remove_message().queue());

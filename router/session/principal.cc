@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/catalog/user_tags.h"
+#include "common/protocol/mqtt_names.h"
 
 namespace segue::router {
 
@@ -83,6 +84,7 @@ std::vector<std::string> Rights::list(std::string_view vhost, std::string_view o
 
 Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_view object) const {
   if (is_anonymous()) return Pattern::Match::kYes;
+  if (is_internal_queue(object) && !has_role(kAdministratorTag)) return Pattern::Match::kNo;
   if (principal_.token == nullptr) return users_.match(name(), vhost, right, object);
   const bool found = object.size() <= Users::kMatchedNameBytes &&
                      has_scope(vhost, [&](const TokenGrant::Scope& scope) {

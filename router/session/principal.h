@@ -70,6 +70,7 @@ class Rights {
 
   const std::string& name() const { return principal_.name; }
   bool is_anonymous() const { return principal_.name.empty(); }
+  bool is_mqtt() const { return !principal_.client_id.empty(); }
   /// Returns the name and tags, or null for an anonymous client or a deleted user.
   const v1::UserDefinition* account() const;
   /// Returns true for the role that the tag `role` grants.
@@ -81,6 +82,7 @@ class Rights {
   /// exchange `object`. If that is empty, lists the rights on some possible object.
   std::vector<std::string> list(std::string_view vhost, std::string_view object) const;
   /// These are documented in Users. A token's tag "administrator" grants no right on an object.
+  /// Only administrators have rights on an internal queue.
   Pattern::Match match(std::string_view vhost, Right right, std::string_view object) const;
   bool may(std::string_view vhost, Right right, std::string_view object) const {
     return match(vhost, right, object) == Pattern::Match::kYes;
