@@ -130,6 +130,13 @@ Result<Pattern> Pattern::compile(std::string_view expression) {
   return Pattern(std::move(program));
 }
 
+Result<Pattern> Pattern::compile_small(std::string_view expression) {
+  auto program = std::make_shared<Program>();
+  SEGUE_RETURN_IF_ERROR(program->compile_backtracking(expression));
+  if (program->steps > kMaxSteps) return invalid_pattern("it compiles to too many steps");
+  return Pattern(std::move(program));
+}
+
 int Pattern::steps() const {
   return program_->steps;
 }

@@ -33,6 +33,9 @@ class Pattern {
 
   /// Returns PRECONDITION_FAILED if the expression is invalid or too large.
   static Result<Pattern> compile(std::string_view expression);
+  /// Like compile(), but always uses PCRE2. Its programs match more slowly, but are small enough
+  /// for each session to have its own.
+  static Result<Pattern> compile_small(std::string_view expression);
 
   /// Returns the number of compiled instructions or the expression's length, whichever is larger.
   /// It measures both the memory of the pattern and its matching cost per input byte.

@@ -10,6 +10,8 @@ namespace segue {
 
 namespace {
 
+constexpr std::string_view kClientIdVariable = "{client_id}";
+
 std::optional<Pattern> compiled(const std::string& expression) {
   if (expression.empty()) return std::nullopt;
   auto pattern = Pattern::compile(expression);
@@ -27,26 +29,38 @@ std::string literal_pattern(std::string_view text) {
   return pattern;
 }
 
-}  // namespace
-
-Result<Pattern> Users::compile_topic_pattern(std::string_view expression, std::string_view user,
-                                             std::string_view vhost) {
+/// Replaces the variables of a topic permission. Without a client id, {client_id} stays as it is.
+std::string expand_variables(std::string_view expression, std::string_view user,
+                             std::string_view vhost, std::string_view client_id) {
   constexpr std::string_view kUser = "{username}";
   constexpr std::string_view kVhost = "{vhost}";
-  if (expression.empty()) return Pattern::compile("^$");
-  if (expression.size() > Pattern::kMaxBytes) return Pattern::compile(expression);  // fails
   std::string expanded;
   while (!expression.empty()) {
     const bool is_user = expression.starts_with(kUser);
     if (is_user || expression.starts_with(kVhost)) {
       expanded += literal_pattern(is_user ? user : vhost);
       expression.remove_prefix((is_user ? kUser : kVhost).size());
+    } else if (!client_id.empty() && expression.starts_with(kClientIdVariable)) {
+      // An id with a separator or a wildcard would reach the topics of other clients, so it
+      // matches nothing.
+      const bool is_one_word = client_id.find_first_of("./*#+") == std::string_view::npos;
+      expanded += is_one_word ? "(?:" + literal_pattern(client_id) + ")" : "(?!)";
+      expression.remove_prefix(kClientIdVariable.size());
     } else {
       expanded += expression.front();
       expression.remove_prefix(1);
     }
   }
-  return Pattern::compile(expanded);
+  return expanded;
+}
+
+}  // namespace
+
+Result<Pattern> Users::compile_topic_pattern(std::string_view expression, std::string_view user,
+                                             std::string_view vhost) {
+  if (expression.empty()) return Pattern::compile("^$");
+  if (expression.size() > Pattern::kMaxBytes) return Pattern::compile(expression);  // fails
+  return Pattern::compile(expand_variables(expression, user, vhost, ""));
 }
 
 void Users::set(const v1::UserDefinition& user) {
@@ -54,10 +68,13 @@ void Users::set(const v1::UserDefinition& user) {
   stored.definition = user;
   stored.topics.clear();
   for (const v1::TopicPermission& topic : user.topic_permissions()) {
-    stored.topics.emplace(
-        std::pair(topic.vhost(), topic.exchange()),
-        TopicPatterns{compile_topic_pattern(topic.write(), user.name(), topic.vhost()),
-                      compile_topic_pattern(topic.read(), user.name(), topic.vhost())});
+    const auto pattern = [&](const std::string& expression) {
+      return TopicPattern{
+          compile_topic_pattern(expression, user.name(), topic.vhost()),
+          expression.find(kClientIdVariable) == std::string::npos ? "" : expression};
+    };
+    stored.topics.emplace(std::pair(topic.vhost(), topic.exchange()),
+                          TopicPatterns{pattern(topic.write()), pattern(topic.read())});
   }
 }
 
@@ -149,17 +166,30 @@ Pattern::Match Users::match(std::string_view user, std::string_view vhost, Right
 }
 
 bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right right,
-                          std::string_view exchange, std::string_view key) const {
+                          std::string_view exchange, std::string_view key,
+                          std::string_view client_id, ClientPatterns& cache) const {
   const auto found = users_.find(user);
   if (found == users_.end()) return false;
   const auto& topics = found->second.topics;
   if (topics.empty() || found->second.definition.administrator()) return true;
   const auto topic = topics.find({std::string(vhost), std::string(exchange)});
   if (topic == topics.end()) return true;
-  const Result<Pattern>& pattern =
-      right == Right::kWrite ? topic->second.write : topic->second.read;
+  const TopicPattern& granted = right == Right::kWrite ? topic->second.write : topic->second.read;
   // Matching only the start of a longer key could let a forbidden ending pass.
-  if (!pattern || key.size() > kMatchedNameBytes) return false;
+  if (!granted.compiled || key.size() > kMatchedNameBytes) return false;
+  const Pattern* pattern = &*granted.compiled;
+  if (!client_id.empty() && !granted.per_client.empty()) {
+    ClientPattern& own = cache[right == Right::kWrite ? 0 : 1];
+    std::string expanded = expand_variables(granted.per_client, user, vhost, client_id);
+    work_ += static_cast<std::int64_t>(expanded.size());
+    if (expanded.size() > Pattern::kMaxBytes) return false;
+    if (expanded != own.expanded) {
+      const Result<Pattern> small = Pattern::compile_small(expanded);
+      own = {std::move(expanded), small ? std::optional(*small) : std::nullopt};
+    }
+    if (!own.pattern) return false;
+    pattern = &*own.pattern;
+  }
   Pattern::Work work;
   const Pattern::Match result = pattern->match(key, work);
   work_ += work.total;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -20,6 +21,13 @@ class Users {
   enum class Right : std::uint8_t { kConfigure, kWrite, kRead };
   /// A client can send longer names, but no queue or exchange has this many bytes.
   static constexpr std::size_t kMatchedNameBytes = 256;
+
+  /// The topic patterns with {client_id} that one session has used last, for writing and reading.
+  struct ClientPattern {
+    std::string expanded;
+    std::optional<Pattern> pattern;
+  };
+  using ClientPatterns = std::array<ClientPattern, 2>;
 
   /// Compiles a pattern of a topic permission, after replacing {username} and {vhost}.
   static Result<Pattern> compile_topic_pattern(std::string_view expression, std::string_view user,
@@ -58,8 +66,11 @@ class Users {
                        std::string_view name) const;
   /// Returns false if a topic permission for the exchange forbids publishing (kWrite) or binding
   /// (kRead) with `key`. The caller must check that the exchange is a topic exchange.
+  ///
+  /// Unless `client_id` is empty, it replaces {client_id}, and `cache` keeps the compiled pattern.
   bool may_use_topic(std::string_view user, std::string_view vhost, Right right,
-                     std::string_view exchange, std::string_view key) const;
+                     std::string_view exchange, std::string_view key, std::string_view client_id,
+                     ClientPatterns& cache) const;
   /// Returns the Pattern::Work::total of all permission checks so far. A caller that checks many
   /// names watches its growth, and continues in a later loop iteration if it is large.
   std::int64_t work() const { return work_; }
@@ -73,9 +84,13 @@ class Users {
     std::optional<Pattern> write;
     std::optional<Pattern> read;
   };
+  struct TopicPattern {
+    Result<Pattern> compiled;
+    std::string per_client;  // the expression if it contains {client_id}, or else empty
+  };
   struct TopicPatterns {
-    Result<Pattern> write;
-    Result<Pattern> read;
+    TopicPattern write;
+    TopicPattern read;
   };
   struct User {
     v1::UserDefinition definition;

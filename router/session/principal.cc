@@ -95,8 +95,10 @@ Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_vi
 
 bool Rights::may_use_topic(std::string_view vhost, Right right, std::string_view exchange,
                            std::string_view key) const {
-  if (principal_.token == nullptr)
-    return is_anonymous() || users_.may_use_topic(name(), vhost, right, exchange, key);
+  if (principal_.token == nullptr) {
+    return is_anonymous() || users_.may_use_topic(name(), vhost, right, exchange, key,
+                                                  principal_.client_id, principal_.client_patterns);
+  }
   return key.size() <= Users::kMatchedNameBytes &&
          has_scope(vhost, [&](const TokenGrant::Scope& scope) {
            return scope.right == right && scope.routing_key &&

@@ -58,6 +58,7 @@ struct Principal {
   /// The client id of an MQTT session, which is never empty. The client chooses it. The router
   /// composes all requests of such a session, so the session may use the internal queues.
   std::string client_id;
+  mutable Users::ClientPatterns client_patterns = {};  // a cache for Rights::may_use_topic()
 };
 
 /// Answers what a principal may do, from its token or else from the catalog. An anonymous client is

@@ -1,5 +1,7 @@
 #include "router/catalog/access.h"
+#include "common/protocol/mqtt_names.h"
 
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 namespace segue::router {
@@ -46,6 +48,25 @@ class AccessTest : public testing::Test {
     header.set_exchange(exchange);
     header.set_routing_key(key);
     return publish_refusal(state_, "bob", "/", header) == nullptr;
+  }
+
+  void grant_topics(const std::string& expression) {
+    v1::CatalogChange change;
+    change.mutable_user_set()->set_name("bob");
+    v1::TopicPermission& topic = *change.mutable_user_set()->add_topic_permissions();
+    topic.set_vhost("/");
+    topic.set_exchange("amq.topic");
+    topic.set_write(expression);
+    topic.set_read(expression);
+    apply(change);
+  }
+  static Principal device(const std::string& client_id, const std::string& user = "bob") {
+    Principal principal(user);
+    principal.client_id = client_id;
+    return principal;
+  }
+  bool may_subscribe(const Principal& principal, const std::string& key) const {
+    return Rights(users_, principal).may_use_topic("/", Users::Right::kRead, "amq.topic", key);
   }
 
   CatalogState state_;
@@ -199,6 +220,69 @@ TEST_F(AccessTest, KeepsDeathHeadersOnlyIfThePublisherCouldReachTheirQueues) {
   EXPECT_TRUE(kept("bob", "other", "read"));
   grant("", "^amq\\.default$", "");
   EXPECT_TRUE(kept("bob", "x-death", "read"));
+}
+
+TEST_F(AccessTest, AClientIdIsOneLiteralWordInATopicPermission) {
+  grant_topics("^devices\\.{client_id}\\.|^{username}$");
+  EXPECT_TRUE(may_subscribe(device("d1"), "devices.d1.#"));
+  EXPECT_FALSE(may_subscribe(device("d2"), "devices.d1.#"));
+  for (const std::string id : {"d[12]", "x|", "x)|(", "\\w\\w", "{username}", "d1?", "\\Q", "é"}) {
+    EXPECT_TRUE(may_subscribe(device(id), "devices." + id + ".x")) << id;
+    EXPECT_FALSE(may_subscribe(device(id), "devices.d1.x")) << id;
+    EXPECT_FALSE(may_subscribe(device(id), "devices.bob.x")) << id;
+  }
+  for (const std::string id : {"#", "*", "+", "d1.x", "d1/x"}) {
+    EXPECT_FALSE(may_subscribe(device(id), "devices." + id + ".x")) << id;
+    EXPECT_FALSE(may_subscribe(device(id), routing_key_of_topic("devices/" + id + "/x"))) << id;
+    EXPECT_FALSE(may_subscribe(device(id), "devices..x")) << id;
+    EXPECT_TRUE(may_subscribe(device(id), "bob")) << id;
+  }
+  EXPECT_FALSE(may_subscribe("bob", "devices.d1.x"));
+  EXPECT_FALSE(may_subscribe("bob", "devices..x"));
+}
+
+TEST_F(AccessTest, ASessionFollowsChangesOfAPatternWithItsClientId) {
+  const Principal session = device("d1");
+  grant_topics("^old\\.{client_id}$");
+  EXPECT_TRUE(may_subscribe(session, "old.d1"));
+  grant_topics("^new\\.{client_id}$");
+  EXPECT_FALSE(may_subscribe(session, "old.d1"));
+  EXPECT_TRUE(may_subscribe(session, "new.d1"));
+}
+
+TEST_F(AccessTest, OnlyMqttSessionsAndAdministratorsUseInternalQueues) {
+  grant(".*", ".*", ".*");
+  grant_topics("^$");
+  // An administrator, an anonymous session, a user with all rights, and that user's MQTT session.
+  const Principal principals[] = {"ann", "", "bob", device("d1")};
+  const std::pair<const char*, const char*> rows[] = {
+      {"...M", "queue_declare {name: 'amq.mqtt.retained'}"},
+      {"...M", "queue_declare {name: 'amq.mqtt.retained' paused: true}"},
+      {"ANUM", "queue_declare {name: 'amq.mqtt.retained' passive: true}"},
+      {"AN.M", "browse {queue: 'amq.mqtt.sessions'}"},
+      {"AN..", "consume {queue: 'amq.mqtt.retained'}"},
+      {"AN..", "get {queue: 'amq.mqtt.retained'}"},
+      {"AN..", "queue_purge {name: 'amq.mqtt.retained'}"},
+      {"AN..", "queue_delete {name: 'amq.mqtt.retained'}"},
+      {"AN..", "remove_message {queue: 'amq.mqtt.retained'}"},
+      {"AN..", "bind {exchange: 'amq.fanout' queue: 'amq.mqtt.retained'}"},
+      {"AN.M", "bind {exchange: 'amq.topic' queue: 'q' routing_key: '$share/'}"}};
+  for (const auto& [expected, text] : rows) {
+    v1::Request request;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request));
+    std::string roles;
+    for (const Principal& principal : principals)
+      roles += check_request(state_, principal, "/", request) ? "ANUM"[roles.size()] : '.';
+    EXPECT_EQ(roles, expected) << text;
+  }
+  v1::MessageHeader header;
+  header.set_exchange("amq.topic");
+  header.set_routing_key("forbidden");
+  header.set_direct_queue(kMqttRetainedQueue);
+  EXPECT_EQ(publish_refusal(state_, device("d1"), "/", header), nullptr);
+  EXPECT_NE(publish_refusal(state_, "bob", "/", header), nullptr);
+  header.set_direct_queue("q");
+  EXPECT_NE(publish_refusal(state_, device("d1"), "/", header), nullptr);
 }
 
 }  // namespace
