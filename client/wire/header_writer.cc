@@ -100,6 +100,13 @@ class HeaderWriter {
     if (!from.amqp_encoding.empty()) {
       wire::append_bytes(out_, To::kAmqpEncodingFieldNumber, from.amqp_encoding);
     }
+    if (!from.mqtt_encoding) return;
+    // The router would close the session because of a malformed header.
+    if (status_ && !v1::MqttProperties().ParseFromString(*from.mqtt_encoding)) {
+      status_ = Error{ErrorCode::kInvalidArgument, "mqtt_encoding",
+                      "mqtt_encoding is malformed; copy it unchanged from a delivery"};
+    }
+    wire::append_bytes(out_, To::kMqttFieldNumber, *from.mqtt_encoding);
   }
 
   void table(int field, const Table& entries) {

@@ -40,6 +40,8 @@ struct Properties {
   std::string group_id;
   /// Opaque bytes that let AMQP consumers see the exact types of an AMQP publisher's properties.
   std::string amqp_encoding;
+  /// Opaque bytes with the topic, QoS and other details of a message from an MQTT publisher.
+  std::optional<std::string> mqtt_encoding;
 
   bool operator==(const Properties&) const = default;
 };
