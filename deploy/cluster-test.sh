@@ -62,7 +62,7 @@ boot() {
     quietly podman run --detach --name "$network-$host" --hostname "$host" --network "$network" "${names[@]}" \
       --ip "$subnet.1$number" --mac-address "02:00:00:00:00:1$number" \
       --systemd always --cap-add SYS_ADMIN,AUDIT_WRITE --cgroupns private \
-      --security-opt apparmor=unconfined --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 \
+      --security-opt apparmor=unconfined --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 \
       localhost/segue-test-machine /lib/systemd/systemd
   done
   for host in "$@"; do eventually on "$host" 'systemctl is-active ssh multi-user.target'; done

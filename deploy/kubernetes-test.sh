@@ -47,7 +47,7 @@ mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/
 mounts+=(-v "$chart_source:$chart:ro")
 for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
 quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
-  --pids-limit -1 --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
+  --pids-limit -1 --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
   localhost/segue-test-kubernetes /deploy/kubernetes-test-machine.sh
 eventually kubectl wait --for condition=Ready node/machine
 for name in "$image" localhost/segue-test-pause; do

@@ -43,7 +43,7 @@ derive_image localhost/segue-test-systemd \
   "RUN apt-get satisfy -y --no-install-recommends --download-only '$(dpkg-deb --field "$old" Depends)'"
 # systemd needs CAP_SYS_ADMIN to set up the services' sandboxes.
 quietly podman run --detach --name "$machine" --systemd always --cap-add SYS_ADMIN --cgroupns private --network none \
-  --security-opt apparmor=unconfined --ulimit nofile=16384:16384 --ulimit nproc=4096:4096 -v "$work:$work:ro" \
+  --security-opt apparmor=unconfined --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 -v "$work:$work:ro" \
   localhost/segue-test-systemd /lib/systemd/systemd
 eventually run systemctl is-active multi-user.target
 install_package() { run apt-get install -y --no-install-recommends "$1"; }

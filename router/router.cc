@@ -49,10 +49,7 @@ namespace {
 constexpr Duration kLeaderWait = std::chrono::seconds(3);
 
 SessionCore::Options core_options(const ClusterConfig& config, const MemoryShares& shares) {
-  SessionCore::Options options{config.limits, config.timeouts.request};
-  options.limits.max_sessions = static_cast<std::uint32_t>(
-      std::min<std::uint64_t>(config.limits.max_sessions, shares.sessions()));
-  return options;
+  return {config.limits, config.timeouts.request, shares.sessions()};
 }
 
 Authenticator::Options login_options(const ClusterConfig& config, const MemoryShares& shares) {
@@ -456,6 +453,7 @@ void Router::on_tick() {
   components_->departed.on_tick();
   components_->memory.on_tick();
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
+  components_->core.set_room_for_mqtt(components_->memory.has_room_for_mqtt());
   components_->usage.on_tick();
   components_->lists.on_tick();
   components_->publish.stats().on_tick();

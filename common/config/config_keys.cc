@@ -248,7 +248,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"limits.router_delivery_bytes", kSize, false, "512MiB", kMiB, 16 * kTiB, "",
      "Maximum bytes in flight to all clients of one router, divided equally among the nodes.",
      SEGUE_FIELD(limits.router_delivery_bytes)},
-    {"limits.max_sessions", kCount, false, "10000", 1, 1'000'000, "",
+    {"limits.max_sessions", kCount, false, "18000", 1, 1'000'000, "",
      "Maximum number of client sessions per router.", SEGUE_FIELD(limits.max_sessions)},
     {"limits.max_sessions_per_user", kCount, false, "0", 0, 1'000'000, "",
      "Maximum number of sessions of one user per router. 0 means nine tenths of max_sessions.",

@@ -36,9 +36,14 @@ struct MemoryShares {
   std::uint64_t frame_fields() const { return limit / 512; }
   /// The number of subscriptions to partitions. Each takes less than 1 KiB.
   std::uint64_t partition_subscriptions() const { return limit / (3 << 10); }
-  /// The number of sessions. A connection takes 40 KiB at first, and about 85 KiB once it has been
-  /// busy.
+  /// The number of sessions that always fit. A connection takes 40 KiB at first, and about 85 KiB
+  /// once it has been busy.
   std::uint64_t sessions() const { return limit / (128 << 10); }
+  /// MQTT sessions are mostly idle and much smaller, so they may exceed sessions(). These two limit
+  /// the memory outside the sessions' budget. Above the first, no further such session is admitted.
+  /// Above the second, some are closed. The catalog stops growing between the two.
+  std::uint64_t mqtt_admission_bytes() const { return limit / 16 * 11; }
+  std::uint64_t mqtt_shedding_bytes() const { return limit / 16 * 13; }
 };
 
 }  // namespace segue::router

@@ -135,31 +135,39 @@ void SessionCore::verify(SessionId id, const Credentials& credentials,
   paths_.tokens.verify(id, credentials.password, verified);
 }
 
-Status SessionCore::check_session_limits(const Principal& principal) const {
+Status SessionCore::check_session_limits(const Principal& principal, bool is_mqtt) const {
   const std::string& user = principal.name;
-  const std::size_t sessions = sessions_.open_count_of(principal.key());
+  const SessionTable::Count own = sessions_.count_of(principal.key());
+  const SessionTable::Count total = sessions_.count();
   const LimitsConfig& limits = options_.limits;
-  if (sessions_.open_count() >= limits.max_sessions) {
+  // MQTT sessions do not use up the memory's limit for other protocols, because MemoryGovernor
+  // closes them to make room.
+  const std::uint64_t in_memory = options_.sessions_in_memory;
+  if (total.all >= limits.max_sessions ||
+      (is_mqtt ? total.all >= in_memory && !has_room_for_mqtt_ : total.without_mqtt >= in_memory)) {
     return Status(Code::kResourceError,
                   fmt::format("this router has reached its limit of {}; use another router, or "
                               "raise limits.max_sessions and the router's memory_limit",
-                              counted(limits.max_sessions, "session")));
+                              counted(total.all, "session")));
   }
   const v1::UserDefinition* const account = Rights(catalog_.state().users(), principal).account();
   if (account != nullptr && account->has_max_connections() &&
-      sessions >= account->max_connections()) {
+      own.all >= account->max_connections()) {
     return Status(
         Code::kNotAllowed,
         fmt::format("connection refused for user {}: user connection limit ({}) is reached",
                     in_quotes(user), account->max_connections()));
   }
-  const std::uint32_t per_user = limits.max_sessions_per_user != 0
-                                     ? limits.max_sessions_per_user
-                                     : limits.max_sessions - limits.max_sessions / 10;
-  if (user.empty() || sessions < per_user) return {};
+  const auto has_share = [&](std::uint64_t count, std::uint64_t limit) {
+    return count <
+           (limits.max_sessions_per_user != 0 ? limits.max_sessions_per_user : limit - limit / 10);
+  };
+  if (user.empty() || (has_share(own.all, limits.max_sessions) &&
+                       (is_mqtt || has_share(own.without_mqtt, in_memory))))
+    return {};
   return Status(Code::kResourceError, fmt::format("user {} already has {} at this router; close "
                                                   "some, or raise limits.max_sessions_per_user",
-                                                  in_quotes(user), counted(per_user, "session")));
+                                                  in_quotes(user), counted(own.all, "session")));
 }
 
 void SessionCore::open(Session& session, const Principal& user) {
@@ -193,7 +201,7 @@ Status SessionCore::check_admission(const Session& session) const {
   }
   const std::string& name = session.identity().vhost;
   SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.principal(), name));
-  SEGUE_RETURN_IF_ERROR(check_session_limits(session.principal()));
+  SEGUE_RETURN_IF_ERROR(check_session_limits(session.principal(), session.is_mqtt()));
   SEGUE_RETURN_IF_ERROR(check_vhost(name));
   const v1::VhostDefinition& vhost = *catalog_.state().find_vhost(name);
   if (!vhost.has_max_sessions() || sessions_.size(name) < vhost.max_sessions()) return {};
@@ -435,7 +443,7 @@ void SessionCore::on_vhost_closed() {
 }
 
 void SessionCore::on_user_deleted(const std::string& name) {
-  if (sessions_.open_count_of(name) == 0) return;
+  if (sessions_.count_of(name).all == 0) return;
   sessions_.for_each([&](Session& session) {
     if (session.principal().key() == name) session.set_user_deleted();
   });

@@ -30,6 +30,8 @@ class SessionCore {
     /// How long a connecting client waits for this router to catch up to the newest catalog version
     /// that the client has seen.
     Duration catalog_wait = std::chrono::seconds(10);
+    /// See MemoryShares::sessions().
+    std::uint64_t sessions_in_memory = UINT64_MAX;
   };
   struct Paths {
     PublishPath& publish;
@@ -46,6 +48,8 @@ class SessionCore {
               Logger& log);
 
   void set_options(const Options& options) { options_ = options; }
+  /// See MemoryGovernor::has_room_for_mqtt().
+  void set_room_for_mqtt(bool has_room) { has_room_for_mqtt_ = has_room; }
 
   // ---- opening
 
@@ -150,7 +154,7 @@ class SessionCore {
   Status check_replacement(const Session& session, const Principal& holder) const;
   void expire_tokens();
   Status check_admission(const Session& session) const;
-  Status check_session_limits(const Principal& user) const;
+  Status check_session_limits(const Principal& principal, bool is_mqtt = false) const;
   Status check_vhost(const std::string& name) const;
   void register_producer(Session& session);
   void recheck_access();
@@ -168,6 +172,7 @@ class SessionCore {
   Logger& log_;
   bool draining_ = false;
   bool users_changed_ = false;
+  bool has_room_for_mqtt_ = true;
   Session::EndedList ended_;
   /// The sessions that on_tick() visits: those that are not logged yet, or have lost their access.
   std::set<SessionId> sessions_to_check_;

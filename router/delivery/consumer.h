@@ -95,7 +95,7 @@ struct Consumer {
     if (first().terms.no_ack()) return 0;
     return tags ? tags->unsettled() : first().delivered - first().settled.count();
   }
-  /// Updates `progressed_at`. Call on every tick.
+  /// Updates `progressed_at`. Call at least once per second.
   void note_progress(TimePoint now) {
     const std::uint64_t held = unsettled();
     const std::uint64_t before = std::exchange(progress, last_tag() - held);

@@ -476,6 +476,10 @@ void DeliveryPath::on_catalog_replaced() {
 
 void DeliveryPath::on_tick() {
   gets_.on_tick();
+  if (time_.now < next_scan_) return;
+  // Visiting thousands of subscriptions on every tick would keep an idle router busy.
+  const std::size_t thousands = std::min<std::size_t>(consumers_.subscriptions().size() / 1000, 10);
+  next_scan_ = time_.now + thousands * std::chrono::milliseconds(100);
   std::vector<ConsumerId> expired;
   std::vector<ConsumerId> cancelling;
   for (const auto& [id, subscription] : consumers_.subscriptions()) {

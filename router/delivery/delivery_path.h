@@ -177,6 +177,7 @@ class DeliveryPath {
   SettlePath settles_;
   bool users_changed_ = false;  // since `unchecked_` was last filled
   std::deque<Reader> unchecked_;
+  TimePoint next_scan_{};  // of all subscriptions, by on_tick()
   std::map<QueueId, Resize> resizes_;
 };
 

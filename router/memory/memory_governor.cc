@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <functional>
 
 namespace segue::router {
 
@@ -40,7 +41,10 @@ void send_window(Session& session, std::uint64_t memory_bytes, std::uint64_t max
 
 void MemoryGovernor::on_tick() {
   ++ticks_;
-  if (ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.size())
+  const bool is_tight =
+      measured_ > shares_.mqtt_admission_bytes() && sessions_.open_count() > shares_.sessions();
+  if (is_tight ||
+      ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.size())
     review();
 }
 
@@ -65,8 +69,10 @@ void MemoryGovernor::review() {
     held_ += bytes;
   });
   if (const auto measured = std::exchange(measured_, std::nullopt)) {
-    budget_ = std::clamp(left_after(shares_.process_bytes(), left_after(*measured, held_)),
+    other_bytes_ = left_after(*measured, held_);
+    budget_ = std::clamp(left_after(shares_.process_bytes(), other_bytes_),
                          shares_.min_session_bytes(), shares_.max_session_bytes());
+    if (other_bytes_ > shares_.mqtt_shedding_bytes()) shed_mqtt();
   }
   if (held_ > budget_) shed(held_ - budget_);
   // Windows close well before sessions are shed, and leave a share for the next publisher.
@@ -89,20 +95,40 @@ void MemoryGovernor::shed(std::uint64_t excess) {
   std::sort(holders_.begin(), holders_.end(),
             [&](const auto& a, const auto& b) { return rank(a) > rank(b); });
   for (const auto& [bytes, session] : holders_) {
-    log_.warn("session_shed", {{"client", session->identity().client_name},
-                               {"user", session->user()},
-                               {"bytes", bytes},
-                               {"memory_limit", shares_.limit}});
-    ++shed_sessions_;
-    session->set_interrupted();
-    session->close(
-        Code::kResourceError,
-        fmt::format("the router is short of memory and this session holds the most ({} bytes); "
-                    "keep fewer messages in flight or raise the router's memory_limit",
-                    bytes));
+    close(*session, bytes,
+          fmt::format("the router is short of memory and this session holds the most ({} bytes); "
+                      "keep fewer messages in flight or raise the router's memory_limit",
+                      bytes));
     if (bytes >= excess) return;
     excess -= bytes;
   }
+}
+
+void MemoryGovernor::shed_mqtt() {
+  constexpr std::uint64_t kSessionBytes = 32 << 10;  // about that of a busy session with TLS
+  std::vector<Session*> newest;
+  sessions_.for_each([&](Session& session) {
+    if (session.is_mqtt() && session.open() && !session.ended() && !session.identity().management)
+      newest.push_back(&session);
+  });
+  std::ranges::sort(newest, std::greater(), &Session::id);
+  const std::uint64_t guaranteed = left_after(shares_.sessions(), sessions_.count().without_mqtt);
+  newest.resize(std::min(left_after(newest.size(), guaranteed),
+                         (other_bytes_ - shares_.mqtt_admission_bytes()) / kSessionBytes));
+  for (Session* const session : newest) {
+    close(*session, kSessionBytes,
+          "the router is short of memory for its sessions; use another, or raise its memory_limit");
+  }
+}
+
+void MemoryGovernor::close(Session& session, std::uint64_t bytes, std::string reason) {
+  log_.warn("session_shed", {{"client", session.identity().client_name},
+                             {"user", session.user()},
+                             {"bytes", bytes},
+                             {"memory_limit", shares_.limit}});
+  ++shed_sessions_;
+  session.set_interrupted();
+  session.close(Code::kResourceError, std::move(reason));
 }
 
 }  // namespace segue::router

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -40,6 +41,8 @@ class MemoryGovernor {
   void on_tick();
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
+  /// Returns true if MQTT sessions may be opened beyond MemoryShares::sessions().
+  bool has_room_for_mqtt() const { return other_bytes_ <= shares_.mqtt_admission_bytes(); }
   std::uint64_t limit() const { return shares_.limit; }
   /// Returns the memory that all sessions held at the last review.
   std::uint64_t held_bytes() const { return held_; }
@@ -52,6 +55,10 @@ class MemoryGovernor {
   void review();
   /// Closes the largest sessions until they have released `excess` bytes.
   void shed(std::uint64_t excess);
+  /// Closes the newest of the MQTT sessions beyond MemoryShares::sessions(), to free the memory
+  /// that no session reports, such as the buffers of TLS.
+  void shed_mqtt();
+  void close(Session& session, std::uint64_t bytes, std::string reason);
 
   const MemoryShares shares_;
   SessionTable& sessions_;
@@ -63,6 +70,7 @@ class MemoryGovernor {
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::uint64_t held_ = 0;
   std::optional<std::uint64_t> measured_;
+  std::uint64_t other_bytes_ = 0;  // the last measurement, without `held_`
   std::uint64_t input_bytes_ = 0;  // since the last review
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;

@@ -75,6 +75,7 @@ class Session {
   const Identity& identity() const { return identity_; }
   const Dialect& dialect() const { return identity_.dialect; }
   SessionId id() const { return identity_.id; }
+  bool is_mqtt() const { return !identity_.client_id.empty(); }
   /// Returns the fields that identify the client.
   v1::SessionDescription describe() const;
   void set_vhost(std::string vhost) { identity_.vhost = std::move(vhost); }

@@ -27,9 +27,11 @@ Session& SessionTable::add(std::unique_ptr<Session> session) {
 void SessionTable::open(Session& session) {
   session.set_open();
   if (session.identity().management) return;
-  ++open_count_;
   ++count_of_vhost_[session.identity().vhost];
-  ++count_of_user_[session.principal().key()];
+  for (Count* const count : {&count_, &count_of_user_[session.principal().key()]}) {
+    ++count->all;
+    if (!session.is_mqtt()) ++count->without_mqtt;
+  }
 }
 
 void SessionTable::register_producer(Session& session, const std::string& producer_id,
@@ -49,9 +51,13 @@ void SessionTable::remove(SessionId id) {
     by_producer_.erase(producer);
   }
   if (const Session& session = *found->second; session.open() && !identity.management) {
-    --open_count_;
     if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
-    if (--count_of_user_[session.principal().key()] == 0) {
+    Count& of_user = count_of_user_[session.principal().key()];
+    for (Count* const count : {&count_, &of_user}) {
+      --count->all;
+      if (!session.is_mqtt()) --count->without_mqtt;
+    }
+    if (of_user.all == 0) {
       count_of_user_.erase(session.principal().key());
       channel_tokens_.erase(session.principal().key());
     }
@@ -59,9 +65,9 @@ void SessionTable::remove(SessionId id) {
   by_id_.erase(found);
 }
 
-std::size_t SessionTable::open_count_of(std::string_view user) const {
+SessionTable::Count SessionTable::count_of(std::string_view user) const {
   const auto found = count_of_user_.find(user);
-  return found == count_of_user_.end() ? 0 : found->second;
+  return found == count_of_user_.end() ? Count() : found->second;
 }
 
 std::shared_ptr<const void> SessionTable::add_channel(const std::string& user) {

@@ -15,6 +15,12 @@ namespace segue::router {
 /// Owns all sessions of this router. Each producer id has at most one session. Not thread-safe.
 class SessionTable {
  public:
+  /// A number of open sessions.
+  struct Count {
+    std::size_t all = 0;
+    std::size_t without_mqtt = 0;
+  };
+
   /// Session ids count up from `id_base`, which must be chosen at random on each router start.
   explicit SessionTable(std::uint64_t id_base) : next_id_(id_base | 1) {}
 
@@ -33,8 +39,9 @@ class SessionTable {
 
   bool contains(SessionId id) const { return by_id_.contains(id); }
   std::size_t size() const { return by_id_.size(); }
-  std::size_t open_count() const { return open_count_; }
-  std::size_t open_count_of(std::string_view user) const;
+  std::size_t open_count() const { return count_.all; }
+  Count count() const { return count_; }
+  Count count_of(std::string_view user) const;
   /// Returns a token that counts as one of the user's channels for as long as it exists. Requires
   /// that the user has an open session.
   std::shared_ptr<const void> add_channel(const std::string& user);
@@ -54,10 +61,10 @@ class SessionTable {
   std::unordered_map<SessionId, std::unique_ptr<Session>> by_id_;
   std::unordered_map<std::string, Session*> by_producer_;
   std::map<std::string, std::size_t, std::less<>> count_of_vhost_;
-  std::map<std::string, std::size_t, std::less<>> count_of_user_;
+  std::map<std::string, Count, std::less<>> count_of_user_;
   /// Each open channel holds a copy of its user's token.
   std::map<std::string, std::shared_ptr<const void>, std::less<>> channel_tokens_;
-  std::size_t open_count_ = 0;
+  Count count_;
 };
 
 }  // namespace segue::router
