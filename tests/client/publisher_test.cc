@@ -33,6 +33,11 @@ TEST_F(Publishing, SendsMessagesInOrderWithTheirHeaders) {
   header.properties.delay = std::chrono::milliseconds(2500);
   header.properties.deliver_at = Timestamp(std::chrono::milliseconds(1'700'000'000'000));
   header.properties.group_id = "g";
+  v1::MqttProperties mqtt;
+  mqtt.set_topic("v/1.2");
+  header.properties.mqtt_encoding = "\xff";
+  EXPECT_FALSE(publisher.publish(header, "malformed"));
+  header.properties.mqtt_encoding = mqtt.SerializeAsString();
   header.properties.headers = {{"n", 7}, {"nested", Table{{"list", Array{1, "two", 3.5}}}}};
   EXPECT_EQ(*publisher.publish(header, "first"), 1u);
   EXPECT_EQ(*publisher.publish(PreparedHeader::to_queue("q"), "second"), 2u);
@@ -48,6 +53,7 @@ TEST_F(Publishing, SendsMessagesInOrderWithTheirHeaders) {
   EXPECT_EQ(published[0].header.properties().delay_ms(), 2500);
   EXPECT_EQ(published[0].header.properties().deliver_at_ms(), 1'700'000'000'000);
   EXPECT_EQ(published[0].header.properties().group_id(), "g");
+  EXPECT_EQ(published[0].header.properties().mqtt().topic(), "v/1.2");
   const auto& fields = published[0].header.properties().headers();
   EXPECT_EQ(fields.at("n").int_value(), 7);
   EXPECT_EQ(fields.at("nested").table_value().fields().at("list").array_value().values_size(), 3);
