@@ -29,8 +29,8 @@ TARGET_SECONDS = 0.1
 TRAFFIC_SECONDS = 10
 MAX_SECONDS = 0.5
 REPLICAS = 3
-# Stands for the rounds of tenant_generator.py among the topologies.
-GENERATED = "generated"
+# These stand for the rounds of tenant_generator.py among the topologies.
+GENERATED, GENERATED_MQTT = "generated", "generated_mqtt"
 
 
 class Tenant:
@@ -217,9 +217,9 @@ def report(name, seed, run):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    names = [*TOPOLOGIES, GENERATED]
+    names = [*TOPOLOGIES, GENERATED, GENERATED_MQTT]
     parser.add_argument("topologies", nargs="*", metavar="TOPOLOGY", help="any of: " + ", ".join(names))
-    parser.add_argument("--rounds", type=int, help=f"rounds per topology (default 3, and 40 for {GENERATED})")
+    parser.add_argument("--rounds", type=int, help="rounds per topology (default 3, and 40 for the generated ones)")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 30), help="the seed of the first round")
     options = parser.parse_args()
     if unknown := set(options.topologies) - set(names):
@@ -228,7 +228,12 @@ def main():
           "tenant |\n| --- | --- | --- | --- | --- |", flush=True)
     passed = True
     for name in options.topologies or names:
-        seeds = range(options.seed, options.seed + (options.rounds or (40 if name == GENERATED else 3)))
+        seeds = range(options.seed, options.seed + (options.rounds or (3 if name in TOPOLOGIES else 40)))
+        if name == GENERATED_MQTT:
+            for seed in seeds:
+                passed &= report(name, seed, lambda directory, log: tenant_generator.run_mqtt_round(
+                    seed, directory, seconds=2, replicas=REPLICAS if seed % 4 == 0 else None, log=log))
+            continue
         if name != GENERATED:
             for seed in seeds:
                 passed &= report(name, seed, lambda directory, _: run_topology(name, seed, directory))

@@ -13,6 +13,7 @@ import time
 from dataclasses import dataclass
 
 from cluster import Cluster, eventually, fetch, running_cluster
+from mqtt_tenant import MqttTenant
 from native_session import Ended, Session, protocol
 from request_templates import FILLER, OPERATIONS, PUBLISH, Reference, Sized, Template, is_entry, slots, vocabulary
 from tenant_checks import Measurements, add_administrator, add_tenant, resident_mib, second_tenant
@@ -378,25 +379,24 @@ def exploration():
         yield explorer
 
 
-def run_round(explorer, seed, directory, seconds=1, replicas=None, log=print):
-    """Follows a random plan in a new cluster, beside a second tenant. Then restarts the cluster.
+@contextlib.contextmanager
+def measured_round(seed, generator, directory, replicas, log, connections=10):
+    """Yields a new cluster with a second tenant, the limits for the tenant "eve", and a function that reports a step.
 
-    Returns the Measurements. Fails if a process ends or exceeds its memory limit, or if the second tenant is refused.
+    Fails if a process ends or exceeds its memory limit, or if the second tenant is refused. Finally restarts the
+    cluster, and leaves the Measurements in its attribute `measurements`.
     """
-    generator = random.Random(seed)
-    plan = Planner(explorer, generator).make_plan()
-    explorer.tenant.start_again()
     objects = generator.choice([100, 5000])
-    limits = {"max-queues": objects, "max-exchanges": objects, "max-bindings": objects, "max-connections": 10,
-              "max-bytes": 16 << 20}
+    limits = {"max-queues": objects, "max-exchanges": objects, "max-bindings": objects, "max-bytes": 16 << 20,
+              "max-connections": connections}
     # Tenants use TCP. A router does not limit the unread input of a Unix socket, whose clients it trusts.
     memory = {"memory_limit": f"{MEMORY_LIMIT_MIB}MiB"}
     cluster = Cluster(directory / f"seed{seed}", nodes=replicas or 1, replicas=replicas, host="127.0.0.1",
-                      settings=memory, router=memory)
+                      settings=memory, router=memory, mqtt=True)
     with contextlib.closing(cluster):
         cluster.start_all()
         add_administrator(cluster)
-        measurements = Measurements(cluster, MEMORY_LIMIT_MIB)
+        cluster.measurements = measurements = Measurements(cluster, MEMORY_LIMIT_MIB)
 
         def report(line):
             log(line)
@@ -404,8 +404,28 @@ def run_round(explorer, seed, directory, seconds=1, replicas=None, log=print):
 
         log(f"Seed {seed}, {limits}")
         with second_tenant(cluster, measurements.waits):
-            tenant = Tenant(cluster, "eve", limits)
-            follow_plan(tenant, plan, generator, seconds, report)
+            yield cluster, limits, report
         measurements.restart_and_delete("eve")
-        tenant.disconnect()
-    return measurements
+
+
+def run_round(explorer, seed, directory, seconds=1, replicas=None, log=print):
+    """Follows a random plan in a measured_round(), and returns the Measurements."""
+    generator = random.Random(seed)
+    plan = Planner(explorer, generator).make_plan()
+    explorer.tenant.start_again()
+    with measured_round(seed, generator, directory, replicas, log) as (cluster, limits, report):
+        tenant = Tenant(cluster, "eve", limits)
+        follow_plan(tenant, plan, generator, seconds, report)
+    tenant.disconnect()
+    return cluster.measurements
+
+
+def run_mqtt_round(seed, directory, seconds=1, replicas=None, log=print, steps=6):
+    """Like run_round(), for a tenant that speaks MQTT."""
+    generator = random.Random(seed)
+    with measured_round(seed, generator, directory, replicas, log, connections=40) as (cluster, limits, report):
+        add_tenant(cluster, "eve", limits)
+        with contextlib.closing(MqttTenant(cluster.address(listener="mqtt"), "eve", generator)) as tenant:
+            for _ in range(steps):
+                report(tenant.flood(seconds))
+    return cluster.measurements

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tenant_generator import exploration, run_round
+from tenant_generator import exploration, run_mqtt_round, run_round
 
 
 @pytest.fixture(scope="module")
@@ -22,3 +22,8 @@ def test_finds_a_use_for_every_listed_argument_and_policy_key(explorer):
 @pytest.mark.parametrize("seed", [3, 4, 5])
 def test_the_cluster_stays_within_its_limits_and_restarts(explorer, seed, tmp_path):
     run_round(explorer, seed, tmp_path, seconds=0.5)
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_the_cluster_stays_within_its_limits_with_an_mqtt_tenant(seed, tmp_path):
+    run_mqtt_round(seed, tmp_path, seconds=0.5)
