@@ -194,7 +194,8 @@ class ConnectionShow final : public ClientsCommand {
     table.add({"session id", std::to_string(session_.id())});
     table.add({"client", client_text(session_)});
     table.add({"virtual host", session_.vhost()});
-    table.add({"protocol", session_.protocol() + ", " + counted(session_.channels(), "channel")});
+    table.add(
+        {"protocol", protocol_name(session_) + ", " + counted(session_.channels(), "channel")});
     table.add({"opened", local_time(session_.opened_ms())});
     table.add({"state", state_text(session_.throttle())});
     table.add({"published", fmt::format("{}, {} unconfirmed", grouped(session_.published()),

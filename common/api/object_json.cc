@@ -259,13 +259,21 @@ std::string channel_name(const v1::SessionDescription& connection, std::uint32_t
   return fmt::format("{} ({})", connection.id(), number);
 }
 
+std::string protocol_name(const v1::SessionDescription& connection) {
+  if (connection.protocol() == "amqp") return "AMQP 0-9-1";
+  if (connection.protocol() != "mqtt") return connection.protocol();
+  std::string version = connection.protocol_version();
+  std::ranges::replace(version, '.', '-');
+  return (connection.websocket() ? "Web MQTT " : "MQTT ") + version;
+}
+
 std::string connection_json(const v1::SessionDescription& connection) {
   JsonWriter json = begin_connection(std::to_string(connection.id()), connection);
   const v1::Throttle& throttle = connection.throttle();
   json.field("state", connection_state(throttle)).field("type", "network");
   if (connection.has_throttle()) json.field("throttle_reason", throttle_name(throttle.reason()));
   if (!throttle.node().empty()) json.field("throttle_node", throttle.node());
-  json.field("protocol", connection.protocol() == "amqp" ? "AMQP 0-9-1" : connection.protocol());
+  json.field("protocol", protocol_name(connection));
   if (!connection.mechanism().empty()) json.field("auth_mechanism", connection.mechanism());
   json.field("channels", connection.channels());
   json.field("connected_at", connection.opened_ms()).field("consumers", connection.consumers());
@@ -275,6 +283,8 @@ std::string connection_json(const v1::SessionDescription& connection) {
   if (properties.contains("connection_name"))
     json.field("user_provided_name", connection.client_name());
   properties["connection_name"].set_string_value(connection.client_name());
+  if (connection.protocol() == "mqtt")
+    properties["client_id"].set_string_value(connection.client_name());
   write_fields(json.key("client_properties"), properties);
   return json.end_object().take();
 }

@@ -70,6 +70,8 @@ std::string user_limits_json(const v1::UserDefinition& user);
 std::string permission_json(const v1::PermissionDefinition& permission);
 std::string topic_permission_json(const std::string& user, const v1::TopicPermission& topic);
 
+/// Returns the protocol as RabbitMQ names it, such as "AMQP 0-9-1" or "Web MQTT 3-1-1".
+std::string protocol_name(const v1::SessionDescription& connection);
 std::string connection_json(const v1::SessionDescription& connection);
 std::string channel_name(const v1::SessionDescription& connection, std::uint32_t number);
 std::string channel_json(const v1::SessionDescription& connection,

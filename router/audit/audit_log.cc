@@ -15,7 +15,7 @@ constexpr std::size_t kMaxRememberedReads = 16;
 
 bool AuditLog::write(std::string_view event, const Principal& user, Logger::Fields fields) {
   // Numbers are left out, so that a repetition in another session counts as a repetition.
-  std::string texts = user.subject();
+  std::string texts = user.subject() + user.client_id;
   for (const LogField& field : fields) {
     if (const auto* text = std::get_if<std::string_view>(&field.value.variant()))
       texts.append(*text).push_back('\0');
@@ -29,14 +29,15 @@ bool AuditLog::write(std::string_view event, const Principal& user, Logger::Fiel
   }
   budget.used_bytes += kAuditLineOverheadBytes + texts.size();
   budget.written.insert(hash);
-  write_unlimited(event, fields, user.subject());
+  write_unlimited(event, fields, user.subject(), user.client_id);
   return true;
 }
 
 void AuditLog::write_unlimited(std::string_view event, Logger::Fields fields,
-                               std::string_view subject) {
+                               std::string_view subject, std::string_view client_id) {
   std::vector<LogField> all(fields);
   if (!subject.empty()) all.push_back({"token_subject", subject});
+  if (!client_id.empty()) all.push_back({"client_id", client_id});
   log_.audit(event, all);
 }
 

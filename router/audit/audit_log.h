@@ -40,8 +40,8 @@ class AuditLog {
   bool write(std::string_view event, const Principal& user, Logger::Fields fields);
   /// Writes an entry that needs no budget, because clients cannot cause many.
   /// `subject` is that of the user's token, or empty.
-  void write_unlimited(std::string_view event, Logger::Fields fields,
-                       std::string_view subject = {});
+  void write_unlimited(std::string_view event, Logger::Fields fields, std::string_view subject = {},
+                       std::string_view client_id = {});
 
   /// Records that a session reads messages or definitions, unless it has recently read the same
   /// object in the same way. `action` must be a constant.
