@@ -412,6 +412,8 @@ tests:
       - {series: 'segue_queue_consumers{vhost="/", queue="orders"}', values: 1x4 0x15}
       - {series: 'segue_queue_ready_messages{vhost="/", queue="parked"}', values: 5x20}
       - {series: 'segue_queue_consumers{vhost="/", queue="parked"}', values: 0x20}
+      - {series: 'segue_queue_ready_messages{vhost="/", queue="mqtt-subscription-aqos1"}', values: 5x20}
+      - {series: 'segue_queue_consumers{vhost="/", queue="mqtt-subscription-aqos1"}', values: 1x4 0x15}
     alert_rule_test:
       - {alertname: SegueNoConsumers, eval_time: 14m}
       - alertname: SegueNoConsumers

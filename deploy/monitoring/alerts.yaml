@@ -201,7 +201,7 @@ groups:
 
       - alert: SegueNoConsumers
         expr: >-
-          segue_queue_ready_messages > 0 and segue_queue_consumers == 0
+          segue_queue_ready_messages{queue!~"mqtt-subscription-.*"} > 0 and segue_queue_consumers == 0
           and max_over_time(segue_queue_consumers[6h]) > 0
         for: 10m
         labels: {severity: warning}

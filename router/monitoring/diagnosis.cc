@@ -204,7 +204,8 @@ std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnos
       // Old dead letters are worth a look, but not before a queue that has lost its consumer.
       const bool is_parked = traffic.acked() == 0 && traffic.publish_rate() == 0;
       const bool is_polled = queue.recent_gets() && drains_soon;
-      return rank_if(!is_brief && !is_polled && !only_delays(queue), is_parked ? 5 : 2);
+      const bool is_intended = only_delays(queue) || is_mqtt_session_queue(queue.name());
+      return rank_if(!is_brief && !is_polled && !is_intended, is_parked ? 5 : 2);
     }
     case v1::Diagnosis::CAUSE_PREFETCH_LIMIT:
     case v1::Diagnosis::CAUSE_BUSY_GROUPS:
