@@ -207,6 +207,9 @@ class Migrate final : public SessionCommand {
       SEGUE_ASSIGN_OR_RETURN(clients, rabbitmq.clients(options_.selection));
       std::ranges::move(client_notes(clients, source.topology), std::back_inserter(notes));
       std::ranges::move(overview.protocol_notes, std::back_inserter(differences));
+      std::ranges::move(
+          find_mqtt_differences(source, overview.mqtt_listeners, options_.segue_status),
+          std::back_inserter(differences));
     }
     Imported predicted;
     if (!yes_) {
@@ -315,7 +318,8 @@ CommandEntry migrate_command() {
       "With --follow, it takes messages from a queue only while that has a consumer at the "
       "destination and none at the source. A run in each direction can be active at once. A run "
       "without --follow is the last step. It moves the remaining messages, but skips a queue that "
-      "has a consumer at the source, or whose dead letters can reach one.\n\n"
+      "has a consumer at the source, or whose dead letters can reach one. Only such a run "
+      "moves the kept sessions of MQTT clients, and only to Segue.\n\n"
       "Both users must be administrators. A URL without a password takes it from "
       "SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. Exits with 0 only if nothing selected is left.\n\n"
       "Examples:\n"

@@ -13,6 +13,8 @@
 #include "common/base/random.h"
 #include "common/base/utf8.h"
 #include "common/definitions/import_notes.h"
+#include "common/definitions/mqtt_sessions.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 
@@ -80,6 +82,7 @@ Migration::Migration(Console& console, RabbitMqCluster& rabbitmq, SegueCluster& 
 
 Result<BrokerView> Migration::read_source() {
   SEGUE_ASSIGN_OR_RETURN(view, source_.read(options_.selection));
+  if (options_.follows || options_.to_rabbitmq) leave_mqtt_sessions(view, options_.to_rabbitmq);
   add_behavior_notes(view.document, options_.segue_status, "/");
   return std::move(view);
 }
@@ -89,6 +92,7 @@ Definitions Migration::definitions_to_import(const BrokerView& source) {
   const TimePoint now = clock_.now();
   std::map<Definitions::Key, TimePoint> idle_since;
   remove_queues(definitions, [&](const auto& key, const v1::QueueDefinition& queue) {
+    if (is_mqtt_session_queue(key.second)) return source.state(key).consumers > 0;
     if (!queue.auto_delete()) return false;
     if (source.state(key).consumers > 0) return true;
     const TimePoint since =
@@ -97,6 +101,7 @@ Definitions Migration::definitions_to_import(const BrokerView& source) {
     return now - since < kSubscriberGrace;
   });
   idle_since_ = std::move(idle_since);
+  merge_mqtt_sessions(definitions);
   return definitions;
 }
 
@@ -188,7 +193,7 @@ ShovelRoute Migration::route_to(const std::string& queue) const {
       options_.follows ? kFollowWindow
                        : std::clamp(kSharedWindow / (queue_count_ + 1), kFollowWindow, kMaxWindow);
   return {.queue = queue,
-          .target = {"", queue, /*keeps_route=*/!options_.to_rabbitmq},
+          .target = {"", merged_queue_name(queue), /*keeps_route=*/!options_.to_rabbitmq},
           .pulls = false,
           .consumer_tag = consumer_tag_,
           .window = static_cast<std::uint16_t>(std::min(window, options_.rate.value_or(window)))};
@@ -274,9 +279,10 @@ Status Migration::update() {
       stream_offsets_.erase(key);
       continue;  // a count would be wrong, or would wait for the leader
     }
-    if (!destination.queues.contains(key)) {
+    const Definitions::Key target(key.first, merged_queue_name(key.second));
+    if (!destination.queues.contains(target)) {
       obstacles_.try_emplace(key, "does not exist at the destination");
-    } else if (!destination.state(key).is_available) {
+    } else if (!destination.state(target).is_available) {
       obstacles_[key] = "has no leader at the destination";
     }
     if (is_stream(queue) && !stream_offsets_.contains(key) &&
@@ -288,13 +294,20 @@ Status Migration::update() {
     }
     Result<ShovelRoute> route = is_stream(queue)
                                     ? stream_route(key)
-                                    : queue_route(source.state(key), destination.state(key),
-                                                  from.queue(key), to.queue(key));
+                                    : queue_route(source.state(key), destination.state(target),
+                                                  from.queue(key), to.queue(target));
     if (!route) {
       const auto& obstacle = obstacles_.try_emplace(key, route.status().message()).first->second;
       if (printed_.insert(queue_label(key) + obstacle).second)
         console_.note(fmt::format("segue: cannot copy {}: {}", queue_label(key), obstacle));
       continue;
+    }
+    if (target != key && route->limits) {
+      // Both queues of an MQTT session fill one queue at once. The QoS 1 messages get room first.
+      DestinationLimits& limits = *route->limits;
+      limits.messages -= std::min(limits.messages, source.state(target).messages.value_or(0));
+      if (limits.bytes != UINT64_MAX)
+        limits.bytes -= std::min(limits.bytes, source.state(target).bytes);
     }
     route->takes_messages &= !obstacles_.contains(key);
     routes[key.first].push_back(*std::move(route));

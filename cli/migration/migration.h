@@ -40,7 +40,8 @@ class Migration {
   /// counts of its queues. While following, the shovels do that themselves.
   Result<BrokerView> read_current_source();
   /// Leaves out the auto-delete queues of the source's subscribers. They declare their own at the
-  /// destination, where a copy would collect messages forever.
+  /// destination, where a copy would collect messages forever. Also leaves out the MQTT sessions
+  /// that are in use, whose subscriptions can still change.
   Definitions definitions_to_import(const BrokerView& source);
   Broker& destination() { return destination_; }
   /// Prints the notes that were not printed before.

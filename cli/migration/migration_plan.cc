@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "common/base/utf8.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
@@ -195,6 +196,48 @@ Definitions needed_definitions(const BrokerView& source) {
   return needed;
 }
 
+void leave_mqtt_sessions(BrokerView& source, bool to_rabbitmq) {
+  const auto is_session = [](const auto& queue) {
+    return is_mqtt_session_queue(queue.first.second);
+  };
+  std::erase_if(source.topology.queues, is_session);
+  if (std::ranges::none_of(source.document.definitions.queues, is_session)) return;
+  remove_queues(source.document.definitions,
+                [](const auto& key, const auto&) { return is_mqtt_session_queue(key.second); });
+  source.document.notes.push_back(
+      {true, "MQTT sessions",
+       to_rabbitmq ? "cannot move to RabbitMQ, where their messages would lose their topics; a "
+                     "client that goes back must subscribe again"
+                   : "do not follow their clients; disconnect the clients, and move the sessions "
+                     "with a run without --follow before the clients connect to Segue"});
+}
+
+std::vector<DefinitionNote> find_mqtt_differences(const BrokerView& source,
+                                                  std::set<std::string> listeners,
+                                                  const v1::ClusterStatusOk& segue) {
+  const bool has_sessions = std::ranges::any_of(
+      source.queues, [](const auto& queue) { return is_mqtt_session_queue(queue.first.second); });
+  if (listeners.empty() && !has_sessions) return {};
+  std::vector<DefinitionNote> notes = {
+      {false, "MQTT",
+       "retained messages and delayed wills are not moved; publish the retained messages again"}};
+  bool serves_mqtt = false;
+  for (const v1::RouterDescription& router : segue.routers()) {
+    for (const v1::Listener& listener : router.listeners()) {
+      serves_mqtt |= listener.protocol().find("mqtt") != std::string::npos;
+      listeners.erase(listener.protocol());
+    }
+  }
+  // RabbitMQ's plugin may have been disabled for the move.
+  if (listeners.empty() && !serves_mqtt) listeners = {"mqtt"};
+  for (const std::string& protocol : listeners) {
+    notes.push_back({false, "listener " + in_quotes(protocol),
+                     "Segue has no such MQTT listener; set routers[].mqtt_listen, mqtts_listen, "
+                     "web_mqtt_listen or web_mqtts_listen"});
+  }
+  return notes;
+}
+
 std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq) {
   std::vector<DefinitionNote> notes;
   const EffectiveSettings settings(source.topology);
@@ -233,6 +276,7 @@ std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_r
     bound.insert(key);
     const QueueState& state = source.state(key);
     if (!state.exclusive && !state.auto_delete && !selected.queues.contains(key) &&
+        !is_mqtt_session_queue(key.second) &&
         exchanges.contains({binding.vhost(), binding.exchange()}))
       unselected.insert(key);
   }

@@ -3,10 +3,12 @@
 // Decides from the views of the brokers what a migration may move, and what will differ. No I/O.
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "cli/migration/broker.h"
+#include "segue/v1/client.pb.h"
 
 namespace segue::cli {
 
@@ -41,6 +43,16 @@ std::map<Definitions::Key, std::string> find_obstacles(const BrokerView& source)
 /// Returns the selected definitions, and the other queues that dead letters of the selected queues
 /// can reach. Without those, a message that expires at the destination would vanish.
 Definitions needed_definitions(const BrokerView& source);
+
+/// Removes the MQTT sessions from `source` with a note, for a run that follows or goes back. A
+/// lasting run would keep every session from expiring, and would not copy an UNSUBSCRIBE.
+void leave_mqtt_sessions(BrokerView& source, bool to_rabbitmq);
+
+/// Returns what RabbitMQ's MQTT clients will miss in Segue, if it has any. `listeners` are the
+/// protocols of its MQTT listeners.
+std::vector<DefinitionNote> find_mqtt_differences(const BrokerView& source,
+                                                  std::set<std::string> listeners,
+                                                  const v1::ClusterStatusOk& segue);
 
 /// Returns what the applications will notice about moved messages.
 std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq);

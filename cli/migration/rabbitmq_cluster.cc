@@ -7,6 +7,7 @@
 #include "cli/migration/rabbitmq_objects.h"
 #include "common/api/object_json.h"
 #include "common/definitions/definitions_members.h"
+#include "common/protocol/mqtt_names.h"
 
 namespace segue::cli {
 
@@ -26,9 +27,14 @@ void keep_items(JsonValue& document, const char* section, const Keeps& keeps) {
   std::erase_if(list->get_ref<JsonValue::array_t&>(), std::not_fn(keeps));
 }
 
-/// Returns true for the queues in which RabbitMQ's MQTT and STOMP plugins store subscriptions.
-bool is_subscription(const std::string& queue) {
-  return queue.starts_with("mqtt-subscription-") || queue.starts_with("stomp-subscription-");
+bool is_stomp_subscription(const std::string& queue) {
+  return queue.starts_with("stomp-subscription-");
+}
+
+/// Returns true for a queue that delays an MQTT will. Segue could not cancel a copy of that will
+/// when its client returns.
+bool is_delayed_will(const std::string& queue) {
+  return queue.starts_with("mqtt-will-");
 }
 
 /// Returns true if the queue's `message_stats` show a recent basic.get.
@@ -98,7 +104,8 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   const auto is_selected = [&](const JsonValue& item, const char* member) {
     const Definitions::Key key(text_in(item, "vhost"), text_in(item, member));
     const bool is_generated = key.second.starts_with("amq.") && view.state(key).auto_delete;
-    return selection.has_queue(key) && !is_generated && !is_subscription(key.second);
+    return selection.has_queue(key) && !is_generated && !is_stomp_subscription(key.second) &&
+           !is_delayed_will(key.second);
   };
   keep_items(document, "queues",
              [&](const JsonValue& queue) { return is_selected(queue, "name"); });
@@ -109,14 +116,13 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   SEGUE_RETURN_IF_ERROR(convert(document, view.document));
   selection.select_users(view.document.definitions);
   for (auto& [key, queue] : view.queues) {
-    if (!is_subscription(key.second)) continue;
+    if (!is_stomp_subscription(key.second) && !is_mqtt_session_queue(key.second)) continue;
     // A mirror could not give such a subscriber the topic of a message.
     queue.exclusive = queue.auto_delete = false;
-    if (!selection.has_queue(key)) continue;
-    view.document.notes.push_back(
-        {true, queue_label(key),
-         "stores an MQTT or STOMP subscription, and Segue lacks these protocols; keep its client "
-         "on RabbitMQ"});
+    if (!selection.has_queue(key) || !is_stomp_subscription(key.second)) continue;
+    view.document.notes.push_back({true, queue_label(key),
+                                   "stores a STOMP subscription, and Segue lacks this protocol; "
+                                   "keep its client on RabbitMQ"});
   }
   return view;
 }
@@ -266,6 +272,10 @@ Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
       overview.amqp = api_;
       overview.amqp->port = static_cast<std::uint16_t>(Members(listener, "").number("port"));
     }
+    if (protocol.find("mqtt") != std::string::npos) {
+      overview.mqtt_listeners.insert(protocol);
+      continue;
+    }
     if (!known.insert(protocol).second) continue;
     overview.protocol_notes.push_back(
         {false, "listener " + in_quotes(protocol),
@@ -284,8 +294,8 @@ Result<std::set<RabbitMqCluster::Client>> RabbitMqCluster::clients(
     Members connection(item, "");
     const JsonValue* const sent = find_member(item, "client_properties");
     Members properties(sent == nullptr ? item : *sent, "");
-    const std::string name =
-        properties.text("connection_name", properties.text("product", "unnamed"));
+    const std::string name = properties.text(
+        "connection_name", properties.text("client_id", properties.text("product", "unnamed")));
     const std::string protocol = connection.text("protocol", "");
     // RabbitMQ's own shovels and federation links connect directly, and are part of its
     // definitions.
@@ -304,7 +314,10 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                                          const Definitions& definitions) {
   std::vector<DefinitionNote> notes;
   for (const RabbitMqCluster::Client& client : clients) {
-    if (!client.protocol.empty() && !client.protocol.starts_with("AMQP 0-9")) {
+    const bool is_supported = client.protocol.starts_with("AMQP 0-9") ||
+                              client.protocol.ends_with("MQTT 3-1-1") ||
+                              client.protocol.ends_with("MQTT 5-0");
+    if (!client.protocol.empty() && !is_supported) {
       notes.push_back({true, client.label,
                        fmt::format("uses {}, and cannot connect to Segue; keep it on RabbitMQ, and "
                                    "link its queues with `segue shovel`",

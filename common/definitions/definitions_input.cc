@@ -4,6 +4,7 @@
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
 #include "common/definitions/definitions_members.h"
+#include "common/definitions/mqtt_sessions.h"
 #include "common/process/regular_file.h"
 #include "common/rules/queue_arguments.h"
 
@@ -207,6 +208,7 @@ Result<ReadDefinitions> read_document(const JsonValue& document,
         "`segue definitions export`) nor one of RabbitMQ's lists, such as \"queues\"");
   }
   SEGUE_RETURN_IF_ERROR(read_rabbitmq_definitions(document, options, read));
+  merge_mqtt_sessions(read.definitions);
   return read;
 }
 

@@ -282,7 +282,7 @@ def test_the_check_names_backlogs_and_differences(source, target):
     channel.declare("retry", arguments={"x-message-ttl": 600_000})
     channel.declare("strict", arguments={"x-queue-type": "quorum", "x-delivery-limit": 1})
     channel.declare("log", arguments={"x-queue-type": "stream"})
-    channel.declare("mqtt-subscription-sensorqos1")
+    channel.declare("stomp-subscription-sensor")
     channel.declare("cache", exclusive=True)
     channel.call(spec.Queue.Bind(queue="cache", exchange="amq.fanout"))
     channel.consume("q")
@@ -294,7 +294,7 @@ def test_the_check_names_backlogs_and_differences(source, target):
     for name, word in ("retry", "time to live"), ("strict", "delivery limit"), ("log", "offset"), ("cache", "mirror"):
         assert word in differences[f"queue '{name}'"]
     assert "request and reply" in differences
-    assert [note["object"] for note in report["notes"] if note["left_out"]] == ["queue 'mqtt-subscription-sensorqos1'"]
+    assert [note["object"] for note in report["notes"] if note["left_out"]] == ["queue 'stomp-subscription-sensor'"]
     assert len(target.get("queues")) == 1
 
 
