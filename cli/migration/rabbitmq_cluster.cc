@@ -294,8 +294,8 @@ Result<std::set<RabbitMqCluster::Client>> RabbitMqCluster::clients(
     Members connection(item, "");
     const JsonValue* const sent = find_member(item, "client_properties");
     Members properties(sent == nullptr ? item : *sent, "");
-    const std::string name = properties.text(
-        "connection_name", properties.text("client_id", properties.text("product", "unnamed")));
+    const std::string name =
+        properties.text("connection_name", properties.text("product", "unnamed"));
     const std::string protocol = connection.text("protocol", "");
     // RabbitMQ's own shovels and federation links connect directly, and are part of its
     // definitions.

@@ -39,7 +39,7 @@ class AuditLog {
   /// for all unauthenticated peers. `event` must be a constant. Adds the subject of a token.
   bool write(std::string_view event, const Principal& user, Logger::Fields fields);
   /// Writes an entry that needs no budget, because clients cannot cause many.
-  /// `subject` is that of the user's token, or empty.
+  /// `subject` is that of the user's token, and `client_id` that of an MQTT session, or empty.
   void write_unlimited(std::string_view event, Logger::Fields fields, std::string_view subject = {},
                        std::string_view client_id = {});
 

@@ -100,6 +100,16 @@ TEST_F(DiagnosisTest, ALostConsumerIsMoreUrgentThanOldDeadLetters) {
   EXPECT_LT(rank().value(), slow);
 }
 
+TEST_F(DiagnosisTest, AnMqttSessionNeedsNoConsumerButASharedSubscriptionDoes) {
+  queue.set_head_age_ms(60'000);
+  queue.set_name("mqtt-subscription-sensorqos1");
+  EXPECT_TRUE(rank()) << "its connected client is behind";
+  queue.set_consumers(0);
+  EXPECT_FALSE(rank());
+  queue.set_name("mqtt-share-workers/jobs");
+  EXPECT_TRUE(rank());
+}
+
 TEST_F(DiagnosisTest, ARetryQueueNeedsNoConsumer) {
   queue.set_head_age_ms(60'000);
   queue.set_consumers(0);
