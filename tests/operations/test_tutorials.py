@@ -38,6 +38,7 @@ class Terminals:
         eventually(lambda: "Ctrl-C" in log.read_text() or self.up.poll() is not None)
         assert "READY" in log.read_text()
         self.environment["AMQP_URL"] = "amqp://" + re.search(r"AMQP.*?(127\.0\.0\.1:\d+)", log.read_text())[1]
+        self.environment["MQTT_PORT"] = re.search(r"MQTT.*?127\.0\.0\.1:(\d+)", log.read_text())[1]
 
     def stop(self):
         if self.up:
@@ -66,7 +67,8 @@ def assert_matches(command, printed, expected, varying):
     assert re.fullmatch(".*".join(map(re.escape, expected.split("..."))), printed), f"$ {command}\n{printed}"
 
 
-@pytest.mark.parametrize("page, varying", [("first-steps.md", []), ("scale-one-queue.md", VARYING)])
+@pytest.mark.parametrize("page, varying", [("first-steps.md", []), ("scale-one-queue.md", VARYING),
+                                           ("mqtt.md", [(r"^\d\d?:sensors", "early:sensors")])])
 def test_tutorial_output_matches_the_page(terminals, page, varying):
     blocks = BLOCK.findall((SOURCE / "docs/tutorial" / page).read_text())
     assert len(blocks) >= 10
@@ -75,9 +77,11 @@ def test_tutorial_output_matches_the_page(terminals, page, varying):
             (terminals.directory / file).write_text(text)
             continue
         assert kind in ("console", "console terminal") and text.startswith("$ "), text
-        for command, expected in re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", text, re.MULTILINE):
+        for command, expected in re.findall(r"^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", text, re.MULTILINE):
             if kind == "console terminal":
                 terminals.start(command)
+            elif command.startswith("export "):  # the real addresses take precedence
+                terminals.environment.setdefault(*shlex.split(command)[1].split("=", 1))
             else:
                 assert_matches(command, terminals.run(command), expected, varying)
 
