@@ -18,6 +18,7 @@ struct SocketEnds {
   std::uint16_t peer_port = 0;
   std::string local_address = {};
   std::uint16_t local_port = 0;
+  bool websocket = false;
 };
 SocketEnds socket_ends(int descriptor);
 

@@ -31,7 +31,7 @@ Status set_ciphers(SSL_CTX* context, const std::vector<std::string>& lists) {
       if (name.find_first_of("!-+@") != 0 &&
           (is_tls13 ? SSL_CTX_set_ciphersuites : SSL_CTX_set_cipher_list)(context, name.c_str()) !=
               1) {
-        return invalid("http.ciphers",
+        return invalid("tls.ciphers",
                        fmt::format("unknown cipher '{}'; see `openssl ciphers -v`", name));
       }
       (is_tls13 ? tls13 : tls12) += name + ':';
@@ -42,7 +42,7 @@ Status set_ciphers(SSL_CTX* context, const std::vector<std::string>& lists) {
       (tls13.empty() || SSL_CTX_set_ciphersuites(context, tls13.c_str()) == 1)) {
     return {};
   }
-  return invalid("http.ciphers", "the list excludes every cipher; see `openssl ciphers -v`");
+  return invalid("tls.ciphers", "the list excludes every cipher; see `openssl ciphers -v`");
 }
 
 void set_protocol_options(SSL_CTX* context) {

@@ -113,18 +113,19 @@ ServerLoop& Server::loop() {
 
 Result<std::string> Server::listen(const std::string& address, std::string_view protocol,
                                    SocketSet& sockets, Transport transport,
-                                   ClientCertificate wanted) {
+                                   ClientCertificate wanted,
+                                   std::shared_ptr<const WebSocketOptions> websocket) {
   ServerLoop& running = loop();
   return running.accept_on(address, [=, &running, &sockets](Accepted client) {
     using Event = SocketEvent::Type;
     const std::uint64_t id = ++running.last_socket;
     const auto socket = std::make_shared<ClientSocket>(std::move(client));
-    sockets.add(id, protocol, socket->address().text(),
-                [gate = running.gate, weak = std::weak_ptr(socket)] {
-                  gate->post([weak] {
-                    if (const auto opening = weak.lock()) opening->close();
-                  });
-                });
+    const auto cancel = [gate = running.gate, weak = std::weak_ptr(socket)] {
+      gate->post([weak] {
+        if (const auto opening = weak.lock()) opening->close();
+      });
+    };
+    sockets.add(id, protocol, socket->address().text(), cancel, websocket);
     running.open(
         *socket, transport, wanted,
         [&sockets, id, socket](const Status& header) {

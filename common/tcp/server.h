@@ -28,9 +28,11 @@ class Server {
   /// the address cannot be bound. Transport::kTls requires an earlier set_certificate().
   ///
   /// `protocol` and `sockets` must outlive the server. The handler of `sockets` must limit the
-  /// number of connections.
+  /// number of connections, and their time before a login. With `websocket`, each connection
+  /// starts with an upgrade request, and its Socket carries the payload of the frames.
   Result<std::string> listen(const std::string& address, std::string_view protocol,
-                             SocketSet& sockets, Transport transport, ClientCertificate wanted);
+                             SocketSet& sockets, Transport transport, ClientCertificate wanted,
+                             std::shared_ptr<const WebSocketOptions> websocket = nullptr);
   /// Sets the certificate for new TLS connections, and the memory for all unfinished handshakes.
   /// Open connections are not affected.
   void set_certificate(Certificate certificate, std::size_t handshake_bytes);

@@ -35,13 +35,14 @@ class Socket {
 
 struct SocketEvent {
   enum class Type {
-    kOpened,    // always first; `text` is the client's IP address
-    kProxied,   // `text` is the client's IP address from a PROXY header, and replaces the first
-    kBadProxy,  // `text` is the problem with a PROXY header; kClosed follows
-    kSecured,   // `text` is the common name of the client's verified certificate, or empty
-    kData,      // `text` has arrived
-    kWritten,   // `bytes` more queued bytes have been written to the socket
-    kClosed,    // always last; `text` is the reason if the TLS handshake has failed
+    kOpened,        // always first; `text` is the client's IP address
+    kProxied,       // `text` is the client's IP address from a PROXY header; it replaces the first
+    kBadProxy,      // `text` is the problem with a PROXY header; kClosed follows
+    kSecured,       // `text` is the common name of the client's verified certificate, or empty
+    kBadWebSocket,  // `text` is the problem with the upgrade or with a frame; the socket closes
+    kData,          // `text` has arrived
+    kWritten,       // `bytes` more queued bytes have been written to the socket
+    kClosed,        // always last; `text` is the reason if the TLS handshake has failed
   };
 
   Type type;

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <list>
 
+#include "common/tcp/websocket.h"
+
 namespace segue::tcp {
 namespace {
 
@@ -20,8 +22,16 @@ constexpr std::chrono::seconds kCloseLinger{2};
 
 class SocketSet::Connection final : public Socket {
  public:
-  Connection(SocketSet& set, std::uint64_t id, std::function<void()> cancel)
-      : set_(set), id_(id), cancel_(std::move(cancel)) {}
+  Connection(SocketSet& set, std::uint64_t id, std::function<void()> cancel,
+             const std::shared_ptr<const WebSocketOptions>& websocket)
+      : set_(set),
+        id_(id),
+        cancel_(std::move(cancel)),
+        websocket_(websocket ? std::make_unique<WebSocket>(*this, websocket, set.handler_)
+                             : nullptr) {}
+
+  /// Returns the socket that the protocol uses.
+  Socket* outermost() { return websocket_ ? static_cast<Socket*>(websocket_.get()) : this; }
 
   void read_until(std::uint64_t offset) override {
     allowed_ = offset;
@@ -104,7 +114,7 @@ class SocketSet::Connection final : public Socket {
   bool waits_to_read() const {
     return before_read_ == Next::kReadable || before_read_ == Next::kWritable;
   }
-  void emit(SocketEvent event) { set_.handler_(event); }
+  void emit(SocketEvent event) { websocket_ ? websocket_->on_event(event) : set_.handler_(event); }
 
   void schedule() {
     if (!std::exchange(scheduled_, true)) set_.ready_.push_back(id_);
@@ -169,7 +179,8 @@ class SocketSet::Connection final : public Socket {
   SocketSet& set_;
   const std::uint64_t id_;
   std::function<void()> cancel_;
-  std::shared_ptr<OpenSocket> socket_;  // null before start() and after end()
+  const std::unique_ptr<WebSocket> websocket_;  // null unless the listener is for WebSocket
+  std::shared_ptr<OpenSocket> socket_;          // null before start() and after end()
   std::uint64_t allowed_ = 0;
   std::uint64_t received_ = 0;
   Next before_read_ = Next::kReadable;
@@ -200,10 +211,12 @@ SocketSet::Connection* SocketSet::find(std::uint64_t id) {
 }
 
 void SocketSet::add(std::uint64_t id, std::string_view protocol, std::string address,
-                    std::function<void()> cancel) {
-  mailbox_.post([this, id, protocol, address = std::move(address), cancel = std::move(cancel)] {
-    const auto connection = connections_[id] = std::make_shared<Connection>(*this, id, cancel);
-    SocketEvent event{Type::kOpened, id, address, 0, connection};
+                    std::function<void()> cancel,
+                    std::shared_ptr<const WebSocketOptions> websocket) {
+  mailbox_.post([=, this] {
+    const auto connection = connections_[id] =
+        std::make_shared<Connection>(*this, id, cancel, websocket);
+    SocketEvent event{Type::kOpened, id, address, 0, {connection, connection->outermost()}};
     event.protocol = protocol;
     handler_(event);
   });

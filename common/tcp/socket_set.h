@@ -12,6 +12,7 @@
 #include "common/net/mailbox.h"
 #include "common/tcp/socket.h"
 #include "common/tcp/socket_io.h"
+#include "common/tcp/websocket_upgrade.h"
 
 namespace segue::tcp {
 
@@ -30,7 +31,7 @@ class SocketSet {
 
   /// Announces a connection. `cancel` closes it while the server still has it.
   void add(std::uint64_t id, std::string_view protocol, std::string address,
-           std::function<void()> cancel);
+           std::function<void()> cancel, std::shared_ptr<const WebSocketOptions> websocket);
   /// Passes on an event of a connection that the server still has. kClosed ends the connection.
   void report(SocketEvent event);
   void hand_over(std::uint64_t id, std::shared_ptr<OpenSocket> socket);

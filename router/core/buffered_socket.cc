@@ -54,6 +54,8 @@ void BufferedSocket::on_event(tcp::SocketEvent& event) {
     verify_ = std::move(event.verify_certificate);
   } else if (event.type == Type::kBadProxy) {
     services_.log.warn("proxy_header_refused", {{"address", address_}, {"reason", event.text}});
+  } else if (event.type == Type::kBadWebSocket) {
+    services_.log.info("websocket_refused", {{"address", address_}, {"reason", event.text}});
   } else if (event.type == Type::kClosed) {
     if (!event.text.empty()) {
       services_.log.info("tls_handshake_failed", {{"address", address_}, {"reason", event.text}});

@@ -20,6 +20,7 @@ v1::SessionDescription Session::describe() const {
   description.set_port(identity_.ends.peer_port);
   description.set_local_address(identity_.ends.local_address);
   description.set_local_port(identity_.ends.local_port);
+  description.set_websocket(identity_.ends.websocket);
   description.set_protocol(identity_.protocol);
   description.set_protocol_version(identity_.protocol_version);
   description.set_opened_ms(opened_ms_);
