@@ -64,16 +64,28 @@ routers:
     # security.require_login. By default there is none.
     # Unit: host:port. Default: see above.
     # amqp_listen: 127.0.0.1:5672
-    # Address for AMQP 0-9-1 clients, with TLS. Requires http.certificate_file and http.key_file. By
+    # Address for AMQP 0-9-1 clients, with TLS. Requires tls.certificate_file and tls.key_file. By
     # default there is none.
     # Unit: host:port. Default: see above.
     # amqps_listen: 0.0.0.0:5671
+    # Address for MQTT clients, without TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # mqtt_listen: 127.0.0.1:1883
+    # Address for MQTT clients, with TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # mqtts_listen: 0.0.0.0:8883
+    # Address for MQTT over WebSocket at the path /ws, without TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # web_mqtt_listen: 127.0.0.1:15675
+    # Address for MQTT over WebSocket at the path /ws, with TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # web_mqtts_listen: 0.0.0.0:15676
     # Address of the management API and the web console, without TLS. Beyond loopback it requires
     # security.require_login. By default there is none.
     # Unit: host:port. Default: see above.
     # http_listen: 127.0.0.1:15672
-    # Address of the management API and the web console, with TLS. Requires http.certificate_file
-    # and http.key_file. By default there is none.
+    # Address of the management API and the web console, with TLS. Requires tls.certificate_file
+    # and tls.key_file. By default there is none.
     # Unit: host:port. Default: see above.
     # https_listen: 0.0.0.0:15671
     # Address of /metrics, /healthz and /readyz, which need no login. By default there is none.
@@ -325,22 +337,32 @@ security:
   # Unit: true or false. Default: false.
   insecure: false
   # Load balancers that may report a client's address with the PROXY protocol or X-Forwarded-For, on
-  # the AMQP and HTTP listeners. By default there are none.
+  # the AMQP, MQTT and HTTP listeners. By default there are none.
   # Unit: IP address or CIDR range. Default: see above.
   # trusted_proxies: 10.0.8.0/24
 
-http:
-  # PEM certificate chain for https_listen and amqps_listen, relative to this file. By default there
-  # is none.
+tls:
+  # PEM certificate chain of all listeners with TLS, relative to this file. By default there is
+  # none.
   # Unit: path. Default: see above.
-  # certificate_file: console.crt
+  # certificate_file: server.crt
   # PEM private key of that certificate, relative to this file. By default there is none.
   # Unit: path. Default: see above.
-  # key_file: console.key
-  # OpenSSL names of the ciphers for https_listen and amqps_listen, best first. Listing only TLS 1.3
-  # ciphers turns TLS 1.2 off. By default TLS 1.2 uses ECDHE with AES-GCM or ChaCha20.
+  # key_file: server.key
+  # OpenSSL names of the ciphers, best first. Listing only TLS 1.3 ciphers turns TLS 1.2 off. By
+  # default TLS 1.2 uses ECDHE with AES-GCM or ChaCha20.
   # Unit: text. Default: see above.
   # ciphers: ECDHE+AESGCM
+  # PEM certificates of the authorities that sign client certificates, relative to this file. By
+  # default amqps_listen and mqtts_listen ask for no client certificate.
+  # Unit: path. Default: see above.
+  # client_ca_file: clients.crt
+  # Whether amqps_listen, mqtts_listen and web_mqtts_listen refuse clients without a certificate.
+  # Requires client_ca_file.
+  # Unit: true or false. Default: false.
+  require_client_certificate: false
+
+http:
   # Host names by which browsers and tools may reach the management API. '*.DOMAIN' allows a domain,
   # '<local>' all names without a dot, and '*' any name. By default only IP addresses, localhost and
   # the hosts in the router's own addresses are accepted.
@@ -357,13 +379,30 @@ amqp:
   # Maximum size of the publishes in one transaction, up to a quarter of memory_limit.
   # Unit: bytes. From 1KiB to 1GiB. Default: 256MiB.
   max_transaction_bytes: 256MiB
-  # PEM certificates of the authorities that sign client certificates, relative to this file. By
-  # default amqps_listen asks for no client certificate.
-  # Unit: path. Default: see above.
-  # client_ca_file: clients.crt
-  # Whether amqps_listen refuses clients without a certificate. Requires client_ca_file.
-  # Unit: true or false. Default: false.
-  require_client_certificate: false
+
+mqtt:
+  # Virtual host of MQTT clients whose user name does not have the form VHOST:USER.
+  # Unit: text. Default: /.
+  vhost: /
+  # The topic exchange through which MQTT clients publish and subscribe.
+  # Unit: text. Default: amq.topic.
+  exchange: amq.topic
+  # The user as whom MQTT clients without credentials log in. By default they are refused.
+  # Unit: text. Default: see above.
+  # anonymous_user: sensors
+  # Maximum number of unacknowledged deliveries per MQTT client, which may ask for fewer.
+  # Unit: count. From 1 to 10000. Default: 128.
+  prefetch: 128
+  # Maximum time for which the session of a disconnected MQTT client is kept.
+  # Unit: duration. From 1s to 3650d. Default: 1d.
+  max_session_expiry: 1d
+  # Maximum keep-alive interval of MQTT 5 clients. 0s accepts any interval.
+  # Unit: duration. From 0 to 65535s. Default: 0s.
+  max_keep_alive: 0s
+  # Origins of the web pages that may connect over WebSocket; '*' matches any text. By default any
+  # page may if it needs a password to log in, and otherwise only pages on localhost.
+  # Unit: text. Default: see above.
+  # allowed_origins: https://*.example.com
 
 oauth:
   # Turns on logins with OAuth 2 tokens that have this audience. Clients must then always log in. By

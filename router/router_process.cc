@@ -1,5 +1,7 @@
 #include "router/router_process.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <functional>
 #include <utility>
@@ -53,6 +55,20 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
   options.curve = config.security.cluster_keys;
   options.high_water_mark = kNodeHighWaterMark;
   return options;
+}
+
+std::shared_ptr<tcp::WebSocketOptions> web_mqtt_options(const ClusterConfig& config, bool tls) {
+  tcp::WebSocketOptions options{{"mqtt", "mqttv3.1"}, {"*"}, "mqtt.allowed_origins"};
+  // Any page can make a browser connect to its own machine, and present its user's certificate.
+  const bool needs_password = config.security.require_login && config.mqtt.anonymous_user.empty() &&
+                              !(tls && config.tls.require_client_certificate);
+  if (!config.mqtt.allowed_origins.empty()) {
+    options.allowed_origins = config.mqtt.allowed_origins;
+  } else if (!needs_password) {
+    options.allowed_origins = {"*://localhost", "*://localhost:*", "*://127.0.0.1",
+                               "*://127.0.0.1:*"};
+  }
+  return std::make_shared<tcp::WebSocketOptions>(std::move(options));
 }
 
 }  // namespace
@@ -170,7 +186,8 @@ void RouterProcess::add_listener(const std::string& protocol, const std::string&
 
 void RouterProcess::report_listeners() {
   for (v1::Listener& listener : listeners_) {
-    const bool uses_tls = listener.protocol() == "https" || listener.protocol().ends_with("/ssl");
+    const bool uses_tls =
+        listener.protocol().starts_with("https") || listener.protocol().ends_with("/ssl");
     if (uses_tls) listener.set_certificate_expires_ms(certificate_expires_ms_);
   }
   router_.set_listeners(listeners_);
@@ -178,17 +195,23 @@ void RouterProcess::report_listeners() {
 
 Status RouterProcess::listen(const ListenerConfig& listener) {
   const auto transport = listener.tls ? tcp::Transport::kTls : tcp::Transport::kPlain;
-  const auto wanted = config_.tls.require_client_certificate ? tcp::ClientCertificate::kRequired
-                                                             : tcp::ClientCertificate::kOptional;
-  SEGUE_ASSIGN_OR_RETURN(
-      bound, tcp_.listen(listener.address, listener.protocol, sockets_, transport, wanted));
+  auto wanted = tcp::ClientCertificate::kRequired;
+  if (!config_.tls.require_client_certificate) {
+    // A browser that is asked for a certificate prompts its user.
+    wanted =
+        listener.websocket ? tcp::ClientCertificate::kIgnored : tcp::ClientCertificate::kOptional;
+  }
+  const auto websocket = listener.websocket ? web_mqtt_options(config_, listener.tls) : nullptr;
+  SEGUE_ASSIGN_OR_RETURN(bound, tcp_.listen(listener.address, listener.protocol, sockets_,
+                                            transport, wanted, websocket));
   const std::string protocol(listener.protocol);
   log_.info(protocol + "_listening", {{"listener", listener.name}, {"address", bound}});
-  add_listener(listener.tls ? protocol + "/ssl" : protocol, bound);
+  add_listener(std::string(listener.reported_name), bound);
   if (!listener.tls && !is_local_endpoint("tcp://" + listener.address)) {
     log_.warn(protocol + "_not_encrypted",
               {{"address", listener.address},
-               {"advice", "passwords cross the network in clear; use " + protocol + "s_listen"}});
+               {"advice", fmt::format("passwords cross the network in clear; use {}s_listen",
+                                      listener.name)}});
   }
   return {};
 }

@@ -328,7 +328,7 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                        "OAuth 2. Create it with `segue user create`, or configure token logins"});
     } else if (client.mechanism == "EXTERNAL") {
       notes.push_back({false, client.label,
-                       "logs in with a certificate; set amqp.client_ca_file, and name the user "
+                       "logs in with a certificate; set tls.client_ca_file, and name the user "
                        "after the certificate's common name"});
     }
   }

@@ -81,10 +81,15 @@ std::string NodeConfig::marker_path(std::string_view name) const {
 }
 
 std::vector<ListenerConfig> RouterConfig::listeners() const {
-  std::vector<ListenerConfig> all = {{"http", "http", false, http_listen},
-                                     {"https", "http", true, https_listen},
-                                     {"amqp", "amqp", false, amqp_listen},
-                                     {"amqps", "amqp", true, amqps_listen}};
+  std::vector<ListenerConfig> all = {
+      {"http", "http", "http", false, false, http_listen},
+      {"https", "http", "https", true, false, https_listen},
+      {"amqp", "amqp", "amqp", false, false, amqp_listen},
+      {"amqps", "amqp", "amqp/ssl", true, false, amqps_listen},
+      {"mqtt", "mqtt", "mqtt", false, false, mqtt_listen},
+      {"mqtts", "mqtt", "mqtt/ssl", true, false, mqtts_listen},
+      {"web_mqtt", "mqtt", "http/web-mqtt", false, true, web_mqtt_listen},
+      {"web_mqtts", "mqtt", "https/web-mqtt", true, true, web_mqtts_listen}};
   std::erase_if(all, [](const ListenerConfig& listener) { return listener.address.empty(); });
   return all;
 }

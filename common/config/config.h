@@ -24,7 +24,9 @@ inline constexpr std::uint64_t kAutoMemoryLimit = UINT64_MAX;
 struct ListenerConfig {
   std::string_view name;  // the configuration key without "_listen"
   std::string_view protocol;
+  std::string_view reported_name;  // in the cluster's status, as in RabbitMQ
   bool tls;
+  bool websocket;
   std::string address;
 };
 
@@ -35,12 +37,16 @@ struct RouterConfig {
   std::string listen;             // bind address; defaults to the endpoint
   std::string plain_listen = {};  // optional second bind address, which is never encrypted
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
-  // The AMQP and HTTP listeners, as host:port. An empty address disables the listener.
+  // The TCP listeners, as host:port. An empty address disables the listener.
   std::string http_listen = {};
   std::string https_listen = {};
   std::string metrics_listen = {};
   std::string amqp_listen = {};
   std::string amqps_listen = {};
+  std::string mqtt_listen = {};
+  std::string mqtts_listen = {};
+  std::string web_mqtt_listen = {};
+  std::string web_mqtts_listen = {};
 
   /// Returns the enabled listeners for HTTP and the wire protocols, except metrics_listen.
   std::vector<ListenerConfig> listeners() const;
@@ -176,7 +182,7 @@ struct SecurityConfig {
   CurveKeys router_keys;   // for a router's client listener
 };
 
-/// Settings of all TLS listeners. Their keys are in the sections `http` and `amqp`.
+/// Settings of all TLS listeners.
 struct TlsConfig {
   std::string certificate_file;
   std::string key_file;
@@ -206,7 +212,7 @@ struct MqttConfig {
   std::uint32_t prefetch = 128;
   std::chrono::milliseconds max_session_expiry{std::chrono::hours(24)};
   std::chrono::milliseconds max_keep_alive{0};  // 0 accepts any interval that a client requests
-  std::vector<std::string> allowed_origins;     // for WebSocket; empty allows all
+  std::vector<std::string> allowed_origins;     // of WebSocket clients, as shell patterns
 };
 
 /// Settings of logins with OAuth 2 tokens. See docs/how-to/log-in-with-tokens.md.

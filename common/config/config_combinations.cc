@@ -150,16 +150,16 @@ void check_client_keys(const ConfigReader& reader, ConfigProblems& problems) {
 
 void check_certificate(const ConfigReader& reader, const ClusterConfig& config,
                        ConfigProblems& problems) {
-  if (config.tls.require_client_certificate && !reader.has("amqp.client_ca_file")) {
-    constexpr std::string_view kRequire = "amqp.require_client_certificate";
-    problems.add(reader.position(kRequire), kRequire, "requires amqp.client_ca_file");
+  if (config.tls.require_client_certificate && !reader.has("tls.client_ca_file")) {
+    constexpr std::string_view kRequire = "tls.require_client_certificate";
+    problems.add(reader.position(kRequire), kRequire, "requires tls.client_ca_file");
   }
-  if (reader.has("http.certificate_file") && reader.has("http.key_file")) return;
+  if (reader.has("tls.certificate_file") && reader.has("tls.key_file")) return;
   for (std::size_t i = 0; i < config.routers.size(); ++i) {
     for (const ListenerConfig& listener : config.routers[i].listeners()) {
       if (!listener.tls) continue;
       const std::string path = fmt::format("routers[{}].{}_listen", i, listener.name);
-      problems.add(reader.position(path), path, "requires http.certificate_file and http.key_file");
+      problems.add(reader.position(path), path, "requires tls.certificate_file and tls.key_file");
     }
   }
 }

@@ -69,6 +69,8 @@ Status check_endpoint(std::string_view text, EndpointUse use) {
 }
 
 Status check_http_address(std::string_view text) {
+  // An empty address lets an environment variable switch a listener off.
+  if (text.empty()) return Status::ok();
   const std::size_t colon = text.rfind(':');
   const std::string_view host = text.substr(0, colon);
   const std::string_view port = colon == std::string_view::npos ? "" : text.substr(colon + 1);

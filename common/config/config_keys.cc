@@ -77,16 +77,28 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "security.require_login. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, amqp_listen)},
     {"routers[].amqps_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for AMQP 0-9-1 clients, with TLS. Requires http.certificate_file and http.key_file. "
+     "Address for AMQP 0-9-1 clients, with TLS. Requires tls.certificate_file and tls.key_file. "
      "By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, amqps_listen)},
+    {"routers[].mqtt_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for MQTT clients, without TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, mqtt_listen)},
+    {"routers[].mqtts_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for MQTT clients, with TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, mqtts_listen)},
+    {"routers[].web_mqtt_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for MQTT over WebSocket at the path /ws, without TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, web_mqtt_listen)},
+    {"routers[].web_mqtts_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for MQTT over WebSocket at the path /ws, with TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, web_mqtts_listen)},
     {"routers[].http_listen", kAddress, false, "", kNone, kNone, "",
      "Address of the management API and the web console, without TLS. Beyond loopback it requires "
      "security.require_login. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, http_listen)},
     {"routers[].https_listen", kAddress, false, "", kNone, kNone, "",
-     "Address of the management API and the web console, with TLS. Requires http.certificate_file "
-     "and http.key_file. By default there is none.",
+     "Address of the management API and the web console, with TLS. Requires tls.certificate_file "
+     "and tls.key_file. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, https_listen)},
     {"routers[].metrics_listen", kAddress, false, "", kNone, kNone, "",
      "Address of /metrics, /healthz and /readyz, which need no login. By default there is none.",
@@ -311,20 +323,29 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(security.insecure)},
     {"security.trusted_proxies", kNetworks, false, "", kNone, kNone, "",
      "Load balancers that may report a client's address with the PROXY protocol or "
-     "X-Forwarded-For, on the AMQP and HTTP listeners. By default there are none.",
+     "X-Forwarded-For, on the AMQP, MQTT and HTTP listeners. By default there are none.",
      SEGUE_FIELD(security.trusted_proxies)},
 
-    {"http.certificate_file", kPath, false, "", kNone, kNone, "",
-     "PEM certificate chain for https_listen and amqps_listen, relative to this file. By default "
-     "there is none.",
+    {"tls.certificate_file", kPath, false, "", kNone, kNone, "",
+     "PEM certificate chain of all listeners with TLS, relative to this file. By default there is "
+     "none.",
      SEGUE_FIELD(tls.certificate_file)},
-    {"http.key_file", kPath, false, "", kNone, kNone, "",
+    {"tls.key_file", kPath, false, "", kNone, kNone, "",
      "PEM private key of that certificate, relative to this file. By default there is none.",
      SEGUE_FIELD(tls.key_file)},
-    {"http.ciphers", kTexts, false, "", kNone, kNone, "",
-     "OpenSSL names of the ciphers for https_listen and amqps_listen, best first. Listing only TLS "
-     "1.3 ciphers turns TLS 1.2 off. By default TLS 1.2 uses ECDHE with AES-GCM or ChaCha20.",
+    {"tls.ciphers", kTexts, false, "", kNone, kNone, "",
+     "OpenSSL names of the ciphers, best first. Listing only TLS 1.3 ciphers turns TLS 1.2 off. By "
+     "default TLS 1.2 uses ECDHE with AES-GCM or ChaCha20.",
      SEGUE_FIELD(tls.ciphers)},
+    {"tls.client_ca_file", kPath, false, "", kNone, kNone, "",
+     "PEM certificates of the authorities that sign client certificates, relative to this file. By "
+     "default amqps_listen and mqtts_listen ask for no client certificate.",
+     SEGUE_FIELD(tls.client_ca_file)},
+    {"tls.require_client_certificate", kBoolean, false, "false", kNone, kNone, "",
+     "Whether amqps_listen, mqtts_listen and web_mqtts_listen refuse clients without a "
+     "certificate. Requires client_ca_file.",
+     SEGUE_FIELD(tls.require_client_certificate)},
+
     {"http.allowed_hosts", kHosts, false, "", kNone, kNone, "",
      "Host names by which browsers and tools may reach the management API. '*.DOMAIN' allows a "
      "domain, '<local>' all names without a dot, and '*' any name. By default only IP addresses, "
@@ -340,13 +361,29 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"amqp.max_transaction_bytes", kSize, false, "256MiB", kKiB, kGiB, "",
      "Maximum size of the publishes in one transaction, up to a quarter of memory_limit.",
      SEGUE_FIELD(amqp.max_transaction_bytes)},
-    {"amqp.client_ca_file", kPath, false, "", kNone, kNone, "",
-     "PEM certificates of the authorities that sign client certificates, relative to this file. By "
-     "default amqps_listen asks for no client certificate.",
-     SEGUE_FIELD(tls.client_ca_file)},
-    {"amqp.require_client_certificate", kBoolean, false, "false", kNone, kNone, "",
-     "Whether amqps_listen refuses clients without a certificate. Requires client_ca_file.",
-     SEGUE_FIELD(tls.require_client_certificate)},
+
+    {"mqtt.vhost", kText, false, "/", kNone, kNone, "",
+     "Virtual host of MQTT clients whose user name does not have the form VHOST:USER.",
+     SEGUE_FIELD(mqtt.vhost)},
+    {"mqtt.exchange", kText, false, "amq.topic", kNone, kNone, "",
+     "The topic exchange through which MQTT clients publish and subscribe.",
+     SEGUE_FIELD(mqtt.exchange)},
+    {"mqtt.anonymous_user", kText, false, "", kNone, kNone, "",
+     "The user as whom MQTT clients without credentials log in. By default they are refused.",
+     SEGUE_FIELD(mqtt.anonymous_user)},
+    {"mqtt.prefetch", kCount, false, "128", 1, 10'000, "",
+     "Maximum number of unacknowledged deliveries per MQTT client, which may ask for fewer.",
+     SEGUE_FIELD(mqtt.prefetch)},
+    {"mqtt.max_session_expiry", kDuration, false, "1d", kSecond, 3650 * kDay, "",
+     "Maximum time for which the session of a disconnected MQTT client is kept.",
+     SEGUE_FIELD(mqtt.max_session_expiry)},
+    {"mqtt.max_keep_alive", kDuration, false, "0s", 0, 65'535 * kSecond, "",
+     "Maximum keep-alive interval of MQTT 5 clients. 0s accepts any interval.",
+     SEGUE_FIELD(mqtt.max_keep_alive)},
+    {"mqtt.allowed_origins", kTexts, false, "", kNone, kNone, "",
+     "Origins of the web pages that may connect over WebSocket; '*' matches any text. By default "
+     "any page may if it needs a password to log in, and otherwise only pages on localhost.",
+     SEGUE_FIELD(mqtt.allowed_origins)},
 
     {"oauth.resource_server_id", kText, false, "", kNone, kNone, "",
      "Turns on logins with OAuth 2 tokens that have this audience. Clients must then always log "

@@ -18,7 +18,7 @@ enum class ConfigType {
   kId,
   kEndpoint,
   kListen,
-  kAddress,   // host:port of an HTTP listener
+  kAddress,   // host:port of a listener, or empty for none
   kHosts,     // a host name or a list of host names
   kUrls,      // the URL of a server, or a list of such URLs
   kNetworks,  // an IP address or a CIDR range, or a list of them

@@ -30,11 +30,11 @@ constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "security.router_key_file",
     "security.client_keys_file",
     "security.trusted_proxies",
-    "http.certificate_file",
-    "http.key_file",
-    "http.ciphers",
+    "tls.certificate_file",
+    "tls.key_file",
+    "tls.ciphers",
     "http.allowed_hosts",
-    "amqp.client_ca_file",
+    "tls.client_ca_file",
     "logging.level",
 });
 

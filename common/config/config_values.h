@@ -41,7 +41,7 @@ enum class EndpointUse {
 /// IPC address is limited to 107 bytes.
 Status check_endpoint(std::string_view text, EndpointUse use);
 
-/// Checks that `text` is the `host:port` of an HTTP listener. Port 0 selects any free port.
+/// Checks that `text` is the `host:port` of a listener, or empty. Port 0 selects any free port.
 Status check_http_address(std::string_view text);
 /// Checks that `text` is `http://host:port` or `https://host:port`.
 Status check_server_url(std::string_view text);

@@ -67,15 +67,18 @@ Reply check_port(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(port, parse_number("port", call["port"]));
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   if (std::ranges::count(answering_router(status).listeners(), port, &v1::Listener::port) == 0) {
-    return check_result(fmt::format("the router has no AMQP or HTTP listener on port {}", port));
+    return check_result(
+        fmt::format("the router has no AMQP, MQTT or HTTP listener on port {}", port));
   }
   return ok(JsonWriter().begin_object().field("status", "ok").field("port", port).end_object());
 }
 
 Reply check_protocols(Call& call) {
   static const std::map<std::string, std::string> kAliases = {
-      {"amqp091", "amqp"},   {"amqp0.9.1", "amqp"},  {"amqp0-9-1", "amqp"}, {"amqp0_9_1", "amqp"},
-      {"amqps", "amqp/ssl"}, {"management", "http"}, {"http_api", "http"},  {"http-api", "http"}};
+      {"amqp091", "amqp"},           {"amqp0.9.1", "amqp"},        {"amqp0-9-1", "amqp"},
+      {"amqp0_9_1", "amqp"},         {"amqps", "amqp/ssl"},        {"management", "http"},
+      {"http_api", "http"},          {"http-api", "http"},         {"mqtts", "mqtt/ssl"},
+      {"web-mqtt", "http/web-mqtt"}, {"web_mqtt", "http/web-mqtt"}};
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   const std::string wanted = lower_case(call["protocols"]);
   for (const std::string_view name : split(wanted, ',')) {
@@ -103,7 +106,7 @@ Reply check_certificates(Call& call) {
     const std::int64_t expires_ms = listener.certificate_expires_ms();
     if (expires_ms == 0 || expires_ms > SystemClock().wall_ms() + period.count()) continue;
     return check_result(
-        "the router's certificate expires in that time; renew http.certificate_file");
+        "the router's certificate expires in that time; renew tls.certificate_file");
   }
   return check_result("");
 }
