@@ -20,6 +20,8 @@
 #include "cli/local_cluster/local_cluster.h"
 #include "cli/local_cluster/local_etcd.h"
 #include "cli/local_cluster/node_admission.h"
+#include "cli/setup/certificates.h"
+#include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "common/config/config_security.h"
@@ -37,14 +39,17 @@ using std::chrono::milliseconds;
 constexpr std::uint16_t kAmqpPort = 5672;
 constexpr std::uint16_t kConsolePort = 15672;
 constexpr std::uint16_t kMetricsPort = 15692;
+constexpr std::pair<std::string_view, std::uint16_t> kMqttPorts[] = {
+    {"mqtt", 1883}, {"mqtts", 8883}, {"web_mqtt", 15675}, {"web_mqtts", 15676}};
 
 constexpr const char* kUpDescription =
     "Runs one router and several nodes on this machine until Ctrl-C, for development and testing. "
     "The data directory holds the data, the logs (logs/ID.log) and a generated cluster.yaml, and "
     "is kept between runs.\n\n"
-    "AMQP clients connect to 127.0.0.1:5672. The web console and the HTTP API are at "
-    "http://127.0.0.1:15672, and metrics are on the ports from 15692. If such a port is in use, or "
-    "--endpoint is given, a free port replaces it.\n\n"
+    "AMQP clients connect to 127.0.0.1:5672. MQTT is on port 1883, with TLS on 8883, and over "
+    "WebSocket on 15675 and 15676. TLS clients must trust tls.crt in the data directory. The web "
+    "console and the HTTP API are at http://127.0.0.1:15672, and metrics are on the ports from "
+    "15692. If such a port is in use, or --endpoint is given, a free port replaces it.\n\n"
     "--config runs every router and node in the file. Data then goes to storage.data_dir or "
     "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
     "Raising --nodes adds nodes to the cluster in the data directory, even while another "
@@ -328,14 +333,28 @@ class UpCommand final : public Command {
     return etcd.status();
   }
 
+  // Creates a self-signed certificate. An earlier one is kept, because clients may trust it.
+  Status create_certificate() const {
+    const std::string certificate = data_dir_ + "/" + kLocalCertificate;
+    const std::string key = data_dir_ + "/" + kLocalKey;
+    if (may_exist(certificate) && may_exist(key)) return {};
+    SEGUE_ASSIGN_OR_RETURN(issued,
+                           issue_certificate({"localhost"}, std::chrono::days(3650), nullptr));
+    SEGUE_RETURN_IF_ERROR(replace_file(key, issued.key));
+    return replace_file(certificate, issued.certificate);
+  }
+
   Status generate_config() {
     const std::vector<std::string> present = nodes_with_data(data_dir_);
     ClusterPlan plan{data_dir_, wanted_nodes(), endpoint_ ? *endpoint_ : free_router_endpoint()};
     plan.replicas = static_cast<std::uint32_t>(*replicas_);
     if (etcd_) plan.etcd_url = etcd_->url;
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
-    plan.http_listen = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
-    plan.amqp_listen = free_listen_address(endpoint_ ? 0 : kAmqpPort);
+    plan.listeners["http"] = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
+    plan.listeners["amqp"] = free_listen_address(endpoint_ ? 0 : kAmqpPort);
+    for (const auto& [name, port] : kMqttPorts)
+      plan.listeners.emplace(name, free_listen_address(endpoint_ ? 0 : port));
+    plan.tls = true;
     plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
     SEGUE_ASSIGN_OR_RETURN(yaml, cluster_yaml(plan));
     // Validate the generated YAML before it overwrites the cluster.yaml of an earlier `segue up`.
@@ -346,6 +365,7 @@ class UpCommand final : public Command {
         new_nodes_.push_back(node.id);
     }
     SEGUE_RETURN_IF_ERROR(create_cluster_key(data_dir_));
+    SEGUE_RETURN_IF_ERROR(create_certificate());
     std::ofstream file(config_path_, std::ios::binary | std::ios::trunc);
     file << yaml;
     file.close();
@@ -448,7 +468,7 @@ class UpCommand final : public Command {
                              fmt::join(idle, ", "), idle.size() == 1 ? " holds" : " hold"));
   }
 
-  // Returns the URL of a process's HTTP listener, or "". Only the log has the port if it was 0.
+  // Returns the URL of a process's listener, or "". Only the log has the port if it was 0.
   static std::string listener_url(const LocalCluster& cluster, const std::string& id,
                                   const std::string& listener, std::string address) {
     if (address.ends_with(":0")) {
@@ -480,6 +500,23 @@ class UpCommand final : public Command {
     return fmt::format("\nAMQP:    {}%2F{}", url, replaced ? " (port 5672 is in use)" : "");
   }
 
+  std::string mqtt_lines(const RouterConfig& router, const LocalCluster& cluster) const {
+    const std::vector<ListenerConfig> listeners = router.listeners();
+    std::string out;
+    for (const auto& [name, port] : kMqttPorts) {
+      const auto listener = std::ranges::find(listeners, name, &ListenerConfig::name);
+      if (listener == listeners.end()) continue;
+      std::string url = listener_url(cluster, router.id, std::string(name), listener->address);
+      if (url.empty()) continue;
+      if (listener->websocket)
+        url = (listener->tls ? "wss" : "ws") + url.substr(name.size()) + "ws";
+      const bool replaced = !config_ && !endpoint_ && listener->address.ends_with(":0");
+      out += fmt::format("\n{:9}{}{}", out.empty() ? "MQTT:" : "", url,
+                         replaced ? fmt::format(" (port {} is in use)", port) : "");
+    }
+    return out;
+  }
+
   void print_ready(Console& console, const ClusterConfig& config,
                    const LocalCluster& cluster) const {
     Table table({{"PROCESS"}, {"ENDPOINT"}, {"PID", Table::Align::kRight}, {"LOG"}, {"METRICS"}});
@@ -503,6 +540,7 @@ class UpCommand final : public Command {
       out += " (port 5680 is in use)";
     }
     out += amqp_line(config.routers.front(), cluster);
+    out += mqtt_lines(config.routers.front(), cluster);
     out += console_line(config.routers.front(), cluster);
     if (login_refused_) {
       console.write(out + "\n\nPress Ctrl-C to stop the cluster.\n");

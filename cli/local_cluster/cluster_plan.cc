@@ -146,16 +146,17 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   std::string out = kGeneratedHeader;
   out += "durability: sync\n";
   if (!fits_sockets(plan.data_dir)) out += "security:\n  cluster_key_file: cluster.key\n";
+  if (plan.tls)
+    out +=
+        fmt::format("tls:\n  certificate_file: {}\n  key_file: {}\n", kLocalCertificate, kLocalKey);
   out += fmt::format("storage:\n  data_dir: {}\n", yaml_quoted(plan.data_dir));
   if (!plan.etcd_url.empty()) {
     out += fmt::format("replication:\n  factor: {}\n  etcd:\n    endpoints: [{}]\n", plan.replicas,
                        yaml_quoted(plan.etcd_url));
   }
   out += fmt::format("routers:\n  - id: r1\n    endpoint: {}\n", yaml_quoted(plan.router_endpoint));
-  if (!plan.amqp_listen.empty())
-    out += fmt::format("    amqp_listen: {}\n", yaml_quoted(plan.amqp_listen));
-  if (!plan.http_listen.empty())
-    out += fmt::format("    http_listen: {}\n", yaml_quoted(plan.http_listen));
+  for (const auto& [name, address] : plan.listeners)
+    out += fmt::format("    {}_listen: {}\n", name, yaml_quoted(address));
   // The nodes come last, so that more can be appended.
   return out + metrics_entry(plan.metrics_port, 0) + "nodes:\n" + entries;
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -12,13 +13,17 @@
 
 namespace segue::cli {
 
+inline constexpr const char* kLocalCertificate = "tls.crt";
+inline constexpr const char* kLocalKey = "tls.key";
+
 /// The parameters of a generated configuration for a local cluster.
 struct ClusterPlan {
   std::string data_dir;  // must be an absolute path
   std::uint32_t nodes = 3;
   std::string router_endpoint;
-  std::string http_listen = {};  // the console's address, or empty for none
-  std::string amqp_listen = {};
+  /// The router's addresses, by their configuration key without "_listen".
+  std::map<std::string, std::string> listeners = {};
+  bool tls = false;  // true if the data directory has kLocalCertificate and kLocalKey
   /// If set, the router serves metrics on this loopback port, and node nK on this port plus K. Any
   /// free port replaces 0 and ports that are in use.
   std::optional<std::uint16_t> metrics_port = {};

@@ -39,7 +39,8 @@ void move_member(JsonValue& member, const std::string& host, const std::string& 
     if (!key.ends_with("_listen")) continue;
     // An address of one machine does not exist on the others, unless it is a loopback address.
     const std::string address = setting_text(value);
-    if (address.starts_with("ipc://") || address.find('$') != std::string::npos ||
+    if (address.empty() || address.starts_with("ipc://") ||
+        address.find('$') != std::string::npos ||
         is_local_endpoint(make_address("tcp://", host_of(address), port))) {
       continue;
     }
@@ -68,10 +69,13 @@ void place_single_broker(JsonValue& config, const ClusterConfig& broker, const s
     router[fmt::format("{}_listen", listener.name)] =
         make_address("", everywhere, port_of(listener.address));
   }
-  if (router.contains("amqp_listen"))
-    set_default(router, "amqps_listen", make_address("", everywhere, "5671"));
-  if (router.contains("http_listen"))
-    set_default(router, "https_listen", make_address("", everywhere, "15671"));
+  // Each protocol in use also gets its listener with TLS.
+  for (const auto& [name, port] :
+       {std::pair("amqp", "5671"), {"http", "15671"}, {"mqtt", "8883"}, {"web_mqtt", "15676"}}) {
+    if (std::ranges::count(broker.routers.front().listeners(), name, &ListenerConfig::name) > 0)
+      set_default(router, fmt::format("{}s_listen", name).c_str(),
+                  make_address("", everywhere, port));
+  }
 
   JsonValue& node = config["nodes"][0];
   move_member(node, host, "7411");
@@ -86,8 +90,11 @@ void add_cluster_settings(JsonValue& config) {
   set_default(config["security"], "cluster_key_file", "cluster.key");
   set_default(config["security"], "router_key_file", "router.key");
   config["security"]["require_login"] = true;
-  set_default(config["http"], "certificate_file", kMachineFile);
-  set_default(config["http"], "key_file", kMachineFile);
+  for (const char* key : {"certificate_file", "key_file"}) {
+    // A file may still have these keys in their earlier section.
+    if (!config.contains("http") || !config["http"].contains(key))
+      set_default(config["tls"], key, kMachineFile);
+  }
   JsonValue& replication = config["replication"];
   if (setting_text(replication["factor"]) == "1") replication.erase("factor");
   set_default(replication, "factor", 3);

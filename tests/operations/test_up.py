@@ -1,11 +1,13 @@
-"""The HTTP listeners of `segue up`."""
+"""The listeners of `segue up`."""
 
 import re
+import ssl
 import subprocess
 
 import pytest
 
 from cluster import BIN, TIMEOUT, eventually, fetch
+from mqtt_client import Client
 
 # In its own network namespace, the test can use the default ports.
 OCCUPY_PORTS = """
@@ -52,17 +54,24 @@ def test_printed_urls_work(up, tmp_path):
     assert b"<title>" in fetch(console, "GET", "/").body
     metrics = re.findall(r"http://(\S+)/metrics", output)
     assert [fetch(address, "GET", "/healthz").status for address in metrics] == [200, 200]
+    trusting = ssl.create_default_context(cafile=tmp_path / "data/tls.crt")
+    Client(re.search(r" mqtt://(\S+)/\n", output)[1]).disconnect()
+    Client(re.search(r" mqtts://(\S+)/\n", output)[1], tls=trusting).disconnect()
+    for scheme, tls in ("ws", None), ("wss", trusting):
+        assert b"only WebSocket" in fetch(re.search(rf" {scheme}://(\S+)/ws\n", output)[1], "GET", "/", tls=tls).body
 
 
 def test_default_ports(up):
     output = up(isolated(""))
-    for expected in ("Console: http://127.0.0.1:15672/\n", ":15692/metrics", ":15693/metrics"):
+    for expected in ("Console: http://127.0.0.1:15672/\n", ":15692/metrics", ":15693/metrics",
+                     "mqtt://127.0.0.1:1883/\n", ":8883/\n", "ws://127.0.0.1:15675/ws\n", ":15676/ws\n"):
         assert expected in output
     assert "new cluster" not in output
 
 
 def test_a_port_in_use_is_replaced(up):
-    output = up(isolated("15672 15693"))
+    output = up(isolated("15672 15693 1883"))
+    assert re.search(r"MQTT: +mqtt://127.0.0.1:\d{5}/ \(port 1883 is in use\)", output)
     port = re.search(r"Console: http://127.0.0.1:(\d+)/ \(port 15672 is in use\)", output)[1]
     assert port not in ("0", "15672") and ":15693/" not in output
 
