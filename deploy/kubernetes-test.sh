@@ -176,7 +176,7 @@ nodes:
   extraVolumeMounts: [{name: more, mountPath: /etc/segue/more}]
 config:
   definitions: /etc/segue/more/more.json
-  amqp: {client_ca_file: /etc/segue/authorities/ca.crt}
+  tls: {client_ca_file: /etc/segue/authorities/ca.crt}
   oauth: {issuer: "https://login.example.com", resource_server_id: segue, ca_file: /etc/segue/authorities/ca.crt}
 END
 quietly helm uninstall segue --cascade foreground --wait

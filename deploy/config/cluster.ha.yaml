@@ -6,12 +6,16 @@ routers:
     endpoint: tcp://r1:5680
     listen: tcp://0.0.0.0:5680
     amqp_listen: 0.0.0.0:5672
+    # mqtt_listen: 0.0.0.0:1883
+    # web_mqtt_listen: 0.0.0.0:15675
     http_listen: 0.0.0.0:15672
     metrics_listen: 0.0.0.0:15692
   - id: r2
     endpoint: tcp://r2:5680
     listen: tcp://0.0.0.0:5680
     amqp_listen: 0.0.0.0:5672
+    # mqtt_listen: 0.0.0.0:1883
+    # web_mqtt_listen: 0.0.0.0:15675
     http_listen: 0.0.0.0:15672
     metrics_listen: 0.0.0.0:15692
 

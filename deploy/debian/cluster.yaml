@@ -8,6 +8,8 @@ routers:
   - id: r1
     endpoint: tcp://127.0.0.1:5680
     amqp_listen: 127.0.0.1:5672
+    # mqtt_listen: 127.0.0.1:1883
+    # web_mqtt_listen: 127.0.0.1:15675
     http_listen: 127.0.0.1:15672
     metrics_listen: 127.0.0.1:15692
 

@@ -7,6 +7,9 @@ routers:
     endpoint: tcp://127.0.0.1:5680
     listen: tcp://0.0.0.0:5680
     amqp_listen: 0.0.0.0:5672
+    # MQTT is off unless these variables hold addresses, such as 0.0.0.0:1883 and 0.0.0.0:15675.
+    mqtt_listen: ${SEGUE_MQTT_LISTEN:-}
+    web_mqtt_listen: ${SEGUE_WEB_MQTT_LISTEN:-}
     http_listen: 0.0.0.0:15672
     metrics_listen: 0.0.0.0:15692
 

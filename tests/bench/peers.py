@@ -96,7 +96,7 @@ def run_segue(options, directory, amqp=False, kind=Cluster, replicas=None):
     # Clients use TCP. The router reaches the node over a Unix socket, as with `segue up`.
     with running_cluster(directory, kind, nodes=replicas or 1, replicas=replicas, production_defaults=True,
                          router={"endpoint": f"tcp://127.0.0.1:{reserve_port()}", "amqps_listen": "127.0.0.1:0"},
-                         settings={"http": {"certificate_file": certificate, "key_file": key}}) as cluster:
+                         settings={"tls": {"certificate_file": certificate, "key_file": key}}) as cluster:
         addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
         port, tls_port = (int(address.rpartition(":")[2]) for address in addresses)
         yield Server(port, version_of(BIN / "segue-node"), tls_port, [each.pid for each in cluster.processes.values()])

@@ -147,7 +147,7 @@ def test_stalled_clients_do_not_lock_others_out(cluster):
 
 def test_https(make_cluster, tmp_path):
     files = make_certificate(tmp_path, "server")
-    cluster = make_cluster(router={"https_listen": "127.0.0.1:0"}, settings={"http": files})
+    cluster = make_cluster(router={"https_listen": "127.0.0.1:0"}, settings={"tls": files})
     trusting = ssl.create_default_context(cafile=files["certificate_file"])
     address = cluster.address(listener="https")
     assert fetch(address, "GET", "/api/overview", tls=trusting).json["cluster_name"] == "test"

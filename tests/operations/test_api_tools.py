@@ -85,7 +85,7 @@ def test_limits_of_virtual_hosts(cluster):
 
 def test_health_checks_report_true_results(make_cluster, tmp_path):
     cluster = make_cluster(router={"amqps_listen": "127.0.0.1:0"},
-                           settings={"http": make_certificate(tmp_path, "server"), "limits": {"max_sessions": 1}})
+                           settings={"tls": make_certificate(tmp_path, "server"), "limits": {"max_sessions": 1}})
     port = cluster.address(listener="amqp").split(":")[1]
     assert {"protocol": "amqp", "port": int(port)}.items() <= cluster.get("overview")["listeners"][0].items()
 

@@ -296,7 +296,7 @@ def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
 def test_status_warns_before_a_certificate_expires(make_cluster, tmp_path):
     # These certificates are valid for 30 days.
     cluster = make_cluster(start=False, nodes=2, routers=2, router={"https_listen": "127.0.0.1:0"},
-                           settings={"http": make_certificate(tmp_path, "console")})
+                           settings={"tls": make_certificate(tmp_path, "console")})
     cluster.configure_replication(2, secure=True)
     cluster.start_all()
 

@@ -165,6 +165,25 @@ def test_a_certificate_closes_the_plain_port_of_the_management_api(render):
     assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15671]
 
 
+@pytest.mark.parametrize("mqtt, secret, expected", [
+    ({}, "console", {}),
+    ({"enabled": True}, "", {"mqtt": 1883}),
+    ({"websocket": True}, "", {"web-mqtt": 15675}),
+    ({"enabled": True, "websocket": True}, "console", {"mqtts": 8883, "web-mqtts": 15676}),
+    ({"enabled": True, "plain": True}, "console", {"mqtt": 1883, "mqtts": 8883})])
+def test_mqtt_listeners_are_configured_exposed_and_admitted(render, job, mqtt, secret, expected):
+    objects = render(mqtt=mqtt, console={"tlsSecret": secret})
+    assert {key: value for key, value in configuration(objects)["routers"][0].items() if "mqtt" in key} == {
+        name.replace("-", "_") + "_listen": f"0.0.0.0:{port}" for name, port in expected.items()}
+    for ports, key in ((objects["Service/segue"]["spec"]["ports"], "port"),
+                       (container(objects, WORKLOADS["routers"])["ports"], "containerPort")):
+        assert {port["name"]: port[key] for port in ports if "mqtt" in port["name"]} == expected
+    clients = objects["NetworkPolicy/segue-router"]["spec"]["ingress"][1]
+    assert {port["port"] for port in clients["ports"]} == {5671, 5672, 5680, 15671, 15672, *expected.values()}
+    result = job.run(objects)
+    assert result.returncode == 0, result.stderr
+
+
 @pytest.mark.parametrize("definitions", [DEFINITIONS, yaml.safe_dump(DEFINITIONS)], ids=["mapping", "text"])
 def test_definitions_reach_only_the_nodes(render, job, definitions):
     plain, objects = render(), render(definitions=definitions)
@@ -191,7 +210,7 @@ def test_the_setup_job_refuses_a_mistyped_key(render, job, options, values, reas
 
 def test_the_check_needs_the_variables_of_the_nodes_but_no_files_of_the_routers(render, job):
     config = {"oauth": {"issuer": "${ISSUER}", "resource_server_id": "segue", "ca_file": "/etc/segue/ca/provider.crt"},
-              "amqp": {"client_ca_file": "/etc/segue/ca/clients.crt"}}
+              "tls": {"client_ca_file": "/etc/segue/ca/clients.crt"}}
     nodes = {"extraEnv": [{"name": "ISSUER", "value": "https://login.example.com"}]}
     result = job.run(render(config=config, nodes=nodes, console={"tlsSecret": "console"}))
     assert result.returncode == 0, result.stderr

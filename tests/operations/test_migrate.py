@@ -181,7 +181,7 @@ def test_a_shovel_keeps_an_auto_delete_queue(source, target, durable):
 
 def test_tls_verifies_the_certificate(source, make_broker, tmp_path):
     server, other = (make_certificate(tmp_path, name) for name in ("server", "other"))
-    target = make_broker(settings={"http": server}, amqps_listen="127.0.0.1:0")
+    target = make_broker(settings={"tls": server}, amqps_listen="127.0.0.1:0")
     fill(source, "q", [b"1"])
     for host, files, code in ("127.0.0.1", other, 1), ("localhost", server, 1), ("127.0.0.1", server, 0):
         url = amqp_url(target, "amqps").replace("127.0.0.1", host) + "?cacertfile=" + files["certificate_file"]

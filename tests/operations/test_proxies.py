@@ -31,7 +31,7 @@ def version_2(client):
 def cluster(make_cluster, tmp_path):
     server = make_certificate(tmp_path, "server")
     made = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0", "https_listen": "127.0.0.1:0"},
-                        settings={"http": server, "security": {"trusted_proxies": [PROXY, "10.0.0.0/8"]}})
+                        settings={"tls": server, "security": {"trusted_proxies": [PROXY, "10.0.0.0/8"]}})
     made.api("PUT", "users/root", {"password": LOGIN[1], "tags": "administrator"})
     made.login = LOGIN
     made.tls = ssl.create_default_context(cafile=server["certificate_file"])

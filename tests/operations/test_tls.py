@@ -101,7 +101,7 @@ def test_ciphers(make_cluster, tmp_path):
         cluster.config["http"]["ciphers"] = "ECDHE+AESGCM:" + name
         cluster.write_config()
         checked = subprocess.run([*cluster.command("r1"), "--check"], capture_output=True, text=True)
-        assert checked.returncode == 78 and f"http.ciphers: unknown cipher '{name}'" in checked.stderr
+        assert checked.returncode == 78 and f"tls.ciphers: unknown cipher '{name}'" in checked.stderr
 
 
 def test_only_https_asks_for_strict_transport_security(make_cluster, tmp_path):

@@ -108,6 +108,15 @@ amqp:
   # One of true, false and auto, which is true unless console.tlsSecret is set.
   plain: auto
 
+# The MQTT listeners. Other MQTT settings go in config.mqtt.
+mqtt:
+  # Serves MQTT on port 1883 of the Service, and with console.tlsSecret on port 8883.
+  enabled: false
+  # Serves MQTT over WebSocket on port 15675, and with console.tlsSecret on port 15676.
+  websocket: false
+  # Like amqp.plain, for ports 1883 and 15675.
+  plain: auto
+
 # The console and the HTTP API. The Service RELEASE-console serves them inside the cluster, on port 15672.
 console:
   # Optional Secret of type kubernetes.io/tls. Replaces that port with HTTPS on port 15671 of both Services, and adds

@@ -29,6 +29,20 @@ labels:
 {{- if or (not .Values.console.tlsSecret) (and .Values.ingress.enabled .Values.ingress.plainBackend) }}true{{ end }}
 {{- end }}
 
+{{/* The ports of the enabled MQTT listeners by name, as JSON. */}}
+{{- define "segue.mqttPorts" -}}
+{{- $tls := .Values.console.tlsSecret }}
+{{- $plain := toString .Values.mqtt.plain }}
+{{- $ports := dict }}
+{{- if or (eq $plain "true") (and (eq $plain "auto") (not $tls)) }}
+{{- $ports = dict "mqtt" 1883 "web-mqtt" 15675 }}
+{{- end }}
+{{- if $tls }}{{ $ports = merge $ports (dict "mqtts" 8883 "web-mqtts" 15676) }}{{ end }}
+{{- if not .Values.mqtt.enabled }}{{ $ports = omit $ports "mqtt" "mqtts" }}{{ end }}
+{{- if not .Values.mqtt.websocket }}{{ $ports = omit $ports "web-mqtt" "web-mqtts" }}{{ end }}
+{{- toJson $ports }}
+{{- end }}
+
 {{/* The name of the Secret with etcd's certificate, if any. Running members keep their Secret, because they would
 refuse a member with another certificate. */}}
 {{- define "segue.etcdSecret" -}}
@@ -82,15 +96,17 @@ routers:
 {{- if include "segue.plainAmqp" . }}
     amqp_listen: 0.0.0.0:5672
 {{- end }}
+{{- range $listener, $port := include "segue.mqttPorts" . | fromJson }}
+    {{ replace "-" "_" $listener }}_listen: 0.0.0.0:{{ $port }}
+{{- end }}
 {{- if .Values.console.tlsSecret }}
     amqps_listen: 0.0.0.0:5671
     https_listen: 0.0.0.0:15671
-{{- end }}
-http:
-  {{- if .Values.console.tlsSecret }}
+tls:
   certificate_file: /etc/segue/tls/tls.crt
   key_file: /etc/segue/tls/tls.key
-  {{- end }}
+{{- end }}
+http:
   {{- $hosts := append (.Values.console.allowedHosts | default list) .Values.ingress.host }}
   {{- range list $name (print $name "-console") }}
   {{- $service := print . "." $.Release.Namespace }}

@@ -21,6 +21,9 @@ spec:
     - {name: amqps, port: 5671, targetPort: amqps}
     - {name: https, port: 15671, targetPort: https}
     {{- end }}
+    {{- range $listener, $port := include "segue.mqttPorts" . | fromJson }}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -57,6 +60,9 @@ spec:
             {{- if $tls }}
             - {name: amqps, containerPort: 5671}
             - {name: https, containerPort: 15671}
+            {{- end }}
+            {{- range $listener, $port := include "segue.mqttPorts" . | fromJson }}
+            - {name: {{ $listener }}, containerPort: {{ $port }}}
             {{- end }}
           lifecycle:
             # Keep serving until the Service has stopped sending new connections to this pod.
