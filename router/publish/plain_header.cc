@@ -111,7 +111,7 @@ bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t 
     case tag_of(Properties::kReplyToFieldNumber, wire::kLength):
       return is_utf8(bytes) && !is_reply_queue(bytes);
     case tag_of(Properties::kExpirationFieldNumber, wire::kLength):
-      return parse_expiration(bytes).has_value();
+      return parse_expiration(bytes) > 0;  // 0 can exempt the message from max_bytes
     default:
       return false;
   }

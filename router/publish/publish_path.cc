@@ -15,6 +15,7 @@
 #include "common/protocol/reply_queue.h"
 #include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -408,8 +409,18 @@ std::shared_ptr<const Route> PublishPath::refusal_of(Incoming& incoming,
   }
   if (header.route->targets.empty()) return nullptr;
   auto refusal = usage_.refusal(incoming.session.identity().vhost);
+  if (refusal && only_removes_key(*header.route)) return nullptr;
   if (refusal) incoming.session.ledger()->report_throttle(v1::THROTTLE_VHOST_QUOTA, time_.now);
   return refusal;
+}
+
+bool PublishPath::only_removes_key(const Route& route) const {
+  const v1::Properties& properties = parsed_header_.properties();
+  if (properties.expiration() != "0" || properties.delay_ms() != 0 ||
+      properties.deliver_at_ms() != 0 || route.targets.size() != 1 || route.targets[0].delayed)
+    return false;
+  const v1::QueueDefinition* const queue = catalog_.state().find_queue(route.targets[0].queue);
+  return queue != nullptr && is_set(*queue, kLastValue);
 }
 
 bool PublishPath::apply_delay(Incoming& incoming, Header& header) {

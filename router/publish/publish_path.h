@@ -191,6 +191,8 @@ class PublishPath final : private InflightPublishes::Listener {
   bool apply_delay(Incoming& incoming, Header& header);
   /// Returns the rejection that the state of this router or of the virtual host calls for, or null.
   std::shared_ptr<const Route> refusal_of(Incoming& incoming, const Header& header) const;
+  /// Returns true if parsed_header_ removes a key from a last-value queue, and so frees space.
+  bool only_removes_key(const Route& route) const;
   /// Applies the changed headers. Returns false if the session was closed.
   static bool rewrite_batch(Incoming& incoming);
   /// Edits parsed_header_ for storage. Returns true if it changed.
