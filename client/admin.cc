@@ -227,6 +227,7 @@ namespace {
 Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& bodies) {
   Admin::BrowsePage page;
   page.through = wire.through();
+  page.through_key = wire.through_key();
   page.more = wire.more();
   page.corrupt = wire.corrupt();
   if (!wire.has_batch()) return page;
@@ -258,13 +259,17 @@ Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& b
   return page;
 }
 
-Result<Admin::BrowsePage> browse_page(ConnectionCore& core, const std::string& queue,
-                                      std::uint64_t after, std::uint64_t max_bytes, bool delayed) {
+v1::Request browse_request(const std::string& queue, std::uint64_t after, std::uint64_t max_bytes,
+                           bool delayed) {
   v1::Request request;
   request.mutable_browse()->set_queue(queue);
   request.mutable_browse()->set_after(after);
   request.mutable_browse()->set_max_bytes(max_bytes);
   request.mutable_browse()->set_delayed(delayed);
+  return request;
+}
+
+Result<Admin::BrowsePage> browse_page(ConnectionCore& core, v1::Request request) {
   return wait<Admin::BrowsePage>([&] {
     auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
     core.request(std::move(request), true, core.admin_timeout(),
@@ -280,12 +285,21 @@ Result<Admin::BrowsePage> browse_page(ConnectionCore& core, const std::string& q
 
 Result<Admin::BrowsePage> Admin::browse(const std::string& queue, std::uint64_t after,
                                         std::uint64_t max_bytes) {
-  return browse_page(core_, queue, after, max_bytes, false);
+  return browse_page(core_, browse_request(queue, after, max_bytes, false));
 }
 
 Result<Admin::BrowsePage> Admin::browse_delayed(const std::string& queue, std::uint64_t after,
                                                 std::uint64_t max_bytes) {
-  return browse_page(core_, queue, after, max_bytes, true);
+  return browse_page(core_, browse_request(queue, after, max_bytes, true));
+}
+
+Result<Admin::BrowsePage> Admin::browse_keys(const std::string& queue, const std::string& pattern,
+                                             const std::string& after_key,
+                                             std::uint64_t max_bytes) {
+  v1::Request request = browse_request(queue, 0, max_bytes, false);
+  request.mutable_browse()->set_key_pattern(pattern);
+  request.mutable_browse()->set_after_key(after_key);
+  return browse_page(core_, std::move(request));
 }
 
 Result<std::uint64_t> Admin::cancel_delayed(const std::string& queue,

@@ -161,6 +161,8 @@ class Admin {
     bool more = false;
     /// The number of messages omitted because they are damaged on disk.
     std::uint64_t corrupt = 0;
+    /// Pass this as `after_key` to fetch the next page of browse_keys().
+    std::string through_key;
   };
   /// Reads a page of a queue's messages in order, without consuming them. Includes unacknowledged
   /// messages. To get the next page, pass BrowsePage::through as `after`. `max_bytes` is the
@@ -172,6 +174,11 @@ class Admin {
   /// positions can be passed to cancel_delayed().
   Result<BrowsePage> browse_delayed(const std::string& queue, std::uint64_t after = 0,
                                     std::uint64_t max_bytes = 0);
+
+  /// Reads the messages of a last-value queue whose keys match `pattern`, in key order. The pattern
+  /// has the syntax of a topic exchange's binding key. A page can be empty although more follow.
+  Result<BrowsePage> browse_keys(const std::string& queue, const std::string& pattern,
+                                 const std::string& after_key = {}, std::uint64_t max_bytes = 0);
 
   /// An inclusive range of message positions.
   struct PositionRange {
