@@ -8,7 +8,7 @@
 namespace segue {
 
 /// Selects the part of a message that is its key, as the queue argument x-key-source does. Message
-/// groups and fairness use this key. The default source is the native group id.
+/// groups, fairness and last-value queues use this key. The default source is the native group id.
 class KeySource {
  public:
   /// The hash of a message without a key.

@@ -354,6 +354,14 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
         ": 'x-message-groups' and 'x-max-priority' contradict each other: the messages of a group "
         "are delivered in order, and priorities would change it; set only one of them");
   }
+  for (const QueueArgument* other : {&kMaxPriority, &kMessageGroups, &kFair, &kPartitions}) {
+    const std::int64_t neutral = other == &kPartitions ? 1 : 0;
+    if (is_set(queue, kLastValue) && (is_set(queue, *other) || number_of(queue, *other) > neutral))
+      return unmet(fmt::format(
+          "{}: 'x-last-value' cannot be combined with '{}', because a last-value queue keeps all "
+          "its messages in one sequence; set only one of them",
+          object, other->name));
+  }
   if (number_of(queue, kPartitions) > 1 && forbids_partitions(queue)) {
     return unmet(object +
                  ": an exclusive or auto-delete queue, the queue of an MQTT session, or one with a "
@@ -436,6 +444,11 @@ Status check_update(const v1::QueueDefinition& current, const v1::QueueDefinitio
   const auto fixed = [](const std::string& name) { return !find_queue_argument(name)->changeable; };
   const auto [has, asked] = comparable_arguments(current, wanted);
   comparison.add(arguments_named(has, fixed), arguments_named(asked, fixed));
+  if (is_set(current, kLastValue)) {
+    // Other keys would make the stored messages replace each other.
+    comparison.set_hint("; the key source of a last-value queue cannot be updated");
+    comparison.add("x-key-source", text_of(current, kKeySource), text_of(wanted, kKeySource));
+  }
   return comparison.result();
 }
 

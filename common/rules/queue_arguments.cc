@@ -42,6 +42,7 @@ constexpr const QueueArgument* kArguments[] = {
     &kFair,
     &kMaxDeliveryRate,
     &kPaused,
+    &kLastValue,
     &kMaxAge,
     &kStreamSegmentBytes,
     &kStreamFilterBytes,
@@ -151,7 +152,8 @@ bool is_stream(const v1::QueueDefinition& definition) {
 
 bool forbids_partitions(const v1::QueueDefinition& definition) {
   return definition.exclusive() || definition.auto_delete() ||
-         is_set(definition, kSingleActiveConsumer) || is_mqtt_session_queue(definition.name());
+         is_set(definition, kSingleActiveConsumer) || is_set(definition, kLastValue) ||
+         is_mqtt_session_queue(definition.name());
 }
 
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument) {

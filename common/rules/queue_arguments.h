@@ -157,7 +157,7 @@ std::string text_of(const v1::QueueDefinition& definition, const QueueArgument& 
 std::string_view queue_type(const v1::QueueDefinition& definition);
 bool is_quorum(const v1::QueueDefinition& definition);
 bool is_stream(const v1::QueueDefinition& definition);
-/// Returns true if the queue is of a kind that can have only one consumer or one owner.
+/// Returns true if the queue is of a kind that can have only one consumer, owner or key index.
 bool forbids_partitions(const v1::QueueDefinition& definition);
 /// Returns false if `argument` is only for streams and the queue is none, or the reverse.
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument);

@@ -214,6 +214,9 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
          {&kFair, &kMessageGroups, &kRetryDelay, &kDelayedRetryType, &kConsumerTimeout})
       drop(*reordering);
   }
+  if (is_set(definition, kLastValue)) {
+    for (const QueueArgument* argument : {&kFair, &kMessageGroups, &kKeySource}) drop(*argument);
+  }
   if (number_of(definition, kMaxPriority)) drop(kFair);
   if (number_of(definition, kMaxPriority) || number_of(queue, kRetryDelay)) drop(kMessageGroups);
   if (is_set(definition, kMessageGroups)) drop(kRetryDelay);

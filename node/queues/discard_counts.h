@@ -19,14 +19,24 @@ enum class DiscardReason : std::uint8_t {
   kUnroutableDeadLetter,
   kDeadLetterCycle,
   kUnsentDeadLetter,  // its queue was deleted before every target had stored it
+  kReplaced,          // in a last-value queue
   kDamaged,
 };
 
 /// The names in metrics, logs and queue descriptions, in the order of DiscardReason.
-inline constexpr std::array kDiscardReasonNames = {
-    "rejected",           "expired", "maxlen",        "delivery_limit",         "refused",
-    "duplicate",          "purged",  "queue_deleted", "unroutable_dead_letter", "dead_letter_cycle",
-    "unsent_dead_letter", "damaged"};
+inline constexpr std::array kDiscardReasonNames = {"rejected",
+                                                   "expired",
+                                                   "maxlen",
+                                                   "delivery_limit",
+                                                   "refused",
+                                                   "duplicate",
+                                                   "purged",
+                                                   "queue_deleted",
+                                                   "unroutable_dead_letter",
+                                                   "dead_letter_cycle",
+                                                   "unsent_dead_letter",
+                                                   "replaced",
+                                                   "damaged"};
 static_assert(kDiscardReasonNames.size() == static_cast<std::size_t>(DiscardReason::kDamaged) + 1);
 
 inline const char* name_of(DiscardReason reason) {

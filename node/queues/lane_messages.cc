@@ -273,6 +273,8 @@ void LaneMessages::hand_over(v1::LaneHandover& saved) {
   restore_positions({1, cursor_.value});
   write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
   write_ranges(held().messages().ranges(), saved.mutable_held());
+  write_ranges(replaced().ranges(), saved.mutable_replaced());
+  end_replaced({1, cursor_.value});
   if (sets_.allocated()) sets_.edit().held = {};
   std::size_t unlimited = SIZE_MAX;
   save_backoffs({1, UINT64_MAX}, unlimited, *saved.mutable_resting());
@@ -293,6 +295,7 @@ bool LaneMessages::can_resume(const v1::LaneHandover& saved) const {
   };
   return saved.cursor() <= window_.end().value && saved.unacked() < saved.cursor() &&
          all_below(saved.requeued(), saved.cursor()) && all_below(saved.held(), saved.cursor()) &&
+         all_below(saved.replaced(), saved.cursor()) &&
          all_below(saved.released(), window_.end().value) &&
          all_below(saved.resting(), window_.end().value);
 }
@@ -310,7 +313,9 @@ void LaneMessages::resume(const v1::LaneHandover& saved) {
     sets_.edit().held.add_unchecked({range.first(), range.last()});
     count_bytes(range);
   }
-  subtract_ready(saved.unacked());
+  for (const v1::Range& range : saved.replaced())
+    sets_.edit().replaced.add({range.first(), range.last()});
+  subtract_ready(saved.unacked() - std::min(saved.unacked(), replaced().count()));
   unacked_ += saved.unacked();
   totals_->unacked += saved.unacked();
   redeliveries_.resume(saved);
@@ -702,6 +707,16 @@ std::vector<NumberRange> LaneMessages::withdraw(const std::vector<NumberRange>& 
   }
   subtract_ready(count);
   return taken;
+}
+
+bool LaneMessages::take_replaced(Sequence sequence) {
+  const NumberRange one{sequence.value, sequence.value};
+  if (!withdraw({one}).empty()) return true;
+  const bool is_in_backoff = is_unavailable(sequence);
+  Sets& sets = sets_.edit();
+  sets.backoff.erase(one);
+  (is_in_backoff ? sets.removing : sets.replaced).add(one);
+  return is_in_backoff;
 }
 
 void LaneMessages::take_delayed(const std::vector<NumberRange>& ranges) {

@@ -250,6 +250,14 @@ class LaneMessages {
   /// Withdraws messages from delivery and returns their ranges. `found` must list only unsettled
   /// messages. Those that are not ready, such as unacknowledged ones, are skipped.
   std::vector<NumberRange> withdraw(const std::vector<NumberRange>& found);
+  /// Takes an unsettled message that a newer one replaces. Returns false if a consumer has it. It
+  /// is then in replaced() until end_replaced().
+  bool take_replaced(Sequence sequence);
+  /// Returns the unacknowledged messages that the log has removed, and that must not be requeued.
+  const RangeSet& replaced() const { return sets_->replaced; }
+  void end_replaced(NumberRange range) {
+    if (!replaced().empty()) sets_.edit().replaced.remove(range);
+  }
   void take_expired(const MessageRun& run) { take_ready(run); }
   /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
   /// on the sub-queue that holds delayed messages.
@@ -292,6 +300,7 @@ class LaneMessages {
     RequeueLine back;   // messages requeued at the back; they move to `requeued` in their turn
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     RangeSet dying;
+    RangeSet replaced;
     DeadLetters dead;
     RetrySchedule backoff;
     HeldMessages held;
@@ -301,7 +310,7 @@ class LaneMessages {
 
     bool empty() const {
       return requeued.empty() && back.empty() && removing.empty() && dying.empty() &&
-             dead.empty() && backoff.empty() && held.empty();
+             dead.empty() && backoff.empty() && held.empty() && replaced.empty();
     }
   };
 

@@ -14,6 +14,7 @@
 #include "node/queues/dedupe/dedupe_window.h"
 #include "node/queues/discard_counts.h"
 #include "node/queues/lane_messages.h"
+#include "node/queues/last_value_index.h"
 #include "node/queues/messages/delay_schedule.h"
 #include "node/queues/queue_readers.h"
 #include "node/queues/queue_settings.h"
@@ -40,6 +41,7 @@ struct Lane {
   Queue* parent = nullptr;
   std::unique_ptr<MessageGroups> groups;    // null unless the queue uses message groups
   std::unique_ptr<DelaySchedule> schedule;  // null unless this sub-queue is for delayed messages
+  std::unique_ptr<LastValueIndex> last_values;  // null unless this is a served last-value queue
   std::uint32_t shard_slot = kNoSlot;
   std::uint32_t memory_slot = kNoSlot;
   std::uint32_t head_slot = kNoSlot;
@@ -70,6 +72,9 @@ struct Lane {
   void count_files();
   /// Returns true if some of the lane's messages are waiting for their commit.
   bool awaits_commit() const { return messages.proposed().next_sequence > messages.window().end(); }
+  /// Returns true while a last-value queue rebuilds its index. No message may be delivered or
+  /// dropped meanwhile, because it may still have to replace an older one.
+  bool awaits_index() const { return last_values && !last_values->is_built(); }
   /// Returns true if a consumer with credit or a get request is waiting on the queue.
   bool has_waiting_readers() const;
   /// Like LaneMessages::attach_totals(), but also moves the memory of a stream's positions.
@@ -192,6 +197,8 @@ struct Queue : Lane {
     return ready() > limits.messages ||
            (limits.counts_bytes() && ready_bytes() > limits.body_bytes);
   }
+  /// Returns true if publishes must pass refuse_overflow().
+  bool may_refuse() const { return settings.limits.rejects || last_values; }
   bool has_consumers() const { return readers && !readers->consumers.empty(); }
   std::uint32_t consumer_count() const {
     return readers ? static_cast<std::uint32_t>(readers->consumers.size()) : 0;

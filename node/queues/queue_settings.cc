@@ -48,6 +48,7 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.preempts_by_priority = is_quorum(definition);
   settings.message_groups = is_set(definition, kMessageGroups);
   settings.fair = is_set(definition, kFair) && !number_of(definition, kMaxPriority);
+  settings.last_value = is_set(definition, kLastValue) && !is_stream(definition);
   settings.paused = is_set(definition, kPaused);
   settings.max_delivery_rate =
       static_cast<std::uint32_t>(number_of(definition, kMaxDeliveryRate).value_or(0));
@@ -108,7 +109,7 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
     settings.gc.edit().shared_by =
         settings.fair ? kFairLanes : std::uint32_t{settings.max_priority} + 1;
   if (is_quorum(definition) && settings.max_priority == 0 && !settings.message_groups &&
-      !settings.fair) {
+      !settings.fair && !settings.last_value) {
     settings.quorum_priorities = true;
     settings.max_priority = 1;
   }

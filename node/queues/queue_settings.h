@@ -57,6 +57,7 @@ struct QueueSettings {
   bool fair = false;
   bool paused = false;
   bool stream = false;
+  bool last_value = false;
   bool sealed = false;                   // a resize has replaced the queue with other partitions
   bool awaits_parents = false;           // delivers no key that older partitions may still have
   bool implicit_delivery_limit = false;  // true if no argument or policy sets `delivery_limit`

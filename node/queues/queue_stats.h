@@ -33,6 +33,7 @@ struct QueueTotals {
   std::uint64_t overhead_bytes = 0;
   /// The memory of the stored positions of streams, which counts towards max_bytes too.
   std::uint64_t position_bytes = 0;
+  std::uint64_t key_bytes = 0;  // the memory of the keys of last-value queues
   /// The part of `overhead_bytes` that is kLaneFileBytes for each lane with Lane::files_counted.
   std::uint64_t file_bytes = 0;
   std::optional<std::uint64_t> max_bytes{};  // the virtual host's limit, from the catalog

@@ -16,6 +16,7 @@ Lane& QueueTable::find_or_add(QueueId id, ShardId shard) {
 void QueueTable::hide(Lane& lane) {
   if (std::exchange(lane.hidden, true)) return;
   tracer_.on_lane_left(lane);
+  lane.last_values.reset();
   lane.attach_totals(hidden_, 0);
   dead_.remove(lane);
   head_timers_.remove(lane);
@@ -68,6 +69,11 @@ void QueueTable::attach(Queue& queue, Lane& lane) {
   queue.lanes.insert(std::find_if(queue.lanes.begin(), queue.lanes.end(), lower), &lane);
 }
 
+void QueueTable::make_index(Queue& queue, const MemoryShares& shares) {
+  queue.last_values = std::make_unique<LastValueIndex>(queue.messages.totals(), key_bytes_, shares);
+  note_index_work(queue);
+}
+
 QueueTotals QueueTable::totals() const {
   QueueTotals sum = undefined_;
   sum.position_bytes += hidden_.position_bytes;
@@ -109,7 +115,10 @@ QueueTotals* QueueTable::find_totals(std::string_view vhost) {
 
 std::size_t QueueTable::measure_overhead(const storage::MessageStore& disk) {
   constexpr std::size_t kBlocksPerVisit = 8;
-  for (auto& [vhost, totals] : vhosts_) totals.overhead_bytes = totals.file_bytes = 0;
+  for (auto& [vhost, totals] : vhosts_) {
+    totals.overhead_bytes = totals.key_bytes;
+    totals.file_bytes = 0;
+  }
   std::size_t visits = 0;
   for (Lane* lane : all_lanes()) {
     const MessageWindow& window = lane->messages.window();
@@ -167,6 +176,11 @@ void QueueTable::note_new_head(Lane& lane) {
 void QueueTable::note_length(Lane& lane) {
   if (lane.hidden) return;
   if (lane.parent != nullptr && lane.parent->is_over_length()) over_length_.add(*lane.parent);
+}
+
+void QueueTable::note_index_work(Lane& lane) {
+  if (lane.last_values && !std::exchange(lane.last_values->is_scheduled, true))
+    index_work_.push_back(lane.messages.id());
 }
 
 void QueueTable::note_ready(Lane& lane, std::int64_t due_ms) {

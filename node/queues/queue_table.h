@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -94,6 +95,9 @@ class QueueTable {
     return *queue.readers;
   }
 
+  /// Gives a last-value queue an empty index, and schedules its rebuild.
+  void make_index(Queue& queue, const MemoryShares& shares);
+
   /// Returns the number of queues, not counting hidden queues or internal sub-queues.
   std::size_t size() const { return queues_.size() - hidden_queues_; }
   std::vector<Lane*> all_lanes() const;
@@ -140,6 +144,8 @@ class QueueTable {
   void note_ready(Lane& lane, std::int64_t due_ms);
   /// Sets the timer for the lane's earliest retry backoff, if it has any.
   void note_backoff(Lane& lane) { backoff_timers_.fire_by(lane, lane.messages.next_retry_ms()); }
+  /// Schedules the next step of rebuilding or pruning the lane's LastValueIndex, if it has one.
+  void note_index_work(Lane& lane);
   void note_memory(Lane& lane) { in_memory_.add(lane); }
   void note_dead(Lane& lane) {
     if (!lane.hidden) dead_.add(lane);
@@ -154,6 +160,7 @@ class QueueTable {
   auto& in_memory() { return in_memory_; }
   auto& dead() { return dead_; }
   auto& delays() { return delays_; }
+  auto& index_work() { return index_work_; }
   auto& head_timers() { return head_timers_; }
   auto& sweep_timers() { return sweep_timers_; }
   auto& backoff_timers() { return backoff_timers_; }
@@ -168,6 +175,7 @@ class QueueTable {
   QueueTotals undefined_;
   QueueTotals hidden_;  // absorbs the counts of hidden sub-queues, and is never reported
   std::size_t hidden_queues_ = 0;
+  std::uint64_t key_bytes_ = 0;  // of all last-value queues
   std::map<std::string, QueueTotals, std::less<>> vhosts_;
   std::unordered_map<QueueId, std::unique_ptr<Queue>> queues_;
   std::unordered_map<QueueId, std::unique_ptr<Lane>> lanes_;  // priority and delay sub-queues
@@ -183,6 +191,7 @@ class QueueTable {
   QueueList<Lane, &Lane::memory_slot> in_memory_;
   QueueList<Lane, &Lane::dead_slot> dead_;     // sub-queues with new dead letters to forward
   QueueList<Lane, &Lane::delay_slot> delays_;  // sub-queues whose delayed messages changed
+  std::deque<QueueId> index_work_;             // may name queues that no longer exist
 
   // A timer may fire too early, because it is not postponed when messages leave the queue.
   LaneTimers<&Lane::head_slot> head_timers_;        // when the first ready message expires

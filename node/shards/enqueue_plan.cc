@@ -54,7 +54,7 @@ void EnqueuePlan::offer(Queue& queue, Positions positions) {
   }
   // Delayed messages do not count against the length limits until they are due.
   if (any && batch_->any_delayed()) any = divert_delayed(queue, positions);
-  if (any && queue.settings.limits.rejects) any = enforce_limits(queue, positions, filter);
+  if (any && queue.may_refuse()) any = enforce_limits(queue, positions, filter);
   if (filter.duplicates() > 0) {
     const std::size_t earlier = duplicates_.size();
     filter.add_duplicates(duplicates_);
@@ -72,7 +72,7 @@ void EnqueuePlan::offer(Queue& queue, Positions positions) {
 
 bool EnqueuePlan::enforce_limits(Queue& queue, Positions& positions, DedupeFilter& filter) {
   Positions refused;
-  const bool any = refuse_overflow(queue, *batch_, /*in_order=*/!from_client_, positions, refused);
+  const bool any = refuse_overflow(queue, keys_, /*in_order=*/!from_client_, positions, refused);
   if (refused.empty()) return any;
   filter.add_repeats(refused);
   refuse(queue, refused);

@@ -10,9 +10,32 @@
 
 namespace segue::node {
 
-bool refuse_overflow(const Queue& queue, const MessageBatch& batch, bool in_order,
+namespace {
+
+/// What one message adds to its queue.
+struct QueueGrowth {
+  std::uint64_t messages = 0;
+  std::uint64_t bytes = 0;
+  std::string_view new_key = {};
+};
+
+QueueGrowth growth_of(const Queue& queue, BatchKeys& keys, std::uint32_t position) {
+  const std::uint32_t size = keys.batch().body_size(position);
+  if (!queue.last_values) return {1, size};
+  if (LastValueIndex::is_removal(keys.batch(), position)) return {};
+  const std::string_view key = LastValueIndex::key_of(*queue.settings.key_source, keys, position);
+  const LastValueIndex::Value* const older = queue.last_values->find(key);
+  if (older == nullptr) return {1, size, key};
+  return {0, size - std::min(size, older->body_bytes)};
+}
+
+}  // namespace
+
+bool refuse_overflow(Queue& queue, BatchKeys& keys, bool in_order,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused) {
-  const QueueLimits& limits = queue.settings.limits;
+  const QueueLimits limits = queue.settings.limits.rejects ? queue.settings.limits : QueueLimits();
+  LastValueIndex* const index = queue.last_values.get();
+  if (index != nullptr && index->is_built() && !queue.awaits_commit()) index->cancel_reservations();
   std::uint64_t messages = 0;
   std::uint64_t bytes = 0;
   queue.each_lane([&](const Lane& lane) {
@@ -20,20 +43,21 @@ bool refuse_overflow(const Queue& queue, const MessageBatch& batch, bool in_orde
     messages += held.ready() + held.proposed().pending_after(held.window().applied_through());
     bytes += held.ready_bytes() + held.proposed().bytes;
   });
-  const std::uint64_t count = positions.empty() ? batch.count() : positions.size();
+  const std::uint64_t count = positions.empty() ? keys.batch().count() : positions.size();
   std::vector<std::uint32_t> taken;
   for (std::uint64_t i = 0; i < count; ++i) {
     const std::uint32_t position = positions.empty() ? static_cast<std::uint32_t>(i) : positions[i];
-    const std::uint64_t size = batch.body_size(position);
-    const bool fits = messages < limits.messages &&
-                      (!limits.counts_bytes() ||
-                       (bytes <= limits.body_bytes && size <= limits.body_bytes - bytes));
-    if (!fits || (in_order && !refused.empty())) {
+    const QueueGrowth growth = growth_of(queue, keys, position);
+    const bool fits = (growth.messages == 0 || messages < limits.messages) &&
+                      (!limits.counts_bytes() || growth.messages + growth.bytes == 0 ||
+                       bytes + growth.bytes <= limits.body_bytes);
+    if (!fits || (in_order && !refused.empty()) ||
+        (index != nullptr && !index->reserve(growth.new_key))) {
       refused.push_back(position);
       continue;
     }
-    ++messages;
-    bytes += size;
+    messages += growth.messages;
+    bytes += growth.bytes;
     taken.push_back(position);
   }
   if (taken.empty()) return false;
@@ -60,6 +84,14 @@ void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatc
 v1::Error overflow_error(const Queue& queue) {
   const QueueLimits& limits = queue.settings.limits;
   const QueueTotals& totals = queue.messages.totals();
+  const bool has_other_limit = limits.rejects || totals.files_fill_quota();
+  if (queue.last_values && (queue.last_values->is_full() || !has_other_limit)) {
+    return status_error(
+        Code::kQueueFull, queue.name,
+        fmt::format("queue {} has no room for a new key: the keys of virtual host {} take {}, "
+                    "which is its share of the node's memory; remove keys or raise memory_limit",
+                    queue.display_name(), in_quotes(totals.vhost), human_bytes(totals.key_bytes)));
+  }
   if (totals.files_fill_quota() || (totals.max_bytes && !limits.rejects)) {
     return status_error(
         Code::kResourceError, queue.name,

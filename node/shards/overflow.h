@@ -10,12 +10,13 @@
 
 namespace segue::node {
 
-/// Enforces the length limits of a reject-publish queue. Uncommitted messages count toward them.
+/// Enforces the length limits of a reject-publish queue, and the limit on the keys of a last-value
+/// queue. Uncommitted messages count toward them.
 ///
-/// `positions` lists the messages to check, as indexes into `batch`. An empty list means the entire
-/// batch. Messages that do not fit are moved to `refused`. Returns false if none fits. With
-/// `in_order`, all messages after a refused one are refused too.
-bool refuse_overflow(const Queue& queue, const MessageBatch& batch, bool in_order,
+/// `positions` lists the messages to check, as indexes into the batch of `keys`. An empty list
+/// means the entire batch. Messages that do not fit are moved to `refused`. Returns false if none
+/// fits. With `in_order`, all messages after a refused one are refused too.
+bool refuse_overflow(Queue& queue, BatchKeys& keys, bool in_order,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused);
 
 /// Returns the total body size of the messages at `positions` in `batch`. An empty list means the

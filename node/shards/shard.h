@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 
 #include "node/shards/move_target_log.h"
@@ -23,7 +24,9 @@ struct Shard {
         replica(state, leader, context, logs),
         publisher(state, leader, context),
         settler(leader, context),
-        single_copy(state, move_target, leader, settler) {}
+        single_copy(state, move_target, leader, settler) {
+    state.on_value = std::bind_front(&ShardSettler::index_value, &settler);
+  }
 
   /// Returns the log that is in effect. Do not keep the result, because a conversion changes it.
   ShardLog& log() {

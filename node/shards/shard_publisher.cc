@@ -239,10 +239,11 @@ std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
   SEGUE_CHECK(lane.schedule && lane.parent != nullptr);
   Queue& queue = *lane.parent;
   std::size_t count = sequences.size();
-  if (queue.settings.limits.rejects) {
+  if (queue.may_refuse()) {
+    BatchKeys keys(batch.get());
     std::vector<std::uint32_t> positions;
     std::vector<std::uint32_t> refused;
-    refuse_overflow(queue, *batch, /*in_order=*/true, positions, refused);
+    refuse_overflow(queue, keys, /*in_order=*/true, positions, refused);
     count -= refused.size();
   }
   EnqueuePlan plan(state_, context_, batch, false);

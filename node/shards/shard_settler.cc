@@ -56,7 +56,29 @@ bool ShardSettler::has_unflushed() const {
   return !removals_.empty() || !requeues_.empty() || !dead_.empty();
 }
 
+template <typename Handle>
+bool ShardSettler::split_at_replaced(Lane& lane, NumberRange sequences, const Handle& handle) {
+  std::uint64_t at = sequences.first;
+  for (NumberRange gone; at <= sequences.last && lane.messages.replaced().find_from(at, &gone) &&
+                         gone.first <= sequences.last;
+       at = gone.last + 1) {
+    gone = {std::max(gone.first, at), std::min(gone.last, sequences.last)};
+    if (gone.first > at) handle(NumberRange{at, gone.first - 1});
+    remove(lane, gone, RemovalReason::kReplaced);
+  }
+  if (at == sequences.first) return false;
+  if (at <= sequences.last) handle(NumberRange{at, sequences.last});
+  return true;
+}
+
 void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reason) {
+  if (lane.last_values) {
+    const auto remove_part = [&](NumberRange part) { remove(lane, part, reason); };
+    if (reason == RemovalReason::kRejected && split_at_replaced(lane, sequences, remove_part))
+      return;
+    lane.messages.end_replaced(sequences);
+    if (lane.last_values->erase(sequences)) context_.queues.note_index_work(lane);
+  }
   // A message group stays with one consumer while it has unacknowledged messages. If this removal
   // frees a group, schedule delivery so that another consumer can take it.
   if (lane.groups && lane.groups->on_removed(sequences)) context_.queues.wake(lane);
@@ -78,18 +100,55 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
                       clock.wall_ms);
       return dead_letter(lane, sequences, cause->logged);
     }
-    const DiscardReason counted = cause ? cause->counted : DiscardReason::kDamaged;
+    const DiscardReason counted = cause                                ? cause->counted
+                                  : reason == RemovalReason::kReplaced ? DiscardReason::kReplaced
+                                                                       : DiscardReason::kDamaged;
     count_dropped(lane, counted, sequences.count());
     tracer.on_discarded(lane, sequences, counted, clock.wall_ms);
   }
-  if (lane.logged()) {
-    removals_.add(lane.messages.id(), sequences);
-    waiting_acks_ += sequences.count();
-    const bool may_wait = reason == RemovalReason::kAcked && waiting_acks_ < kMaxWaitingAcks;
-    schedule_flush(may_wait ? context_.ack_delay : Duration::zero());
-  } else {
-    lane.messages.apply_settle(sequences, context_.disk);
+  log_removal(lane, sequences, reason == RemovalReason::kAcked);
+}
+
+void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool is_ack) {
+  if (!lane.logged()) return lane.messages.apply_settle(sequences, context_.disk);
+  removals_.add(lane.messages.id(), sequences);
+  waiting_acks_ += sequences.count();
+  const bool may_wait = is_ack && waiting_acks_ < kMaxWaitingAcks;
+  schedule_flush(may_wait ? context_.ack_delay : Duration::zero());
+}
+
+void ShardSettler::index_value(Lane& lane, Sequence sequence, BatchKeys& keys,
+                               std::uint32_t position) {
+  LastValueIndex& index = *lane.last_values;
+  const MessageBatch& batch = keys.batch();
+  const auto key = LastValueIndex::key_of(*lane.queue_settings().key_source, keys, position);
+  const LastValueIndex::Value* const older = index.find(key);
+  const Sequence replaced = older != nullptr ? older->sequence : Sequence{0};
+  const bool is_removal = LastValueIndex::is_removal(batch, position);
+  if (!key.empty() && (older != nullptr || !is_removal)) {
+    index.put(key, {sequence, batch.body_size(position),
+                    static_cast<std::uint32_t>(batch.header(position).size())});
   }
+  if (older != nullptr) {
+    replace(lane, replaced);
+    // A removal can delete a file. Without a sync, a power loss could then keep only the older
+    // message, or neither.
+    if (lane.logged()) sync_removals();
+  }
+  if (is_removal) replace(lane, sequence);
+}
+
+void ShardSettler::replace(Lane& lane, Sequence sequence) {
+  const NumberRange one{sequence.value, sequence.value};
+  if (lane.messages.take_replaced(sequence)) {
+    ++lane.messages.stats().settled;
+    remove(lane, one, RemovalReason::kReplaced);
+  } else {
+    // Do not wait for the consumer. The newer message may leave first, and a crash would then bring
+    // this one back.
+    log_removal(lane, one, /*is_ack=*/false);
+  }
+  context_.queues.note_memory(lane);
 }
 
 void ShardSettler::count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages) {
@@ -176,7 +235,7 @@ LaneMessages::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uin
 }
 
 void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
-  if (found.empty()) return;
+  if (found.empty() || lane.awaits_index()) return;
   // Delivery may have stopped at the limit on held ranges.
   if (lane.messages.held().awaited()) wake(lane);
   for (const NumberRange& range : lane.messages.withdraw(found)) {
@@ -190,6 +249,8 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
 
 void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
                            bool requested) {
+  const auto requeue_part = [&](NumberRange part) { requeue(lane, part, backoff_ms, requested); };
+  if (lane.last_values && split_at_replaced(lane, sequences, requeue_part)) return;
   // Queues with message groups use no retry backoff, because later messages of a group would
   // overtake the requeued ones.
   if (lane.groups) backoff_ms = 0;
@@ -242,6 +303,8 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
 }
 
 void ShardSettler::release(Lane& lane, NumberRange sequences) {
+  const auto release_part = [&](NumberRange part) { release(lane, part); };
+  if (lane.last_values && split_at_replaced(lane, sequences, release_part)) return;
   context_.queues.tracer().on_event(lane, sequences, v1::TraceEvent::KIND_REQUEUE, "released",
                                     context_.clock.wall_ms);
   lane.messages.make_ready(sequences);
@@ -332,7 +395,9 @@ void ShardSettler::flush() {
   if (!requeues_.empty()) return;
   if (!removals_.empty()) {
     propose_batch<SettleCommand>(removals_, sync_removals_);
-    if (removals_.empty()) sync_removals_ = false;
+    // A message must not leave a last-value queue before the one that it has replaced.
+    if (!removals_.empty()) return;
+    sync_removals_ = false;
   }
   for (DeadBatch& dead : dead_) propose_dead(dead);
   std::erase_if(dead_, [](const DeadBatch& dead) { return dead.messages.empty(); });

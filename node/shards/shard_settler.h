@@ -19,6 +19,7 @@ enum class RemovalReason : std::uint8_t {
   kExpired,
   kMaxlen,
   kDeliveryLimit,
+  kReplaced,
   kForwarded,  // the message's dead-lettering finished: all target queues, if any, confirmed it
 };
 
@@ -49,6 +50,9 @@ class ShardSettler {
   LaneMessages::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
   /// Removes the expired messages listed in `found`, but only if they are ready for delivery.
   void expire(Lane& lane, const std::vector<NumberRange>& found);
+  /// Adds a ready message, which is at `position` in the batch of `keys`, to the index of a
+  /// last-value queue. Removes the message that it replaces. Call in the order of the sequences.
+  void index_value(Lane& lane, Sequence sequence, BatchKeys& keys, std::uint32_t position);
   /// Removes the messages in `sequences` that are still delayed. Returns how many were removed.
   std::uint64_t cancel_delayed(Lane& lane, NumberRange sequences);
 
@@ -93,6 +97,12 @@ class ShardSettler {
   };
 
   LaneMessages::Next next_unexpired(Lane& lane, std::uint32_t max_count);
+  void log_removal(Lane& lane, NumberRange sequences, bool is_ack);
+  void replace(Lane& lane, Sequence sequence);
+  /// Discards the returned deliveries in `sequences` that were replaced, and passes the other
+  /// ranges to `handle`. Returns false and does nothing if none was replaced.
+  template <typename Handle>
+  bool split_at_replaced(Lane& lane, NumberRange sequences, const Handle& handle);
   void dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason);
   void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool at_back);
   void on_requeued(Lane& lane, std::span<const NumberRange> ranges);

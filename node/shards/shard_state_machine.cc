@@ -349,6 +349,8 @@ void ShardStateMachine::define(Queue& queue, const std::string& name, QueueDurab
   }
   define_dedupe(queue);
   define_lane(queue, durability, totals);
+  if (queue.settings.last_value && !queue.last_values)
+    context_.queues.make_index(queue, context_.memory.shares());
   // Earlier settings may have left messages in lanes that the current ones do not use.
   const std::uint64_t max_priority = std::max<std::uint64_t>(queue.settings.max_priority, 1);
   for (std::uint64_t number = 1; number <= kLastLane;
@@ -481,6 +483,11 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
   lane.messages.apply_watermark(target.watermark);
   context_.queues.note_ready(
       lane, lane.messages.expiry().rule().due(target.first, time_ms, batch->min_expiration()));
+  if (lane.last_values && lane.last_values->is_built()) {
+    for (std::uint32_t i = 0; i < target.count(*batch); ++i)
+      on_value(lane, target.first.next(i), keys,
+               target.positions.empty() ? i : target.positions[i]);
+  }
   if (following() || !lane.schedule) return;
   for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];

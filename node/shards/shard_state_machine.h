@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -47,6 +48,9 @@ class ShardStateMachine {
   ShardId id() const { return id_; }
   ProducerDedupe& producers() { return producers_; }
   ReplicaState& replica() { return replica_; }
+  /// Receives each new message of a last-value queue whose index is built. See
+  /// ShardSettler::index_value().
+  std::function<void(Lane&, Sequence, BatchKeys&, std::uint32_t position)> on_value;
 
   // ---- Recovery
 

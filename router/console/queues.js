@@ -17,8 +17,8 @@ export const POLICY_KEYS = [
   'max-delivery-rate', 'max-age', 'partitions',
 ];
 const ARGUMENTS = [
-  ...POLICY_KEYS, 'queue-type', 'max-priority', 'single-active-consumer', 'deduplication-window',
-  'durability',
+  ...POLICY_KEYS, 'queue-type', 'max-priority', 'single-active-consumer', 'last-value',
+  'deduplication-window', 'durability',
 ].map((key) => `x-${key}`);
 
 const CHEAP_SORTS = [undefined, 'name', 'vhost', 'node'];

@@ -46,7 +46,9 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
 }
 
 bool QueueGets::serve(Queue& queue) {
-  if (queue.pending_requeues > 0 || subscriptions_.awaits_group_owners(queue)) return false;
+  if (queue.pending_requeues > 0 || queue.awaits_index() ||
+      subscriptions_.awaits_group_owners(queue))
+    return false;
   for (std::size_t passes = 0; queue.readers && !queue.readers->gets.empty();) {
     const WaitingGet get = queue.readers->gets.front();
     // The peer may have disconnected or closed the session while the get was pending.

@@ -22,6 +22,7 @@
 #include "node/shards/delivery/subscriptions.h"
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_census.h"
+#include "node/shards/host/last_value_indexer.h"
 #include "node/shards/host/queue_browse.h"
 #include "node/shards/host/queue_requests.h"
 #include "node/shards/host/shard_roles.h"
@@ -92,6 +93,7 @@ struct DiskBackedParts {
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
         browse(damage, queues, output, clock),
         census(disk, damage, queues, shards, subscriptions, clock),
+        indexer(disk, damage, queues, shards, clock, log),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
                  disk, queues, shards, gets, browse, census, unused, tasks, output, clock),
@@ -125,6 +127,7 @@ struct DiskBackedParts {
   QueueGets gets;
   QueueBrowse browse;
   KeyCensus census;
+  LastValueIndexer indexer;
   QueueRequests requests;
   Delivery delivery;
   DeadLetterForwarder dead_letters;
@@ -551,6 +554,7 @@ void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
 void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
   if (!parts_->open().traffic.admits(peer, request)) return;
   parts_->catch_up(QueueId{request.queue_id()});
+  if (parts_->open().indexer.holds(peer, request)) return;
   parts_->open().requests.on_request(peer, request);
 }
 
@@ -566,6 +570,7 @@ void MemoryDataCenter::on_peer_lost(PeerId peer, LinkEnding ending) {
   parts_->absence.on_peer_lost(peer);
   parts_->open().traffic.on_peer_lost(peer, ending);
   parts_->open().subscriptions.on_peer_lost(peer);
+  parts_->open().indexer.on_peer_lost(peer);
   std::erase_if(parts_->open().refusing, [&](const auto& route) { return route.first == peer; });
 }
 
@@ -600,6 +605,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.rates.on_tick();
   open.delivery.on_tick();
   open.census.on_tick();
+  open.indexer.on_tick();
   open.length.on_tick(now);
   open.read_ahead.on_tick();
   open.streams.on_tick();
@@ -626,6 +632,9 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   open.delays.end_iteration();
   open.tasks.end_iteration();
   open.roles.end_iteration();
+  for (const auto& [peer, request, end] : open.indexer.end_iteration()) {
+    if (open.traffic.admits(peer, request)) open.requests.on_request(peer, request);
+  }
   open.delivery.end_iteration();
   // Enforce TTLs and length limits only once the catalog is up to date. Stale settings could drop
   // messages that should be kept.
@@ -656,7 +665,8 @@ bool MemoryDataCenter::has_pending_work() const {
          open.subscriptions.has_pending_work() || open.tasks.has_pending_work() ||
          open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
          open.census.has_pending_work() || !parts_->queues.discarded_backoffs().empty() ||
-         open.roles.has_pending_work() || parts_->next_timer_in() == Duration::zero();
+         open.indexer.has_pending_work() || open.roles.has_pending_work() ||
+         parts_->next_timer_in() == Duration::zero();
 }
 
 std::optional<Duration> MemoryDataCenter::next_timer_in() const {

@@ -40,10 +40,25 @@ std::vector<MessageRun> page_prefix(const std::vector<MessageRun>& runs, std::ui
   return kept;
 }
 
-/// Returns `runs` without expired messages and pending dead letters.
-std::vector<MessageRun> visible_runs(const LaneMessages& messages,
-                                     const std::vector<MessageRun>& runs, std::int64_t now_ms) {
-  return messages.dead().without_dead(messages.expiry().without_expired(runs, now_ms));
+/// Returns `runs` without expired messages, pending dead letters, and replaced messages whose
+/// removal has not committed yet.
+std::vector<MessageRun> visible_runs(const Lane& lane, const std::vector<MessageRun>& runs,
+                                     std::int64_t now_ms) {
+  const LaneMessages& messages = lane.messages;
+  auto visible = messages.dead().without_dead(messages.expiry().without_expired(runs, now_ms));
+  if (!lane.last_values) return visible;
+  for (const MessageRun& run : std::exchange(visible, {})) {
+    BatchKeys keys(run.batch.get());
+    for (std::uint32_t i = 0; i < run.count; ++i) {
+      const auto key =
+          LastValueIndex::key_of(*lane.queue_settings().key_source, keys, run.begin + i);
+      const LastValueIndex::Value* const newest = lane.last_values->find(key);
+      if (newest != nullptr ? newest->sequence == run.first.next(i)
+                            : key.empty() && !LastValueIndex::is_removal(*run.batch, run.begin + i))
+        visible.push_back(run.part(i, 1));
+    }
+  }
+  return visible;
 }
 
 }  // namespace
@@ -61,11 +76,12 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& 
             Sequence{browse.after() & kSequenceMask},
             std::min(wanted, kMaxPageBytes),
             generation};
+  if (browse.keys_case() != v1::Browse::KEYS_NOT_SET) return browse_keys(page, queue, browse);
   if (browse.delayed()) {
     page.delayed = true;
     if (queue.delay_lane == nullptr) return send(page, {}, browse.after(), false);
     page.queue = queue.delay_lane->messages.id();
-    return read(page, queue.delay_lane->messages);
+    return read(page, *queue.delay_lane);
   }
   // Messages that a quorum queue has stored with a high priority outlast a change of its settings.
   std::uint64_t top = queue.settings.max_priority;
@@ -77,15 +93,66 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& 
                          before <= top ? top - before : kFirstFairLane + before - top - 1);
     page.lanes_before = before;
     page.more_lanes = before < last;
-    if (const Lane* lane = queues_.find(page.queue)) return read(page, lane->messages);
+    if (const Lane* lane = queues_.find(page.queue)) return read(page, *lane);
     page.after = Sequence{0};
   }
   send(page, {}, browse.after(), false);
 }
 
-void QueueBrowse::read(const Page& page, const LaneMessages& messages) {
-  const Sequence written = messages.window().written_through();
-  if (page.after >= written) return read_memory(page, messages);
+void QueueBrowse::browse_keys(Page page, const Queue& queue, const v1::Browse& browse) {
+  const auto refuse = [&](std::string_view obstacle) {
+    fail(page, Status(Code::kPreconditionFailed, fmt::format("cannot browse queue {} by key: {}",
+                                                             queue.display_name(), obstacle)));
+  };
+  if (!queue.last_values) return refuse("it was not declared with 'x-last-value'");
+  if (browse.delayed()) return refuse("delayed messages are not indexed");
+  if (std::max({browse.key().size(), browse.key_pattern().size(), browse.after_key().size()}) >
+      LastValueIndex::kMaxKeyBytes)
+    return refuse("a key or pattern may have at most 255 bytes");
+  LastValueIndex::Matches matches =
+      browse.has_key()
+          ? LastValueIndex::Matches{{browse.key()}, browse.key(), false}
+          : queue.last_values->match(browse.key_pattern(), browse.after_key(), page.max_bytes);
+  page.through_key = matches.through;
+  fetch(std::make_shared<KeyedPage>(KeyedPage{std::move(page), std::move(matches)}));
+}
+
+void QueueBrowse::fetch(const std::shared_ptr<KeyedPage>& keyed) {
+  Page& page = keyed->page;
+  const Lane* const lane = queues_.find(page.queue);
+  if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
+  if (!lane->last_values || lane->awaits_index())
+    keyed->failure = Status(Code::kShardUnavailable, "the queue's shard has restarted; try again");
+  if (!keyed->failure.is_ok()) return fail(page, keyed->failure);
+  std::vector<MessageRun> runs;
+  std::size_t existing = 0;
+  for (const std::string& key : keyed->matches.keys) {
+    // Look the key up again after each read, because a newer message may have arrived meanwhile.
+    const LastValueIndex::Value* const newest = lane->last_values->find(key);
+    if (newest == nullptr) continue;
+    ++existing;
+    const Sequence at = newest->sequence;
+    const auto [entry, is_new] = keyed->fetched.try_emplace(
+        at, lane->messages.window().find_in_memory({at.value, at.value}));
+    if (entry->second) runs.push_back(*entry->second);
+    if (entry->second || !is_new) continue;
+    ++keyed->reads;
+    damage_.load(page.queue, at, at, page.max_bytes,
+                 [this, keyed, at](const Result<storage::LoadedMessages>& result) {
+                   if (!result.is_ok()) keyed->failure = result.status();
+                   if (result.is_ok() && !result->runs.empty())
+                     keyed->fetched[at] = result->runs[0];
+                   if (--keyed->reads == 0) fetch(keyed);
+                 });
+  }
+  if (keyed->reads > 0) return;
+  page.corrupt = existing - runs.size();
+  send(page, lane->messages.expiry().without_expired(runs, clock_.wall_ms), 0, keyed->matches.more);
+}
+
+void QueueBrowse::read(const Page& page, const Lane& lane) {
+  const Sequence written = lane.messages.window().written_through();
+  if (page.after >= written) return read_memory(page, lane);
   damage_.load(page.queue, page.after.next(), written, page.max_bytes,
                [this, page, written](const Result<storage::LoadedMessages>& result) {
                  loaded(page, written, result);
@@ -98,7 +165,7 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
   if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
   if (!result.is_ok()) return fail(page, result.status());
   const Sequence through = std::min(result->scanned_through, wanted);
-  const auto runs = visible_runs(lane->messages, result->runs, clock_.wall_ms);
+  const auto runs = visible_runs(*lane, result->runs, clock_.wall_ms);
   if (!runs.empty()) return finish_page(page, runs, through, lane->messages, result->corrupt);
   page.corrupt += result->corrupt.size();
   // This read found no messages to show, so another read follows. Fail if the position did not
@@ -113,17 +180,18 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
                 page.after.value)));
   }
   page.after = through;
-  read(page, lane->messages);
+  read(page, *lane);
 }
 
-void QueueBrowse::read_memory(const Page& page, const LaneMessages& messages) {
+void QueueBrowse::read_memory(const Page& page, const Lane& lane) {
+  const LaneMessages& messages = lane.messages;
   std::vector<MessageRun> runs;
   Sequence through = page.after;
   // Scan chunk by chunk until one has messages to show.
   do {
     runs.clear();
     through = std::max(through, messages.window().collect(through, page.max_bytes, runs));
-    runs = visible_runs(messages, runs, clock_.wall_ms);
+    runs = visible_runs(lane, runs, clock_.wall_ms);
   } while (runs.empty() && through < messages.window().applied_through());
   finish_page(page, runs, through, messages);
 }
@@ -149,6 +217,7 @@ void QueueBrowse::send(const Page& page, const std::vector<MessageRun>& runs, st
   reply.set_request_id(page.request_id);
   v1::BrowseOk& browsed = *reply.mutable_browse();
   browsed.set_through(through);
+  browsed.set_through_key(page.through_key);
   browsed.set_more(more);
   browsed.set_corrupt(page.corrupt);
   browsed.set_lane(page.queue.value);

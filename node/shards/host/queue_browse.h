@@ -1,6 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -13,8 +17,8 @@
 namespace segue::node {
 
 /// Reads a queue page by page without consuming from it, omitting expired messages and pending dead
-/// letters. Messages already written to segments are read from disk, even if they are cached.
-/// Reactor thread only.
+/// letters. Messages already written to segments are read from disk, even if they are cached,
+/// except in a browse by key. Reactor thread only.
 class QueueBrowse {
  public:
   /// The references must outlive this object and its pending disk reads.
@@ -41,10 +45,22 @@ class QueueBrowse {
     std::uint64_t lanes_before = 0;
     bool more_lanes = false;
     bool delayed = false;
+    std::string through_key = {};
+  };
+  /// The state of a browse by key.
+  struct KeyedPage {
+    Page page;
+    LastValueIndex::Matches matches;
+    std::map<Sequence, std::optional<MessageRun>> fetched = {};  // nullopt for a corrupt message
+    std::size_t reads = 0;
+    Status failure = {};
   };
 
-  void read(const Page& page, const LaneMessages& messages);
-  void read_memory(const Page& page, const LaneMessages& messages);
+  void browse_keys(Page page, const Queue& queue, const v1::Browse& browse);
+  /// Sends the newest message of each key, after loading those that are only on disk.
+  void fetch(const std::shared_ptr<KeyedPage>& keyed);
+  void read(const Page& page, const Lane& lane);
+  void read_memory(const Page& page, const Lane& lane);
   void loaded(Page page, Sequence wanted, const Result<storage::LoadedMessages>& result);
   void finish_page(Page page, const std::vector<MessageRun>& runs, Sequence through,
                    const LaneMessages& messages, const std::vector<Sequence>& corrupt = {});

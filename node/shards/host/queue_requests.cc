@@ -14,6 +14,7 @@
 #include "common/protocol/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
+#include "node/shards/host/last_value_indexer.h"
 
 namespace segue::node {
 
@@ -210,6 +211,12 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
         fmt::format("queue {} is a stream, which {}", queue->display_name(),
                     request.has_get() ? "does not support basic.get; use a consumer"
                                       : "cannot be purged; set x-max-age or x-max-length-bytes"));
+    return output_.queue_reply(peer, std::move(reply), {});
+  }
+  if (queue->awaits_index() && needs_index(request)) {
+    *reply.mutable_error() = status_error(
+        Code::kShardUnavailable, queue->display_name(),
+        fmt::format("queue {} is still indexing its keys; try again", queue->display_name()));
     return output_.queue_reply(peer, std::move(reply), {});
   }
   switch (request.kind_case()) {

@@ -36,7 +36,7 @@ void ExpirySweep::on_tick() {
 void ExpirySweep::begin_lane(Lane& lane) {
   cost_ns_ += kQueueNs;
   // A lane gets a new timer when its TTL is loaded from the catalog, and when it gains messages.
-  if (!lane.defined || lane.messages.ready() == 0) return;
+  if (!lane.defined || lane.awaits_index() || lane.messages.ready() == 0) return;
   // Overtaking HeadExpiry would reorder the dead letters.
   if (heads_.is_behind(lane)) return visit_again(lane);
   cursors_.push_back({lane.messages.id()});

@@ -11,6 +11,7 @@ void MaxLengthEnforcer::end_iteration(const std::function<bool(const Queue&)>& a
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   Queue* unfinished = nullptr;
   for (Queue* queue : queues_.over_length().take_all()) {
+    if (queue->awaits_index()) continue;
     if (queue->has_consumers() &&
         (postponed_.contains(queue->messages.id()) || awaits_owners(*queue)))
       continue;

@@ -8,8 +8,9 @@ namespace segue::node {
 namespace {
 
 TEST(QueueTable, AnIdleQueueIsSmall) {
-  EXPECT_LE(sizeof(Lane), 368u);
-  EXPECT_LE(sizeof(Queue), 624u);
+  // These are the largest sizes that fit into blocks of 384 and 640 bytes.
+  EXPECT_LE(sizeof(Lane), 376u);
+  EXPECT_LE(sizeof(Queue), 632u);
 }
 
 TEST(QueueTable, ListsHoldEachQueueOnceAndDropErasedQueues) {
