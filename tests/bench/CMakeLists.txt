@@ -14,6 +14,7 @@ endfunction()
 
 segue_benchmark(broker_matrix FOLDER matrix LIBRARIES segue_cli_core)
 segue_benchmark(pipeline_ceiling FOLDER ceiling LIBRARIES segue_cli_core)
+segue_benchmark(mqtt_load)
 
 # Only the benchmarks that run other brokers install their client libraries.
 pkg_check_modules(peer_clients QUIET IMPORTED_TARGET librabbitmq libnats hiredis)

@@ -59,11 +59,12 @@ class RabbitMq:
 
     `ports` are the nodes' AMQP ports, of which `port` selects the first. `tls` is the port, the certificate file and
     the key file of a TLS listener on the first node. `management_port` gives that node the management and shovel
-    plugins.
+    plugins. Every node also gets the `plugins`, and the lines of rabbitmq.conf in `settings`.
     """
 
     def __init__(self, program, directory, nodes=1, port=None, tls=None, management_port=None,
-                 stop_signal=signal.SIGTERM):
+                 stop_signal=signal.SIGTERM, plugins=(), settings=()):
+        self._plugins, self._settings = plugins, settings
         self._program, self._directory, self._stop_signal = program, directory, stop_signal
         self._tls, self._management_port = tls, management_port
         self._epmd_port = reserve_port()
@@ -97,8 +98,8 @@ class RabbitMq:
 
     def start(self, number):
         names = [f"bench{peer}@localhost" for peer in range(number + 1)]
-        settings = [f"listeners.tcp.1 = 127.0.0.1:{self.ports[number]}"]
-        plugins = "rabbitmq_management_agent" if self._management_port else ""
+        settings = [f"listeners.tcp.1 = 127.0.0.1:{self.ports[number]}", *self._settings]
+        plugins = ["rabbitmq_management_agent"] if self._management_port else []
         if number > 0:
             settings.append("cluster_formation.peer_discovery_backend = classic_config")
             settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {name}" for i, name in enumerate(names)]
@@ -107,10 +108,10 @@ class RabbitMq:
                          f"ssl_options.keyfile = {self._tls[2]}"]
         if number == 0 and self._management_port:
             settings += ["management.tcp.ip = 127.0.0.1", f"management.tcp.port = {self._management_port}"]
-            plugins = "rabbitmq_management, rabbitmq_shovel"
+            plugins = ["rabbitmq_management", "rabbitmq_shovel"]
         config, enabled = self._directory / f"rabbitmq{number}.conf", self._directory / f"enabled_plugins{number}"
         config.write_text("\n".join(settings) + "\n")
-        enabled.write_text(f"[{plugins}].\n")
+        enabled.write_text(f"[{', '.join([*plugins, *self._plugins])}].\n")
         own = {"RABBITMQ_NODENAME": names[-1], "RABBITMQ_DIST_PORT": str(self._distribution_ports[number]),
                "RABBITMQ_CONFIG_FILE": str(config), "RABBITMQ_ENABLED_PLUGINS_FILE": str(enabled)}
         self._nodes[number].enter_context(

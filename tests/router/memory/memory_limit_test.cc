@@ -1,9 +1,11 @@
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "router/core/session_link.h"
 #include "tests/router/router_fixture.h"
 
 namespace segue::router {
@@ -147,6 +149,59 @@ TEST_F(RouterMemoryTest, StopsCatalogGrowthWhileTheProcessIsFull) {
     modest->request(1, declare_with(1));
     EXPECT_EQ(n1.catalog_requests().at(0).operation().memory_shortage().empty(), used < kLimit);
   }
+}
+
+/// Adds MQTT sessions to a router whose memory limit allows 8 sessions, of which 2 are open.
+class MqttMemoryTest : public RouterMemoryTest, public SessionLink::Owner {
+ protected:
+  void wake() override {}
+  std::uint64_t memory_bytes() const override { return 0; }
+
+  bool connect_device() {
+    Session::Identity identity;
+    identity.protocol = "mqtt";
+    identity.vhost = "/";
+    identity.client_id = std::to_string(devices_.size());
+    SessionLink& link = devices_.emplace_back(router->session_core(), limits_, *this);
+    link.open(std::move(identity), {}, Duration::max());
+    return link.session() != nullptr;
+  }
+  bool connect_native(const std::string& peer) {
+    TestClient client(*router, clients, peer);
+    client.hello();
+    return client.next().has_hello_ok();
+  }
+  void measure(std::uint64_t bytes) {
+    router->on_memory_measured(bytes, bytes);
+    advance({});
+  }
+
+  LimitsConfig limits_;
+  std::deque<SessionLink> devices_;
+};
+
+TEST_F(MqttMemoryTest, DevicesExceedTheLimitOfOtherProtocolsWithoutUsingItUp) {
+  for (int i = 0; i < 20; ++i) EXPECT_TRUE(connect_device());
+  for (int i = 0; i < 7; ++i) EXPECT_EQ(connect_native(std::to_string(i)), i < 6);
+  EXPECT_TRUE(connect_device());
+}
+
+TEST_F(MqttMemoryTest, AFullRouterAdmitsOnlyTheDevicesThatAlwaysFit) {
+  measure(kLimit / 4 * 3);
+  for (int i = 0; i < 7; ++i) EXPECT_EQ(connect_device(), i < 6);
+  measure(kLimit / 2);
+  EXPECT_TRUE(connect_device());
+}
+
+TEST_F(MqttMemoryTest, AnOverfullRouterClosesTheNewestDevices) {
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(connect_device());
+  measure(kLimit / 16 * 13);
+  EXPECT_EQ(router->session_count(), 22u);
+  measure(kLimit);
+  for (std::size_t i = 0; i < 20; ++i) EXPECT_EQ(devices_[i].session() != nullptr, i < 10) << i;
+  measure(kLimit);
+  EXPECT_EQ(router->session_count(), 8u);
+  EXPECT_TRUE(modest->quiet());
 }
 
 TEST_F(RouterMemoryTest, RefusesAFrameOfManyTinyFieldsButNotOneLargeField) {
