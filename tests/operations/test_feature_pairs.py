@@ -41,6 +41,7 @@ FEATURES = {
     "shared_prefetch": {},
     "partitions": {"x-partitions": 2},
     "resize": {},
+    "last_value": {"x-last-value": True},
 }
 
 # The pairs that are refused, and the arguments that the error must name.
@@ -49,6 +50,11 @@ REFUSED = {
     ("priorities", "fairness"): ("x-max-priority", "x-fair"),
     ("single_active", "partitions"): ("single.active.consumer", "x-partitions"),
     ("single_active", "resize"): ("single.active.consumer", "x-partitions"),
+    ("priorities", "last_value"): ("x-max-priority", "x-last-value"),
+    ("groups", "last_value"): ("x-message-groups", "x-last-value"),
+    ("fairness", "last_value"): ("x-fair", "x-last-value"),
+    ("partitions", "last_value"): ("x-partitions", "x-last-value"),
+    ("resize", "last_value"): ("x-partitions", "x-last-value"),
 }
 
 QUIET_KEYS = [f"quiet{number}" for number in range(5)]
@@ -89,6 +95,8 @@ class Run:
         for feature in features:
             self.arguments |= FEATURES[feature]
         keys = [(batch, key) for batch, batch_keys in enumerate(BATCHES) for key in batch_keys]
+        if "last_value" in features:
+            keys = [(batch, f"{key}.{number}") for number, (batch, key) in enumerate(keys)]
         self.jobs = [Job(number, batch, key, priority=number % 2 if "priorities" in features else 0,
                          expires="ttl" in features and number % 5 == 1,
                          delayed="delays" in features and number % 4 == 2,
@@ -122,12 +130,16 @@ class Run:
         jobs = [job for job in self.jobs if job.batch == batch]
         publisher = self.connection.channel()
         publisher.call(spec.Confirm.Select())
+        # Each of these jobs replaces a message that is no job, and must be neither delivered nor dead-lettered.
+        replacing = [job for job in jobs if "last_value" in self.features and not job.delayed]
         for job in jobs:
+            if job in replacing:
+                publisher.publish(self.queue, b"replaced", "delayed", properties(correlation_id=job.key))
             job.published_at = time.monotonic()
             publisher.publish(self.queue, b"%d" % job.number, "delayed", properties(
                 correlation_id=job.key, priority=job.priority, expiration="1" if job.expires else None,
                 headers={"x-delay": DELAY_MS} if job.delayed else None))
-        assert not publisher.await_confirms(range(1, len(jobs) + 1))
+        assert not publisher.await_confirms(range(1, len(jobs) + len(replacing) + 1))
 
     def fill(self):
         self.publish(0)
