@@ -94,10 +94,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         memory(shares, sessions, delivery, publish.shards(), time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         peers(router_id, catalog, nodes, sessions, time,
-              [this](const v1::RouterQuery& query) {
-                return query.request().has_trace() ? traces.answer(query.request().trace())
-                                                   : local_clients.answer(query);
-              }),
+              [this](const v1::RouterQuery& query) { return answer(query); }),
         queues(lookup, node_requests, delivery, routes, peers),
         lists(lookup, node_requests, usage, sessions),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
@@ -126,7 +123,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 router_id},
                core, clients, time, log),
         wire_config(config),
-        wire({wire_config, shares, incarnation, core, catalog, time, log}) {
+        wire({wire_config, shares, incarnation, core, catalog, peers, time, log}) {
     catalog.set_observer(this);
     if (tokens.enabled()) audit.enable();
   }
@@ -184,6 +181,13 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     // A former leader may be cut off from the other nodes, so get the next changes from them too.
     if (leaders.can_fail_over(kCatalogShard)) follower.follow_all_if_leaderless();
     renew_catalog_lease();
+  }
+
+  v1::Reply answer(const v1::RouterQuery& query) {
+    if (query.request().has_trace()) return traces.answer(query.request().trace());
+    if (query.claims().empty()) return local_clients.answer(query);
+    for (const auto& [name, protocol] : wire.protocols()) protocol->on_router_query(query);
+    return {};
   }
 
   void renew_catalog_lease() {
@@ -512,10 +516,14 @@ void Router::end_iteration() {
 void Router::begin_drain() {
   components_->core.begin_drain();
   components_->publish.shards().begin_drain();
+  for (const auto& [name, protocol] : components_->wire.protocols()) protocol->begin_drain();
 }
 
 bool Router::drained() const {
-  return components_->publish.shards().in_flight() == 0 && components_->publish.scheduler().idle();
+  return components_->publish.shards().in_flight() == 0 &&
+         components_->publish.scheduler().idle() &&
+         std::ranges::all_of(components_->wire.protocols(),
+                             [](const auto& protocol) { return protocol.second->drained(); });
 }
 
 void Router::close_sessions() {

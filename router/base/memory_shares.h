@@ -26,6 +26,8 @@ struct MemoryShares {
   std::uint64_t transaction_bytes() const { return limit / 4; }
   /// The memory for the management API's requests and responses.
   std::uint64_t api_bytes() const { return limit / 4; }
+  /// The memory for the wills of MQTT clients that have disconnected.
+  std::uint64_t will_bytes() const { return limit / 8; }
   /// The body of one HTTP request.
   std::uint64_t upload_bytes() const { return limit / 16; }
   /// The password hashes that may be computed at once. Each takes 19 MiB.

@@ -59,13 +59,13 @@ void PublishBatches::send_waiting() {
   for (; !waiting_.empty(); waiting_.pop_front()) {
     Session* const session = link_.session();
     auto& [publish, bodies, count, needs_sync] = waiting_.front();
-    if (session == nullptr || !core_.check_accepting() ||
+    if (session == nullptr || paused_ || !core_.accepts_publishes(*session) ||
         !session->ledger()->has_room(count, bodies.size() + kMessageCost * count,
                                      publish.batch().size())) {
       return;
     }
     waiting_bytes_ -= publish.batch().size() + bodies.size();
-    publish.set_settled_below(runs_.begin()->second.first_seq);
+    publish.set_settled_below(std::min(runs_.begin()->second.first_seq, kept_from_));
     core_.publish(*session, publish, std::move(bodies), /*skips_sync=*/!needs_sync);
   }
 }

@@ -21,9 +21,10 @@ class PublishBatches {
   /// Receives the outcome of a channel's publishes. `error` is null if they were confirmed.
   using OnOutcome = std::function<void(ChannelNumber, NumberRange numbers, const v1::Error* error)>;
 
-  /// The references must outlive this object.
-  PublishBatches(SessionCore& core, const LimitsConfig& limits, SessionLink& link)
-      : core_(core), limits_(limits), link_(link) {}
+  /// The references must outlive this object. `first_seq` is the first message's sequence number.
+  PublishBatches(SessionCore& core, const LimitsConfig& limits, SessionLink& link,
+                 std::uint64_t first_seq = 1)
+      : core_(core), limits_(limits), link_(link), next_seq_(first_seq) {}
 
   /// Copies a message into the open batch. `header` is a serialized MessageHeader. The batch is
   /// synced before its delivery if any of its messages `needs_sync`.
@@ -34,6 +35,11 @@ class PublishBatches {
     if (open_bytes_ > 0) close_batch();
     if (stalled()) send_waiting();
   }
+  /// Holds back all batches, as if there were no credit, or ends that.
+  void set_paused(bool paused) { paused_ = paused; }
+  /// Keeps the shards from treating the sequence numbers from `seq` on as settled, so that those
+  /// messages can be resent in another session even if they were rejected in this one.
+  void keep_from(std::uint64_t seq) { kept_from_ = seq; }
   /// Forgets the publishes after flush(). Requires that the session has been dropped.
   void clear();
   /// Returns true if a batch waits for credit. The caller must then stop reading publishes.
@@ -74,7 +80,9 @@ class PublishBatches {
   SessionCore& core_;
   const LimitsConfig& limits_;
   SessionLink& link_;
-  std::uint64_t next_seq_ = 1;
+  std::uint64_t next_seq_;
+  std::uint64_t kept_from_ = UINT64_MAX;
+  bool paused_ = false;
   MessageBatchBuilder open_;
   std::string open_bodies_;
   std::uint64_t open_bytes_ = 0;

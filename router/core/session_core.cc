@@ -182,6 +182,12 @@ void SessionCore::open(Session& session, const Principal& user) {
   session.output().on_opened(session);
 }
 
+void SessionCore::open_as(Session& session, const Principal& user) {
+  open(session, user);
+  if (const Status status = switch_vhost(session, session.identity().vhost); !status)
+    session.close(status);
+}
+
 void SessionCore::set_principal(Session& session, const Principal& user) {
   if (const auto& token = session.principal().token)
     expiries_.erase({token->expires_ms, session.id()});

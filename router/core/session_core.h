@@ -65,6 +65,9 @@ class SessionCore {
   /// Opens the session once the catalog has reached `index` and the credentials are verified, or
   /// else closes it. The output learns the result, possibly before this function returns.
   void log_in(Session& session, Credentials credentials, CatalogIndex index);
+  /// Opens a management session in its virtual host for a user who has logged in earlier, or closes
+  /// it if that user has lost access since.
+  void open_as(Session& session, const Principal& user);
   /// Returns true while the session's login waits for its password check. The protocol must not
   /// time out meanwhile, because this wait has its own limit.
   bool awaits_verification(SessionId id) const {
@@ -87,12 +90,16 @@ class SessionCore {
   AuditLog& audit() const { return paths_.audit; }
   /// Requests and settles wait until the session's earlier publishes have been routed.
   void request(Session& session, v1::Request& request);
-  /// Ignores the batch while the router is stopping. It stays unconfirmed, so the client resends it
-  /// after reconnecting. A management session cannot resend, and may finish its request. For
-  /// `skips_sync`, see v1::ShardPublish.
+  /// Returns false while the router is stopping, because the client can resend after reconnecting.
+  /// A management session cannot resend, and may finish its request.
+  bool accepts_publishes(const Session& session) const {
+    return !draining_ || session.identity().management;
+  }
+  /// Leaves the batch unconfirmed unless accepts_publishes(). For `skips_sync`, see
+  /// v1::ShardPublish.
   void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies,
                bool skips_sync = false) {
-    if (draining_ && !session.identity().management) return;
+    if (!accepts_publishes(session)) return;
     if (session.status_only()) return close_without_catalog(session);
     paths_.publish.on_publish(session, batch, std::move(bodies), skips_sync);
   }

@@ -22,7 +22,7 @@ class SessionLink::Output final : public SessionOutput {
     Event* const event = add_event();
     if (event == nullptr) return false;
     event->frame.Swap(&frame);
-    // Only a reply to Browse has more than one part, and no user of a link sends that request.
+    // The bodies of a reply or a returned message are in one part.
     if (body != nullptr && !body->empty()) event->bodies = body->front();
     return true;
   }
@@ -62,13 +62,23 @@ class SessionLink::Output final : public SessionOutput {
   const Duration heartbeat_;
 };
 
-void SessionLink::open(Session::Identity identity, Credentials credentials, Duration heartbeat) {
+void SessionLink::create(Session::Identity identity, Duration heartbeat) {
   SEGUE_CHECK(session_ == nullptr);
   auto output = std::make_unique<Output>(*this, heartbeat);
   output_ = output.get();
   session_ = &core_.create(std::move(identity), /*observes_window=*/true, std::move(output));
   id_ = session_->id();
+}
+
+void SessionLink::open(Session::Identity identity, Credentials credentials, Duration heartbeat) {
+  create(std::move(identity), heartbeat);
   core_.log_in(*session_, std::move(credentials), CatalogIndex());
+}
+
+void SessionLink::open_as(Session::Identity identity, const Principal& user) {
+  identity.management = true;
+  create(std::move(identity), Duration::max());
+  core_.open_as(*session_, user);
 }
 
 void SessionLink::drop(const Status& reason) {

@@ -44,6 +44,9 @@ class SessionLink {
 
   /// Starts a login, whose result is a HelloOk or Close event. Requires that there is no session.
   void open(Session::Identity identity, Credentials credentials, Duration heartbeat);
+  /// Opens a management session for a user who has logged in earlier. Without a session() right
+  /// afterwards, a Close event has the reason.
+  void open_as(Session::Identity identity, const Principal& user);
   /// Sends the pending settlements and ends the session. No further callback runs.
   void drop(const Status& reason);
   /// Returns the session, or null unless it is open and has not ended.
@@ -103,6 +106,8 @@ class SessionLink {
     v1::Received received;
     NumberRange bytes;
   };
+
+  void create(Session::Identity identity, Duration heartbeat);
 
   SessionCore& core_;
   const LimitsConfig& limits_;

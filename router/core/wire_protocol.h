@@ -10,10 +10,15 @@
 #include "common/tcp/socket.h"
 #include "router/base/memory_shares.h"
 
+namespace segue::v1 {
+class RouterQuery;
+}
+
 namespace segue::router {
 
 class BufferedSocket;
 class CatalogView;
+class RouterPeers;
 class SessionCore;
 
 /// The parts of the router that a wire protocol uses. They outlive the protocol.
@@ -25,6 +30,7 @@ struct WireServices {
   std::uint64_t incarnation;
   SessionCore& core;
   const CatalogView& catalog;
+  RouterPeers& peers;
   const LoopTime& time;
   Logger& log;
 };
@@ -43,7 +49,7 @@ class WireConnection {
     bool waits = false;
     /// True if the socket and the session are gone. The connection is then destroyed.
     bool finished = false;
-    /// The input that this call has consumed.
+    /// The input that this call has consumed, plus an equivalent of any other work.
     std::uint64_t handled_bytes = 0;
     /// The earliest time at which on_timer() has work.
     TimePoint next_timer = TimePoint::max();
@@ -72,6 +78,17 @@ class WireProtocol {
   /// Returns the connection for a kOpened event. It calls `wake` whenever its poll() has work.
   virtual std::unique_ptr<WireConnection> accept(const tcp::SocketEvent& opened,
                                                  std::function<void()> wake) = 0;
+
+  // The remaining functions are for work that does not belong to one connection.
+
+  virtual void on_tick() {}
+  /// Runs after the connections' turns. Returns true if it may have used the session core.
+  virtual bool end_iteration() { return false; }
+  /// Receives an announcement that a router, possibly this one, has sent through RouterPeers.
+  virtual void on_router_query(const v1::RouterQuery& /*query*/) {}
+  /// Reports that the router has begun to stop. It closes the sessions once drained() is true.
+  virtual void begin_drain() {}
+  virtual bool drained() const { return true; }
 };
 
 }  // namespace segue::router

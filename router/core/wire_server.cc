@@ -31,6 +31,7 @@ void WireServer::on_event(tcp::SocketEvent& event) {
 }
 
 void WireServer::on_tick() {
+  for (const auto& [name, protocol] : protocols_) protocol->on_tick();
   const auto due_end = timers_.upper_bound({services_.time.now, UINT64_MAX});
   for (const auto& [time, id] : std::vector(timers_.begin(), due_end)) {
     WireConnection& connection = *connections_.at(id).connection;
@@ -46,6 +47,12 @@ void WireServer::set_timer(Id id, TimePoint time) {
 }
 
 bool WireServer::end_iteration() {
+  bool used_core = serve_connections();
+  for (const auto& [name, protocol] : protocols_) used_core |= protocol->end_iteration();
+  return used_core;
+}
+
+bool WireServer::serve_connections() {
   if (handled_bytes_ >= kInputBytesPerIteration) return false;
   const bool had_work = !runnable_.empty();
   if (!had_work && waiting_.empty()) return false;

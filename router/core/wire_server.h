@@ -21,6 +21,7 @@ class WireServer final : private ConnectionGuard::Host {
   void add_protocol(std::string_view name, std::unique_ptr<WireProtocol> protocol) {
     protocols_.emplace(name, std::move(protocol));
   }
+  const auto& protocols() const { return protocols_; }
   /// Sets the number of file descriptors that connections may use.
   void set_max_connections(std::size_t count) { guard_.set_max_connections(count); }
   std::size_t connection_count() const { return connections_.size(); }
@@ -44,6 +45,7 @@ class WireServer final : private ConnectionGuard::Host {
     bool logged_in = false;
   };
 
+  bool serve_connections();
   /// Replaces the connection's timer. TimePoint::max() cancels it.
   void set_timer(Id id, TimePoint time);
   std::uint64_t arrived_bytes(Id id) override;
