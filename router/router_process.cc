@@ -13,6 +13,7 @@
 #include "router/base/errors.h"
 #include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
+#include "router/mqtt/protocol.h"
 
 namespace segue::router {
 
@@ -115,6 +116,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
           },
           log_) {
   router_.add_protocol<amqp::Protocol>("amqp");
+  router_.add_protocol<mqtt::Protocol>("mqtt");
   poller_.add_fd(mailbox_.fd());
 }
 

@@ -1,0 +1,87 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "router/core/publish_batches.h"
+#include "router/mqtt/messages.h"
+#include "router/mqtt/packet_writer.h"
+
+namespace segue::router::mqtt {
+
+/// Counts the messages that the router itself has dropped, by reason.
+struct Discards {
+  std::uint64_t no_matching_filter = 0;
+  std::uint64_t no_local = 0;
+  std::uint64_t too_large = 0;
+  std::uint64_t expired = 0;
+  std::uint64_t failed_wills = 0;
+};
+
+/// The objects that all connections of a router share.
+struct Services : WireServices {
+  explicit Services(const WireServices& router) : WireServices(router) {}
+
+  DeliveryConverter deliveries;
+  /// The header of the publish that is being converted, and its serialized form.
+  v1::MessageHeader header;
+  std::string serialized_header;
+  Discards discards;
+};
+
+/// The client's identity, from its CONNECT packet and its login.
+struct Client {
+  std::string id;
+  std::string vhost;
+  Principal principal;
+  /// When the login ended, in Unix milliseconds.
+  std::int64_t connected_ms = 0;
+  bool clean_start = false;
+  /// How long the session outlasts the connection. A session with a nonzero expiry is "kept".
+  std::uint32_t session_expiry_seconds = 0;
+  std::uint16_t receive_maximum = UINT16_MAX;
+  std::uint16_t topic_alias_maximum = 0;
+};
+
+/// Returns the name of the queue that stores a client's session.
+std::string session_queue_name(std::string_view client_id);
+
+/// The state that the parts of one connection share. Not thread-safe.
+struct Context {
+  using OnReply = std::function<void(const v1::Reply&, const SharedBytes& body)>;
+
+  Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& connection)
+      : services(shared),
+        owner(connection),
+        link(shared.core, shared.config.limits, connection),
+        batches(shared.core, shared.config.limits, link),
+        socket(opened, shared, output, link) {}
+
+  /// Makes the connection close with `error`, unless it has already failed.
+  void fail(Outcome error) {
+    if (!failure) failure = std::move(error);
+  }
+  /// Sends a request, and stops reading packets until `on_reply` has run. That never happens if the
+  /// session ends or the connection fails first.
+  void request(v1::Request message, OnReply on_reply);
+  /// Returns the queue from the router's copy of the catalog, or null.
+  const v1::QueueDefinition* find_queue(std::string_view name) const;
+  /// Returns true if permission checks have used up the connection's turn on the event loop.
+  bool must_yield() const;
+
+  Services& services;
+  SessionLink::Owner& owner;
+  Client client;
+  PacketWriter output;
+  SessionLink link;
+  PublishBatches batches;
+  BufferedSocket socket;
+  std::optional<Outcome> failure;
+  std::uint32_t pending_requests = 0;
+  /// The value of Users::work() at which the current turn ends.
+  std::int64_t work_limit = INT64_MAX;
+};
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,34 @@
+#pragma once
+
+// Topics and topic filters, as specified in sections 4.7 and 4.8 of MQTT 5.0.
+
+#include <cstddef>
+#include <string_view>
+
+namespace segue::router::mqtt {
+
+/// The longest topic or filter, which is that of a routing key in AMQP 0-9-1.
+inline constexpr std::size_t kMaxTopicBytes = 255;
+inline constexpr std::string_view kSharePrefix = "$share/";
+
+inline bool has_wildcard(std::string_view text) {
+  return text.find('+') != std::string_view::npos || text.find('#') != std::string_view::npos;
+}
+inline bool is_valid_topic(std::string_view topic) {
+  return !topic.empty() && !has_wildcard(topic);
+}
+inline bool is_shared(std::string_view filter) {
+  return filter.starts_with(kSharePrefix);
+}
+
+/// Returns true for a filter, or for $share/GROUP/FILTER. Does not check the length.
+bool is_valid_filter(std::string_view filter);
+/// Removes $share/GROUP/ from a valid filter.
+std::string_view without_group(std::string_view filter);
+
+/// Returns true if a valid filter without a group matches the topic.
+bool filter_matches(std::string_view filter, std::string_view topic);
+/// Returns true if the binding key of a valid filter matches the routing key.
+bool key_matches(std::string_view binding_key, std::string_view routing_key);
+
+}  // namespace segue::router::mqtt
