@@ -82,11 +82,12 @@ say "checking that the broker is the container's only process"
 only_the_broker() { [ "$(podman top "$name" comm | tail -n +2)" = segue-server ]; }
 eventually only_the_broker
 
-say "starting with RabbitMQ's variables, a memory limit and another user"
-start --memory 2000m --user 12345 \
+say "starting with RabbitMQ's variables, a memory limit, another user and MQTT"
+start --memory 2000m --user 12345 -e SEGUE_MQTT_LISTEN=0.0.0.0:1883 -p 127.0.0.1::1883 \
   -e RABBITMQ_DEFAULT_USER=guest -e 'RABBITMQ_DEFAULT_PASS=a "b\ c' -e RABBITMQ_DEFAULT_VHOST=shop
 [[ $(log) != *'Log in as'* ]] || fail "a password was generated"
 log_in guest 'a "b\ c' shop
+quietly timeout 60 mosquitto_pub -h 127.0.0.1 -p "$(port 1883)" -u shop:guest -P 'a "b\ c' -q 1 -t greeting -m hello
 expect_output '^421$' curl --silent --noproxy '*' --output /dev/null --write-out '%{http_code}' \
   --header 'Host: evil.example' "http://127.0.0.1:$(port 15672)/"
 for mebibytes in 1100 500; do expect_output "\"mem_limit\":$((mebibytes << 20))" segue status --json; done

@@ -21,6 +21,8 @@ group_test+=(etcd-server etcd-client iproute2 nftables spin)
 group_test+=(python3-pika python3-celery amqp-tools amqp-specs)
 # For MQTT.
 group_test+=(mosquitto mosquitto-clients python3-paho-mqtt)
+# npm fetches MQTT.js. Debian's package would conflict with another build of Node.js.
+command -v npm >/dev/null || group_test+=(npm)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 # For the benchmarks that use peer_load, such as `./dev bench --peers`.

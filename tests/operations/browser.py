@@ -32,11 +32,11 @@ CLICK = """
 """
 
 
-def start_chromium():
+def start_chromium(*flags):
     options = webdriver.ChromeOptions()
     # Chromium's sandbox does not work as root or in most containers.
     for flag in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                 "--no-proxy-server", "--force-prefers-reduced-motion", "--window-size=1200,900"):
+                 "--no-proxy-server", "--force-prefers-reduced-motion", "--window-size=1200,900", *flags):
         options.add_argument(flag)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
     return webdriver.Chrome(service=Service(shutil.which("chromedriver"), port=reserve_port()), options=options)
