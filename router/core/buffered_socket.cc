@@ -7,9 +7,6 @@ namespace segue::router {
 namespace {
 
 // How far the socket is read ahead of the input that has been consumed.
-constexpr std::uint64_t kMinReadAhead = 16 << 10;
-// A router has far more MQTT sessions, and they must all fit in memory while they wait for credit.
-constexpr std::uint64_t kMinMqttReadAhead = 2 << 10;
 constexpr std::uint64_t kMaxReadAhead = 512 << 10;
 
 }  // namespace
@@ -30,11 +27,13 @@ void InputBuffer::compact() {
 }
 
 BufferedSocket::BufferedSocket(const tcp::SocketEvent& opened, const WireServices& services,
-                               OutputBuffer& output, SessionLink& link)
+                               OutputBuffer& output, SessionLink& link,
+                               std::uint32_t min_read_ahead)
     : socket_(opened.socket),
       services_(services),
       output_(output),
       link_(link),
+      min_read_ahead_(min_read_ahead),
       address_(opened.text) {
   allow_input(nullptr);
 }
@@ -69,10 +68,9 @@ void BufferedSocket::allow_input(const Session* session) {
   input_.compact();
   link_.on_memory_changed();
   if (closed_) return;
-  std::uint64_t window =
-      session == nullptr ? 0 : std::min(session->ledger()->options().window_bytes, kMaxReadAhead);
-  if (window < kMinReadAhead)
-    window = session && session->is_mqtt() ? std::max(window, kMinMqttReadAhead) : kMinReadAhead;
+  const std::uint64_t window =
+      std::clamp<std::uint64_t>(session == nullptr ? 0 : session->ledger()->options().window_bytes,
+                                min_read_ahead_, kMaxReadAhead);
   const std::uint64_t needed = std::max<std::uint64_t>(window / 2, input_.awaited_bytes());
   if (allowed_ >= input_.consumed() + needed) return;
   allowed_ = input_.consumed() + std::max(window, needed);

@@ -73,9 +73,10 @@ class OutputBuffer {
 /// PROXY header and the TLS handshake have revealed about the client. Not thread-safe.
 class BufferedSocket {
  public:
-  /// `opened` is the socket's first event. The other references must outlive this object.
+  /// `opened` is the socket's first event. The other references must outlive this object. The
+  /// socket is read `min_read_ahead` bytes ahead even if the publish window is smaller.
   BufferedSocket(const tcp::SocketEvent& opened, const WireServices& services, OutputBuffer& output,
-                 SessionLink& link);
+                 SessionLink& link, std::uint32_t min_read_ahead = 16 << 10);
 
   void on_event(tcp::SocketEvent& event);
 
@@ -120,6 +121,7 @@ class BufferedSocket {
   const WireServices& services_;
   OutputBuffer& output_;
   SessionLink& link_;
+  const std::uint32_t min_read_ahead_;
   InputBuffer input_;
   std::uint64_t allowed_ = 0;  // the socket may read this many bytes in total
   bool closed_ = false;

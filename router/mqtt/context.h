@@ -51,13 +51,15 @@ std::string session_queue_name(std::string_view client_id);
 /// The state that the parts of one connection share. Not thread-safe.
 struct Context {
   using OnReply = std::function<void(const v1::Reply&, const SharedBytes& body)>;
+  /// Small, because thousands of devices must fit in memory while they wait for publish credit.
+  static constexpr std::uint32_t kMinReadAhead = 2 << 10;
 
   Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& connection)
       : services(shared),
         owner(connection),
         link(shared.core, shared.config.limits, connection),
         batches(shared.core, shared.config.limits, link),
-        socket(opened, shared, output, link) {}
+        socket(opened, shared, output, link, kMinReadAhead) {}
 
   /// Makes the connection close with `error`, unless it has already failed.
   void fail(Outcome error) {
