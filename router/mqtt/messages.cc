@@ -1,5 +1,7 @@
 #include "router/mqtt/messages.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <map>
 
@@ -14,16 +16,23 @@ namespace segue::router::mqtt {
 namespace {
 
 constexpr char kResponseTopicHeader[] = "x-reply-to-topic";
+// Holds the Correlation Data that is no valid correlation id.
+constexpr char kCorrelationHeader[] = "x-correlation-id";
 // The longest property or header name in AMQP 0-9-1.
 constexpr std::size_t kMaxShortStringBytes = 255;
 
 bool fits_short_string(std::string_view text) {
-  return !text.empty() && text.size() <= kMaxShortStringBytes && is_utf8(text);
+  return !text.empty() && text.size() <= kMaxShortStringBytes && is_valid_string(text);
 }
 
-/// Returns false for the broker's own headers, which have no user property.
-bool is_application_header(std::string_view name) {
-  return !name.starts_with("x-");
+/// Returns a header's value as text, or nullopt for bytes, a table or an array.
+std::optional<std::string> header_text(const v1::FieldValue& value) {
+  if (value.has_bool_value()) return value.bool_value() ? "true" : "false";
+  if (value.has_int_value()) return std::to_string(value.int_value());
+  if (value.has_double_value()) return fmt::to_string(value.double_value());
+  if (value.has_timestamp_ms()) return std::to_string(value.timestamp_ms() / 1000);
+  if (value.has_bytes_value() || value.has_table_value() || value.has_array_value()) return {};
+  return value.string_value();
 }
 
 /// Translates a routing key, and replaces the characters that no topic may contain.
@@ -41,9 +50,9 @@ void fill_user_properties(const PropertyList& list, v1::Properties& properties) 
   std::string_view previous;
   for (const PropertyList::Entry& entry : list.entries) {
     if (entry.id != PropertyId::kUserProperty) continue;
-    const bool has_header = fits_short_string(entry.name);
+    const bool has_header = fits_short_string(entry.name) && entry.name != kCorrelationHeader;
     // Headers are delivered in the order of their names.
-    exact = exact && has_header && is_application_header(entry.name) && entry.name > previous;
+    exact = exact && has_header && entry.name != kResponseTopicHeader && entry.name > previous;
     previous = entry.name;
     const std::string name(entry.name);
     if (has_header && !properties.headers().contains(name))
@@ -67,12 +76,17 @@ void fill_property(const PropertyList::Entry& entry, std::int64_t now_ms,
   } else if (entry.id == PropertyId::kMessageExpiry) {
     const std::int64_t interval_ms = std::int64_t{entry.number} * 1000;
     properties.set_expiration(std::to_string(std::min(interval_ms, kMaxExpirationMs)));
+    properties.set_timestamp_ms(now_ms / 1000 * 1000);
     exact.set_expires_ms(now_ms + interval_ms);
   } else if (entry.id == PropertyId::kContentType) {
     fits_short_string(text) ? properties.set_content_type(text) : exact.set_content_type(text);
+  } else if (entry.id == PropertyId::kCorrelationData && text.empty()) {
+    exact.set_correlation_data(text);
+  } else if (entry.id == PropertyId::kCorrelationData && fits_short_string(text)) {
+    properties.set_correlation_id(text);
   } else if (entry.id == PropertyId::kCorrelationData) {
-    fits_short_string(text) ? properties.set_correlation_id(text)
-                            : exact.set_correlation_data(text);
+    v1::FieldValue& header = (*properties.mutable_headers())[kCorrelationHeader];
+    is_utf8(text) ? header.set_string_value(text) : header.set_bytes_value(text);
   } else if (entry.id == PropertyId::kResponseTopic) {
     (*properties.mutable_headers())[kResponseTopicHeader].set_string_value(
         routing_key_of_topic(text));
@@ -87,12 +101,23 @@ void append_user_properties(const v1::Properties& properties, std::string& to) {
   for (const auto& property : properties.mqtt().user_properties())
     append(property.name(), property.value());
   if (!properties.mqtt().user_properties().empty()) return;
-  std::map<std::string_view, std::string_view> sorted;
+  std::map<std::string_view, std::string> sorted;
   for (const auto& [name, value] : properties.headers()) {
-    if (value.has_string_value() && is_application_header(name))
-      sorted[name] = value.string_value();
+    const bool is_property = name == kResponseTopicHeader ||
+                             (name == kCorrelationHeader && properties.correlation_id().empty());
+    if (auto text = header_text(value); text && !is_property) sorted[name] = *std::move(text);
   }
   for (const auto& [name, value] : sorted) append(name, value);
+}
+
+/// Returns null if the message has no Correlation Data.
+const std::string* correlation_data_of(const v1::Properties& properties) {
+  if (properties.mqtt().has_correlation_data()) return &properties.mqtt().correlation_data();
+  if (!properties.correlation_id().empty()) return &properties.correlation_id();
+  const auto header = properties.headers().find(kCorrelationHeader);
+  if (header == properties.headers().end()) return nullptr;
+  const v1::FieldValue& value = header->second;
+  return value.has_bytes_value() ? &value.bytes_value() : &value.string_value();
 }
 
 void append_properties(const v1::Properties& properties, std::string& to) {
@@ -115,10 +140,9 @@ void append_properties(const v1::Properties& properties, std::string& to) {
   if (is_valid_topic(response_topic) && is_valid_string(response_topic))
     append_property(to, PropertyId::kResponseTopic, response_topic);
 
-  const std::string& data =
-      exact.has_correlation_data() ? exact.correlation_data() : properties.correlation_id();
-  if ((exact.has_correlation_data() || !data.empty()) && data.size() <= UINT16_MAX)
-    append_property(to, PropertyId::kCorrelationData, data);
+  const std::string* const data = correlation_data_of(properties);
+  if (data != nullptr && data->size() <= UINT16_MAX)
+    append_property(to, PropertyId::kCorrelationData, *data);
   append_user_properties(properties, to);
 }
 
@@ -184,6 +208,7 @@ const Message& DeliveryConverter::convert(std::string_view serialized) {
   message_.topic = topic_of(header_);
   message_.routing_key = routing_key_of_topic(message_.topic);
   message_.from_mqtt = properties.has_mqtt();
+  // Unlike in RabbitMQ, a missing delivery mode gives QoS 1, because native clients set none.
   const std::uint32_t amqp_qos = properties.delivery_mode() == 1 ? 0 : 1;
   message_.qos =
       static_cast<std::uint8_t>(message_.from_mqtt ? std::min(exact.qos(), 2u) : amqp_qos);

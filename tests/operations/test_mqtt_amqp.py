@@ -10,6 +10,7 @@ from pika import spec
 from amqp_client import Connection, properties
 from cluster import SingleProcess, eventually, running_cluster
 from mqtt_client import V3, V5, Client, Will
+from native_session import Session
 
 
 class Site:
@@ -77,7 +78,7 @@ class LikeRabbitMq:
             client.publish("up", b"\xff\0", qos, retain=True)
             message = site.get()
             assert (message.body, set_properties(message)) == (b"\xff\0", {"delivery_mode": qos + 1})
-        for mode, qos in (None, 0), (1, 0), (2, 1):
+        for mode, qos in (1, 0), (2, 1):
             site.publish("down", b"\xff\0", delivery_mode=mode)
             message = client.message()
             assert (message.payload, message.qos, message.retain) == (b"\xff\0", qos, False)
@@ -208,6 +209,29 @@ class LikeRabbitMq:
 
 class TestLikeRabbitMq(LikeRabbitMq):
     pass
+
+
+def test_a_message_without_a_delivery_mode_has_qos_1_and_keeps_its_expiration(site):
+    client = site.subscriber()
+    site.publish(expiration="600500")
+    message = client.message()
+    assert (message.qos, message.properties["message_expiry"]) == (1, 600)
+
+
+def test_a_native_client_cannot_break_subscribers_with_invalid_mqtt_properties(site):
+    client = site.subscriber(qos=2)
+    hostile = [{"topic": "secret/x"}, {"topic": "a/#"}, {"topic": "a.\0"}, {"qos": 2 ** 32 - 1}, {"retain": True},
+               {"expires_ms": 2 ** 63 - 1}, {"expires_ms": -2 ** 63}, {"content_type": "\0"},
+               {"content_type": "x" * 70_000}, {"response_topic": "#"}, {"response_topic": "x" * 70_000},
+               {"correlation_data": b"x" * 70_000}, {"user_properties": [{"name": "\0", "value": "x" * 70_000}]}]
+    session = Session(site.broker.config["routers"][0]["endpoint"], site.vhost, site.broker.login)
+    for mqtt in hostile:
+        header = {"exchange": "amq.topic", "routing_key": "a.b", "properties": {"expiration": "600000", "mqtt": mqtt}}
+        assert session.publish([(header, b"x")]) == [None]
+        message = client.message()  # checks the packet's format
+        assert (message.topic, message.payload, message.retain) == ("a/b", b"x", False), mqtt
+        assert set(message.properties) <= {"message_expiry"}, mqtt
+    session.close()
 
 
 def test_a_key_that_is_no_valid_topic_is_delivered_with_a_valid_one(site):
