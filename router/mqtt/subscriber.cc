@@ -33,6 +33,7 @@ void Subscriber::start(Type type, Subscribe packet) {
     // A QoS 2 exchange could not move to another member of the group.
     if (is_shared(wanted.filter))
       wanted.options.qos = std::min<std::uint8_t>(wanted.options.qos, 1);
+    table_.adopt(wanted.filter);
     job_->bytes += sizeof wanted + wanted.filter.size();
   }
 }
@@ -185,6 +186,7 @@ void Subscriber::add_subscription() {
   Subscription& subscription = table_.set(wanted.filter, wanted.options);
   if (job_->consumer != 0) subscription.consumer = std::exchange(job_->consumer, 0);
   if (job_->on_resumed) return end_filter({});
+  subscription.is_imported = false;
   if (const auto* binding = context_.services.catalog.state().find_binding(session_binding())) {
     std::erase(subscription.bindings, binding->number());
     subscription.bindings.push_back(binding->number());

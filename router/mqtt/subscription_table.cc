@@ -29,14 +29,18 @@ const v1::FieldValue& field_of(const google::protobuf::Map<std::string, v1::Fiel
   return found == fields.end() ? v1::FieldValue::default_instance() : found->second;
 }
 
+std::string guess_filter(std::string key) {
+  std::ranges::replace(key, '.', '/');
+  std::ranges::replace(key, '*', '+');
+  return key;
+}
+
 /// Returns the filter that the binding's argument names, or else the one that its key suggests.
 std::string filter_of(const v1::BindingDefinition& binding) {
   const std::string& stored = field_of(binding.arguments(), kMqttFilterArgument).string_value();
   const std::string& key = binding.routing_key();
   if (key == (is_shared(stored) ? kMqttMembershipKey : routing_key_of_topic(stored))) return stored;
-  std::string filter = key;
-  std::ranges::replace(filter, '.', '/');
-  std::ranges::replace(filter, '*', '+');
+  const std::string filter = guess_filter(key);
   return is_shared(filter) || routing_key_of_topic(filter) != key ? "" : filter;
 }
 
@@ -59,10 +63,9 @@ void Match::add(const Subscription& subscription, const Message& message,
   const bool has_key = key_matches(subscription.key, message.routing_key);
   routed |= has_key;
   // A message from another protocol has no real topic, so only its routing key counts.
-  if (message.from_mqtt ? !filter_matches(without_group(subscription.filter), message.topic)
-                        : !has_key) {
+  const bool by_key = !message.from_mqtt || subscription.is_imported;
+  if (by_key ? !has_key : !filter_matches(without_group(subscription.filter), message.topic))
     return;
-  }
   matched = true;
   const SubscriptionOptions& options = subscription.options;
   if (options.no_local && message.client_id == client_id) return;
@@ -119,7 +122,19 @@ void SubscriptionTable::restore(const v1::BindingDefinition& binding) {
       field_of(fields, "no-local").bool_value(),
       field_of(fields, "retain-as-published").bool_value(),
       static_cast<std::uint32_t>(std::clamp<std::int64_t>(id, 0, kMaxSubscriptionId))};
-  set(filter, options).bindings.push_back(binding.number());
+  Subscription& subscription = set(filter, options);
+  subscription.bindings.push_back(binding.number());
+  subscription.is_imported = !binding.arguments().contains(kMqttFilterArgument);
+}
+
+void SubscriptionTable::adopt(const std::string& filter) {
+  const Subscription* const found = find(guess_filter(filter));
+  if (found == nullptr || !found->is_imported || found->filter == filter) return;
+  const Subscription imported = *found;
+  remove(imported.filter);
+  if (find(filter) == nullptr) set(filter, imported.options).is_imported = true;
+  std::vector<std::uint64_t>& bindings = find(filter)->bindings;
+  bindings.insert(bindings.begin(), imported.bindings.begin(), imported.bindings.end());
 }
 
 void SubscriptionTable::remove(const std::string& filter) {

@@ -23,6 +23,9 @@ struct Subscription {
   std::vector<std::uint64_t> bindings = {};
   /// The consumer of a shared subscription's queue, or 0.
   std::uint64_t consumer = 0;
+  /// True if the binding stores no filter, as after a migration from RabbitMQ. `filter` is then a
+  /// guess, and `key` decides which messages match.
+  bool is_imported = false;
 };
 
 /// Returns the arguments of the binding that stores a subscription.
@@ -70,6 +73,8 @@ class SubscriptionTable {
   Subscription& set(const std::string& filter, const SubscriptionOptions& options);
   /// Adds the subscription that a binding of the session's queue stores, if it is a valid one.
   void restore(const v1::BindingDefinition& binding);
+  /// Gives `filter` the bindings of the imported subscription that has its key, if there is one.
+  void adopt(const std::string& filter);
   /// Requires that the subscription exists.
   void remove(const std::string& filter);
 
