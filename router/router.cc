@@ -548,10 +548,13 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
   Components& parts = *components_;
   v1::RouterQuery everyone;
   everyone.set_sees_all(true);
-  return std::make_unique<RouterSnapshot>(parts.lookup.router_id(), parts.publish, parts.delivery,
-                                          parts.sessions, parts.memory, parts.catalog, parts.nodes,
-                                          parts.authenticator, parts.tokens, parts.report.report(),
-                                          parts.local_clients.stalled_consumers(everyone));
+  auto snapshot = std::make_unique<RouterSnapshot>(
+      parts.lookup.router_id(), parts.publish, parts.delivery, parts.sessions, parts.memory,
+      parts.catalog, parts.nodes, parts.authenticator, parts.tokens, parts.report.report(),
+      parts.local_clients.stalled_consumers(everyone));
+  for (const auto& [name, protocol] : parts.wire.protocols())
+    protocol->add_metrics(snapshot->report());
+  return snapshot;
 }
 
 std::uint64_t Router::session_bytes() const {

@@ -25,8 +25,10 @@ class RouterSnapshot final : public metrics::Snapshot {
                  const Authenticator& logins, const TokenVerifier& tokens,
                  const v1::ClusterStatusOk& status, std::uint64_t stalled_consumers);
 
+  /// Returns the metrics, to which the client protocols add their own.
+  metrics::Report& report() { return report_; }
   bool collect() override { return false; }
-  void write(metrics::Report& report) const override { report.append(report_); }
+  void write(metrics::Report& to) const override { to.append(report_); }
 
  private:
   metrics::Report report_;

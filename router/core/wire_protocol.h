@@ -6,6 +6,7 @@
 
 #include "common/base/loop_time.h"
 #include "common/config/config.h"
+#include "common/metrics/report.h"
 #include "common/process/logging.h"
 #include "common/tcp/socket.h"
 #include "router/base/memory_shares.h"
@@ -89,6 +90,7 @@ class WireProtocol {
   /// Reports that the router has begun to stop. It closes the sessions once drained() is true.
   virtual void begin_drain() {}
   virtual bool drained() const { return true; }
+  virtual void add_metrics(metrics::Report& /*report*/) const {}
 };
 
 }  // namespace segue::router

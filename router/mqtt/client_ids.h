@@ -43,6 +43,7 @@ class ClientIds {
   void displace_all();
   void on_tick();
   bool empty() const { return holders_.empty(); }
+  std::size_t size() const { return holders_.size(); }
 
  private:
   using Key = std::pair<std::string_view, std::string_view>;  // the virtual host and the client id

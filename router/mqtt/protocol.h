@@ -27,6 +27,7 @@ class Protocol final : public WireProtocol {
   /// Ends the connections at once, so that their wills can still be published.
   void begin_drain() override { client_ids_.displace_all(); }
   bool drained() const override { return client_ids_.empty() && wills_.empty(); }
+  void add_metrics(metrics::Report& report) const override;
 
  private:
   Services services_;

@@ -1,5 +1,6 @@
 """MQTT connections in the API, the command line, the audit log, the metrics and traces."""
 
+import functools
 import re
 
 from cluster import eventually, fetch
@@ -12,9 +13,11 @@ def metric(cluster, name, labels=""):
 
 
 def test_operators_see_mqtt_clients(make_cluster):
-    cluster = make_cluster(nodes=1, mqtt=True, settings={"logging": {"audit": True}})
-    address = cluster.address(listener="mqtt")
-    old, new = Client(address, "old", V3), Client(address, "new", maximum_packet_size=200)
+    cluster = make_cluster(nodes=1, mqtt=True)
+    cluster.api("PUT", "users/guest", {"password": "guest", "tags": "administrator"})
+    cluster.login = ("guest", "guest")
+    connect = functools.partial(Client, cluster.address(listener="mqtt"), user="guest", password="guest")
+    old, new = connect("old", V3), connect("new", maximum_packet_size=200)
     new.subscribe("a/+", qos=1, no_local=True)
     new.subscribe("a/b/c", qos=1)
     terms = {"routing_key": "a.b"}
