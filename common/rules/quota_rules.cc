@@ -7,6 +7,7 @@
 
 #include "common/catalog/catalog_memory.h"
 #include "common/catalog/partitions.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 
@@ -49,6 +50,8 @@ Status check_counts(const CatalogState& state, const CatalogLimits& limits, cons
                     fmt::format("the cluster has {}, which is the maximum; delete some first",
                                 counted(limits.max_queues, "queue")));
     }
+    // MQTT sessions could not deliver their QoS 2 backlog without an internal queue.
+    if (is_internal_queue(change.queue_created().name())) return {};
     const std::size_t added = open_after - open_before;
     const std::string note =
         open_after > 1 || objects.further_partitions > 0

@@ -8,7 +8,6 @@
 #include "common/base/utf8.h"
 #include "common/messages/expiry.h"
 #include "common/protocol/mqtt_names.h"
-#include "common/rules/queue_arguments.h"
 #include "router/mqtt/topics.h"
 
 namespace segue::router::mqtt {
@@ -188,13 +187,7 @@ v1::MessageHeader retained_header(const v1::MessageHeader& header, std::string_v
 
 v1::Request internal_declare(const std::string& queue) {
   v1::Request request;
-  v1::QueueDeclare& declare = *request.mutable_queue_declare();
-  declare.set_name(queue);
-  declare.set_durable(true);
-  auto& arguments = *declare.mutable_arguments();
-  arguments[std::string(kQueueType.name)].set_string_value(std::string(kClassicType));
-  arguments[std::string(kLastValue.name)].set_bool_value(true);
-  arguments[std::string(kKeySource.name)].set_string_value("routing-key");
+  request.mutable_queue_declare()->set_name(queue);  // the catalog sets its arguments
   return request;
 }
 
