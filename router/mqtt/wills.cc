@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/base/tenant_share.h"
 #include "router/mqtt/client_ids.h"
 
 namespace segue::router::mqtt {
@@ -36,9 +37,10 @@ void Wills::add(const Client& client, Will will) {
   if (bytes_ + will.memory_bytes() > limit)
     return report_failure(key, "too many wills are waiting; raise the router's memory_limit");
   bytes_ += will.memory_bytes();
-  // Delayed wills leave half of the memory to the others. Beyond that, they are published early.
-  will.delay_seconds =
-      bytes_ > limit / 2 ? 0 : std::min(will.delay_seconds, client.session_expiry_seconds);
+  const std::uint64_t own = bytes_by_vhost_[client.vhost] += will.memory_bytes();
+  // Delayed wills leave memory to the other wills and virtual hosts, or else are published early.
+  const bool may_wait = has_tenant_share(static_cast<std::ptrdiff_t>(own), bytes_, limit);
+  will.delay_seconds = may_wait ? std::min(will.delay_seconds, client.session_expiry_seconds) : 0;
   const TimePoint due_at = services_.time.now + std::chrono::seconds(will.delay_seconds);
   if (will.delay_seconds == 0) return due_.push_back({client, std::move(will), due_at});
   if (delayed_.contains(key)) due_.push_back(take_delayed(key));
@@ -52,13 +54,18 @@ Wills::Pending Wills::take_delayed(const Key& key) {
   return std::move(entry.mapped());
 }
 
+void Wills::release(const std::string& vhost, std::uint64_t bytes) {
+  bytes_ -= bytes;
+  if ((bytes_by_vhost_.at(vhost) -= bytes) == 0) bytes_by_vhost_.erase(vhost);
+}
+
 void Wills::on_claim(const v1::ClientIdClaim& claim) {
   const auto found = delayed_.find({claim.vhost(), claim.client_id()});
   if (found == delayed_.end() || !displaces(claim, found->second.client)) return;
   Pending pending = take_delayed(found->first);
   pending.will.delay_seconds = 0;
   if (claim.clean_start()) return due_.push_back(std::move(pending));
-  bytes_ -= pending.will.memory_bytes();
+  release(pending.client.vhost, pending.will.memory_bytes());
 }
 
 void Wills::on_tick() {
@@ -76,7 +83,7 @@ bool Wills::end_iteration() {
     const std::optional<Outcome>& outcome = found->second.courier->poll();
     if (!outcome) continue;
     if (is_error(outcome->reason)) report_failure(found->second.key, outcome->text);
-    bytes_ -= found->second.bytes;
+    release(found->second.key.first, found->second.bytes);
     running_.erase(found);
   }
   for (; !due_.empty() && running_.size() < kMaxRunningWills; due_.pop_front()) {
@@ -91,6 +98,11 @@ void Wills::start(Pending pending) {
   const std::int64_t now_ms = services_.time.wall_ms;
   const Will& will = pending.will;
   Principal& user = pending.client.principal;
+  if (user.name.empty() && services_.catalog.state().users().count() > 0) {
+    release(pending.client.vhost, will.memory_bytes());
+    return report_failure({pending.client.vhost, pending.client.id},
+                          "the client did not log in, but the cluster now has users");
+  }
   user.expired = user.token != nullptr && user.token->expires_ms <= now_ms;
   Courier::Job job{pending.client,
                    fmt::format("mqtt-will-{:x}-{:x}", services_.incarnation, number)};

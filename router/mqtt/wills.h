@@ -56,6 +56,7 @@ class Wills {
 
   /// Removes a delayed will, and returns it.
   Pending take_delayed(const Key& key);
+  void release(const std::string& vhost, std::uint64_t bytes);
   void start(Pending pending);
   void report_failure(const Key& key, const std::string& reason);
 
@@ -67,6 +68,7 @@ class Wills {
   std::vector<std::uint64_t> woken_;
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;  // of all wills
+  std::map<std::string, std::uint64_t> bytes_by_vhost_;
   TimePoint next_warning_at_{};
 };
 
