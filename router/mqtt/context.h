@@ -70,7 +70,12 @@ struct Context {
   void request(v1::Request message, OnReply on_reply);
   /// Returns the queue from the router's copy of the catalog, or null.
   const v1::QueueDefinition* find_queue(std::string_view name) const;
-  /// Returns true if permission checks have used up the connection's turn on the event loop.
+  /// Charges other work to the connection's turn, in the units of Users::work().
+  void spend(std::size_t work) const {
+    services.catalog.state().users().add_work(static_cast<std::int64_t>(work));
+  }
+  /// Returns true if permission checks and spend() have used up the connection's turn on the event
+  /// loop.
   bool must_yield() const;
 
   Services& services;

@@ -62,7 +62,8 @@ bool Deliveries::send_batch(Held& held) {
       held.consumer == parts_.queue.consumer() ? nullptr : parts_.subscriptions.find(held.consumer);
   if (shared == nullptr && held.consumer != parts_.queue.consumer()) return true;  // it has ended
   const std::uint64_t start = context_.output.offset();
-  while (held.next < held.messages->count() && send_message(held, shared)) ++held.next;
+  while (held.next < held.messages->count() && !context_.must_yield() && send_message(held, shared))
+    ++held.next;
   if (const std::uint64_t end = context_.output.offset(); end > start)
     context_.link.on_delivered(held.consumer, held.first_tag + held.next - 1, {start, end - 1});
   return held.next == held.messages->count();
@@ -89,6 +90,7 @@ bool Deliveries::send_message(const Held& held, const Subscription* shared) {
     if (!match.routed && !match.matched) match.add_unrouted(shared->options.qos);
   } else {
     match = parts_.subscriptions.match(message, context_.client.id);
+    context_.spend(parts_.subscriptions.scanned_count() * (4 + message.topic.size()));
   }
   Discards& discards = context_.services.discards;
   if (!match.wanted) {

@@ -69,6 +69,7 @@ void SessionRecord::write() {
   describe_(record);
   if (record.ByteSizeLong() > 0) record.set_queue_id(queue_id_);
   std::string value = record.SerializeAsString();
+  context_.spend(4 * value.size());
   if (value == stored_ && !holds_output()) return;
   stored_ = value;
   start_write(record_key(context_.client), std::move(value));

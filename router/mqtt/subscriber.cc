@@ -16,6 +16,8 @@ namespace {
 
 // Limits the subscriptions whose retained messages wait for a client that does not read them.
 constexpr std::size_t kMaxRetainedScans = 10'000;
+// The work of a filter that needs no request. See Context::spend().
+constexpr std::size_t kFilterWork = 500;
 
 template <typename Request>
 void copy_binding(const v1::BindingDefinition& binding, Request& request) {
@@ -56,6 +58,7 @@ bool Subscriber::advance() {
   while (!idle() && context_.pending_requests == 0 && context_.batches.empty() &&
          !context_.failure && !context_.must_yield()) {
     progress = true;
+    context_.spend(kFilterWork);
     if (job_->reasons.size() == job_->packet.entries.size()) {
       finish();
     } else if (job_->type == Type::kSubscribe) {

@@ -66,6 +66,8 @@ class SubscriptionTable {
   const Subscription* find(std::uint64_t consumer) const;
   /// Returns false if the filter is new, and the session has reached a limit on subscriptions.
   bool has_room(const std::string& filter) const;
+  /// Returns the number of subscriptions with which match() compares every message.
+  std::size_t scanned_count() const { return scanned_.size(); }
   bool has_no_local() const { return no_local_count_ > 0; }
   std::uint64_t memory_bytes() const { return memory_bytes_; }
 
