@@ -70,7 +70,7 @@ void Authenticator::log_in(SessionId id, Credentials credentials, Callback callb
                            "user 'guest' can log in only from the router's own host; create "
                            "another user, or set security.allow_remote_guest"));
   }
-  if (credentials.has_certificate || credentials.verified)
+  if (credentials.has_certificate || credentials.verified || credentials.is_default_user)
     return callback(check_known_user(id, credentials));
   if (const Status possible = check_possible(credentials); !possible) {
     if (!credentials.user.empty() && possible.code() == Code::kAccessRefused)

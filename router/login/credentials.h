@@ -13,6 +13,8 @@ struct Credentials {
   bool has_certificate = false;
   /// True if the same connection has an open session of this user. The password is then not used.
   bool verified = false;
+  /// True if the configuration names the user, for a client without credentials.
+  bool is_default_user = false;
 };
 
 }  // namespace segue::router

@@ -59,7 +59,7 @@ Credentials read_credentials(const Connect& connect, Context& context) {
   if (!login.user.empty() || !login.password.empty()) return login;
   login.has_certificate = !context.socket.certificate_name().empty();
   login.user = login.has_certificate ? context.socket.certificate_name() : config.anonymous_user;
-  login.verified = !login.has_certificate && !login.user.empty();
+  login.is_default_user = !login.has_certificate && !login.user.empty();
   return login;
 }
 
