@@ -184,12 +184,16 @@ def test_guest_logs_in_only_from_loopback(broker):
 
 def test_the_anonymous_user_stands_in_only_for_missing_credentials(make_cluster):
     cluster = make_cluster(kind=SingleProcess, mqtt=True, settings={"mqtt": {"anonymous_user": "visitor"}})
+    early = Client(cluster.address(listener="mqtt"), will=Will("will", b"x"))
     add_administrator(cluster)
+    early.abort()
+    cluster.wait_for_log("r1", "mqtt_will_dropped .*the cluster now has users")
     assert connack(cluster) == BAD_LOGIN
     cluster.api("PUT", "users/visitor", {"password": "secret", "tags": ""})
     cluster.api("PUT", "permissions/%2F/visitor", {"configure": ".*", "write": "^mqtt-", "read": ".*"})
     with Client(cluster.address(listener="mqtt")) as client:
         assert client.subscribe("a") == [0] and publish(client, "a") == NOT_AUTHORIZED
+    cluster.wait_for_log("r1", "audit_login user=visitor ")
     assert connack(cluster, user="visitor", password="wrong") == BAD_LOGIN
     assert connack(cluster, user="admin") == BAD_LOGIN
 
@@ -226,7 +230,8 @@ def test_quotas_of_queues_and_bindings(vhost):
     second = vhost.connect("ann")
     assert second.subscribe("a") == [QUOTA_EXCEEDED]
     assert publish(second, "a") == 0 and first.message().topic == "a"
-    assert publish(second, "unsubscribed", retain=True) == QUOTA_EXCEEDED
+    # The internal queues are created even so.
+    assert publish(first, "unsubscribed", qos=2, retain=True) == 0
 
 
 def test_retained_messages_count_towards_max_bytes_and_can_still_be_removed(vhost):
@@ -236,6 +241,27 @@ def test_retained_messages_count_towards_max_bytes_and_can_still_be_removed(vhos
     eventually(lambda: publish(client, "small", retain=True) == QUOTA_EXCEEDED)
     assert client.publish("large", b"", qos=1, retain=True).reason < 0x80
     eventually(lambda: publish(client, "small", retain=True) == 0)
+
+
+def test_one_virtual_host_cannot_use_up_the_memory_for_delayed_wills(make_cluster):
+    memory = {"memory_limit": "128MiB"}
+    cluster = make_cluster(nodes=1, mqtt=True, settings=memory, router=memory)
+    cluster.api("PUT", "vhosts/other", {})
+
+    def connect(vhost, **arguments):
+        return Client(cluster.address(listener="mqtt"), user=f"{vhost}:", **arguments)
+
+    def leave_will(vhost, delay):
+        connect(vhost, will=Will(str(delay), b"x" * 60_000, will_delay=delay), **KEPT).disconnect(reason=4)
+
+    with connect("/") as here, connect("other") as there:
+        assert here.subscribe("#") == there.subscribe("#") == [0]
+        for _ in range(150):
+            leave_will("/", 600)
+        assert here.message().topic == "600"  # published early
+        leave_will("other", 600)
+        leave_will("other", 0)
+        assert there.message().topic == "0"
 
 
 # Permissions
@@ -260,7 +286,8 @@ def test_each_operation_needs_exactly_its_rights(vhost, operation):
                              + ")$" for kind in ("configure", "write", "read")))
         client = vhost.connect("bob", name, reason=None, **KEPT if operation == "keep" else {})
         reason = client.connack.reason or {
-            "keep": lambda: 0,
+            # A client that may not declare its queue gets a session that ends with the connection.
+            "keep": lambda: NOT_AUTHORIZED * (client.connack.properties.get("session_expiry") == 0),
             "publish": lambda: publish(client, "t"),
             "retain": lambda: publish(client, "t", retain=True),
             "subscribe": lambda: client.subscribe("t")[0],
