@@ -28,7 +28,9 @@ void SessionRecord::open(std::uint64_t queue_id, bool is_resumed,
   const Session* const session = context_.link.session();
   if (session == nullptr) return;
   queue_id_ = queue_id;
-  epoch_ = session->ledger()->options().producer_epoch;
+  // A millisecond has 2^20 epochs. Those of two routers must differ, or neither fences the other.
+  epoch_ =
+      session->ledger()->options().producer_epoch + context_.services.incarnation % 1024 * 1024;
   if (!is_resumed || context_.find_queue(kMqttRecordQueue) == nullptr) return done({});
   // All connections of a session write under one producer id. Once the shard has seen this
   // connection's epoch, a late write of the previous connection cannot change what is read here.
@@ -80,9 +82,9 @@ void SessionRecord::start_write(std::string key, std::string value) {
   const std::int64_t ttl_ms = std::int64_t{client.session_expiry_seconds} * 1000 + kRecordMarginMs;
   v1::MessageHeader header;
   header.mutable_properties()->set_expiration(std::to_string(std::min(ttl_ms, kMaxExpirationMs)));
-  // No user's producer id starts with a zero byte. The epoch follows the clock, so the sequence
-  // numbers are higher than those of earlier connections.
-  const std::string producer = fmt::format("{0}mqtt{0}{1}{0}{2}", '\0', client.vhost, client.id);
+  const std::string producer =
+      fmt::format("{}{}{}{}", kMqttRecordProducerPrefix, client.vhost, '\0', client.id);
+  // The epoch follows the clock, so the sequence numbers are above those of earlier connections.
   Courier::Job job{client, producer, epoch_, epoch_ + ++writes_};
   job.headers = {internal_header(header, kMqttRecordQueue, std::move(key), !value.empty())};
   job.body = std::move(value);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/throttle.h"
 #include "router/base/errors.h"
 
@@ -12,9 +13,13 @@ namespace segue::router {
 
 namespace {
 
-// A batch id holds a counter in its high bits and the shard in its low bits.
-constexpr int kShardBits = 12;
-static_assert(kMaxShards <= (1 << kShardBits));
+// A batch id holds a counter in its high bits, and the key of its backlog in its low bits.
+constexpr int kKeyBits = 13;
+static_assert(2 * kMaxShards <= (1 << kKeyBits));
+
+std::uint64_t backlog_key(ShardId shard, bool is_urgent) {
+  return std::uint64_t{shard.value} + (is_urgent ? kMaxShards : 0);
+}
 
 constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxBackoff = std::chrono::seconds(1);
@@ -60,11 +65,12 @@ InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   return peer;
 }
 
-InflightPublishes::Backlog& InflightPublishes::backlog_of(ShardId shard) {
-  const auto [found, added] = backlogs_.try_emplace(shard);
+InflightPublishes::Backlog& InflightPublishes::backlog_of(ShardId shard, bool is_urgent) {
+  const auto [found, added] = backlogs_.try_emplace(backlog_key(shard, is_urgent));
   Backlog& backlog = found->second;
   if (added) {
     backlog.shard = shard;
+    backlog.is_urgent = is_urgent;
     backlog.route = &routes_.of(shard);
     Node* node = backlog.route->node;
     backlog.peer = node == nullptr ? nullptr : &peer_of(*node);
@@ -83,7 +89,7 @@ std::string InflightPublishes::unavailable_reason(const Backlog& backlog) const 
 }
 
 std::string InflightPublishes::unavailable_reason(ShardId shard, Node* node) const {
-  const auto backlog = backlogs_.find(shard);
+  const auto backlog = backlogs_.find(backlog_key(shard, false));
   if (backlog != backlogs_.end()) return unavailable_reason(backlog->second);
   if (node == nullptr) return "its node is not known to this router";
   if (!node->up) return node->unreachable();
@@ -91,7 +97,8 @@ std::string InflightPublishes::unavailable_reason(ShardId shard, Node* node) con
 }
 
 bool InflightPublishes::available(const Backlog& backlog) const {
-  return backlog.route->usable() && backlog.peer->blocked_reason.empty() && !backlog.paused;
+  return backlog.route->usable() && (backlog.peer->blocked_reason.empty() || backlog.is_urgent) &&
+         !backlog.paused;
 }
 
 void InflightPublishes::report_throttle(const Backlog& backlog,
@@ -108,7 +115,8 @@ void InflightPublishes::report_throttle(const Backlog& backlog,
 }
 
 bool InflightPublishes::fails_fast(const Backlog& backlog) const {
-  return backlog.route->usable() && backlog.peer->node->state.refuses_publishes();
+  return backlog.route->usable() && backlog.peer->node->state.refuses_publishes() &&
+         !backlog.is_urgent;
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
@@ -120,14 +128,14 @@ bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
 
 std::size_t InflightPublishes::pending() const {
   std::size_t count = 0;
-  for (const auto& [shard, backlog] : backlogs_) count += backlog.pending.size();
+  for (const auto& [key, backlog] : backlogs_) count += backlog.pending.size();
   return count;
 }
 
 bool InflightPublishes::has_pending_before(std::uint64_t mark, ShardId shard) const {
-  const auto backlog = backlogs_.find(shard);
+  const auto backlog = backlogs_.find(backlog_key(shard, false));
   return backlog != backlogs_.end() && !backlog->second.pending.empty() &&
-         backlog->second.pending.begin()->first >> kShardBits < mark;
+         backlog->second.pending.begin()->first >> kKeyBits < mark;
 }
 
 BulkWindow::Feedback InflightPublishes::take_feedback() {
@@ -146,8 +154,9 @@ void InflightPublishes::announce_light_publisher() {
 // ---- sending
 
 void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
-  Backlog& backlog = backlog_of(publish->shard());
-  const std::uint64_t batch_id = next_number_++ << kShardBits | backlog.shard.value;
+  const bool is_urgent = is_urgent_publish(publish->wire.producer_id(), publish->bodies.size());
+  Backlog& backlog = backlog_of(publish->shard(), is_urgent);
+  const std::uint64_t batch_id = next_number_++ << kKeyBits | backlog_key(backlog.shard, is_urgent);
   publish->wire.set_batch_id(batch_id);
   if (fails_fast(backlog)) {
     report_throttle(backlog, *publish);
@@ -231,8 +240,7 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
 // ---- replies
 
 void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) {
-  const ShardId shard(static_cast<std::uint16_t>(confirm.batch_id() & ((1 << kShardBits) - 1)));
-  const auto known = backlogs_.find(shard);
+  const auto known = backlogs_.find(confirm.batch_id() & ((1 << kKeyBits) - 1));
   if (known == backlogs_.end()) return;
   Backlog& backlog = known->second;
   const auto found = backlog.pending.find(confirm.batch_id());
@@ -368,9 +376,9 @@ void InflightPublishes::on_node_up(Node& node) {
   peer.window_bytes = node.hello.publish_window_bytes();
   peer.in_flight_bytes = 0;
   peer.blocked_reason = node.state.blocked_reason();
-  for (auto& [shard, backlog] : backlogs_) {
+  for (auto& [key, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
-    if (peer.blocked_reason.empty()) {
+    if (peer.blocked_reason.empty() || backlog.is_urgent) {
       resume(backlog);
     } else if (fails_fast(backlog)) {
       refuse_unsent(backlog, Duration::zero());
@@ -380,7 +388,7 @@ void InflightPublishes::on_node_up(Node& node) {
 
 void InflightPublishes::on_node_down(Node& node) {
   Peer& peer = peer_of(node);
-  for (auto& [shard, backlog] : backlogs_) {
+  for (auto& [key, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
     recall_in_flight(backlog);
     became_unavailable(backlog);
@@ -405,22 +413,22 @@ void InflightPublishes::recall_in_flight(Backlog& backlog) {
 }
 
 void InflightPublishes::on_route_switched(const ShardRoute& route) {
-  Backlog& backlog = backlog_of(route.shard);
-  recall_in_flight(backlog);
-  Peer* previous = std::exchange(backlog.peer, &peer_of(*route.node));
-  if (previous != nullptr) pump(*previous);
+  for (const bool is_urgent : {false, true}) {
+    Backlog& backlog = backlog_of(route.shard, is_urgent);
+    recall_in_flight(backlog);
+    Peer* previous = std::exchange(backlog.peer, &peer_of(*route.node));
+    if (previous != nullptr) pump(*previous);
+  }
 }
 
 void InflightPublishes::on_route_opened(const ShardRoute& route) {
-  Backlog& backlog = backlog_of(route.shard);
-  // A move may have throttled the shard before pausing it. That backoff no longer applies.
-  backlog.paused = false;
-  backlog.backoff = kMinBackoff;
-  backlog.resumes = true;
-  if (available(backlog)) {
-    resume(backlog);
-  } else {
-    became_unavailable(backlog);
+  for (const bool is_urgent : {false, true}) {
+    Backlog& backlog = backlog_of(route.shard, is_urgent);
+    // A move may have throttled the shard before pausing it. That backoff no longer applies.
+    backlog.paused = false;
+    backlog.backoff = kMinBackoff;
+    backlog.resumes = true;
+    available(backlog) ? resume(backlog) : became_unavailable(backlog);
   }
 }
 
@@ -435,8 +443,8 @@ void InflightPublishes::on_node_state(Node& node) {
     log_.warn(is_blocked ? "node_blocked" : "node_unblocked",
               {{"node", node.id}, {"reason", peer.blocked_reason}});
   }
-  for (auto& [shard, backlog] : backlogs_) {
-    if (backlog.peer != &peer) continue;
+  for (auto& [key, backlog] : backlogs_) {
+    if (backlog.peer != &peer || backlog.is_urgent) continue;
     if (!is_blocked) {
       if (backlog.paused) {
         retry_if_due(backlog);
@@ -484,7 +492,7 @@ void InflightPublishes::resume(Backlog& backlog) {
 }
 
 void InflightPublishes::forget(PublishLedger& ledger) {
-  for (auto& [shard, backlog] : backlogs_) {
+  for (auto& [key, backlog] : backlogs_) {
     backlog.notified.erase(ledger.options().session);
     if (ledger.pending == 0) continue;
     for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
@@ -513,7 +521,7 @@ void InflightPublishes::begin_drain() {
 }
 
 void InflightPublishes::on_tick() {
-  for (auto& [shard, backlog] : backlogs_) {
+  for (auto& [key, backlog] : backlogs_) {
     if (backlog.paused) retry_if_due(backlog);
     if (backlog.route->paused()) notify_waiting(backlog);
     if (backlog.unsent > 0 && !available(backlog)) refuse_unsent(backlog, timeout_);
@@ -521,7 +529,7 @@ void InflightPublishes::on_tick() {
   for (auto& [node, peer] : peers_) pump(peer);
   if (time_.now < next_report_) return;
   next_report_ = time_.now + kThrottleReportInterval;
-  for (const auto& [shard, backlog] : backlogs_) {
+  for (const auto& [key, backlog] : backlogs_) {
     if (backlog.unsent == 0) continue;
     for (const auto& [batch_id, publish] : backlog.pending) {
       if (!publish->sent) report_throttle(backlog, *publish);

@@ -27,7 +27,10 @@ namespace segue::router {
 /// Order is preserved per shard and session. After a reconnect or a move, unconfirmed publishes are
 /// resent before newer ones. If a node refuses a publish temporarily, the retry waits until all
 /// in-flight publishes to that shard are answered. If the node has meanwhile stored a newer publish
-/// from the same session, the older one is rejected instead of retried. Not thread-safe.
+/// from the same session, the older one is rejected instead of retried.
+///
+/// Urgent publishes (see is_urgent_publish()) have a backlog of their own, which a blocked node
+/// does not stop. Not thread-safe.
 class InflightPublishes {
  public:
   /// Receives the outcome of each publish. Must not call back into InflightPublishes.
@@ -89,6 +92,7 @@ class InflightPublishes {
   /// The unconfirmed publishes of one shard.
   struct Backlog {
     ShardId shard;
+    bool is_urgent = false;
     const ShardRoute* route = nullptr;
     Peer* peer = nullptr;  // the state of `route->node`, or null if that is null
     std::map<std::uint64_t, std::unique_ptr<PendingPublish>> pending;  // by batch id
@@ -123,7 +127,7 @@ class InflightPublishes {
   using Pending = std::map<std::uint64_t, std::unique_ptr<PendingPublish>>;
 
   Peer& peer_of(Node& node);
-  Backlog& backlog_of(ShardId shard);
+  Backlog& backlog_of(ShardId shard, bool is_urgent);
   std::string unavailable_reason(const Backlog& backlog) const;
   bool available(const Backlog& backlog) const;
   /// Reports to the session of an unsent publish why the shard's publishes are not sent.
@@ -160,10 +164,10 @@ class InflightPublishes {
   std::uint64_t next_number_ = 1;
   std::size_t in_flight_ = 0;
   bool draining_ = false;
-  TimePoint next_report_{};              // when on_tick() next visits the unsent publishes
-  std::uint64_t client_publishes_ = 0;   // not yet reported to a node
-  bool beside_light_publisher_ = false;  // since take_feedback()
-  std::map<ShardId, Backlog> backlogs_;
+  TimePoint next_report_{};                    // when on_tick() next visits the unsent publishes
+  std::uint64_t client_publishes_ = 0;         // not yet reported to a node
+  bool beside_light_publisher_ = false;        // since take_feedback()
+  std::map<std::uint64_t, Backlog> backlogs_;  // by the low bits of their batch ids
   std::unordered_map<Node*, Peer> peers_;
 };
 

@@ -12,6 +12,7 @@
 #include "common/base/utf8.h"
 #include "common/catalog/replica_sets.h"
 #include "common/protocol/listing.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/reply_queue.h"
 #include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
@@ -409,7 +410,10 @@ std::shared_ptr<const Route> PublishPath::refusal_of(Incoming& incoming,
   }
   if (header.route->targets.empty()) return nullptr;
   auto refusal = usage_.refusal(incoming.session.identity().vhost);
-  if (refusal && only_removes_key(*header.route)) return nullptr;
+  if (refusal &&
+      (only_removes_key(*header.route) ||
+       is_urgent_publish(incoming.session.identity().producer_id, incoming.batch->bodies().size())))
+    return nullptr;
   if (refusal) incoming.session.ledger()->report_throttle(v1::THROTTLE_VHOST_QUOTA, time_.now);
   return refusal;
 }

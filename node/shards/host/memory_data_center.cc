@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/catalog/partitions.h"
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/throttle.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
@@ -474,13 +475,16 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   // Later publishes must not overtake a refused one.
   const std::pair<PeerId, std::uint32_t> route{peer, publish.shard()};
   RefusedRoutes& refusing = parts.open().refusing;
-  if (publish.resumes()) refusing.erase(route);
-  const bool refused_before = refusing.contains(route);
+  // Urgent publishes are independent of the others, and of each other.
+  const bool is_urgent = is_urgent_publish(publish.producer_id(), bodies.size());
+  if (publish.resumes() && !is_urgent) refusing.erase(route);
+  const bool refused_before = refusing.contains(route) && !is_urgent;
   for (const v1::QueueTarget& target : publish.targets()) {
     parts.catch_up(QueueId{target.queue_id()});
   }
   const bool dead_letters = producer_kind(publish.producer_id()) == ProducerKind::kDeadLetters;
-  const bool admitted = !parts.gate.closed() || (parts.gate.admits_transfers() && dead_letters);
+  const bool admitted =
+      !parts.gate.closed() || is_urgent || (parts.gate.admits_transfers() && dead_letters);
   if (shard != nullptr && admitted && !refused_before && !shard->throttle) {
     const Lane* const target = dead_letters && !publish.targets().empty()
                                    ? parts.queues.find(QueueId{publish.targets(0).queue_id()})
@@ -495,10 +499,10 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
     }
     shard->publisher.publish(peer, publish, std::move(bodies));
     // If the log had no space for this publish, refuse the peer's later ones to this shard too.
-    if (!parts.gate.admits_transfers()) refusing.insert(route);
+    if (!parts.gate.admits_transfers() && !is_urgent) refusing.insert(route);
     return;
   }
-  if (publish.shard() < kMaxShards) refusing.insert(route);
+  if (publish.shard() < kMaxShards && !is_urgent) refusing.insert(route);
   v1::ShardConfirm confirm;
   confirm.set_batch_id(publish.batch_id());
   *confirm.mutable_error() =
@@ -515,7 +519,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
     *confirm.mutable_throttle() = *shard->throttle;
   }
   confirm.set_not_leader(shard == nullptr);
-  confirm.set_refused(shard != nullptr && parts.refuses_publishes());
+  confirm.set_refused(shard != nullptr && parts.refuses_publishes() && !is_urgent);
   parts.output.confirm(peer, std::move(confirm));
 }
 
