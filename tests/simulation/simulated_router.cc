@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/mqtt/protocol.h"
+
 namespace segue::simulation {
 
 SimulatedRouter::SimulatedRouter(World& world, Network& network, const ClusterConfig& config,
@@ -15,6 +17,8 @@ void SimulatedRouter::start() {
   config_ = config_file_;
   router::ClientOutput& clients = *this;
   router_ = std::make_unique<router::Router>(config_, id(), clients, clock_, world_.random(), log_);
+  router_->add_protocol<router::mqtt::Protocol>("mqtt");
+  ++starts_;
   links_ = std::make_unique<router::NodeLinks>(
       config_, id(), *router_,
       [this](const std::string& to) { return network_.connect(*this, to); }, clock_,
@@ -26,6 +30,7 @@ void SimulatedRouter::start() {
 void SimulatedRouter::crash(bool power_loss) {
   if (!is_up()) return;
   network_.detach(*this, power_loss);
+  socket_events_.clear();
   links_.reset();
   router_.reset();
   world_.after(world_.up_to(2s), [this] { start(); });
@@ -36,11 +41,13 @@ Duration SimulatedRouter::iterate() {
   for (WireMessage message; network_.receive(*this, message);) router_->on_client_message(message);
   const TimePoint time = clock_.now();
   const bool more = links_->poll(time);
+  for (tcp::SocketEvent& event : std::exchange(socket_events_, {})) router_->on_socket_event(event);
   if (time >= next_tick_) {
     next_tick_ = time + 50ms;
     router_->on_tick();
   }
   router_->end_iteration();
+  if (router_->socket_count() > 0 && router_->has_pending_work()) return 0ns;
   return more ? 0ns : std::min(next_tick_, links_->next_timer()) - time;
 }
 

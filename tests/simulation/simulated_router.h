@@ -22,6 +22,14 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
   bool is_up() const override { return router_ != nullptr; }
   /// Ends the process at once, and restarts it later.
   void crash(bool power_loss);
+  /// Returns how often the process has started.
+  std::uint64_t starts() const { return starts_; }
+  std::uint64_t next_socket_id() { return ++last_socket_id_; }
+  /// Passes an event of a TCP socket to the next loop iteration.
+  void post(tcp::SocketEvent event) {
+    socket_events_.push_back(std::move(event));
+    wake();
+  }
 
  private:
   void start();
@@ -36,6 +44,9 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
   ClusterConfig config_;
   RunningClock clock_{*this};
   TimePoint next_tick_{};
+  std::uint64_t starts_ = 0;
+  std::uint64_t last_socket_id_ = 0;
+  std::vector<tcp::SocketEvent> socket_events_;
   std::unique_ptr<router::Router> router_;
   std::unique_ptr<router::NodeLinks> links_;
 };

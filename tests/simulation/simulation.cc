@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <map>
 
+#include "common/protocol/mqtt_names.h"
 #include "common/protocol/sharding.h"
 #include "tests/fakes/environment.h"
 
@@ -236,6 +237,7 @@ void Simulation::finish() {
   for (Consumer& consumer : consumers_) consumer.finish();
   for (RoleClient& client : role_clients_) client.finish();
   operator_.watch_queues([this](const v1::QueueDescription& queue) {
+    if (is_internal_queue(queue.name())) return true;
     if (queue.has_stream()) {
       return std::ranges::any_of(consumers_,
                                  [&](const Consumer& reader) { return reader.has_read(queue); });
