@@ -1,0 +1,317 @@
+"""MQTT sessions, retained messages, wills and QoS 2 while routers and nodes fail."""
+
+import os
+import shutil
+import signal
+import time
+import uuid
+
+import pytest
+
+from cluster import eventually, running_cluster
+from mqtt_client import PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will
+from mqtt_exactly_once import run_with_faults
+from queue_helpers import interrupt, status
+from test_backups import back_up_online
+from test_full_disk import on_disks  # noqa: F401 (a fixture)
+
+SESSION_TAKEN_OVER, SHUTTING_DOWN, QUOTA_EXCEEDED = 0x8E, 0x8B, 0x97
+SOAK = os.environ.get("SEGUE_SOAK") == "1"
+
+
+@pytest.fixture(scope="module")
+def single_copies():
+    with running_cluster(routers=2, mqtt=True, settings={"shards": 4}) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def three_replicas():
+    with running_cluster(nodes=3, replicas=3, routers=2, mqtt=True, settings={"shards": 4}) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def broker(single_copies):
+    heal(single_copies)
+    return single_copies
+
+
+@pytest.fixture
+def name():
+    """A client id and topic that no other test uses."""
+    return uuid.uuid4().hex[:12]
+
+
+def heal(cluster):
+    for entry in cluster.config["nodes"] + cluster.config["routers"]:
+        cluster.resume(entry["id"]) if entry["id"] in cluster.processes else cluster.start(entry["id"])
+    cluster.wait_until_connected()
+    cluster.wait_until_in_sync() if cluster.etcd else cluster.wait_for_shards(lambda shard: shard["available"])
+
+
+def connect(cluster, client_id=None, router="r1", **arguments):
+    """Connects, and retries while the broker is unavailable."""
+    def attempt():
+        client = Client(cluster.address(router, "mqtt"), client_id, reason=None, **arguments)
+        return client if client.connack.reason == 0 else client.abort()
+
+    return eventually(attempt)
+
+
+def keep(cluster, client_id, router="r1", **arguments):
+    return connect(cluster, client_id, router, clean_start=False, session_expiry=3600, **arguments)
+
+
+def resume(cluster, client_id, router="r1", **arguments):
+    client = keep(cluster, client_id, router, **arguments)
+    assert client.connack.session_present
+    return client
+
+
+def queue_of(client_id):
+    return f"mqtt-subscription-{client_id}qos1"
+
+
+def payloads(messages):
+    return [message.payload.decode() for message in messages]
+
+
+def send(cluster, topic, *bodies, qos=1, router="r1", **arguments):
+    with connect(cluster, router=router) as client:
+        for body in bodies:
+            assert client.publish(topic, body, qos, **arguments).reason == 0
+
+
+def inject(cluster, fault, client_id):
+    """Lets `fault` hit the session's queue, the retained messages and the records of QoS 2."""
+    if fault == "kill":
+        for process in list(cluster.processes):
+            cluster.kill(process)
+    elif fault == "restore":
+        backup = cluster.directory / "backup"
+        back_up_online(cluster, backup)
+        for process in list(cluster.processes):
+            cluster.kill(process)
+        shutil.rmtree(cluster.directory / "data")
+        cluster.segue("restore", backup, cluster.directory / "data")
+    else:
+        queues = [queue_of(client_id), "amq.mqtt.retained", "amq.mqtt.sessions"]
+        for queue in {status(cluster, one)["node" if cluster.etcd else "shard"]: one for one in queues}.values():
+            interrupt(cluster, queue, fault)
+            heal(cluster)
+    heal(cluster)
+
+
+@pytest.mark.parametrize("fault", ["kill", "move", "restore", "failover"])
+def test_sessions_open_exchanges_and_retained_messages_survive(request, fault, name):
+    cluster = request.getfixturevalue("three_replicas" if fault == "failover" else "broker")
+    send(cluster, f"{name}-state/a", "old", "new", retain=True)
+    send(cluster, f"{name}-state/b", "removed", "", retain=True)
+    subscriber, publisher = keep(cluster, name), keep(cluster, f"{name}-p")
+    assert subscriber.subscribe(f"{name}/#", qos=2, subscription_id=7) == [2]
+    publisher.publish(name, "released", 2)
+    publisher.receive(PUBREC, open_id := publisher.send_publish(name, "unreleased", 2))
+    publisher.publish(name, "unacknowledged", 1)
+    released, unreleased, unacknowledged = subscriber.messages(3, ack=False)
+    subscriber.send_ack(PUBREC, released.packet_id)
+    subscriber.receive(PUBREL, released.packet_id)
+    subscriber.abort()
+    publisher.publish(name, "offline", 1)
+    publisher.abort()
+
+    inject(cluster, fault, name)
+
+    with resume(cluster, f"{name}-p", "r2") as publisher, resume(cluster, name, "r2") as subscriber:
+        publisher.send_publish(name, "unreleased", 2, packet_id=open_id, dup=True)
+        assert publisher.receive(PUBREC, open_id).reason == 0
+        publisher.send_ack(PUBREL, open_id)
+        assert publisher.receive(PUBCOMP, open_id).reason == 0
+        publisher.publish(name, "same id", 2, packet_id=open_id)
+
+        subscriber.receive(PUBREL, released.packet_id)
+        subscriber.send_ack(PUBCOMP, released.packet_id)
+        messages = subscriber.drain()
+        assert payloads(messages) == ["unreleased", "unacknowledged", "offline", "same id"]
+        assert [(one.packet_id, one.dup) for one in messages[:2]] == [(unreleased.packet_id, True),
+                                                                      (unacknowledged.packet_id, True)]
+        assert messages[-1].properties["subscription_ids"] == [7]
+        subscriber.subscribe(f"{name}-state/+", qos=1)
+        assert [(one.payload, one.retain) for one in subscriber.drain()] == [(b"new", True)]
+
+
+@pytest.mark.parametrize("fault", ["kill", "move", "failover"])
+@pytest.mark.parametrize("qos", [1, 2])
+def test_a_connected_client_keeps_its_receive_maximum(request, fault, qos, name):
+    cluster = request.getfixturevalue("three_replicas" if fault == "failover" else "broker")
+    heal(cluster)
+    with keep(cluster, name, receive_maximum=2) as subscriber:
+        subscriber.subscribe(name, qos=qos)
+        send(cluster, name, *"abcde", qos=qos)
+        held = subscriber.messages(2, ack=False)
+        interrupt(cluster, queue_of(name), fault)
+        eventually(lambda: status(cluster, queue_of(name)).get("messages_unacknowledged", 0) >= 2)
+        subscriber.ping()
+        assert subscriber.pending == []
+        for message in held:
+            subscriber.ack(message)
+        rest = subscriber.drain()
+        assert payloads(rest)[:3] == list("cde")
+        assert all(one.dup for one in rest[3:]) if qos == 1 and fault != "move" else rest[3:] == []
+
+
+def test_a_clean_session_keeps_receiving_after_its_node_has_lost_the_queue(broker, name):
+    with connect(broker, name) as subscriber:
+        subscriber.subscribe(name, qos=2)
+        send(broker, name, "before", qos=2)
+        before = subscriber.message(ack=False)
+        interrupt(broker, queue_of(name), "kill")
+        send(broker, name, "after", "last", qos=2)
+        subscriber.ack(before)
+        assert payloads(subscriber.messages(2)) == ["after", "last"]
+
+
+@pytest.mark.parametrize("version", [V3, V5])
+@pytest.mark.parametrize("old_router", ["running", "paused", "killed"])
+def test_a_takeover_does_not_wait_for_the_old_router(broker, name, old_router, version):
+    old = keep(broker, name, "r2", version=version)
+    old.subscribe(name, qos=1)
+    send(broker, name, "a", "b")
+    first = old.messages(2, ack=False)
+    if old_router != "running":
+        broker.pause("r2") if old_router == "paused" else broker.kill("r2")
+    with resume(broker, name, version=version) as new:
+        again = new.messages(2)
+        assert [(one.packet_id, one.payload, one.dup) for one in again] == [(one.packet_id, one.payload, True)
+                                                                            for one in first]
+        heal(broker)
+        if old_router != "killed":
+            old.expect_closed(SESSION_TAKEN_OVER)
+        send(broker, name, "c", router="r2")
+        assert payloads(new.drain()) == ["c"]
+    old.abort()
+
+
+def test_a_router_that_wakes_after_a_node_restart_does_not_take_the_session_back(broker, name):
+    old = keep(broker, name, "r2")
+    old.subscribe(name, qos=1)
+    broker.pause("r2")
+    with resume(broker, name) as new:
+        interrupt(broker, queue_of(name), "kill")
+        send(broker, name, "a")
+        assert new.message().payload == b"a"
+        broker.resume("r2")
+        old.expect_closed(SESSION_TAKEN_OVER)
+        send(broker, name, "b", router="r2")
+        assert payloads(new.drain()) == ["b"]
+
+
+def test_a_router_that_wakes_does_not_publish_a_qos_2_message_again(broker, name):
+    with keep(broker, f"{name}-s") as subscriber:
+        subscriber.subscribe(name, qos=1)
+        old = keep(broker, name, "r2")
+        old.publish(name, "first", 2)
+        broker.pause("r2")
+        old.send_publish(name, "second", 2, packet_id=1)
+        with resume(broker, name) as new:
+            new.publish(name, "second", 2, packet_id=1, dup=True)
+            new.receive(PUBREC, new.send_publish(name, "third", 2, packet_id=2))
+            broker.resume("r2")
+            old.wait_closed()
+        with resume(broker, name) as last:
+            last.publish(name, "third", 2, packet_id=2, dup=True)
+            last.publish(name, "fourth", 2, packet_id=1)
+        assert payloads(subscriber.drain()) == ["first", "second", "third", "fourth"]
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_client_that_only_publishes_is_taken_over(broker, name, is_paused):
+    old = connect(broker, name, "r2")
+    if is_paused:
+        broker.pause("r2")
+    with connect(broker, name) as new:
+        broker.resume("r2")
+        old.expect_closed(SESSION_TAKEN_OVER)
+        new.ping()
+
+
+@pytest.mark.parametrize("is_closed_first", [True, False])
+def test_a_reconnect_at_another_router_cancels_a_delayed_will(broker, name, is_closed_first):
+    with connect(broker) as watcher:
+        watcher.subscribe(f"{name}/+", qos=1)
+        returning = keep(broker, name, will=Will(f"{name}/returning", qos=1, will_delay=2))
+        gone = keep(broker, f"{name}-gone", will=Will(f"{name}/gone", qos=1, will_delay=3))
+        if is_closed_first:
+            returning.abort()
+        resume(broker, name, "r2").disconnect()
+        gone.abort()
+        assert watcher.message().topic == f"{name}/gone"
+        assert watcher.drain() == []
+        returning.abort()
+
+
+def test_an_orderly_shutdown_publishes_all_wills(broker, name):
+    with keep(broker, name) as watcher:
+        watcher.subscribe(f"{name}/+", qos=1)
+        waiting = keep(broker, f"{name}-w", "r2", will=Will(f"{name}/waiting", "x", qos=1, will_delay=600))
+        waiting.abort()
+        clients = [connect(broker, router="r2", will=Will(f"{name}/{qos}", "x", qos, retain=True)) for qos in range(3)]
+        assert broker.stop("r2", signal.SIGTERM) == 0
+        for client in clients:
+            client.expect_closed(SHUTTING_DOWN)
+        assert sorted(one.topic for one in watcher.messages(4)) == [f"{name}/{end}" for end in (0, 1, 2, "waiting")]
+        watcher.subscribe(f"{name}/#", qos=1)
+        assert len(watcher.drain()) == 3
+
+
+def test_a_will_waits_for_a_node_that_is_down(broker, name):
+    with keep(broker, name) as watcher:
+        watcher.subscribe(name, qos=1)
+        client = connect(broker, will=Will(name, "gone", qos=1))
+        broker.kill(status(broker, queue_of(name))["node"])
+        client.abort()
+        heal(broker)
+        assert watcher.message().payload == b"gone"
+
+
+def fill_and_drain(cluster, name, body, **login):
+    """Fills a kept session until publishes are refused. Its QoS 2 subscriber must then be able to empty it."""
+    with keep(cluster, name, **login) as subscriber:
+        subscriber.subscribe(name, qos=2)
+        subscriber.disconnect()
+    with connect(cluster, **login) as publisher:
+        accepted = 0
+        while (reason := publisher.publish(name, b"%d " % accepted + body, 2).reason) == 0:
+            accepted += 1
+            time.sleep(0.005)
+            assert accepted < 5000, "nothing is refused"
+        assert reason == QUOTA_EXCEEDED
+    with resume(cluster, name, **login) as subscriber:
+        assert [int(subscriber.message().payload.split()[0]) for _ in range(accepted)] == list(range(accepted))
+
+        def accepts():
+            try:
+                with keep(cluster, f"{name}-p", **login) as publisher:
+                    return publisher.publish(name, "again", 2).reason == 0
+            except Closed:
+                return False
+
+        eventually(accepts)
+        assert subscriber.message().payload == b"again"
+
+
+def test_a_qos_2_subscriber_can_empty_a_full_virtual_host(broker, name):
+    broker.api("PUT", f"vhosts/{name}", {"limits": {"max-bytes": 500_000}})
+    fill_and_drain(broker, name, bytes(20_000), user=f"{name}:guest", password="guest")
+
+
+def test_a_qos_2_subscriber_can_empty_a_full_disk(on_disks, name):  # noqa: F811
+    fill_and_drain(on_disks(60, mqtt=True), name, bytes(512 << 10))
+
+
+@pytest.mark.parametrize("replicas", [None, 3])
+def test_qos_2_is_exactly_once_and_in_order_under_random_faults(make_cluster, replicas):
+    cluster = make_cluster(nodes=replicas or 2, replicas=replicas, routers=2, mqtt=True, settings={"shards": 4})
+    seed = int(os.environ.get("SEGUE_SEED", time.time_ns() % 1_000_000 if SOAK else 1))
+    seconds = float(os.environ.get("SEGUE_MQTT_SECONDS", 300 if SOAK else 3))
+    print(run_with_faults(cluster, seed, seconds), "messages")
