@@ -28,6 +28,7 @@ Phases of ./dev soak:
   simulation  simulate 10,000 seeds, and check that planted bugs are found
   faults      inject 200 random faults into replicated clusters of real processes, and more under MQTT QoS 2
   tenants     run expensive but legal topologies and traffic beside a second tenant
+  mqtt        compare many long random MQTT sessions with Mosquitto
   upgrade     upgrade a replicated cluster from commit ec17856e, under load
   endurance   run mixed traffic for two hours, and check that resource use and latency level off
   model-soak  check the Spin models of replication within larger bounds
@@ -198,6 +199,12 @@ phase_tenants() {
     step tenants /usr/bin/python3 -B tests/bench/tenants.py
 }
 
+phase_mqtt() {
+  step 'build programs' build release segue_programs &&
+    SEGUE_SOAK=1 step mqtt /usr/bin/python3 -B -m pytest -q -p no:cacheprovider \
+      tests/operations/test_mqtt_differential.py
+}
+
 phase_upgrade() {
   step 'build programs' build release segue_programs &&
     step 'build ec17856e' scripts/build_commit.sh ec17856e &&
@@ -264,7 +271,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash simulation faults tenants model-soak asan fuzz tsan separate tidy)
+      phases+=(crash simulation faults tenants mqtt model-soak asan fuzz tsan separate tidy)
       phases+=(package cluster artifacts compose-ha upgrade endurance)
       ;;
     *)

@@ -41,6 +41,13 @@ PROPERTIES = {
 REPEATED = ("user_properties", "subscription_ids")
 PROPERTY_NAMES = {identifier: name for name, (identifier, _) in PROPERTIES.items()}
 
+# The reason codes that a server of MQTT 5 may send in each packet.
+REASONS = {kind: set(bytes.fromhex(codes)) for kind, codes in {
+    CONNACK: "00 80 81 82 83 84 85 86 87 88 89 8A 8C 90 95 97 99 9A 9B 9C 9D 9F",
+    PUBACK: "00 10 80 83 87 90 91 97 99", PUBREC: "00 10 80 83 87 90 91 97 99", PUBREL: "00 92", PUBCOMP: "00 92",
+    SUBACK: "00 01 02 80 83 87 8F 91 97 9E A1 A2", UNSUBACK: "00 11 80 83 87 8F 91",
+    DISCONNECT: "00 80 81 82 83 87 89 8B 8D 8E 8F 90 93 94 95 96 97 98 99 9A 9B 9C 9D 9E 9F A0 A1 A2"}.items()}
+
 
 # Encoding. Nothing is validated, and bytes are accepted in place of text.
 
@@ -89,6 +96,9 @@ def frame(kind, body=b"", flags=None):
 class Will:
     def __init__(self, topic, payload=b"", qos=0, retain=False, **properties):
         self.topic, self.payload, self.qos, self.retain, self.properties = topic, payload, qos, retain, properties
+
+    def __repr__(self):
+        return f"Will({vars(self)})"
 
 
 def connect_packet(version, client_id, clean_start=True, keep_alive=0, user=None, password=None, will=None,
@@ -244,6 +254,8 @@ def decode(version, data):
     elif kind == SUBACK or (kind == UNSUBACK and version == V5):
         packet.reasons = list(reader.take(reader.left()))
     assert not reader.left(), f"{packet} has trailing bytes"
+    if version == V5 and kind in REASONS and (kind, packet.reason) != (CONNACK, 1):
+        assert {packet.reason, *packet.reasons} <= REASONS[kind], f"{packet} has an invalid reason code"
     return packet
 
 

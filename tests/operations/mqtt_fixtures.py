@@ -33,7 +33,7 @@ class Broker:
             cluster.api("PUT", f"vhosts/{self.vhost}", {})
 
     def connect(self, client_id=None, version=V5, **arguments):
-        arguments = self.login | {"timeout": TIMEOUT if self.cluster else 3} | arguments
+        arguments = self.login | {"timeout": 3 if USES_MOSQUITTO else TIMEOUT} | arguments
         self.clients.append(Client(self.address, client_id, version, **arguments))
         return self.clients[-1]
 
