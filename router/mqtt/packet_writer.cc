@@ -82,10 +82,7 @@ void PacketWriter::accept(bool session_present, std::string_view properties) {
 }
 
 void PacketWriter::refuse(const Outcome& error) {
-  const bool only_in_disconnect = error.reason == Reason::kShuttingDown ||
-                                  error.reason == Reason::kSessionTakenOver ||
-                                  error.reason == Reason::kAdministrativeAction;
-  const Reason reason = only_in_disconnect ? Reason::kServerUnavailable : error.reason;
+  const Reason reason = is_temporary(error.reason) ? Reason::kServerUnavailable : error.reason;
   const char code = version_ == Version::k5 ? static_cast<char>(reason) : return_code_of(reason);
   if (code != 0) write(Type::kConnAck, std::string{0, code}, error.text, {});
 }
@@ -134,7 +131,9 @@ void PacketWriter::ack_filters(Type type, std::uint16_t packet_id, std::string r
                                std::string_view text) {
   for (char& code : reasons) {
     const auto reason = static_cast<Reason>(code);
-    if (version_ == Version::k5 ? reason == Reason::kServerUnavailable : is_error(reason))
+    const bool is_undefined =
+        is_temporary(reason) || (type == Type::kUnsubAck && reason == Reason::kQuotaExceeded);
+    if (version_ == Version::k5 ? is_undefined : is_error(reason))
       code = static_cast<char>(Reason::kUnspecifiedError);
   }
   if (version_ != Version::k5 && type == Type::kUnsubAck) reasons.clear();

@@ -66,6 +66,12 @@ inline bool is_error(Reason reason) {
   return reason >= Reason::kUnspecifiedError;
 }
 
+/// Returns true if the operation may have taken effect, and may succeed on another connection.
+inline bool is_temporary(Reason reason) {
+  return reason == Reason::kServerUnavailable || reason == Reason::kShuttingDown ||
+         reason == Reason::kSessionTakenOver || reason == Reason::kAdministrativeAction;
+}
+
 /// A reason code, and an explanation for the client and the log.
 struct Outcome {
   Reason reason = Reason::kSuccess;

@@ -184,9 +184,9 @@ void Publisher::write(Reply& reply) {
   if (reply.is_repeat && message == unreleased_.end())
     reply.outcome = {Reason::kUnspecifiedError, "the first copy of the message was refused"};
   const bool failed = reply.type != Type::kPubComp && is_error(reply.outcome.reason);
-  const bool is_temporary = reply.outcome.reason == Reason::kServerUnavailable;
+  const bool may_be_stored = is_temporary(reply.outcome.reason);
   // A client that sends PUBREL too early may already have given the id to another message.
-  if (message != unreleased_.end() && !is_temporary && !reply.is_repeat &&
+  if (message != unreleased_.end() && !may_be_stored && !reply.is_repeat &&
       (reply.seqs.first == 0 || reply.seqs.first == message->second.seq())) {
     if (failed) {
       // A resend must be a new message, because the shards would repeat their refusal.
@@ -198,7 +198,7 @@ void Publisher::write(Reply& reply) {
       record_.save_later();
     }
   }
-  if (!failed || (!is_temporary && context_.output.version() == Version::k5))
+  if (!failed || (!may_be_stored && context_.output.version() == Version::k5))
     return context_.output.ack(reply.type, reply.packet_id, reply.outcome);
   // The client resends its unacknowledged messages after it has reconnected.
   stopped_ = true;
