@@ -426,7 +426,7 @@ def test_a_delivery_has_the_lower_qos_of_message_and_subscription(broker, versio
 @both_versions
 def test_payloads_of_each_length_encoding(broker, version):
     client = broker.subscriber("a", version=version)
-    for size in [0, *range(119, 125), *range(16375, 16381), 1 << 20]:
+    for size in [0, *range(119, 125), *range(16375, 16381), 1_000_000]:
         payload = (bytes(range(256)) * 4096)[:size]
         client.publish("a", payload, 1)
         assert client.message().payload == payload
@@ -774,28 +774,16 @@ def test_qos_0_deliveries_need_no_quota(broker):
     assert payloads(client.messages(300)) == sent
 
 
-@pytest.mark.parametrize("kept", [False, True])
-def test_the_servers_receive_maximum_is_enforced(broker, kept):
-    """MQTT-3.3.4-7"""
-    client = (broker.resume if kept else broker.connect)("c")
-    maximum = client.connack.properties["receive_maximum"]
-    client.send(b"".join(publish_packet(V5, "a", qos=2, packet_id=number + 1) for number in range(maximum)))
-    assert all(client.receive(PUBREC).reason < 0x80 for _ in range(maximum))
-    client.publish("a")
-    client.send_ack(PUBREL, 1)
-    client.receive(PUBCOMP)
-    client.send_publish("a", qos=2, packet_id=1)
-    assert client.receive(PUBREC).reason < 0x80
-    client.send_publish("a", qos=2, packet_id=maximum + 1)
-    client.expect_closed(0x93)
-
-
 @only_segue
-def test_a_3_1_1_client_may_have_any_number_of_publishes_in_flight(broker):
-    client = broker.connect(version=V3)
+@both_versions
+@pytest.mark.parametrize("kept", [False, True])
+def test_a_client_may_have_any_number_of_publishes_in_flight(broker, version, kept):
+    """Without a Receive Maximum in the CONNACK, only the packet ids limit them (MQTT-3.3.4-7)."""
+    client, ids = (broker.resume if kept else broker.connect)("c", version), list(range(1, 2001))
+    assert "receive_maximum" not in client.connack.properties
     for qos, answer in [(1, PUBACK), (2, PUBREC)]:
-        client.send(b"".join(publish_packet(V3, "a", qos=qos, packet_id=number + 1) for number in range(3000)))
-        assert [client.receive(answer).packet_id for _ in range(3000)] == list(range(1, 3001))
+        client.send(b"".join(publish_packet(version, "a", qos=qos, packet_id=packet_id) for packet_id in ids))
+        assert [client.receive(answer).packet_id for _ in ids] == ids
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])

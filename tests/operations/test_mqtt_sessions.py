@@ -325,11 +325,13 @@ def test_a_will_can_set_and_remove_a_retained_message(broker, version):
         eventually(lambda: payloads(broker.subscriber("state").drain()) == expected)
 
 
-def test_a_will_reaches_its_own_kept_session(broker):
+@pytest.mark.parametrize("no_local", [False, True])
+def test_a_will_reaches_its_own_kept_session_unless_that_has_no_local(broker, no_local):
+    """MQTT-3.8.3-3"""
     watcher, client = broker.subscriber("will"), broker.resume("c", will=Will("will", qos=1))
-    client.subscribe("will", qos=1)
+    client.subscribe("will", qos=1, no_local=no_local)
     client.abort()
-    assert watcher.message() and broker.resume("c").message().topic == "will"
+    assert watcher.message() and topics(broker.resume("c").drain()) == ([] if no_local else ["will"])
 
 
 def test_a_will_waits_for_its_delay_or_the_end_of_the_session(broker):
@@ -447,9 +449,10 @@ def test_a_subscription_sees_a_concurrent_retained_publish(broker):
         assert set(topics(client.drain())) == {topic}
 
 
+@only_segue
 @pytest.mark.parametrize("qos", [1, 2])
 def test_an_unacknowledged_retained_message_is_repeated_after_a_reconnect(broker, qos):
-    """MQTT-4.4.0-1"""
+    """Departs from MQTT-4.4.0-1: the message gets a new exchange, and PUBREL frees the id of the old one."""
     broker.publish("a", "m", qos=qos, retain=True)
     client = broker.resume("c")
     client.subscribe("a", qos=qos)
@@ -458,7 +461,8 @@ def test_an_unacknowledged_retained_message_is_repeated_after_a_reconnect(broker
     client = broker.resume("c")
     [again] = client.drain()
     assert (again.payload, again.retain, again.qos) == (b"m", True, qos)
-    assert qos == 1 or again.packet_id == first.packet_id  # otherwise the client would receive it twice
+    if qos == 2:
+        client.send_ack(PUBCOMP, client.receive(PUBREL, first.packet_id).packet_id)
     client.disconnect()
     assert broker.resume("c").drain() == []
 
