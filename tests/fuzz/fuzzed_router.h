@@ -52,7 +52,8 @@ class Node final : public router::NodeChannel {
     SEGUE_CHECK(size == 0);
     for (const v1::ConsumerCommand& command : frame.consumers().commands()) {
       if (!command.has_subscribe()) continue;
-      fill(*replies_.emplace_back().mutable_deliveries()->add_deliveries(), command.consumer(), 2);
+      fill(*replies_.emplace_back().mutable_deliveries()->add_deliveries(), command.consumer(), 2,
+           command.subscribe().reports_positions());
     }
     for (const v1::PeerSettle& settle : frame.settles().settles()) {
       if (settle.confirm_id() == 0) continue;
@@ -72,11 +73,13 @@ class Node final : public router::NodeChannel {
 
  private:
   /// The messages are empty, and have the last published header.
-  void fill(v1::NodeDelivery& delivery, std::uint64_t consumer, std::uint32_t count) const {
+  void fill(v1::NodeDelivery& delivery, std::uint64_t consumer, std::uint32_t count,
+            bool reports_positions = false) const {
     MessageBatchBuilder builder;
     for (std::uint32_t i = 0; i < count; ++i) builder.add(header_, {});
     v1::RawDeliveryBatch batch;
     batch.set_messages(builder.take().batch);
+    for (std::uint32_t i = 1; reports_positions && i <= count; ++i) batch.add_offsets(i);
     delivery.set_consumer(consumer);
     delivery.set_first_number(1);
     delivery.set_count(count);
