@@ -74,7 +74,7 @@ void create_mqtt_queues(segue::router::Router& router) {
     return *binding.mutable_arguments();
   };
   for (const char* name : {segue::kMqttRetainedQueue, segue::kMqttRecordQueue})
-    add_queue(name) = mqtt::internal_declare(name).queue_declare().arguments();
+    add_queue(name)["x-last-value"].set_bool_value(true);
   const std::string session = mqtt::session_queue_name("c");
   add_queue(session)["x-expires"].set_int_value(86'400'000);
   add_binding(session, "#") = mqtt::binding_arguments("#", {.qos = 2});
