@@ -313,7 +313,7 @@ class Doctor {
                             stopped->problem()),
                 "run `segue status`, and see docs/how-to/respond-to-failures.md");
       }
-      // These texts include their remedies.
+      // Each of these messages already says what to do, so no hint is added.
       for (const std::string& text :
            {state.etcd_problem(), state.blocked_reason(), state.slow_reason()}) {
         if (!text.empty()) problem("peers", fmt::format("node {}: {}", id, text));

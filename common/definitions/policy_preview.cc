@@ -32,7 +32,8 @@ v1::QueueDefinition previewed_queue(const v1::QueueDescription& described) {
   return queue;
 }
 
-/// Describes the settings that differ between the first two sets of matching policies.
+/// Describes the queue's settings that a policy change would alter. `matches[0]` has the policies
+/// that match before the change, and `matches[1]` those that match after it.
 std::vector<std::string> changed_settings(const v1::QueueDefinition& queue,
                                           const std::array<Policies::Matches, 3>& matches) {
   std::map<std::string, std::array<std::string, 2>> values;

@@ -50,7 +50,8 @@ void QueueAttention::ask_nodes() {
   const auto queues = lookup_.catalog().state().queues_after(scan_.last, kAttentionStep);
   if (queues.empty()) {
     scan_.phase = Phase::kDone;
-    // A millisecond for each queue keeps the scans' share of CPU time the same in any cluster.
+    // Keep the result for one millisecond per queue. Scans then take the same share of CPU time,
+    // however many queues the cluster has.
     scan_.expires =
         time_.now + std::chrono::milliseconds(std::max<std::size_t>(scan_.queues, 1000));
     return answer_waiting();
