@@ -105,7 +105,7 @@ void MemoryGovernor::shed(std::uint64_t excess) {
 }
 
 void MemoryGovernor::shed_mqtt() {
-  constexpr std::uint64_t kSessionBytes = 32 << 10;  // about that of a busy session with TLS
+  constexpr std::uint64_t kBusySessionBytes = 32 << 10;  // about that of a busy session with TLS
   std::vector<Session*> newest;
   sessions_.for_each([&](Session& session) {
     if (session.is_mqtt() && session.open() && !session.ended() && !session.identity().management)
@@ -114,9 +114,9 @@ void MemoryGovernor::shed_mqtt() {
   std::ranges::sort(newest, std::greater(), &Session::id);
   const std::uint64_t guaranteed = left_after(shares_.sessions(), sessions_.count().without_mqtt);
   newest.resize(std::min(left_after(newest.size(), guaranteed),
-                         (other_bytes_ - shares_.mqtt_admission_bytes()) / kSessionBytes));
+                         (other_bytes_ - shares_.mqtt_admission_bytes()) / kBusySessionBytes));
   for (Session* const session : newest) {
-    close(*session, kSessionBytes,
+    close(*session, kBusySessionBytes,
           "the router is short of memory for its sessions; use another, or raise its memory_limit");
   }
 }
