@@ -215,7 +215,7 @@ def test_certificate_and_allowed_hosts(make_cluster, tmp_path):
     files = {"certificate_file": str(tmp_path / "live.crt"), "key_file": str(tmp_path / "live.key")}
     cluster = make_cluster(nodes=1, settings={"tls": files}, router={"https_listen": "127.0.0.1:0"})
     named = {"headers": {"Host": "broker.example"}}
-    cluster.config["http"]["allowed_hosts"] = ["broker.example"]
+    cluster.config["http"] = {"allowed_hosts": ["broker.example"]}
     cluster.config["limits"]["max_sessions"] = 1
     shutil.copy(tmp_path / "new.crt", tmp_path / "live.crt")
     assert "config_not_reloaded" in reload(cluster, "r1")
