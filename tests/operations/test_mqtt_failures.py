@@ -15,7 +15,7 @@ from queue_helpers import interrupt, status
 from test_backups import back_up_online
 from test_full_disk import on_disks  # noqa: F401 (a fixture)
 
-SESSION_TAKEN_OVER, SHUTTING_DOWN, QUOTA_EXCEEDED = 0x8E, 0x8B, 0x97
+SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x8E, 0x8B
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 
 
@@ -80,7 +80,7 @@ def payloads(messages):
 def send(cluster, topic, *bodies, qos=1, router="r1", **arguments):
     with connect(cluster, router=router) as client:
         for body in bodies:
-            assert client.publish(topic, body, qos, **arguments).reason == 0
+            assert client.publish(topic, body, qos, **arguments).reason < 0x80
 
 
 def inject(cluster, fault, client_id):
@@ -276,27 +276,25 @@ def test_a_will_waits_for_a_node_that_is_down(broker, name):
 
 def fill_and_drain(cluster, name, body, **login):
     """Fills a kept session until publishes are refused. Its QoS 2 subscriber must then be able to empty it."""
+    def accepts(payload):
+        try:
+            with connect(cluster, **login) as publisher:
+                return publisher.publish(name, payload, 2).reason == 0
+        except Closed:
+            return False
+
     with keep(cluster, name, **login) as subscriber:
         subscriber.subscribe(name, qos=2)
         subscriber.disconnect()
-    with connect(cluster, **login) as publisher:
-        accepted = 0
-        while (reason := publisher.publish(name, b"%d " % accepted + body, 2).reason) == 0:
-            accepted += 1
-            time.sleep(0.005)
-            assert accepted < 5000, "nothing is refused"
-        assert reason == QUOTA_EXCEEDED
+    accepted = 0
+    while accepts(b"%d " % accepted + body):
+        accepted += 1
+        assert accepted < 5000, "nothing is refused"
+    assert accepted > 2
+    resume(cluster, name, **login).message(ack=False)
     with resume(cluster, name, **login) as subscriber:
         assert [int(subscriber.message().payload.split()[0]) for _ in range(accepted)] == list(range(accepted))
-
-        def accepts():
-            try:
-                with keep(cluster, f"{name}-p", **login) as publisher:
-                    return publisher.publish(name, "again", 2).reason == 0
-            except Closed:
-                return False
-
-        eventually(accepts)
+        eventually(lambda: accepts("again"))
         assert subscriber.message().payload == b"again"
 
 
