@@ -10,7 +10,7 @@ from pika import spec
 
 import amqp_client
 from cluster import SingleProcess, eventually, make_certificate, running_cluster
-from identity_provider import Provider
+from identity_provider import EVERYTHING, Provider
 from monitoring import Scrape
 from mqtt_client import CONNACK, V3, V5, Client, Will, connect_packet
 from tenant_checks import add_administrator
@@ -40,6 +40,7 @@ def broker(provider, device_certificate):
                 "tls": {"client_ca_file": device_certificate["certificate_file"]},
                 "security": {"trusted_proxies": ["127.0.0.1"]}}
     with running_cluster(kind=SingleProcess, mqtt=["mqtt", "mqtts"], settings=settings) as cluster:
+        cluster.login = ("", provider.token(EVERYTHING + " segue.tag:administrator"))
         add_administrator(cluster)
         for user in ("ann", "bob"):
             cluster.api("PUT", f"users/{user}", {"password": user, "tags": "policymaker"})
