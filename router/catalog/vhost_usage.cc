@@ -90,6 +90,12 @@ void VhostUsage::record(const std::string& vhost, const std::string& node, std::
   usage.refusal = std::move(refusal);
 }
 
+bool VhostUsage::is_overdrawn(const std::string& vhost) const {
+  const v1::VhostDefinition* const definition = catalog_.state().find_vhost(vhost);
+  return refusal(vhost) != nullptr && definition != nullptr &&
+         usages_.at(vhost).sum / 2 > definition->max_bytes();
+}
+
 void VhostUsage::measure(const std::vector<std::string>& vhosts,
                          std::function<void(const std::vector<Bytes>& bytes)> callback) {
   if (vhosts.empty()) return callback({});

@@ -43,6 +43,8 @@ class VhostUsage {
     has_publishes_ = true;
     return usage->second.refusal;
   }
+  /// Returns true if the virtual host stores more than twice its max_bytes.
+  bool is_overdrawn(const std::string& vhost) const;
   /// Queries all nodes and passes each virtual host's total bytes to `callback`, in the order of
   /// `vhosts`. Nodes that do not reply are left out of the totals.
   void measure(const std::vector<std::string>& vhosts,

@@ -103,6 +103,7 @@ class SessionCore {
     if (session.status_only()) return close_without_catalog(session);
     paths_.publish.on_publish(session, batch, std::move(bodies), skips_sync);
   }
+  const VhostUsage& vhost_usage() const { return paths_.publish.usage(); }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session,
                                          const v1::MessageHeader& header) const {

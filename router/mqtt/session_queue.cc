@@ -84,6 +84,13 @@ void SessionQueue::take_over(bool may_resume) {
 void SessionQueue::create() {
   const std::uint32_t expiry = context_.client.session_expiry_seconds;
   if (expiry == 0 && !needed_) return finisher()({}, {});
+  // The quota does not block records, and they outlast their sessions.
+  if (expiry != 0 && context_.services.core.vhost_usage().is_overdrawn(context_.client.vhost)) {
+    return std::exchange(done_, {})(
+        {Reason::kQuotaExceeded,
+         "the virtual host stores more than twice its max_bytes; consume messages, or connect "
+         "without keeping the session"});
+  }
   const auto on_declared = [this](const v1::Reply& declared, const SharedBytes&) {
     if (!needed_ && code_from_number(declared.error().code()) == Code::kAccessRefused) {
       // A client that only publishes needs no permission on queues. Its session is then not kept.

@@ -51,6 +51,7 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
   void release_held();
   RoutingScheduler& scheduler() { return scheduler_; }
+  const VhostUsage& usage() const { return usage_; }
   PublishStats& stats() { return stats_; }
   TraceTable& traces() { return traces_; }
   InflightPublishes& shards() { return partitions_.shards(); }

@@ -12,10 +12,10 @@ import amqp_client
 from cluster import SingleProcess, eventually, make_certificate, running_cluster
 from identity_provider import EVERYTHING, Provider
 from monitoring import Scrape
-from mqtt_client import CONNACK, V3, V5, Client, Will, connect_packet
+from mqtt_client import CONNACK, PUBREC, V3, V5, Client, Will, connect_packet, publish_packet
 from tenant_checks import add_administrator
 
-BAD_LOGIN, NOT_AUTHORIZED, TAKEN_OVER, QUOTA_EXCEEDED = 0x86, 0x87, 0x8E, 0x97
+BAD_LOGIN, NOT_AUTHORIZED, TAKEN_OVER, QUOTA_EXCEEDED, ADMINISTRATIVE_ACTION = 0x86, 0x87, 0x8E, 0x97, 0x98
 RETAINED, RECORDS = "amq.mqtt.retained", "amq.mqtt.sessions"
 KEPT = {"clean_start": False, "session_expiry": 600}
 REMOTE = b"PROXY TCP4 192.0.2.1 10.0.0.1 40000 1883\r\n"
@@ -156,7 +156,7 @@ def test_a_token_has_its_own_rights_until_it_expires(vhost, provider):
     vhost.connect("ignored", password=provider.token(scopes, seconds=-600), reason=BAD_LOGIN)
     device.ping()
     brief = vhost.connect("ignored", "d3", password=provider.token(scopes, sub="d3", seconds=2))
-    brief.expect_closed(0xA0, NOT_AUTHORIZED)
+    brief.expect_closed(ADMINISTRATIVE_ACTION)
 
 
 def test_a_client_certificate_names_the_user(broker, device_certificate):
@@ -242,6 +242,22 @@ def test_retained_messages_count_towards_max_bytes_and_can_still_be_removed(vhos
     eventually(lambda: publish(client, "small", retain=True) == QUOTA_EXCEEDED)
     assert client.publish("large", b"", qos=1, retain=True).reason < 0x80
     eventually(lambda: publish(client, "small", retain=True) == 0)
+
+
+def test_the_records_of_ended_sessions_cannot_exceed_max_bytes_without_limit(vhost):
+    vhost.limit(max_bytes=20_000)
+    vhost.connect("ann", "worker", **KEPT).disconnect()
+
+    def leave_record():
+        with vhost.connect("bob", reason=None, session_expiry=1) as client:
+            if client.connack.reason == 0:
+                client.send(b"".join(publish_packet(V5, "t", qos=2, packet_id=number) for number in range(1, 500)))
+                client.receive(PUBREC, 499)
+            return client.connack.reason
+
+    assert eventually(leave_record) == QUOTA_EXCEEDED
+    assert vhost.connect("ann", "worker", **KEPT).connack.session_present
+    assert vhost.connect("ann").subscribe("$share/g/t") == [0]
 
 
 def test_one_virtual_host_cannot_use_up_the_memory_for_delayed_wills(make_cluster):
@@ -494,6 +510,6 @@ def test_policies_defaults_and_exports_pass_over_internal_queues(broker, vhost):
     assert vhost.retained() == ["a", "b"]
     queue = broker.get(f"queues/{vhost.name}/{RETAINED}")
     assert queue["type"] == "classic" and not queue.get("policy") and not queue.get("operator_policy")
-    assert b"amq.mqtt" not in broker.api("GET", "definitions").body
+    assert b"amq.mqtt" not in broker.api("GET", f"definitions/{vhost.name}").body
     assert "needs no consumer" in broker.segue("queue", "show", RETAINED, "--vhost", vhost.name)
     assert not re.search(r"audit_read .*amq\.mqtt\..* protocol=mqtt", broker.log())
