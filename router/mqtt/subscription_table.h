@@ -42,7 +42,7 @@ struct Match {
     qos = std::min<std::uint8_t>(highest_qos, 1);
   }
 
-  /// True if a binding key matches the routing key, and if a filter matches the topic.
+  /// True if a binding has selected the message, and if a filter matches its topic.
   bool routed = false;
   bool matched = false;
   /// True if a matching subscription remains after the No Local option.

@@ -41,7 +41,6 @@ std::string_view without_group(std::string_view filter) {
 }
 
 bool filter_matches(std::string_view filter, std::string_view topic) {
-  if (topic.starts_with('$') && !filter.starts_with('$')) return false;
   return levels_match(filter, topic, '/', "+");
 }
 

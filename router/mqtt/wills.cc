@@ -111,8 +111,11 @@ void Wills::start(Pending pending) {
   v1::MessageHeader& header = job.headers.emplace_back();
   SEGUE_CHECK(header.ParseFromString(will.header));
   v1::MqttProperties& properties = *header.mutable_properties()->mutable_mqtt();
-  if (!header.properties().expiration().empty())
+  properties.set_client_id(pending.client.id);  // its kept session may have the No Local option
+  if (!header.properties().expiration().empty()) {
     properties.set_expires_ms(now_ms + properties.expires_ms());
+    header.mutable_properties()->set_timestamp_ms(now_ms / 1000 * 1000);
+  }
   if (properties.retain())
     job.headers.push_back(retained_header(header, will.topic, !will.payload.empty()));
   job.body = will.payload;
