@@ -26,7 +26,7 @@ STEPS = 500 if SOAK else 150
 CLIENT_IDS = ["c1", "c2", "c3", "c4"]
 LEVELS = ["a", "a", "b", "a.b", "", "*"]
 MARKER = "$marker"
-SHARED_TOPIC = "$jobs/1"  # only shared subscriptions match it
+SHARED_TOPIC = "jobs/for/one/member"  # too deep for the filters of the other subscriptions
 
 
 # Permitted differences
@@ -72,6 +72,12 @@ def comparable_end(client):
     return "closed" if reason is None or reason >= 0x80 else reason
 
 
+def prepare_takeover(old):
+    """Mosquitto drops the will of a connection whose session is taken over, against MQTT-3.1.4-3. So end it first."""
+    old.socket.shutdown(socket.SHUT_WR)
+    return comparable_end(old)
+
+
 def invalid_packets(version):
     """Returns only packets that Mosquitto refuses too. It ignores most reserved flags, against MQTT-2.1.3-1."""
     return [b"\0\0", publish_packet(version, "a", qos=3), publish_packet(version, "a/+"), publish_packet(version, b"\xff"),
@@ -80,18 +86,21 @@ def invalid_packets(version):
             frame(PUBREL, b"\0\1", flags=0)]
 
 
-# The steps avoid four more differences:
+# The steps avoid these further differences:
 # - Mosquitto forwards a QoS 2 message at PUBREL, and Segue at PUBLISH (section 4.3.3). A step has the whole exchange.
 # - A server chooses the member of a shared subscription (section 4.8.2), so each one has a single member.
 # - Segue grants a shared subscription at most QoS 1 (MQTT-3.8.4-7), so none asks for more.
 # - Mosquitto sends retained messages to a shared subscription, against section 4.8.2, so SHARED_TOPIC has none.
+# - Mosquitto ignores No Local for retained messages, against MQTT-3.8.3-3, so such a subscription asks for none.
+# - Mosquitto keeps No Local and Retain As Published of a replaced subscription, against MQTT-3.8.4-3, so a client
+#   always uses the same ones with a filter.
 
 
 class World:
     """The clients of one broker. Each step returns the broker's direct answer."""
 
-    def __init__(self, server, sends_copies):
-        self.server, self.sends_copies = server, sends_copies
+    def __init__(self, server, is_mosquitto):
+        self.server, self.is_mosquitto = server, is_mosquitto
         self.clients = {"observer": server.connect("observer")}  # its subscription shows when a will is published
         self.subscribed, self.holding, self.held = set(), set(), {}
         self.markers = 0
@@ -99,12 +108,13 @@ class World:
 
     def connect(self, name, version, holds, arguments):
         old = self.clients.get(name)
+        end = old and self.is_mosquitto and not arguments["clean_start"] and prepare_takeover(old)
         client = self.clients[name] = self.server.connect(name, version, **arguments)
         self.held[name] = []
         (self.holding.add if holds else self.holding.discard)(name)
         if not client.connack.session_present:
             self.subscribed.discard(name)
-        return client.connack.session_present, old and comparable_end(old)
+        return client.connack.session_present, old and (end or comparable_end(old))
 
     def subscribe(self, name, topic_filter, arguments):
         if name not in self.subscribed:
@@ -146,12 +156,13 @@ class World:
             client, messages = self.clients[name], []
             while not messages or (messages[-1].topic, messages[-1].payload) != (MARKER, marker):
                 messages.append(message := client.message(ack=False))
-                if name in self.holding and message.payload and message.topic[0] != "$" and not are_retained:
+                is_ordinary = message.payload and message.topic not in (MARKER, SHARED_TOPIC) and not are_retained
+                if name in self.holding and is_ordinary:
                     self.held[name].append(message)
                 else:
                     client.ack(message)
             client.ping()
-            messages = merge_copies(messages) if self.sends_copies else messages
+            messages = merge_copies(messages) if self.is_mosquitto else messages
             received[name] = [comparable_message(message) for message in messages if message.topic != MARKER]
         return received
 
@@ -168,7 +179,7 @@ class World:
 
 def steps(seed):
     rng = random.Random(seed)
-    versions, filters = {}, {name: ["a"] for name in CLIENT_IDS}
+    versions, flags, filters = {}, {}, {name: ["a"] for name in CLIENT_IDS}
 
     def chance(probability):
         return rng.random() < probability
@@ -194,13 +205,20 @@ def steps(seed):
                 "clean_start": chance(0.25), "session_expiry": 3600 if chance(0.8) else 0,
                 "topic_alias_maximum": rng.choice([0, 3]), "will": will if chance(0.5) else None}
         elif action == "subscribe":
-            wanted = rng.choice(filters[name]) if chance(0.2) else path(LEVELS + 4 * ["+"]) + "/#" * chance(0.3)
+            wanted = rng.choice(filters[name]) if chance(0.2) else path(LEVELS + 4 * ["+"])
+            wanted += "/#" * (chance(0.3) and "#" not in wanted and wanted.strip("+/") != "")
             filters[name].append(wanted := "a" if wanted[0] == "$" else wanted)
-            extra = {"no_local": chance(0.2), "retain_as_published": chance(0.3), "retain_handling": rng.randrange(3),
-                     "subscription_id": number + 1 if chance(0.5) else None}
-            yield action, name, wanted, {"qos": rng.randrange(3)} | (extra if versions[name] == V5 else {})
+            no_local, as_published = flags.setdefault((name, wanted), (chance(0.2), chance(0.3)))
+            arguments = {"qos": rng.randrange(3)}
+            if versions[name] == V5:
+                yield action, name, wanted, arguments | {
+                    "no_local": no_local, "retain_as_published": as_published,
+                    "retain_handling": 2 if no_local else rng.randrange(3),
+                    "subscription_id": number + 1 if chance(0.5) else None}
+            elif not no_local and not as_published:
+                yield action, name, wanted, arguments
         elif action == "share":
-            filters[name].append(f"$share/g{number}/$jobs/+")
+            filters[name].append(f"$share/g{number}/jobs/#")
             yield "subscribe", name, filters[name][-1], {"qos": rng.randrange(2)}
         elif action == "unsubscribe":
             yield action, name, rng.choice(filters[name])
@@ -221,8 +239,11 @@ def test_segue_and_mosquitto_agree(broker, tmp_path, seed):
     print("seed", seed)
     (tmp_path / "reference").mkdir()
     with running_mosquitto(tmp_path / "reference") as address, contextlib.closing(Broker(address=address)) as other:
-        mosquitto, segue = World(other, sends_copies=True), World(broker, sends_copies=not broker.cluster)
+        mosquitto, segue = World(other, is_mosquitto=True), World(broker, is_mosquitto=not broker.cluster)
         for step in steps(seed):
             print(step)
             expected = mosquitto.run(step)
-            assert segue.run(step, expected) == expected, step
+            answer, received = segue.run(step, expected)
+            assert answer == expected[0] and received.keys() == expected[1].keys(), step
+            for name, messages in received.items():
+                assert messages == expected[1][name], f"{name} after {step}:\n{messages}\n{expected[1][name]}"
