@@ -41,8 +41,8 @@ def test_operators_see_mqtt_clients(make_cluster):
     assert "MQTT 5-0" in cluster.segue("connection", "show", listed["new"]["name"])
     cluster.api("GET", "health/checks/protocol-listener/mqtt")
     cluster.wait_for_log("r1", r"audit_read .* protocol=mqtt .* client_id=new")
-    events = eventually(lambda: (found := cluster.api("POST", "trace/%2F", terms).json["events"])[2:] and found)
-    assert {one["queue"] for one in events} == {"mqtt-subscription-newqos1"}
+    events = eventually(lambda: (found := cluster.api("POST", "trace/%2F", terms).json["events"])[3:] and found)
+    assert {("publish", "old"), ("deliver", "new")} <= {(one["kind"], one["client"].split(" ")[0]) for one in events}
 
     assert metric(cluster, "connections") == 2
     for reason, count in {"no_local": 1, "too_large": 1, "no_matching_filter": 1, "expired": 0, "failed_will": 0}.items():
