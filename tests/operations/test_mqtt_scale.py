@@ -12,7 +12,7 @@ AMQP_SESSIONS = 512  # one per 128 KiB of the router's memory_limit
 def test_devices_exceed_the_limit_of_amqp_and_leave_room_for_its_clients(make_cluster):
     cluster = make_cluster(nodes=1, mqtt=True, router={"memory_limit": "64MiB"})
     cluster.wait_for_log("r1", f"event=sessions_limited_by_memory max_sessions={AMQP_SESSIONS} ")
-    address = cluster.mqtt_address()
+    address = cluster.address(listener="mqtt")
     with contextlib.ExitStack() as stack:
         devices = [stack.enter_context(Client(address)) for _ in range(AMQP_SESSIONS + 100)]
         assert devices[-1].subscribe("commands", qos=1) == [1]
