@@ -16,6 +16,7 @@ using Accepted = ClientSocket::Accepted;
 namespace {
 
 constexpr std::chrono::milliseconds kAcceptBackoff{100};
+constexpr std::chrono::milliseconds kCatchUpPause{1};
 
 /// Opens a listening socket on host:port. Throws boost::system::system_error.
 asio::ip::tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
@@ -34,26 +35,34 @@ asio::ip::tcp::acceptor bind_address(asio::io_context& io, const std::string& ad
 /// Accepts the connections of one address.
 class Acceptor {
  public:
-  Acceptor(asio::ip::tcp::acceptor socket, std::function<void(Accepted)> serve)
-      : socket_(std::move(socket)), backoff_(socket_.get_executor()), serve_(std::move(serve)) {}
+  Acceptor(asio::ip::tcp::acceptor socket, std::function<void(Accepted)> serve,
+           const SocketSet* sockets)
+      : socket_(std::move(socket)),
+        backoff_(socket_.get_executor()),
+        serve_(std::move(serve)),
+        sockets_(sockets) {}
 
   void accept() {
+    if (sockets_ != nullptr && sockets_->is_behind()) return accept_after(kCatchUpPause);
     socket_.async_accept(peer_, [this](error_code error, asio::ip::tcp::socket client) {
-      if (error) {
-        // The process is probably out of descriptors, so an immediate retry would spin.
-        backoff_.expires_after(kAcceptBackoff);
-        return backoff_.async_wait([this](error_code) { accept(); });
-      }
+      // The process is probably out of descriptors, so an immediate retry would spin.
+      if (error) return accept_after(kAcceptBackoff);
       serve_({std::move(client), peer_});
       accept();
     });
   }
 
  private:
+  void accept_after(std::chrono::milliseconds pause) {
+    backoff_.expires_after(pause);
+    backoff_.async_wait([this](error_code) { accept(); });
+  }
+
   asio::ip::tcp::acceptor socket_;
   asio::ip::tcp::endpoint peer_;
   asio::steady_timer backoff_;
   const std::function<void(Accepted)> serve_;
+  const SocketSet* const sockets_;  // may be null
 };
 
 ServerLoop::ServerLoop() {
@@ -74,14 +83,15 @@ ServerLoop::~ServerLoop() {
 }
 
 Result<std::string> ServerLoop::accept_on(const std::string& address,
-                                          std::function<void(Accepted)> serve) {
+                                          std::function<void(Accepted)> serve,
+                                          const SocketSet* sockets) {
   try {
     asio::ip::tcp::acceptor socket = bind_address(io, address);
     const std::string bound = (std::ostringstream() << socket.local_endpoint()).str();
-    asio::post(io,
-               [this, acceptor = std::make_shared<Acceptor>(std::move(socket), std::move(serve))] {
-                 acceptors.emplace_back(acceptor)->accept();
-               });
+    asio::post(io, [this, acceptor = std::make_shared<Acceptor>(std::move(socket), std::move(serve),
+                                                                sockets)] {
+      acceptors.emplace_back(acceptor)->accept();
+    });
     return bound;
   } catch (const boost::system::system_error& error) {
     return Status(Code::kInvalidConfig,
@@ -116,7 +126,7 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
                                    ClientCertificate wanted,
                                    std::shared_ptr<const WebSocketOptions> websocket) {
   ServerLoop& running = loop();
-  return running.accept_on(address, [=, &running, &sockets](Accepted client) {
+  const auto serve = [=, &running, &sockets](Accepted client) {
     using Event = SocketEvent::Type;
     const std::uint64_t id = ++running.last_socket;
     const auto socket = std::make_shared<ClientSocket>(std::move(client));
@@ -146,7 +156,8 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
           }
           sockets.hand_over(id, socket->release());
         });
-  });
+  };
+  return running.accept_on(address, serve, &sockets);
 }
 
 void Server::set_certificate(Certificate certificate, std::size_t handshake_bytes) {

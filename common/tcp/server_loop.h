@@ -31,9 +31,11 @@ struct ServerLoop {
   ~ServerLoop();
 
   /// Passes each connection to `address` to `serve`, on the server's thread. Call it on the thread
-  /// that owns the Server. For the result, see Server::listen().
+  /// that owns the Server. For the result, see Server::listen(). While `sockets` is behind,
+  /// new connections wait in the kernel.
   Result<std::string> accept_on(const std::string& address,
-                                std::function<void(ClientSocket::Accepted)> serve);
+                                std::function<void(ClientSocket::Accepted)> serve,
+                                const SocketSet* sockets = nullptr);
   /// Takes a new connection through the PROXY header and the TLS handshake. If the peer is a
   /// trusted proxy, passes the outcome of reading its header to `proxied`. Calls `done` last,
   /// possibly inline. Both are callbacks of `socket`.

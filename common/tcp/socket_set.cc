@@ -213,7 +213,9 @@ SocketSet::Connection* SocketSet::find(std::uint64_t id) {
 void SocketSet::add(std::uint64_t id, std::string_view protocol, std::string address,
                     std::function<void()> cancel,
                     std::shared_ptr<const WebSocketOptions> websocket) {
+  ++unannounced_;
   mailbox_.post([=, this] {
+    --unannounced_;
     const auto connection = connections_[id] =
         std::make_shared<Connection>(*this, id, cancel, websocket);
     SocketEvent event{Type::kOpened, id, address, 0, {connection, connection->outermost()}};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -32,6 +33,9 @@ class SocketSet {
   /// Announces a connection. `cancel` closes it while the server still has it.
   void add(std::uint64_t id, std::string_view protocol, std::string address,
            std::function<void()> cancel, std::shared_ptr<const WebSocketOptions> websocket);
+  /// Returns true if the event loop must catch up before it is given further connections. A burst
+  /// of them would otherwise keep it from all other work, including its heartbeats.
+  bool is_behind() const { return unannounced_ >= 128; }
   /// Passes on an event of a connection that the server still has. kClosed ends the connection.
   void report(SocketEvent event);
   void hand_over(std::uint64_t id, std::shared_ptr<OpenSocket> socket);
@@ -52,6 +56,7 @@ class SocketSet {
   Mailbox& mailbox_;
   Poller& poller_;
   const std::function<void(SocketEvent&)> handler_;
+  std::atomic<int> unannounced_ = 0;  // the calls of add() that the event loop has yet to handle
   TimePoint now_{};
   std::unordered_map<std::uint64_t, std::shared_ptr<Connection>> connections_;
   std::unordered_map<int, Connection*> by_descriptor_;

@@ -174,14 +174,17 @@ def measure_reconnect(options, directory):
             driver(options, cluster.mqtt_address()[1], "devices", options.devices, options.setup_seconds) as result:
 
         def catalog_index():
-            return json.loads(cluster.segue("status", "--json"))["catalog_index"]
+            return json.loads(cluster.segue("status", "--json", "--router", cluster.endpoint("r2")))["catalog_index"]
 
         first = result()
         cluster.api("PUT", "queues/%2F/jobs", {"durable": True})
-        before, stop = catalog_index(), threading.Event()
+        stop = threading.Event()
         amqp = pool.submit(use_amqp, cluster.address("r2", "amqp"), stop)
         try:
-            cluster.restart("r1")
+            assert cluster.stop("r1") == 0
+            cluster.wait_for_log("r2", "event=router_left ")
+            before = catalog_index() + 1  # the router registers itself again
+            cluster.start("r1")
             cluster.mqtt_address()
             again = result("reconnect")
         finally:
