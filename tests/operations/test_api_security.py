@@ -153,7 +153,7 @@ def test_https(make_cluster, tmp_path):
     assert fetch(address, "GET", "/api/overview", tls=trusting).json["cluster_name"] == "test"
     assert len(fetch(address, "GET", "/chart.min.js", tls=trusting).body) > 100_000
 
-    cluster.config["http"]["key_file"] = make_certificate(tmp_path, "other")["key_file"]
+    cluster.config["tls"]["key_file"] = make_certificate(tmp_path, "other")["key_file"]
     cluster.write_config()
     check = subprocess.run([BIN / "segue-router", "--check", "--config", cluster.config_file],
                            capture_output=True, text=True, timeout=TIMEOUT)
