@@ -268,7 +268,7 @@ limits:
   # Unit: bytes. From 1MiB to 16TiB. Default: 512MiB.
   router_delivery_bytes: 512MiB
   # Maximum number of client sessions per router.
-  # Unit: count. From 1 to 1000000. Default: 10000.
+  # Unit: count. From 1 to 1000000. Default: 18000.
   max_sessions: 18000
   # Maximum number of sessions of one user per router. 0 means nine tenths of max_sessions.
   # Unit: count. From 0 to 1000000. Default: 0.
