@@ -155,14 +155,29 @@ void InFlight::flush_settlements() {
   context_.link.flush_settlements(
       [this, errors = settle_errors_, settled = std::exchange(completed_, {})] {
         --settling_;
+        std::uint64_t newest = 0;
         for (const auto& [id, tag] : settled) {
           const auto found = exchanges_.find(id);
           if (found == exchanges_.end() || found->second.source.tag != tag) continue;
           found->second.source.tag = 0;
-          if (errors == settle_errors_) exchanges_.erase(found);
+          if (errors != settle_errors_) continue;
+          newest = std::max(newest, found->second.source.position.value_or(0));
+          exchanges_.erase(found);
         }
+        forget_complete_before(newest);
         record_.save_later();
       });
+}
+
+// The queue delivers and logs in order. An earlier message that has not returned by now was
+// acknowledged durably, although a failure or a takeover has hidden that.
+void InFlight::forget_complete_before(std::uint64_t position) {
+  std::erase_if(exchanges_, [&](const auto& entry) {
+    const Source& source = entry.second.source;
+    // The positions of different priorities are much further apart.
+    return entry.second.state == Stored::STATE_COMPLETE && source.tag == 0 &&
+           source.position < position && position - source.position.value_or(0) < UINT32_MAX;
+  });
 }
 
 void InFlight::on_settle_ok(const v1::SettleOk& result) {

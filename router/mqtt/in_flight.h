@@ -70,6 +70,8 @@ class InFlight {
   void abandon(Exchanges::iterator exchange);
   void complete(Exchanges::iterator exchange, v1::Outcome outcome);
   void settle(Exchanges::iterator exchange, v1::Outcome outcome);
+  /// Requires that the acknowledgement of the message at `position` is durable.
+  void forget_complete_before(std::uint64_t position);
 
   Context& context_;
   SessionRecord& record_;

@@ -160,6 +160,25 @@ def test_a_connected_client_keeps_its_receive_maximum(request, fault, qos, name)
         assert all(one.dup for one in rest[3:]) if qos == 1 and fault != "move" else rest[3:] == []
 
 
+def test_the_record_of_an_interrupted_exchange_is_removed(make_cluster, name):
+    cluster = make_cluster(mqtt=True)
+    subscriber = keep(cluster, name, receive_maximum=1)
+    subscriber.subscribe(name, qos=2)
+    send(cluster, name, "first", qos=2)
+    subscriber.message()
+    eventually(lambda: status(cluster, queue_of(name))["messages"] == 0)
+    cluster.kill("r1")  # before it has saved the end of the exchange
+    heal(cluster)
+    with resume(cluster, name) as subscriber:
+        subscriber.ping()
+        for release in subscriber.pending:
+            subscriber.send_ack(PUBCOMP, release.packet_id)
+        subscriber.pending.clear()
+        send(cluster, name, "second", qos=2)
+        assert subscriber.message().payload == b"second"
+        eventually(lambda: status(cluster, "amq.mqtt.sessions")["messages"] == 0, timeout=20)
+
+
 def test_a_clean_session_keeps_receiving_after_its_node_has_lost_the_queue(broker, name):
     with connect(broker, name) as subscriber:
         subscriber.subscribe(name, qos=2)
