@@ -31,7 +31,9 @@ void SessionRecord::open(std::uint64_t queue_id, bool is_resumed,
   // A millisecond has 2^20 epochs. Those of two routers must differ, or neither fences the other.
   epoch_ =
       session->ledger()->options().producer_epoch + context_.services.incarnation % 1024 * 1024;
-  if (!is_resumed || context_.find_queue(kMqttRecordQueue) == nullptr) return done({});
+  const bool has_store = context_.find_queue(kMqttRecordQueue) != nullptr;
+  if (!has_store) ownership_ = Ownership::kInDoubt;
+  if (!is_resumed || !has_store) return done({});
   // All connections of a session write under one producer id. Once the shard has seen this
   // connection's epoch, a late write of the previous connection cannot change what is read here.
   on_read_ = std::move(done);
@@ -93,9 +95,25 @@ void SessionRecord::start_write(std::string key, std::string value) {
                                        [this] { context_.owner.wake(); });
 }
 
+void SessionRecord::check_ownership() {
+  if (ownership_ != Ownership::kInDoubt || !context_.link.can_request()) return;
+  ownership_ = Ownership::kChecking;
+  // The reply follows the notice that the session's consumer was displaced.
+  v1::Request request;
+  request.mutable_queue_status()->set_name(session_queue_name(context_.client.id));
+  context_.link.request(request, [this](const v1::Reply& reply, const SharedBytes&) {
+    if (reply.has_error()) context_.fail(outcome_of(reply.error()));
+    if (!context_.failure) ownership_ = Ownership::kCertain;
+  });
+}
+
 void SessionRecord::poll() {
   if (courier_ == nullptr || !courier_->poll()) return;
-  const Outcome outcome = *std::exchange(courier_, nullptr)->poll();
+  check_ownership();
+  const bool is_owner = ownership_ == Ownership::kCertain;
+  if (!is_owner && !context_.failure) return;
+  const Outcome written = *std::exchange(courier_, nullptr)->poll();
+  const Outcome outcome = is_owner ? written : *context_.failure;
   if (is_error(outcome.reason)) {
     queue_id_ = 0;
     due_at_ = TimePoint::max();

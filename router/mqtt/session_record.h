@@ -51,9 +51,14 @@ class SessionRecord {
   bool idle() const { return courier_ == nullptr && due_at_ == TimePoint::max(); }
 
  private:
+  /// A connection that starts before the queue of records exists fences nobody. So if that queue
+  /// was missing, the first write counts only if no newer connection has the session afterwards.
+  enum class Ownership { kCertain, kInDoubt, kChecking };
+
   bool enabled() const { return queue_id_ != 0; }
   void start_write(std::string key, std::string value);
   void read();
+  void check_ownership();
 
   Context& context_;
   const Describe describe_;
@@ -61,6 +66,7 @@ class SessionRecord {
   std::uint64_t queue_id_ = 0;
   std::uint64_t epoch_ = 0;
   std::uint64_t writes_ = 0;
+  Ownership ownership_ = Ownership::kCertain;
   /// These count the calls of require_save(): all, those in the current write, and the durable
   /// ones.
   std::uint64_t required_ = 0;

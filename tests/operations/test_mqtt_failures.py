@@ -243,6 +243,25 @@ def test_a_router_that_wakes_does_not_publish_a_qos_2_message_again(broker, name
         assert payloads(subscriber.drain()) == ["first", "second", "third", "fourth"]
 
 
+def test_a_takeover_during_the_first_qos_2_message_does_not_repeat_it(make_cluster, name):
+    cluster = make_cluster(routers=2, mqtt=True)
+
+    def session_on_n2():
+        client = keep(cluster, uuid.uuid4().hex, "r2")
+        return client if status(cluster, queue_of(client.client_id))["node"] == "n2" else client.abort()
+
+    with connect(cluster) as subscriber:
+        subscriber.subscribe(name, qos=1)
+        old = eventually(session_on_n2)
+        cluster.pause("n1")  # the catalog leader, which must create the queue of records
+        old.send_publish(name, "once", 2, packet_id=1)
+        with resume(cluster, old.client_id) as new:
+            cluster.resume("n1")
+            old.wait_closed()
+            new.publish(name, "once", 2, packet_id=1, dup=True)
+        assert payloads(subscriber.drain()) == ["once"]
+
+
 @pytest.mark.parametrize("is_paused", [False, True])
 def test_a_client_that_only_publishes_is_taken_over(broker, name, is_paused):
     old = connect(broker, name, "r2")
