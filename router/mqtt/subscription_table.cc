@@ -62,11 +62,10 @@ void Match::add(const Subscription& subscription, const Message& message,
                 std::string_view client_id) {
   const std::string_view filter = without_group(subscription.filter);
   const bool has_key = key_matches(subscription.key, message.routing_key);
-  const bool has_levels = filter_matches(filter, message.topic);
-  routed |= has_key || has_levels;
+  routed = routed || has_key || level_keys_match(filter, message.topic);
   // A message from another protocol has no real topic, so only its routing key counts.
   const bool by_key = !message.from_mqtt || subscription.is_imported;
-  if (by_key ? !has_key : !has_levels || is_hidden(filter, message.topic)) return;
+  if (by_key ? !has_key : !filter_matches(filter, message.topic)) return;
   matched = true;
   const SubscriptionOptions& options = subscription.options;
   if (options.no_local && message.client_id == client_id) return;

@@ -5,12 +5,13 @@ namespace segue::router::mqtt {
 namespace {
 
 bool levels_match(std::string_view pattern, std::string_view name, char separator,
-                  std::string_view any_level) {
+                  std::string_view wildcards) {
   for (;;) {
     const std::string_view wanted = pattern.substr(0, pattern.find(separator));
     const std::string_view level = name.substr(0, name.find(separator));
     if (wanted == "#") return true;
-    if (wanted != any_level && wanted != level) return false;
+    const bool is_wildcard = wanted.size() == 1 && wildcards.find(wanted[0]) != wildcards.npos;
+    if (!is_wildcard && wanted != level) return false;
     if (wanted.size() == pattern.size()) return level.size() == name.size();
     pattern.remove_prefix(wanted.size() + 1);
     if (level.size() == name.size()) return pattern == "#";  // which also matches its parent
@@ -41,11 +42,16 @@ std::string_view without_group(std::string_view filter) {
 }
 
 bool filter_matches(std::string_view filter, std::string_view topic) {
+  if (topic.starts_with('$') && !filter.starts_with('$')) return false;
   return levels_match(filter, topic, '/', "+");
 }
 
 bool key_matches(std::string_view binding_key, std::string_view routing_key) {
   return levels_match(binding_key, routing_key, '.', "*");
+}
+
+bool level_keys_match(std::string_view filter, std::string_view topic) {
+  return levels_match(filter, topic, '/', "+*");
 }
 
 }  // namespace segue::router::mqtt

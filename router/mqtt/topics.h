@@ -26,13 +26,11 @@ bool is_valid_filter(std::string_view filter);
 /// Removes $share/GROUP/ from a valid filter.
 std::string_view without_group(std::string_view filter);
 
-/// Returns true if the topic starts with `$`, which a wildcard in the first level must not match.
-inline bool is_hidden(std::string_view filter, std::string_view topic) {
-  return topic.starts_with('$') && !filter.starts_with('$');
-}
-/// Returns true if a valid filter without a group matches the topic's levels. See also is_hidden().
+/// Returns true if a valid filter without a group matches the topic.
 bool filter_matches(std::string_view filter, std::string_view topic);
 /// Returns true if the binding key of a valid filter matches the routing key.
 bool key_matches(std::string_view binding_key, std::string_view routing_key);
+/// Returns true if their level keys match. For those, `*` is a wildcard and `$` is not special.
+bool level_keys_match(std::string_view filter, std::string_view topic);
 
 }  // namespace segue::router::mqtt
