@@ -15,8 +15,7 @@ import pytest
 
 from cluster import TIMEOUT
 from mosquitto import running_mosquitto
-from mqtt_client import (PUBLISH, PUBREL, V3, V5, Will, connect_packet, frame, publish_packet,
-                         subscribe_packet, unsubscribe_packet)
+from mqtt_client import PUBLISH, PUBREL, V3, V5, Will, frame, publish_packet, subscribe_packet, unsubscribe_packet
 from mqtt_fixtures import Broker, broker, shared_cluster  # noqa: F401
 
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
@@ -44,10 +43,13 @@ def merge_copies(messages):
     return merged
 
 
-def comparable_message(message):
+def comparable_message(message, is_resumed):
     """Omits the packet id and the topic alias, which a server chooses (MQTT-2.2.1-4, section 3.3.2.3.4)."""
     if message.dup:
         # Mosquitto repeats its copies for the subscriptions of that time. Segue describes the current ones.
+        return message.topic, message.payload, "repeated"
+    if is_resumed and message.payload.startswith(b"will"):
+        # Segue may have passed it to the connection that was closing, and then sets DUP. mqtt.md lists this deviation.
         return message.topic, message.payload, "repeated"
     properties = {name: value for name, value in message.properties.items() if name != "topic_alias"}
     properties["subscription_ids"] = sorted(properties.get("subscription_ids", []))  # they have no order
@@ -82,8 +84,7 @@ def invalid_packets(version):
     """Returns only packets that Mosquitto refuses too. It ignores most reserved flags, against MQTT-2.1.3-1."""
     return [b"\0\0", publish_packet(version, "a", qos=3), publish_packet(version, "a/+"), publish_packet(version, b"\xff"),
             publish_packet(version, "a", qos=1, packet_id=0), subscribe_packet(version, 1, []), frame(PUBLISH),
-            subscribe_packet(version, 1, [("a", 3)]), unsubscribe_packet(version, 1, []), connect_packet(version, "x"),
-            frame(PUBREL, b"\0\1", flags=0)]
+            subscribe_packet(version, 1, [("a", 3)]), unsubscribe_packet(version, 1, []), frame(PUBREL, b"\0\1", flags=0)]
 
 
 # The steps avoid these further differences:
@@ -91,6 +92,7 @@ def invalid_packets(version):
 # - A server chooses the member of a shared subscription (section 4.8.2), so each one has a single member.
 # - Segue grants a shared subscription at most QoS 1 (MQTT-3.8.4-7), so none asks for more.
 # - Mosquitto sends retained messages to a shared subscription, against section 4.8.2, so SHARED_TOPIC has none.
+# - Mosquitto drops the will after a second CONNECT, against MQTT-3.1.2-8, so no client sends one.
 # - Mosquitto ignores No Local for retained messages, against MQTT-3.8.3-3, so such a subscription asks for none.
 # - Mosquitto keeps No Local and Retain As Published of a replaced subscription, against MQTT-3.8.4-3, so a client
 #   always uses the same ones with a filter.
@@ -147,7 +149,7 @@ class World:
         self.clients[name].send(packet)
         return comparable_end(self.clients.pop(name))
 
-    def receive(self, are_retained):
+    def receive(self, action):
         """Returns the messages that each client receives before a new marker."""
         self.markers += 1
         self.clients["observer"].publish(MARKER, marker := b"%d" % self.markers, 1)
@@ -156,23 +158,24 @@ class World:
             client, messages = self.clients[name], []
             while not messages or (messages[-1].topic, messages[-1].payload) != (MARKER, marker):
                 messages.append(message := client.message(ack=False))
-                is_ordinary = message.payload and message.topic not in (MARKER, SHARED_TOPIC) and not are_retained
+                is_ordinary = message.payload and message.topic not in (MARKER, SHARED_TOPIC) and action != "subscribe"
                 if name in self.holding and is_ordinary:
                     self.held[name].append(message)
                 else:
                     client.ack(message)
             client.ping()
             messages = merge_copies(messages) if self.is_mosquitto else messages
-            received[name] = [comparable_message(message) for message in messages if message.topic != MARKER]
+            received[name] = [comparable_message(message, action == "connect")
+                              for message in messages if message.topic != MARKER]
         return received
 
     def run(self, step, expected=None):
         """Returns a step's answer and messages. Waits for as many as `expected` has, since some ignore the marker."""
         answer, are_retained = getattr(self, step[0])(*step[1:]), step[0] == "subscribe"
-        received, deadline = self.receive(are_retained), time.monotonic() + TIMEOUT / 4
+        received, deadline = self.receive(step[0]), time.monotonic() + TIMEOUT / 4
         while expected and time.monotonic() < deadline and any(
                 len(messages) < len(expected[1].get(name, [])) for name, messages in received.items()):
-            for name, messages in self.receive(are_retained).items():
+            for name, messages in self.receive(step[0]).items():
                 received[name] += messages
         return answer, {name: comparable_order(messages, are_retained) for name, messages in received.items()}
 
