@@ -61,8 +61,8 @@ class Broker:
     def queue(self, name):
         return self.cluster.get(f"queues/{self.vhost}/{quote(name, safe='')}")
 
-    def set_policy(self, pattern, definition):
-        self.cluster.api("PUT", f"policies/{self.vhost}/p", {"pattern": pattern, "definition": definition})
+    def set_policy(self, pattern, definition, **options):
+        self.cluster.api("PUT", f"policies/{self.vhost}/p", {"pattern": pattern, "definition": definition} | options)
 
     def wait_until_expired(self, client_id):
         eventually(lambda: f"mqtt-subscription-{client_id}qos1" not in self.queues())

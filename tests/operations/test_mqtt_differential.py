@@ -82,9 +82,10 @@ def prepare_takeover(old):
 
 def invalid_packets(version):
     """Returns only packets that Mosquitto refuses too. It ignores most reserved flags, against MQTT-2.1.3-1."""
-    return [b"\0\0", publish_packet(version, "a", qos=3), publish_packet(version, "a/+"), publish_packet(version, b"\xff"),
-            publish_packet(version, "a", qos=1, packet_id=0), subscribe_packet(version, 1, []), frame(PUBLISH),
-            subscribe_packet(version, 1, [("a", 3)]), unsubscribe_packet(version, 1, []), frame(PUBREL, b"\0\1", flags=0)]
+    return [b"\0\0", publish_packet(version, "a", qos=3), publish_packet(version, "a/+"), frame(PUBLISH),
+            publish_packet(version, b"\xff"), publish_packet(version, "a", qos=1, packet_id=0),
+            subscribe_packet(version, 1, []), subscribe_packet(version, 1, [("a", 3)]),
+            unsubscribe_packet(version, 1, []), frame(PUBREL, b"\0\1", flags=0)]
 
 
 # The steps avoid these further differences:
@@ -227,8 +228,9 @@ def steps(seed):
             yield action, name, rng.choice(filters[name])
         elif action == "publish":
             topic = SHARED_TOPIC if chance(0.1) else path(LEVELS)
-            yield action, name, {"topic": topic, "payload": "" if chance(0.1) else f"message {number}",
-                                 "qos": rng.randrange(3), "retain": topic != SHARED_TOPIC and chance(0.4)} | properties()
+            yield action, name, {
+                "topic": topic, "payload": "" if chance(0.1) else f"message {number}", "qos": rng.randrange(3),
+                "retain": topic != SHARED_TOPIC and chance(0.4)} | properties()
         elif action == "acknowledge":
             yield action, name
         else:

@@ -202,7 +202,8 @@ def test_an_invalid_connect_is_refused(broker, version):
 
 
 @pytest.mark.parametrize("first", [frame(PINGREQ), publish_packet(V3, "a"), frame(DISCONNECT), b"AMQP\0\0\x09\x01" * 20,
-                                   b"GET / HTTP/1.1\r\n" * 20], ids=["PINGREQ", "PUBLISH", "DISCONNECT", "AMQP", "HTTP"])
+                                   b"GET / HTTP/1.1\r\n" * 20],
+                         ids=["PINGREQ", "PUBLISH", "DISCONNECT", "AMQP", "HTTP"])
 def test_the_first_packet_must_be_connect(broker, first):
     """MQTT-3.1.0-1"""
     client = broker.connect(connect=False)
@@ -530,8 +531,9 @@ def test_a_delivery_that_the_client_refuses_is_not_repeated(broker, qos, answer)
 TOPICS = ["a", "A", "a/", "/a", "/", "//", "a/b", "a//b", "a/b/c", "a/b/c/d", "a b", " ", "ab", "b", "\ufeffa", "ü/😀",
           "u\u0308/😀", "a.b", "a.b/c", "a/b.c", "a./b", ".", "v/1.2/x", "v/1/2/x", "*", "a/*", "a/*/c", "a/x/c",
           "$a", "$a/b", "a/$b", "$a.b"]
-FILTERS = TOPICS + ["#", "+", "+/+", "+/+/+", "/+", "+/", "/#", "a/#", "a/+", "a/+/c", "a/+/b", "+/b/#", "+/c", "a.b/#",
-                    "a.b/+", "v/+/x", "v/+/+/x", "v/1.2/#", "*/#", "*/+", "$a/#", "$a/+", "+/$b", "+/+/#", "a/b/c/#", "*/+/x"]
+FILTERS = TOPICS + ["#", "+", "+/+", "+/+/+", "/+", "+/", "/#", "a/#", "a/+", "a/+/c", "a/+/b", "+/b/#", "+/c",
+                    "a.b/#", "a.b/+", "v/+/x", "v/+/+/x", "v/1.2/#", "*/#", "*/+", "$a/#", "$a/+", "+/$b", "+/+/#",
+                    "a/b/c/#", "*/+/x"]
 
 
 def matches(topic_filter, topic):
@@ -676,7 +678,8 @@ MESSAGE_PROPERTIES = [
     {"content_type": "ü" * 300, "response_topic": "r" * 300, "correlation_data": bytes(range(256)) * 2,
      "user_properties": [("k" * 300, "v" * 3000)]},
     {"correlation_data": b"\xff\0", "user_properties": [("b", "1"), ("a", "2")]},
-    {"user_properties": [(name, "b") for name in ("CC", "BCC", "x-delay", "x-death", "x-reply-to-topic", "x-mqtt-qos")]},
+    {"user_properties": [(name, "b") for name in ("CC", "BCC", "x-delay", "x-death", "x-reply-to-topic",
+                                                  "x-correlation-id")]},
 ]
 
 

@@ -184,7 +184,8 @@ def test_unacknowledged_deliveries_are_repeated_with_their_ids(broker, version, 
     client = broker.resume("c", version)
     broker.publish("a", "new")
     *again, new = client.drain()
-    assert [(m.payload, m.qos, m.packet_id, m.dup) for m in again] == [(m.payload, m.qos, m.packet_id, True) for m in first]
+    assert [(m.payload, m.qos, m.packet_id, m.dup) for m in again] == [
+        (m.payload, m.qos, m.packet_id, True) for m in first]
     assert (new.payload, new.dup) == (b"new", False)
 
 
@@ -605,7 +606,7 @@ def test_a_policy_stops_a_noisy_device_from_delaying_the_others(broker):
 @only_segue
 def test_a_policy_dead_letters_refused_and_undeliverable_messages(broker):
     broker.set_policy("^mqtt-share-", {"dead-letter-exchange": "amq.topic", "dead-letter-routing-key": "dead.letters",
-                                       "delivery-limit": 1})
+                                       "delivery-limit": 1}, inherit=True)
     watcher, member = broker.subscriber("dead/letters"), join(broker)
     broker.publish("a/1.0", "refused")
     member.send_ack(PUBACK, member.message(ack=False).packet_id, 0x80)
