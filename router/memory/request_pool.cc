@@ -14,7 +14,9 @@ RequestPool::Reservation RequestPool::reserve(SessionId session, const v1::Reque
   const std::uint64_t own = found == held_.end() ? 0 : found->second;
   if ((own > 0 || bytes > kSmallBytes) && own + total_ + bytes > limit_) return nullptr;
   // Browsing consumes nothing, so a client could ask for the same large reply any number of times.
-  if (request.has_browse())
+  // A lone browse by key is not charged, because thousands of reconnecting MQTT clients would
+  // otherwise use up the memory for everyone's requests.
+  if (request.has_browse() && (own > 0 || request.browse().keys_case() == v1::Browse::KEYS_NOT_SET))
     bytes += std::clamp<std::uint64_t>(request.browse().max_bytes(), 1 << 20, 8 << 20);
   // These pages wait in memory for the nodes, or come from them.
   if (request.has_list_vhosts() || request.has_list_segments()) bytes += 256 << 10;
