@@ -258,7 +258,8 @@ def markdown(data):
 
     section("memory", f"{data['devices']:,} connected, subscribed devices",
             "Target: they fit the default memory limits, with at most half of RabbitMQ's memory per device.",
-            ["devices", "KiB per device", "to RabbitMQ", "MiB in all", "idle CPU", "first connect", "a message to each"],
+            ["devices", "KiB per device", "to RabbitMQ", "MiB in all", "idle CPU", "first connect",
+             "a message to each"],
             lambda result: [f"{result['devices']:,}", f"{per_device(result) / 1024:.1f}",
                             to_rabbitmq("memory", per_device, result), f"{result['bytes'] / 2**20:,.0f}",
                             f"{100 * result['idle_cores']:.1f} %", f"{result['seconds']:.1f} s",
