@@ -97,6 +97,8 @@ class Measurements:
             cluster.kill(name)
         self._phase = ", restarted"
         cluster.start_all()
+        # A large catalog reaches the router some time after the nodes have connected.
+        eventually(lambda: fetch(cluster.address(), "GET", "/api/whoami", login=cluster.login).status == 200)
         with second_tenant(cluster, self.waits):
             eventually(lambda: fetch(cluster.address(), "DELETE", f"/api/vhosts/{vhost}",
                                      login=cluster.login).status == 404)

@@ -345,6 +345,7 @@ def test_a_device_reaches_only_the_topics_with_its_client_id(vhost):
     filters = ["devices/d2/#", "devices/+/state", "#", "$share/g/#", "devices/d1/+"]
     assert device.subscribe(*filters, qos=1) == [NOT_AUTHORIZED] * 4 + [1]
     assert topics(device.drain(topic="devices/d1/marker/1")) == ["devices/d1/1.2", "devices/d1/state"]
+    assert publish(device, "devices/d1/3.4") == 0 and device.message().topic == "devices/d1/3.4"
     assert publish(device, "devices/d2/state") == NOT_AUTHORIZED
     for client_id, topic_filter in [("#", "devices/#"), ("*", "devices/+/state"), ("+", "devices/+/state"),
                                     ("*", "devices/*/state"), ("d.", "devices/d1/#"), ("x|", "#"),
