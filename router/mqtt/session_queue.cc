@@ -65,6 +65,7 @@ Context::OnReply SessionQueue::finisher() {
 }
 
 void SessionQueue::take_over(bool may_resume) {
+  resumed_ = false;
   const v1::QueueDefinition* const previous = context_.find_queue(name());
   if (previous == nullptr) return create();
   const bool resumes = may_resume && stores_kept_session(*previous);
@@ -98,7 +99,10 @@ void SessionQueue::create() {
       return finisher()({}, {});
     }
     if (declared.has_error()) return finisher()(declared, {});
-    resumed_ = !needed_ && !declared.queue_declare_ok().created();
+    // The router's catalog may have lacked the queue of an earlier session.
+    resumed_ = !declared.queue_declare_ok().created();
+    if (resumed_ && (needed_ || context_.client.clean_start))
+      return take_over(/*may_resume=*/false);
     consume(finisher());
   };
   context_.request(declare_with_expiry(name(), expiry != 0, queue_expiry_ms(expiry), nullptr),
