@@ -59,6 +59,14 @@ def comparable_message(message, is_resumed, resubscribed):
     return message.topic, message.payload, message.qos, message.retain, sorted(properties.items())
 
 
+def without_orphans(messages, unsubscribed):
+    """Segue does not repeat a message of an ended subscription if only the binding key of another one matches it.
+
+    mqtt.md lists this deviation from MQTT-3.10.4-3. test_mqtt_sessions.py checks that the others are repeated.
+    """
+    return [message for message in messages if message.payload not in unsubscribed]
+
+
 def comparable_order(messages, are_retained):
     """Neither retained messages nor those of different shared subscriptions have an order (section 4.6)."""
     unordered = [message for message in messages if are_retained or message[0] == SHARED_TOPIC]
@@ -108,8 +116,8 @@ class World:
         self.server, self.is_mosquitto = server, is_mosquitto
         self.clients = {"observer": server.connect("observer")}  # its subscription shows when a will is published
         self.subscribed, self.holding, self.held = set(), set(), {}
-        # For each client, the payloads that it had not acknowledged when its subscriptions changed.
-        self.resubscribed = collections.defaultdict(set)
+        # For each client, the payloads that it had not acknowledged at a SUBSCRIBE or an UNSUBSCRIBE.
+        self.held_at = {action: collections.defaultdict(set) for action in ("subscribe", "unsubscribe")}
         self.markers = 0
         self.subscribe("observer", "#", {"qos": 2})
 
@@ -170,14 +178,16 @@ class World:
                     client.ack(message)
             client.ping()
             messages = merge_copies(messages) if self.is_mosquitto else messages
-            received[name] = [comparable_message(message, action == "connect", self.resubscribed[name])
+            if action == "connect":
+                messages = without_orphans(messages, self.held_at["unsubscribe"][name])
+            received[name] = [comparable_message(message, action == "connect", self.held_at["subscribe"][name])
                               for message in messages if message.topic != MARKER]
         return received
 
     def run(self, step, expected=None):
         """Returns a step's answer and messages. Waits for as many as `expected` has, since some ignore the marker."""
-        if step[0] in ("subscribe", "unsubscribe"):
-            self.resubscribed[step[1]].update(message.payload for message in self.held[step[1]])
+        if step[0] in self.held_at:
+            self.held_at[step[0]][step[1]].update(message.payload for message in self.held[step[1]])
         answer, are_retained = getattr(self, step[0])(*step[1:]), step[0] == "subscribe"
         received, deadline = self.receive(step[0]), time.monotonic() + TIMEOUT / 4
         while expected and time.monotonic() < deadline and any(
