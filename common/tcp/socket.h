@@ -29,6 +29,9 @@ class Socket {
   virtual void close(bool end_output) = 0;
   /// Closes the connection at once.
   virtual void abort() = 0;
+  /// Returns true if the client has closed, even if no event has reported that yet. Costs a system
+  /// call.
+  virtual bool peer_has_closed() const { return false; }
   /// Returns the addresses of the socket, which is a proxy's if there is one.
   virtual SocketEnds ends() const { return {}; }
 };

@@ -1,5 +1,6 @@
 #include "common/tcp/socket_set.h"
 
+#include <poll.h>
 #include <sys/epoll.h>
 
 #include <algorithm>
@@ -16,6 +17,8 @@ using Type = SocketEvent::Type;
 // The most that one connection reads or writes in one turn.
 constexpr std::size_t kTurnBytes = 256 << 10;
 constexpr std::size_t kBytesPerPoll = 1 << 20;
+// The input that is still read after a write has failed.
+constexpr std::size_t kLastInputBytes = 64 << 10;
 constexpr std::chrono::seconds kCloseLinger{2};
 
 }  // namespace
@@ -39,7 +42,7 @@ class SocketSet::Connection final : public Socket {
   }
 
   std::size_t write(std::string bytes) override {
-    if (closing_ || bytes.empty()) return 0;
+    if (closing_ || broken_ || bytes.empty()) return 0;
     // TLS requires that the first element stays at its address.
     if (output_.size() > 1 && output_.back().size() + bytes.size() <= kTurnBytes) {
       output_.back() += bytes;
@@ -72,6 +75,12 @@ class SocketSet::Connection final : public Socket {
     return socket_ == nullptr ? SocketEnds() : socket_ends(socket_->descriptor());
   }
 
+  bool peer_has_closed() const override {
+    if (socket_ == nullptr) return true;
+    pollfd state{socket_->descriptor(), POLLRDHUP, 0};
+    return ::poll(&state, 1, 0) > 0;
+  }
+
   void start(std::shared_ptr<OpenSocket> socket) {
     if (ended_) return;
     socket_ = std::move(socket);
@@ -100,6 +109,7 @@ class SocketSet::Connection final : public Socket {
     const std::uint32_t events = std::exchange(ready_events_, 0);
     std::size_t bytes = 0;
     if (!ended_ && (bytes = write_some()) > 0) emit({Type::kWritten, id_, {}, bytes});
+    if (!ended_ && broken_) bytes += read_last();
     if (!ended_ && received_ < allowed_ && (events != 0 || !waits_to_read())) bytes += read_some();
     scheduled_ = false;
     watch();
@@ -149,10 +159,22 @@ class SocketSet::Connection final : public Socket {
       if (!closing_) emit({Type::kData, id_, set_.scratch_.substr(0, done.bytes)});
     } else if (done.next == Next::kEnded) {
       // A client that has sent close_notify may wait for ours (RFC 8446, section 6.1).
-      if (output_.empty()) socket_->io().end_output();
+      if (output_.empty() && !broken_) socket_->io().end_output();
       abort();
     }
     return done.bytes;
+  }
+
+  // A client that closes with unread input resets the connection. The bytes that it has sent before
+  // can still be read, and may hold its last messages and acknowledgements.
+  std::size_t read_last() {
+    const std::uint64_t start = received_;
+    for (std::size_t bytes = 1; bytes > 0 && !ended_ && received_ < start + kLastInputBytes;) {
+      allowed_ = start + kLastInputBytes;
+      bytes = read_some();
+    }
+    abort();
+    return received_ - start;
   }
 
   std::size_t write_some() {
@@ -161,7 +183,9 @@ class SocketSet::Connection final : public Socket {
       const std::string_view rest = std::string_view(output_.front()).substr(sent_, kTurnBytes);
       const auto [bytes, next] = socket_->io().write(rest);
       if (bytes == 0 && next == Next::kEnded) {
-        abort();
+        broken_ = true;
+        output_.clear();
+        schedule();
         return total;
       }
       total += bytes;
@@ -172,7 +196,8 @@ class SocketSet::Connection final : public Socket {
       output_.pop_front();
       sent_ = 0;
     }
-    if (output_.empty() && std::exchange(ends_output_, false)) socket_->io().end_output();
+    if (output_.empty() && !broken_ && std::exchange(ends_output_, false))
+      socket_->io().end_output();
     return total;
   }
 
@@ -190,6 +215,7 @@ class SocketSet::Connection final : public Socket {
   bool scheduled_ = false;
   bool closing_ = false;
   bool ends_output_ = false;  // once the queued bytes are written
+  bool broken_ = false;       // a write has failed, so the next turn is the last
   bool ended_ = false;
   std::list<std::string> output_;
   std::size_t sent_ = 0;  // of output_.front()

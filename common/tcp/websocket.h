@@ -26,6 +26,7 @@ class WebSocket final : public Socket {
   /// Sends a Close frame, after which the output always ends.
   void close(bool end_output) override;
   void abort() override { inner_.abort(); }
+  bool peer_has_closed() const override { return inner_.peer_has_closed(); }
   SocketEnds ends() const override;
 
  private:

@@ -105,6 +105,8 @@ class BufferedSocket {
   void abort() { socket_->abort(); }
   /// Returns true once the socket is gone. Input may remain.
   bool disconnected() const { return disconnected_; }
+  /// See tcp::Socket::peer_has_closed().
+  bool peer_has_closed() const { return socket_->peer_has_closed(); }
   TimePoint last_output_at() const { return last_output_at_; }
 
   /// Returns the client's IP address, which a proxy may have reported.
