@@ -41,10 +41,9 @@ std::string expand_variables(std::string_view expression, std::string_view user,
       expanded += literal_pattern(is_user ? user : vhost);
       expression.remove_prefix((is_user ? kUser : kVhost).size());
     } else if (!client_id.empty() && expression.starts_with(kClientIdVariable)) {
-      // An id with a separator or a wildcard would reach the topics of other clients, so it
-      // matches nothing.
-      const bool is_one_word = client_id.find_first_of("./*#+") == std::string_view::npos;
-      expanded += is_one_word ? "(?:" + literal_pattern(client_id) + ")" : "(?!)";
+      // An id with a wildcard would reach the topics of all other clients, so it matches nothing.
+      const bool is_plain = client_id.find_first_of("*#+") == std::string_view::npos;
+      expanded += is_plain ? "(?:" + literal_pattern(client_id) + ")" : "(?!)";
       expression.remove_prefix(kClientIdVariable.size());
     } else {
       expanded += expression.front();

@@ -85,6 +85,14 @@ std::vector<std::string> Rights::list(std::string_view vhost, std::string_view o
 Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_view object) const {
   if (is_anonymous()) return Pattern::Match::kYes;
   if (is_internal_queue(object) && !has_role(kAdministratorTag)) return Pattern::Match::kNo;
+  const Pattern::Match result = match_name(vhost, right, object);
+  if (result != Pattern::Match::kNo || !is_mqtt() || !is_mqtt_session_queue(object)) return result;
+  // RabbitMQ has a second queue for QoS 0, and a permission may name only that one.
+  return match_name(vhost, right, std::string(object.substr(0, object.size() - 1)) + '0');
+}
+
+Pattern::Match Rights::match_name(std::string_view vhost, Right right,
+                                  std::string_view object) const {
   if (principal_.token == nullptr) return users_.match(name(), vhost, right, object);
   const bool found = object.size() <= Users::kMatchedNameBytes &&
                      has_scope(vhost, [&](const TokenGrant::Scope& scope) {

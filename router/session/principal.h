@@ -92,6 +92,7 @@ class Rights {
                      std::string_view key) const;
 
  private:
+  Pattern::Match match_name(std::string_view vhost, Right right, std::string_view object) const;
   /// Returns true if `accepts` one of the token's scopes for the virtual host.
   template <typename Accepts>
   bool has_scope(std::string_view vhost, const Accepts& accepts) const;

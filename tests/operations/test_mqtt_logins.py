@@ -349,12 +349,22 @@ def test_a_device_reaches_only_the_topics_with_its_client_id(vhost):
     assert publish(device, "devices/d2/state") == NOT_AUTHORIZED
     for client_id, topic_filter in [("#", "devices/#"), ("*", "devices/+/state"), ("+", "devices/+/state"),
                                     ("*", "devices/*/state"), ("d.", "devices/d1/#"), ("x|", "#"),
-                                    ("d1/state", "devices/d1/state/#")]:
+                                    ("d1/state", "devices/d1/state/#"), ("d1.#", "devices/d1/#")]:
         assert vhost.connect("bob", client_id).subscribe(topic_filter) == [NOT_AUTHORIZED], client_id
+    gateway = vhost.connect("bob", "gw1.example.com")
+    assert gateway.subscribe("devices/gw1.example.com/#", "devices/gw1-example.com/#") == [0, NOT_AUTHORIZED]
+    assert publish(gateway, "devices/gw1.example.com/state") == 0
     with pytest.raises(amqp_client.Closed, match="403"):
         channel = vhost.channel("bob")
         channel.publish("devices.d1.state", b"", "amq.topic")
         channel.receive()
+
+
+def test_rights_on_rabbitmqs_queue_for_qos_0_cover_the_clients_own_session(vhost):
+    names = r"^(amq\.topic|mqtt-subscription-d1qos0)$"
+    vhost.grant("bob", names, names, names)
+    assert vhost.connect("bob", "d1").subscribe("a") == [0]
+    assert vhost.connect("bob", "d2").subscribe("a") == [NOT_AUTHORIZED]
 
 
 def test_a_forged_filter_on_a_binding_reaches_no_other_topics(vhost):
