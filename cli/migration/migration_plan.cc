@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "common/base/utf8.h"
+#include "common/config/config.h"
 #include "common/protocol/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
@@ -221,6 +222,16 @@ std::vector<DefinitionNote> find_mqtt_differences(const BrokerView& source,
   std::vector<DefinitionNote> notes = {
       {false, "MQTT",
        "retained messages and delayed wills are not moved; publish the retained messages again"}};
+  const auto outlasts_default = [](const auto& queue) {
+    return is_mqtt_session_queue(queue.first.second) &&
+           number_of(queue.second, kExpires).value_or(INT64_MAX) >
+               MqttConfig().max_session_expiry.count();
+  };
+  if (std::ranges::any_of(source.document.definitions.queues, outlasts_default)) {
+    notes.push_back({false, "MQTT sessions",
+                     "some are kept for more than a day, which is Segue's default limit; raise "
+                     "mqtt.max_session_expiry before their clients connect"});
+  }
   bool serves_mqtt = false;
   for (const v1::RouterDescription& router : segue.routers()) {
     for (const v1::Listener& listener : router.listeners()) {

@@ -62,6 +62,14 @@ def test_devices_resume_their_sessions_and_connected_ones_are_skipped(source, ta
     check_moved_sessions(connect_to(target))
 
 
+def test_the_check_names_sessions_that_would_expire_sooner(source, target):
+    add_sessions(source)
+    check = ("migrate", "--from", api_url(source), "--check")
+    assert "max_session_expiry" not in target.segue(*check)
+    open_channel(source).declare("mqtt-subscription-foreverqos1")
+    assert "mqtt.max_session_expiry" in target.segue(*check)
+
+
 def test_a_length_limit_applies_to_both_queues_together(source, target):
     add_sessions(source)
     source.api("PUT", "policies/%2F/limit", {"pattern": "^mqtt-", "definition": {"max-length": BACKLOG + 5}})
