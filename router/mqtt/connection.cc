@@ -54,9 +54,11 @@ WireConnection::Progress Connection::poll() {
     const bool was_held = record_.holds_output();
     record_.poll();
     publisher_.poll();
+    retained_.poll();
     // Release the output now, because the next packet may hold it back again.
     if (was_held && !record_.holds_output()) peer.flush();
     context_.batches.flush();
+    if (state_ == State::kAuthenticating) finish_login();
     if (state_ == State::kAwaitingPredecessor) open_session();
     progress = read_input();
     context_.batches.flush();
@@ -128,13 +130,15 @@ void Connection::on_session_event(SessionLink::Event& event) {
   if (frame.has_reply()) return context_.link.on_reply(*frame.mutable_reply(), event.bodies);
   if (frame.has_settle_ok()) return in_flight_.on_settle_ok(frame.settle_ok());
   if (frame.has_consumer_cancelled()) return on_consumer_cancelled(frame.consumer_cancelled());
-  if (frame.has_hello_ok()) return on_logged_in();
   if (frame.has_close()) return on_session_closed(frame.close());
 }
 
-void Connection::on_logged_in() {
+void Connection::finish_login() {
   const Session* const session = context_.link.session();
-  if (session == nullptr || state_ != State::kAuthenticating) return;
+  if (session == nullptr || context_.failure) return;
+  // A client that has given up waiting may have a newer session at another router, which this
+  // CONNECT must not end. The socket's next event shows whether more packets follow.
+  if (context_.socket.input().unread().empty() && context_.socket.peer_has_closed()) return;
   if (const Status valid = context_.socket.verify_certificate(); !valid)
     return context_.fail({Reason::kNotAuthorized, valid.message()});
   if (const Status accepting = context_.services.core.check_accepting(); !accepting)

@@ -50,7 +50,8 @@ class Connection final : public WireConnection,
   void on_id_released() override { wake(); }
 
   void on_session_event(SessionLink::Event& event);
-  void on_logged_in();
+  /// Claims the client id once the session core has accepted the login.
+  void finish_login();
   void on_session_closed(const v1::Close& close);
   void on_consumer_cancelled(const v1::ConsumerCancelled& notice);
   void open_session();

@@ -25,6 +25,13 @@ void Deliveries::add(v1::RawDeliver& raw, const SharedBytes& bodies) {
   held_.push_back(std::move(held));
 }
 
+const Message& Deliveries::convert(std::string_view header) {
+  // A header can hold thousands of user properties.
+  constexpr std::size_t kWorkPerHeaderByte = 4;
+  context_.spend(kWorkPerHeaderByte * header.size());
+  return context_.services.deliveries.convert(header);
+}
+
 bool Deliveries::output_is_full() const {
   return context_.output.unwritten_bytes() >= kMaxUnwrittenBytes;
 }
@@ -35,6 +42,7 @@ bool Deliveries::send() {
     if (!send_retained(*scan)) return output_is_full();
   }
   if (parts_.retained.holds_live_messages()) return false;
+  if (!held_.empty()) parts_.retained.on_overtaken();
   for (; !held_.empty(); release_first()) {
     if (!send_batch(held_.front())) return output_is_full();
   }
@@ -45,7 +53,8 @@ bool Deliveries::send_retained(RetainedReader::Scan& scan) {
   const Subscription* const subscription = parts_.subscriptions.find(scan.filter);
   if (subscription == nullptr) scan = {.filter = scan.filter, .more = false};
   for (; scan.has_message(); ++scan.next) {
-    const Message& message = context_.services.deliveries.convert(scan.page->header(scan.next));
+    if (context_.must_yield()) return false;
+    const Message& message = convert(scan.page->header(scan.next));
     Match match;
     match.add(*subscription, message, context_.client.id);
     if (!match.wanted) continue;
@@ -83,7 +92,7 @@ bool Deliveries::send_message(const Held& held, const Subscription* shared) {
                                       : InFlight::Repeat::kNo;
   if (repeat == InFlight::Repeat::kHandled) return true;
 
-  const Message& message = context_.services.deliveries.convert(held.messages->header(held.next));
+  const Message& message = convert(held.messages->header(held.next));
   Match match;
   if (shared != nullptr) {
     match.add(*shared, message, context_.client.id);
@@ -126,7 +135,9 @@ bool Deliveries::write(const Outgoing& outgoing) {
   const bool expired = remaining_ms < -kExpiryToleranceMs && !outgoing.duplicate;
   if (expired || !context_.output.fits(packet)) {
     ++(expired ? services.discards.expired : services.discards.too_large);
-    settle(outgoing.source, v1::OUTCOME_REJECT);  // so that it can be dead-lettered
+    // A rejected message can be dead-lettered. Rejecting a dead letter could make it circle
+    // forever.
+    settle(outgoing.source, message.is_dead_letter ? v1::OUTCOME_ACK : v1::OUTCOME_REJECT);
     return true;
   }
   if (outgoing.qos == 0) {

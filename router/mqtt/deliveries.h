@@ -56,6 +56,8 @@ class Deliveries {
     std::string_view id_properties;
   };
 
+  /// Converts a header, and charges the work to the connection's turn.
+  const Message& convert(std::string_view header);
   bool output_is_full() const;
   /// These return false if a message must wait.
   bool send_retained(RetainedReader::Scan& scan);

@@ -201,6 +201,8 @@ const Message& DeliveryConverter::convert(std::string_view serialized) {
   message_.topic = topic_of(header_);
   message_.routing_key = routing_key_of_topic(message_.topic);
   message_.from_mqtt = properties.has_mqtt();
+  message_.is_dead_letter =
+      !properties.headers().empty() && properties.headers().contains("x-death");
   // Unlike in RabbitMQ, a missing delivery mode gives QoS 1, because native clients set none.
   const std::uint32_t amqp_qos = properties.delivery_mode() == 1 ? 0 : 1;
   message_.qos =

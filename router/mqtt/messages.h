@@ -31,6 +31,7 @@ struct Message {
   std::string topic;
   std::string routing_key;  // the translation of `topic`
   bool from_mqtt = false;
+  bool is_dead_letter = false;
   std::uint8_t qos = 0;
   bool retain = false;
   std::string client_id;  // see v1::MqttProperties

@@ -54,6 +54,8 @@ bool Publisher::publish(Publish& packet) {
 
   v1::MessageHeader& header = context_.services.header;
   header.set_exchange(context_.services.config.mqtt.exchange);
+  constexpr std::size_t kWorkPerProperty = 150;
+  context_.spend(kWorkPerProperty * packet.properties.entries.size());
   fill_header(packet, context_.services.time.wall_ms, header);
   // A retained message can also meet a later subscription of its publisher.
   if (subscriptions_.has_no_local() || packet.retain)

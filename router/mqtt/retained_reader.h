@@ -28,8 +28,11 @@ class RetainedReader {
 
   explicit RetainedReader(Context& context) : context_(context) {}
 
-  /// Starts a scan. `done`, if set, runs once it is known whether the scan can find anything.
+  /// Starts a scan. `done`, if set, normally runs once it is known whether the scan finds anything.
+  /// Until then, the scan counts as a pending request of the connection.
   void start(const std::string& filter, std::function<void()> done);
+  /// Stops waiting for a read that is overdue.
+  void poll();
   /// Returns the oldest scan if it has a message, and otherwise requests its next page.
   Scan* current();
   const std::list<Scan>& scans() const { return scans_; }
@@ -37,18 +40,26 @@ class RetainedReader {
   /// Returns true if live messages must wait, because a retained one could otherwise follow a newer
   /// message of its topic. They do not wait while the retained messages are unavailable.
   bool holds_live_messages() const { return !scans_.empty() && !failing_; }
-  TimePoint next_timer() const { return failing_ && !reading_ ? retry_at_ : TimePoint::max(); }
+  /// Reports that live messages are being sent, which makes the pages read so far outdated.
+  void on_overtaken();
+  /// Returns when a read is overdue, or when a failed one is repeated.
+  TimePoint next_timer() const {
+    return failing_ != reading_ && !scans_.empty() ? due_at_ : TimePoint::max();
+  }
   std::uint64_t memory_bytes() const;
 
  private:
-  v1::Request request_for(const Scan& scan) const;
+  void read(std::list<Scan>::iterator scan);
   void on_page(Scan& scan, const v1::Reply& reply, const SharedBytes& bodies);
+  void end_wait();
 
   Context& context_;
   std::list<Scan> scans_;
   bool reading_ = false;
   bool failing_ = false;
-  TimePoint retry_at_{};
+  bool overtaken_ = false;  // since the current read began
+  TimePoint due_at_{};
+  std::function<void()> on_first_page_;
 };
 
 }  // namespace segue::router::mqtt

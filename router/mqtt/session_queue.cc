@@ -10,6 +10,7 @@ namespace {
 // The x-expires of a session that ends with its connection. It removes the queue after a router's
 // crash. It is not a whole number of seconds, so it differs from that of every kept session.
 constexpr std::int64_t kCleanSessionExpiryMs = 60'500;
+constexpr int kMaxOpenAttempts = 4;
 
 bool stores_kept_session(const v1::QueueDefinition& queue) {
   return queue.durable() && number_of(queue, kExpires) != kCleanSessionExpiryMs;
@@ -60,12 +61,16 @@ void SessionQueue::ensure(Done done) {
 
 Context::OnReply SessionQueue::finisher() {
   return [this](const v1::Reply& reply, const SharedBytes&) {
+    // The previous connection's router may have deleted the queue at the same time.
+    if (is_not_found(reply.error()) && ++attempts_ < kMaxOpenAttempts)
+      return take_over(/*may_resume=*/!needed_ && !context_.client.clean_start);
     std::exchange(done_, {})(reply.has_error() ? outcome_of(reply.error()) : Outcome());
   };
 }
 
 void SessionQueue::take_over(bool may_resume) {
-  resumed_ = false;
+  id_ = consumer_ = 0;
+  resumed_ = durable_ = false;
   const v1::QueueDefinition* const previous = context_.find_queue(name());
   if (previous == nullptr) return create();
   const bool resumes = may_resume && stores_kept_session(*previous);
@@ -77,7 +82,7 @@ void SessionQueue::take_over(bool may_resume) {
     if (resumes) return update_expiry(finisher());
     id_ = consumer_ = 0;
     context_.request(delete_request(name()), [this](const v1::Reply& deleted, const SharedBytes&) {
-      deleted.has_error() ? finisher()(deleted, {}) : create();
+      deleted.has_error() && !is_not_found(deleted.error()) ? finisher()(deleted, {}) : create();
     });
   });
 }

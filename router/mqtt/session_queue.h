@@ -53,6 +53,7 @@ class SessionQueue {
   Done done_;
   std::uint64_t id_ = 0;
   std::uint64_t consumer_ = 0;
+  int attempts_ = 0;
   bool durable_ = false;
   bool resumed_ = false;
   bool needed_ = false;

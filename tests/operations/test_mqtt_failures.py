@@ -3,13 +3,16 @@
 import os
 import shutil
 import signal
+import socket
+import struct
 import time
 import uuid
 
 import pytest
 
 from cluster import eventually, running_cluster
-from mqtt_client import PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will
+from mqtt_client import (CONNACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will, connect_packet,
+                         disconnect_packet, publish_packet)
 from mqtt_exactly_once import run_with_faults
 from queue_helpers import interrupt, status
 from test_backups import back_up_online
@@ -351,3 +354,60 @@ def test_qos_2_is_exactly_once_and_in_order_under_random_faults(make_cluster, re
     seed = int(os.environ.get("SEGUE_SEED", time.time_ns() % 1_000_000 if SOAK else 1))
     seconds = float(os.environ.get("SEGUE_MQTT_SECONDS", 300 if SOAK else 3))
     print(run_with_faults(cluster, seed, seconds), "messages")
+
+
+def test_a_connect_that_its_client_has_given_up_does_not_end_the_newer_session(broker, name):
+    abandoned = Client(broker.address("r2", "mqtt"), name, connect=False)
+    broker.pause("r2")
+    abandoned.send(connect_packet(V5, name, clean_start=True, session_expiry=600))
+    abandoned.socket.shutdown(socket.SHUT_WR)
+    with keep(broker, name) as device:
+        device.subscribe(name, qos=1)
+        broker.resume("r2")
+        assert abandoned.socket.recv(100) == b""
+        with connect(broker, router="r2") as publisher:
+            publisher.publish(name, "kept", qos=1)
+        assert device.message().payload == b"kept"
+
+
+def test_the_last_packets_count_although_the_client_has_reset_its_connection(broker, name):
+    with connect(broker) as watcher:
+        watcher.subscribe(f"{name}/+")
+        hasty = Client(broker.address("r2", "mqtt"), name, connect=False)
+        connect(broker, router="r2").disconnect()  # the router has now accepted the earlier connection
+        broker.pause("r2")
+        # The router reads only the first of these packets before it fails to write its CONNACK.
+        hasty.send(connect_packet(V5, name, will=Will(f"{name}/will")) +
+                   publish_packet(V5, f"{name}/data", b"x" * 500) * 20 + disconnect_packet(V5))
+        hasty.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        hasty.socket.close()
+        broker.resume("r2")
+        assert [watcher.message().topic for _ in range(20)] == [f"{name}/data"] * 20
+
+
+def test_a_client_can_alternate_between_routers_while_its_old_queue_is_deleted(broker, name):
+    old = None
+    for turn in range(60):
+        new = Client(broker.address(f"r{turn % 2 + 1}", "mqtt"), name, connect=False)
+        new.send(connect_packet(V5, name))
+        if old:
+            old.abort()
+        assert new.receive(CONNACK).reason == 0 and new.subscribe(name, qos=1) == [1]
+        old = new
+    old.disconnect()
+
+
+def test_live_messages_do_not_wait_for_the_node_of_the_retained_messages(broker, name):
+    with connect(broker) as publisher:
+        publisher.publish(f"{name}/state", "retained", qos=1, retain=True)
+        silent = status(broker, "amq.mqtt.retained")["node"]
+        candidates = (keep(broker, f"{name}-{number}") for number in range(50))
+        device = next(one for number, one in enumerate(candidates)
+                      if status(broker, f"mqtt-subscription-{name}-{number}qos1")["node"] != silent)
+        device.subscribe(f"{name}/+", qos=1, retain_handling=2)
+        broker.pause(silent)
+        assert device.subscribe(f"{name}/+", qos=1) == [1]
+        publisher.publish(f"{name}/event", "live", qos=1)
+        assert device.message().payload == b"live"
+        broker.resume(silent)
+        assert device.message().payload == b"retained"

@@ -621,6 +621,16 @@ def test_a_policy_dead_letters_refused_and_undeliverable_messages(broker):
 
 
 @only_segue
+def test_a_message_that_is_too_large_is_dead_lettered_only_once(broker):
+    broker.set_policy("^mqtt-subscription-small", {"dead-letter-exchange": "amq.topic"})
+    small, watcher = broker.connect("small", maximum_packet_size=200), broker.subscriber("a")
+    small.subscribe("a", qos=1)
+    broker.publish("a", "x" * 500)
+    assert len(watcher.message().payload) == len(watcher.message().payload) == 500
+    assert small.drain() == [] and small.drain() == [] and watcher.drain() == []
+
+
+@only_segue
 def test_a_full_queue_refuses_publishes(broker):
     """MQTT-4.3.3-9"""
     broker.set_policy("^mqtt-subscription-full", {"max-length": 1, "overflow": "reject-publish"})
