@@ -51,11 +51,11 @@ class Router {
   std::size_t share_descriptors(std::size_t descriptors);
 
   /// Serves the sockets of the listeners for protocol `name` with a `Protocol`, which implements
-  /// WireProtocol and is constructed from the WireServices.
-  template <typename Protocol>
-  void add_protocol(std::string_view name) {
+  /// WireProtocol and is constructed from the WireServices and `arguments`.
+  template <typename Protocol, typename... Arguments>
+  void add_protocol(std::string_view name, Arguments... arguments) {
     WireServer& server = wire_server();
-    server.add_protocol(name, std::make_unique<Protocol>(server.services()));
+    server.add_protocol(name, std::make_unique<Protocol>(server.services(), arguments...));
   }
 
   // ---- membership

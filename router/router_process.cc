@@ -116,7 +116,9 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
           },
           log_) {
   router_.add_protocol<amqp::Protocol>("amqp");
-  router_.add_protocol<mqtt::Protocol>("mqtt");
+  router_.add_protocol<mqtt::Protocol>("mqtt", []() -> std::int64_t {
+    return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  });
   poller_.add_fd(mailbox_.fd());
 }
 

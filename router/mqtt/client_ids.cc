@@ -15,7 +15,7 @@ constexpr std::size_t kMaxUnannouncedClaims = 20'000;
 }  // namespace
 
 bool displaces(const v1::ClientIdClaim& claim, const Client& client) {
-  return client.connected_ms < claim.connected_ms() &&
+  return client.connected_us < claim.connected_us() &&
          (claim.principal().empty() || claim.principal() == client.principal.key());
 }
 
@@ -24,7 +24,7 @@ v1::ClientIdClaim ClientIds::claim(Holder& holder, const Session& session) {
   v1::ClientIdClaim made;
   made.set_vhost(client.vhost);
   made.set_client_id(client.id);
-  made.set_connected_ms(client.connected_ms);
+  made.set_connected_us(client.connected_us);
   made.set_clean_start(client.clean_start);
   const Rights rights = services_.core.rights_of(session);
   const std::string queue = session_queue_name(client.id);
@@ -36,7 +36,7 @@ v1::ClientIdClaim ClientIds::claim(Holder& holder, const Session& session) {
   if (!session.provisional_login()) unannounced_.push_back(made);
   if (unannounced_.size() > kMaxUnannouncedClaims) unannounced_.pop_front();
   // At this router, the claim is the newest whatever the clock says.
-  made.set_connected_ms(INT64_MAX);
+  made.set_connected_us(INT64_MAX);
   on_claim(made);
   holders_.emplace(key_of(holder), &holder);
   return made;

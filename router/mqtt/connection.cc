@@ -145,7 +145,7 @@ void Connection::finish_login() {
     return context_.fail({Reason::kServerUnavailable, accepting.message()});
   logged_in_ = true;
   context_.client.principal = session->principal();
-  context_.client.connected_ms = session->opened_ms();
+  context_.client.connected_us = context_.services.wall_us();
   wills_.on_claim(client_ids_.claim(*this, *session));
   enter(State::kAwaitingPredecessor);
 }

@@ -24,6 +24,8 @@ struct Discards {
 struct Services : WireServices {
   explicit Services(const WireServices& router) : WireServices(router) {}
 
+  /// Returns the Unix time in microseconds.
+  std::function<std::int64_t()> wall_us = [this] { return time.wall_ms * 1000; };
   DeliveryConverter deliveries;
   /// The header of the publish that is being converted, and its serialized form.
   v1::MessageHeader header;
@@ -36,8 +38,8 @@ struct Client {
   std::string id;
   std::string vhost;
   Principal principal;
-  /// When the login ended, in Unix milliseconds.
-  std::int64_t connected_ms = 0;
+  /// When the login ended, in Unix microseconds.
+  std::int64_t connected_us = 0;
   bool clean_start = false;
   /// How long the session outlasts the connection. A session with a nonzero expiry is "kept".
   std::uint32_t session_expiry_seconds = 0;

@@ -8,6 +8,12 @@ namespace segue::router::mqtt {
 class Protocol final : public WireProtocol {
  public:
   explicit Protocol(const WireServices& services) : services_(services) {}
+  /// `wall_us` returns the Unix time in microseconds. It orders the connections of one client id
+  /// more precisely than the event loop's time.
+  Protocol(const WireServices& services, std::function<std::int64_t()> wall_us)
+      : services_(services) {
+    services_.wall_us = std::move(wall_us);
+  }
 
   std::unique_ptr<WireConnection> accept(const tcp::SocketEvent& opened,
                                          std::function<void()> wake) override {
