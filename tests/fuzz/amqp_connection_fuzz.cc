@@ -45,10 +45,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
         .socket = socket,
         .protocol = "amqp"});
   send({SocketEvent::Type::kData, 1, std::string(amqp::kProtocolHeader)});
-  for (router::Reader input({reinterpret_cast<const char*>(bytes), size}); !input.at_end();) {
+  for (segue::router::Reader input({reinterpret_cast<const char*>(bytes), size});
+       !input.at_end();) {
     const std::uint64_t control = input.number(1);
     std::string frame(1, static_cast<char>(control & 15));
-    router::append_number(frame, input.number(1), 2);
+    segue::router::append_number(frame, input.number(1), 2);
     amqp::append_long_string(frame, input.short_string());
     send({SocketEvent::Type::kData, 1, frame + '\xCE'});
     if ((control & 128) == 0) continue;
