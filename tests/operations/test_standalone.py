@@ -25,6 +25,7 @@ class Container:
                  "0.0.0.0": "127.0.0.1"}
         for name in "start.sh", "cluster.yaml":
             text = (SOURCE / "deploy/standalone" / name).read_text()
+            text = re.sub(r"(?m)^ *# .*\n", "", text)  # comments name further ports
             text = re.sub(r"(?<=:)\d{4,5}\b", lambda port: self.ports[port[0]], text)
             (root / name).write_text(re.sub("|".join(map(re.escape, paths)), lambda path: str(paths[path[0]]), text))
         self.volume.mkdir()
