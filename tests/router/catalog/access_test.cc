@@ -222,16 +222,17 @@ TEST_F(AccessTest, KeepsDeathHeadersOnlyIfThePublisherCouldReachTheirQueues) {
   EXPECT_TRUE(kept("bob", "x-death", "read"));
 }
 
-TEST_F(AccessTest, AClientIdIsOneLiteralWordInATopicPermission) {
+TEST_F(AccessTest, AClientIdIsLiteralTextInATopicPermission) {
   grant_topics("^devices\\.{client_id}\\.|^{username}$");
   EXPECT_TRUE(may_subscribe(device("d1"), "devices.d1.#"));
   EXPECT_FALSE(may_subscribe(device("d2"), "devices.d1.#"));
-  for (const std::string id : {"d[12]", "x|", "x)|(", "\\w\\w", "{username}", "d1?", "\\Q", "é"}) {
+  for (const std::string id :
+       {"d[12]", "x|", "x)|(", "\\w\\w", "{username}", "d1?", "\\Q", "é", "d.", "gw.example.com"}) {
     EXPECT_TRUE(may_subscribe(device(id), "devices." + id + ".x")) << id;
     EXPECT_FALSE(may_subscribe(device(id), "devices.d1.x")) << id;
     EXPECT_FALSE(may_subscribe(device(id), "devices.bob.x")) << id;
   }
-  for (const std::string id : {"#", "*", "+", "d1.x", "d1/x"}) {
+  for (const std::string id : {"#", "*", "+", "d1.#", "d1/+"}) {
     EXPECT_FALSE(may_subscribe(device(id), "devices." + id + ".x")) << id;
     EXPECT_FALSE(may_subscribe(device(id), routing_key_of_topic("devices/" + id + "/x"))) << id;
     EXPECT_FALSE(may_subscribe(device(id), "devices..x")) << id;
