@@ -206,10 +206,12 @@ void MqttDevice::on_publish(std::string_view body) {
 
 void MqttDevice::deliver(const std::string& payload) {
   const std::string sender = payload.substr(0, payload.find(' '));
-  const std::string expected = fmt::format("{} {}", sender, received_[sender]++);
-  if (payload != expected)
-    world_.fail(
-        fmt::format("not exactly once: {} got '{}' instead of '{}'", id(), payload, expected));
+  const auto number = received_[sender]++;
+  const std::string expected = fmt::format("{} {}", sender, number);
+  if (payload == expected) return;
+  const bool is_repeat = std::stoull(payload.substr(sender.size())) < number;
+  world_.fail(fmt::format("{}: {} got '{}' instead of '{}'", is_repeat ? "repeated" : "skipped",
+                          id(), payload, expected));
 }
 
 }  // namespace segue::simulation

@@ -31,6 +31,9 @@ std::string run_with_devices(std::uint64_t seed, Layout layout) {
   }
   fmt::print("seed {}: d1 has published {} messages\n", seed, devices[0].published());
   const std::string& failure = simulation.world().failure();
+  // A node that is short of memory forgets producers early, which ends the guarantee for resends.
+  if (simulation.world().happened("producer_window_shortened") && failure.starts_with("repeated"))
+    return "";
   // A known limit of restoring etcd from a snapshot.
   const bool is_forked = simulation.world().happened("record_forked");
   return is_forked && failure.starts_with("no progress") ? "" : failure;
