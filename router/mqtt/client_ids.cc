@@ -9,7 +9,8 @@ namespace segue::router::mqtt {
 namespace {
 
 constexpr int kClaimsPerAnnouncement = 2000;
-// Beyond this number, which takes a silent router, the oldest claims are not announced.
+// Claims accumulate while another router does not answer. Beyond this number, the oldest are
+// dropped.
 constexpr std::size_t kMaxUnannouncedClaims = 20'000;
 
 }  // namespace

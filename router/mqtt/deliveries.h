@@ -75,7 +75,7 @@ class Deliveries {
   std::list<Held> held_;
   std::uint64_t held_bytes_ = 0;
   std::map<std::string, std::uint16_t, std::less<>> topic_aliases_;
-  /// The filters that have had retained messages in flight since there last were none.
+  /// The filters whose retained messages may be unacknowledged. Cleared once all are acknowledged.
   std::set<std::string> retained_filters_;
 };
 

@@ -174,7 +174,7 @@ void InFlight::flush_settlements() {
 void InFlight::forget_complete_before(std::uint64_t position) {
   std::erase_if(exchanges_, [&](const auto& entry) {
     const Source& source = entry.second.source;
-    // The positions of different priorities are much further apart.
+    // Skip the messages of other priorities, whose positions differ by more than 2^32.
     return entry.second.state == Stored::STATE_COMPLETE && source.tag == 0 &&
            source.position < position && position - source.position.value_or(0) < UINT32_MAX;
   });

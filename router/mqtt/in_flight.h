@@ -13,6 +13,8 @@ namespace segue::router::mqtt {
 /// Tracks the QoS 1 and QoS 2 messages that were sent to a client, until their exchanges are
 /// complete. Assigns their packet ids, and enforces the client's Receive Maximum. Not thread-safe.
 ///
+/// An exchange here is the sequence of packets for one message, and not an AMQP exchange.
+///
 /// A message of the session's queue derives its packet id from its position there. A redelivery
 /// therefore has the original id, and finds the state of its QoS 2 exchange.
 class InFlight {
@@ -66,7 +68,8 @@ class InFlight {
 
   void activate(Exchange& exchange);
   void send_release(Exchanges::iterator exchange);
-  /// Ends an inactive exchange whose message has not returned. The id may stay in use for a while.
+  /// Ends an exchange of an earlier connection whose message the queue has not redelivered. Unless
+  /// the exchange is complete, its packet id stays in use until the client answers a PUBREL.
   void abandon(Exchanges::iterator exchange);
   void complete(Exchanges::iterator exchange, v1::Outcome outcome);
   void settle(Exchanges::iterator exchange, v1::Outcome outcome);

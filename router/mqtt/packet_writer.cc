@@ -59,7 +59,7 @@ void PacketWriter::write(Type type, std::string_view fields, std::string_view te
     append_property(properties, PropertyId::kReasonString, text);
   const std::size_t length = fields.size() + with_length(properties.size()) + payload.size();
   if (1 + with_length(length) > max_packet_bytes_) properties.clear();
-  // The other packets may end before an empty property list.
+  // Only CONNACK, SUBACK and UNSUBACK must include a property list even if it is empty.
   const bool needs_list = type == Type::kConnAck || !payload.empty() || !properties.empty();
   if (version_ == Version::k5 && needs_list) {
     append_variable_integer(body, properties.size());

@@ -83,7 +83,7 @@ class PacketReader {
   PacketReader(std::string_view body, Version version) : input_(body), version_(version) {}
 
   void require(bool condition, const char* text, Reason reason = Reason::kMalformedPacket) {
-    // After a read past the end, the condition is about values that the client has not sent.
+    // After a failed read, `condition` was computed from empty values, so it must be ignored.
     if (condition || !input_.ok()) return;
     violation_ = Outcome{reason, text};
     input_.fail();

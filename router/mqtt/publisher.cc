@@ -28,7 +28,7 @@ Violation Publisher::resolve_alias(Publish& packet) {
   if (property->number == 0 || property->number > kMaxInboundAlias)
     return Outcome{Reason::kInvalidTopicAlias, "the topic alias is not between 1 and 64"};
   std::string& topic = topic_aliases_[static_cast<std::uint16_t>(property->number)];
-  // One more byte than the limit is enough to refuse the topic's messages.
+  // Truncate a topic that is too long, to bound the memory. It stays too long, so it is refused.
   if (!packet.topic.empty()) topic = packet.topic.substr(0, kMaxTopicBytes + 1);
   if (topic.empty()) return Outcome{Reason::kProtocolError, "the topic alias has not been set"};
   packet.topic = topic;

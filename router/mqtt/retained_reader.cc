@@ -9,7 +9,7 @@ namespace segue::router::mqtt {
 namespace {
 
 constexpr std::uint64_t kRetainedPageBytes = 64 << 10;
-// Further scans read their first page only in their turn.
+// Limits the pages in memory. A scan beyond this number reads nothing until the earlier ones end.
 constexpr std::size_t kMaxScansWithPages = 4;
 constexpr Duration kRetainedWait = std::chrono::seconds(2);
 constexpr Duration kRetainedRetryDelay = std::chrono::seconds(1);

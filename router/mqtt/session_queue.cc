@@ -90,7 +90,8 @@ void SessionQueue::take_over(bool may_resume) {
 void SessionQueue::create() {
   const std::uint32_t expiry = context_.client.session_expiry_seconds;
   if (expiry == 0 && !needed_) return finisher()({}, {});
-  // The quota does not block records, and they outlast their sessions.
+  // Session records are exempt from max_bytes, and stay after their sessions have ended. Without
+  // this limit, a virtual host could fill the disk by creating kept sessions.
   if (expiry != 0 && context_.services.core.vhost_usage().is_overdrawn(context_.client.vhost)) {
     return std::exchange(done_, {})(
         {Reason::kQuotaExceeded,

@@ -14,7 +14,7 @@ namespace {
 constexpr Duration kLazySaveDelay = std::chrono::seconds(1);
 // A record outlasts its session's expiry by this long, because that starts only at the disconnect.
 constexpr std::int64_t kRecordMarginMs = 7LL * 24 * 3'600'000;
-// Never has a value. Removing it is a write without an effect.
+// A key that never has a value. Removing it registers the writer's epoch and changes nothing else.
 constexpr char kFenceKey[] = "fence";
 
 std::string record_key(const Client& client) {

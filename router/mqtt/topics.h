@@ -30,7 +30,9 @@ std::string_view without_group(std::string_view filter);
 bool filter_matches(std::string_view filter, std::string_view topic);
 /// Returns true if the binding key of a valid filter matches the routing key.
 bool key_matches(std::string_view binding_key, std::string_view routing_key);
-/// Returns true if their level keys match. For those, `*` is a wildcard and `$` is not special.
+/// Returns true if a topic exchange would route the topic to the filter when it compares them level
+/// by level. Unlike filter_matches(), treats `*` as a wildcard, and lets wildcards match `$`
+/// topics.
 bool level_keys_match(std::string_view filter, std::string_view topic);
 
 }  // namespace segue::router::mqtt
