@@ -45,6 +45,7 @@ Properties from_wire(const v1::Properties& wire) {
   }
   properties.group_id = wire.group_id();
   properties.amqp_encoding = wire.amqp_encoding();
+  properties.amqp10_encoding = wire.amqp10_encoding();
   if (wire.has_mqtt()) properties.mqtt_encoding = wire.mqtt().SerializeAsString();
   return properties;
 }

@@ -100,6 +100,9 @@ class HeaderWriter {
     if (!from.amqp_encoding.empty()) {
       wire::append_bytes(out_, To::kAmqpEncodingFieldNumber, from.amqp_encoding);
     }
+    if (!from.amqp10_encoding.empty()) {
+      wire::append_bytes(out_, To::kAmqp10EncodingFieldNumber, from.amqp10_encoding);
+    }
     if (!from.mqtt_encoding) return;
     // The router would close the session because of a malformed header.
     if (status_ && !v1::MqttProperties().ParseFromString(*from.mqtt_encoding)) {

@@ -47,6 +47,10 @@ struct RouterConfig {
   std::string mqtts_listen = {};
   std::string web_mqtt_listen = {};
   std::string web_mqtts_listen = {};
+  std::string stomp_listen = {};
+  std::string stomps_listen = {};
+  std::string web_stomp_listen = {};
+  std::string web_stomps_listen = {};
 
   /// Returns the enabled listeners for HTTP and the wire protocols, except metrics_listen.
   std::vector<ListenerConfig> listeners() const;
@@ -215,6 +219,13 @@ struct MqttConfig {
   std::vector<std::string> allowed_origins;     // of WebSocket clients, as shell patterns
 };
 
+/// Settings of the STOMP listeners. See docs/reference/stomp.md.
+struct StompConfig {
+  std::string vhost = "/";
+  std::string anonymous_user;  // the user of clients without credentials; empty to refuse them
+  std::vector<std::string> allowed_origins;  // of WebSocket clients, as shell patterns
+};
+
 /// Settings of logins with OAuth 2 tokens. See docs/how-to/log-in-with-tokens.md.
 struct OauthConfig {
   std::string resource_server_id;
@@ -263,6 +274,7 @@ struct ClusterConfig {
   HttpConfig http;
   AmqpConfig amqp;
   MqttConfig mqtt;
+  StompConfig stomp;
   OauthConfig oauth;
   MetricsConfig metrics;
   LoggingConfig logging;

@@ -13,6 +13,9 @@ struct WebSocketOptions {
   /// Shell patterns for the Origin header. A request without that header is always allowed.
   std::vector<std::string> allowed_origins = {"*"};
   std::string origins_key = {};  // the configuration key of allowed_origins, for errors
+  /// True for a protocol of text. The client may then send text frames and omit the subprotocol,
+  /// and output that is UTF-8 is sent in text frames.
+  bool is_text = false;
 };
 
 inline constexpr std::size_t kMaxUpgradeBytes = 16 << 10;

@@ -103,6 +103,7 @@ bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t 
     case tag_of(Properties::kPriorityFieldNumber, wire::kVarint):
     case tag_of(Properties::kTimestampMsFieldNumber, wire::kVarint):
     case tag_of(Properties::kAmqpEncodingFieldNumber, wire::kLength):
+    case tag_of(Properties::kAmqp10EncodingFieldNumber, wire::kLength):
       return true;
     case tag_of(Properties::kHeadersFieldNumber, wire::kLength):
       return all_fields(bytes, is_plain_entry);

@@ -42,6 +42,8 @@ struct Properties {
   std::string amqp_encoding;
   /// Opaque bytes with the topic, QoS and other details of a message from an MQTT publisher.
   std::optional<std::string> mqtt_encoding;
+  /// Opaque bytes that let AMQP 1.0 consumers see the message as its AMQP 1.0 publisher encoded it.
+  std::string amqp10_encoding;
 
   bool operator==(const Properties&) const = default;
 };
