@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers base nodes session catalog audit login publish delivery memory monitoring requests core zmq amqp mqtt api)
+set(layers base nodes session catalog audit login publish delivery memory monitoring requests core zmq amqp amqp10 mqtt stomp api)
 
 segue_library(segue_router_core LIBRARIES segue_common segue_fetch segue_service COLD audit login monitoring requests api)
 

@@ -14,17 +14,19 @@ namespace {
 
 // The largest frame before connection.tune-ok, except on channel 0.
 constexpr std::size_t kHandshakeFrameMax = 8192;
-// About 10 ms of expensive permission checks. See Users::work().
-constexpr std::int64_t kPermissionWorkPerTurn = 1'000'000;
 // Input pauses while this many bytes of commands wait.
 constexpr std::uint64_t kMaxQueuedBytes = 1 << 20;
-// The most output that may stay queued after the session has ended. No budget covers it.
-constexpr std::uint64_t kMaxOutputAfterSession = 64 << 10;
 // Limits each step of closing that waits for the client or for the catalog leader.
 constexpr Duration kCloseStepTimeout = std::chrono::seconds(5);
 // The Java client waits 5 s for connection.tune, but minutes for connection.open-ok. After this
 // time, its login therefore goes on waiting at the later step.
 constexpr Duration kMaxWaitBeforeTune = std::chrono::seconds(4);
+
+/// Returns true if `input` starts with a protocol header of AMQP 1.0, for any of its layers.
+bool is_amqp10_header(std::string_view input) {
+  return input.starts_with("AMQP") && input.size() >= 8 &&
+         input.substr(5, 3) == std::string_view("\1\0\0", 3);
+}
 
 }  // namespace
 
@@ -98,8 +100,10 @@ void Connection::check_heartbeats() {
 
 WireConnection::Progress Connection::poll() {
   BufferedSocket& client = context_.socket;
+  if (state_ == State::kAwaitingHeader && is_amqp10_header(client.input().unread()))
+    return {.successor = "amqp10"};
   const std::uint64_t consumed = client.input().consumed();
-  context_.work_limit = services_.catalog.state().users().work() + kPermissionWorkPerTurn;
+  context_.begin_turn();
   services_.publishes.forget();
   client.report_written();
   for (bool progress = true; progress && !context_.must_yield();) {
@@ -122,9 +126,7 @@ WireConnection::Progress Connection::poll() {
   send_output();
   client.report_written();
   client.allow_input(has_opened_ ? context_.link.session() : nullptr);
-  const bool yielded = context_.must_yield();
-  context_.work_limit = INT64_MAX;
-  return {.yielded = yielded,
+  return {.yielded = context_.end_turn(),
           .logged_in = has_opened_,
           .waits = state_ == State::kReleasing,
           .finished = state_ == State::kClosed && client.disconnected(),

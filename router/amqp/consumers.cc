@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/base/utf8.h"
-#include "common/messages/wire_write.h"
 #include "common/protocol/reply_queue.h"
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/fields.h"
@@ -30,21 +29,6 @@ bool reports_delivery_count(const Context& context, const std::string& queue) {
 bool names_stream(const Context& context, std::string_view queue) {
   const auto* found = context.services.catalog.state().find_queue(context.client.vhost, queue);
   return found != nullptr && is_stream(*found);
-}
-
-bool Consumers::Delivery::redelivered(std::uint32_t message) const {
-  const auto index = static_cast<int>(message);
-  return index < flags.redelivered_size() && flags.redelivered(index);
-}
-
-std::uint32_t Consumers::Delivery::delivery_count(std::uint32_t message) const {
-  const auto index = static_cast<int>(message);
-  return index < flags.delivery_count_size() ? flags.delivery_count(index) : 0;
-}
-
-std::optional<std::uint64_t> Consumers::Delivery::offset(std::uint32_t message) const {
-  const auto index = static_cast<int>(message);
-  return index < flags.offsets_size() ? std::optional(flags.offsets(index)) : std::nullopt;
 }
 
 // ---- starting and cancelling
@@ -161,32 +145,19 @@ void Consumers::remove(std::uint64_t number) {
 // ---- deliveries
 
 void Consumers::on_delivery(v1::RawDeliver& raw, const SharedBytes& bodies) {
-  Delivery delivery{raw.consumer(), raw.first_tag(), nullptr, {}};
-  // A first delivery has only the messages, which need not be copied by parsing.
-  const SharedBytes batch = SharedBytes::from(std::move(*raw.mutable_batch()));
-  std::string_view serialized;
-  for_each_field(batch.view(), [&](std::uint64_t field, std::string_view bytes) {
-    if (field == v1::RawDeliveryBatch::kMessagesFieldNumber) serialized = bytes;
-  });
-  const bool has_flags = batch.size() != wire::field_bytes(serialized.size());
-  if (has_flags && !delivery.flags.ParseFromArray(batch.data(), static_cast<int>(batch.size())))
-    serialized = {};
-  auto messages =
-      MessageBatch::parse({batch.owner(), serialized.data(), serialized.size()}, bodies);
-  if (!messages) return context_.fail(Status(Code::kInternalError, messages.status().message()));
-  delivery.messages = *std::move(messages);
-  if (!muted_ && context_.delivering) return write(delivery);
-  if (consumers_.at(delivery.consumer).no_ack) return;
-  const NumberRange tags{delivery.first_tag, delivery.first_tag + delivery.messages->count() - 1};
-  context_.link.settle(delivery.consumer, tags, v1::OUTCOME_RELEASE, /*unseen=*/true);
+  const Result<DeliveredBatch> delivery = DeliveredBatch::parse(raw, bodies);
+  if (!delivery) return context_.fail(delivery.status());
+  if (!muted_ && context_.delivering) return write(*delivery);
+  if (consumers_.at(raw.consumer()).no_ack) return;
+  context_.link.settle(raw.consumer(), delivery->tags_from(0), v1::OUTCOME_RELEASE,
+                       /*unseen=*/true);
 }
 
-void Consumers::write(const Delivery& delivery) {
-  const Consumer& consumer = consumers_.at(delivery.consumer);
-  const MessageBatch& messages = *delivery.messages;
+void Consumers::write(const DeliveredBatch& delivery) {
+  const Consumer& consumer = consumers_.at(delivery.consumer());
+  const MessageBatch& messages = delivery.messages();
   const std::uint32_t count = messages.count();
-  const std::uint64_t first = delivery.first_tag;
-  std::uint64_t tag = tags_.add(delivery.consumer, {first, first + count - 1}, !consumer.no_ack);
+  std::uint64_t tag = tags_.add(delivery.consumer(), delivery.tags_from(0), !consumer.no_ack);
   FrameWriter& output = context_.output;
   const std::uint64_t start = output.offset();
   output.reserve(messages.body_bytes(0, count) + messages.serialized().size() +
@@ -201,7 +172,8 @@ void Consumers::write(const Delivery& delivery) {
                    header.exchange, header.routing_key});
     output.content(channel_, header.properties, messages.body(message));
   }
-  context_.link.on_delivered(delivery.consumer, first + count - 1, {start, output.offset() - 1});
+  context_.link.on_delivered(delivery.consumer(), delivery.tag(count - 1),
+                             {start, output.offset() - 1});
 }
 
 bool Consumers::take_reply(std::string_view vhost, std::string_view serialized_header,

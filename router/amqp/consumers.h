@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "common/messages/message_batch.h"
 #include "router/amqp/context.h"
+#include "router/core/delivered_batch.h"
 #include "router/core/delivery_tags.h"
 
 namespace segue::router::amqp {
@@ -64,20 +64,10 @@ class Consumers {
     bool reports_count;  // adds x-delivery-count, as a quorum queue does
     bool cancelling = false;
   };
-  struct Delivery {
-    std::uint64_t consumer;
-    std::uint64_t first_tag;
-    MessageBatchPtr messages;
-    v1::RawDeliveryBatch flags;
-
-    bool redelivered(std::uint32_t message) const;
-    std::uint32_t delivery_count(std::uint32_t message) const;
-    std::optional<std::uint64_t> offset(std::uint32_t message) const;
-  };
 
   std::string tag_for(const Method& consume, std::uint64_t number) const;
   bool can_request();
-  void write(const Delivery& delivery);
+  void write(const DeliveredBatch& delivery);
   void start_cancel(std::uint64_t number, bool hand_over);
   void remove(std::uint64_t number);
 

@@ -8,8 +8,7 @@
 
 #include "router/amqp/frames.h"
 #include "router/amqp/message_headers.h"
-#include "router/core/publish_batches.h"
-#include "router/core/session_link.h"
+#include "router/core/wire_context.h"
 
 namespace segue::router::amqp {
 
@@ -48,27 +47,18 @@ struct Failure {
 };
 
 /// The state that a connection shares with its channels.
-struct Context {
+struct Context : WireContext {
   Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& owner)
-      : services(shared),
-        link(shared.core, shared.config.limits, owner),
-        batches(shared.core, shared.config.limits, link),
-        socket(opened, shared, output, link) {}
+      : WireContext(shared, opened, output, owner), services(shared) {}
 
   /// Makes the connection close with `error`, unless it has already failed.
   void fail(Status error, MethodId cause = MethodId::kNone) {
     if (!failure) failure = Failure{std::move(error), cause};
   }
 
-  /// Returns true if permission checks have used up the connection's turn on the event loop.
-  bool must_yield() const { return services.catalog.state().users().work() > work_limit; }
-
   Services& services;
   Client client;
   FrameWriter output;
-  SessionLink link;
-  PublishBatches batches;
-  BufferedSocket socket;
   std::optional<Failure> failure;
   /// False once the connection has begun to close.
   bool delivering = true;
@@ -79,8 +69,6 @@ struct Context {
   std::set<ChannelNumber> sleeping;
   /// The size of the methods that wait for an earlier method of their channel.
   std::uint64_t queued_bytes = 0;
-  /// The value of Users::work() at which the current turn ends.
-  std::int64_t work_limit = INT64_MAX;
 };
 
 }  // namespace segue::router::amqp

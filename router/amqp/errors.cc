@@ -29,11 +29,6 @@ bool is_channel_error(Code code) {
   return code >= Code::kAccessRefused && code <= Code::kPreconditionFailed;
 }
 
-bool is_temporary(Code code) {
-  return code == Code::kShardUnavailable || code == Code::kCatalogUnavailable ||
-         code == Code::kTimeout || code == Code::kShardBlocked;
-}
-
 std::string rabbitmq_wording(const Cause& cause, const std::string& text, std::string_view vhost) {
   const auto argument = [&](int index) {
     return index < cause.arguments_size() ? cause.arguments(index) : std::string();

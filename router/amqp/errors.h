@@ -14,8 +14,6 @@ inline constexpr Code kUnexpectedFrame{505};
 
 /// Returns true if an error with this code closes only its channel.
 bool is_channel_error(Code code);
-/// Returns true if a request that failed with this code may succeed when a node is back.
-bool is_temporary(Code code);
 
 /// Returns RabbitMQ's wording of a common error or close reason, because applications match on it.
 /// Returns `text` for any other error.

@@ -11,8 +11,6 @@ namespace segue::router::amqp {
 
 namespace {
 
-constexpr Duration kRetryBackoff = std::chrono::milliseconds(200);
-
 v1::Outcome rejection_of(const Method& method) {
   return method.flag("requeue") ? v1::OUTCOME_REQUEUE : v1::OUTCOME_REJECT;
 }
@@ -34,7 +32,7 @@ Result<bool> OpenChannel::call(const MakeRequest& make_request, const Finish& fi
       return error;
     }
     first_failure_ = since;
-    retry_at_ = now + kRetryBackoff;
+    retry_at_ = now + kRequestRetryBackoff;
   }
   // The request must see the channel's earlier publishes.
   if (!publisher_.idle()) return false;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <string>
 #include <string_view>
 
@@ -17,6 +18,14 @@ v1::Error make_error(const Status& status, std::string_view entity);
 inline bool is_not_found(const v1::Error& error) {
   return code_from_number(error.code()) == Code::kNotFound;
 }
+
+/// Returns true if a request that failed with this code may succeed when a node is back.
+inline bool is_temporary(Code code) {
+  return code == Code::kShardUnavailable || code == Code::kCatalogUnavailable ||
+         code == Code::kTimeout || code == Code::kShardBlocked;
+}
+/// How long a wire protocol waits before it repeats such a request.
+inline constexpr std::chrono::milliseconds kRequestRetryBackoff{200};
 
 /// Returns NOT_FOUND for an object of a `kind` such as "queue".
 Status no_such_object(std::string_view kind, std::string_view name);

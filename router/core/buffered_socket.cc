@@ -64,6 +64,18 @@ void BufferedSocket::on_event(tcp::SocketEvent& event) {
   }
 }
 
+std::vector<tcp::SocketEvent> BufferedSocket::replay(std::uint64_t id) const {
+  using Type = tcp::SocketEvent::Type;
+  SEGUE_CHECK(input_.consumed() == 0 && output_.offset() == 0);
+  std::vector<tcp::SocketEvent> events{
+      {.type = Type::kOpened, .id = id, .text = address_, .socket = socket_},
+      {.type = Type::kProxied, .id = id, .text = address_, .client_port = proxied_port_},
+      {.type = Type::kSecured, .id = id, .text = certificate_name_, .verify_certificate = verify_},
+      {.type = Type::kData, .id = id, .text = std::string(input_.unread())}};
+  if (disconnected_) events.push_back({.type = Type::kClosed, .id = id});
+  return events;
+}
+
 void BufferedSocket::allow_input(const Session* session) {
   input_.compact();
   link_.on_memory_changed();

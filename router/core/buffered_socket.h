@@ -4,11 +4,15 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "router/core/session_link.h"
 #include "router/core/wire_protocol.h"
 
 namespace segue::router {
+
+/// The most output that may stay queued after the session has ended. No budget covers it.
+inline constexpr std::uint64_t kMaxOutputAfterSession = 256 << 10;
 
 /// The bytes that a client has sent. Views stay valid until the next add() or compact().
 class InputBuffer {
@@ -73,12 +77,17 @@ class OutputBuffer {
 /// PROXY header and the TLS handshake have revealed about the client. Not thread-safe.
 class BufferedSocket {
  public:
+  static constexpr std::uint32_t kMinReadAhead = 16 << 10;
+
   /// `opened` is the socket's first event. The other references must outlive this object. The
   /// socket is read `min_read_ahead` bytes ahead even if the publish window is smaller.
   BufferedSocket(const tcp::SocketEvent& opened, const WireServices& services, OutputBuffer& output,
-                 SessionLink& link, std::uint32_t min_read_ahead = 16 << 10);
+                 SessionLink& link, std::uint32_t min_read_ahead = kMinReadAhead);
 
   void on_event(tcp::SocketEvent& event);
+  /// Returns events that bring another BufferedSocket into this one's state, starting with kOpened.
+  /// Requires that no input has been consumed, and that there was no output.
+  std::vector<tcp::SocketEvent> replay(std::uint64_t id) const;
 
   InputBuffer& input() { return input_; }
   const InputBuffer& input() const { return input_; }

@@ -120,15 +120,15 @@ void SessionLink::on_reply(v1::Reply& reply, const SharedBytes& body) {
   if (const auto request = requests_.extract(reply.request_id())) request.mapped()(reply, body);
 }
 
-void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome,
-                         bool unseen) {
+void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen,
+                         std::uint64_t delay_ms) {
   // Keeps the frame to the node small, however many deliveries one method settles.
   constexpr int kMaxRanges = 1024;
   if (settlements_[consumer].settled_size() >= kMaxRanges) flush_settlements();
   auto& parts = *settlements_[consumer].mutable_settled();
   if (!parts.empty()) {
     v1::SettledTags& last = *parts.rbegin();
-    if (last.outcome() == outcome && last.unseen() == unseen &&
+    if (last.outcome() == outcome && last.unseen() == unseen && last.delay_ms() == delay_ms &&
         last.tags().last() + 1 == tags.first) {
       return last.mutable_tags()->set_last(tags.last);
     }
@@ -138,6 +138,7 @@ void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome o
   added.mutable_tags()->set_last(tags.last);
   added.set_outcome(outcome);
   added.set_unseen(unseen);
+  added.set_delay_ms(delay_ms);
 }
 
 void SessionLink::flush_settlements(std::function<void()> done) {

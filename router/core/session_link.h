@@ -79,8 +79,9 @@ class SessionLink {
   // ---- settlements
 
   /// Adds deliveries, given by the consumer's own tags, to the next flush_settlements(). With a
-  /// requeue, `unseen` states that the application did not ask for it.
-  void settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen = false);
+  /// requeue, `unseen` states that the application did not ask for it. See v1::SettledTags.
+  void settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen = false,
+              std::uint64_t delay_ms = 0);
   /// Sends the pending settlements. `done`, if set, runs once they are durable or have failed.
   void flush_settlements(std::function<void()> done);
   void flush_settlements() {

@@ -54,6 +54,8 @@ class WireConnection {
     std::uint64_t handled_bytes = 0;
     /// The earliest time at which on_timer() has work.
     TimePoint next_timer = TimePoint::max();
+    /// If not empty, the protocol that takes over the socket. See BufferedSocket::replay().
+    std::string_view successor = {};
   };
 
   virtual ~WireConnection() = default;

@@ -15,13 +15,25 @@ constexpr std::uint64_t kInputBytesPerIteration = 1 << 20;
 
 }  // namespace
 
+std::unique_ptr<WireConnection> WireServer::accept(std::string_view protocol,
+                                                   const tcp::SocketEvent& opened) {
+  const auto found = protocols_.find(protocol);
+  SEGUE_CHECK(found != protocols_.end());
+  return found->second->accept(opened, [this, id = opened.id] { runnable_.insert(id); });
+}
+
+void WireServer::hand_over(Id id, std::string_view protocol) {
+  std::unique_ptr<WireConnection>& connection = connections_.at(id).connection;
+  std::vector<tcp::SocketEvent> events = connection->socket().replay(id);
+  connection = accept(protocol, events.front());
+  for (std::size_t i = 1; i < events.size(); ++i) connection->on_socket_event(events[i]);
+  runnable_.insert(id);
+}
+
 void WireServer::on_event(tcp::SocketEvent& event) {
   const Id id = event.id;
   if (event.type == tcp::SocketEvent::Type::kOpened) {
-    const auto protocol = protocols_.find(event.protocol);
-    SEGUE_CHECK(protocol != protocols_.end());
-    connections_[id].connection =
-        protocol->second->accept(event, [this, id] { runnable_.insert(id); });
+    connections_[id].connection = accept(event.protocol, event);
     guard_.add(id, event.text, services_.time.now);
     return guard_.check(services_.time.now);
   }
@@ -74,6 +86,7 @@ bool WireServer::serve_connections() {
     Entry& entry = found->second;
     const std::int64_t work_before = users.work();
     const WireConnection::Progress progress = entry.connection->poll();
+    if (!progress.successor.empty()) hand_over(id, progress.successor);
     if (progress.yielded) runnable_.insert(id);
     // A unit of permission work takes no longer than a byte of input.
     handled_bytes_ +=

@@ -45,6 +45,9 @@ class WireServer final : private ConnectionGuard::Host {
     bool logged_in = false;
   };
 
+  std::unique_ptr<WireConnection> accept(std::string_view protocol, const tcp::SocketEvent& opened);
+  /// Replaces the connection with one of another protocol, which gets the same input.
+  void hand_over(Id id, std::string_view protocol);
   bool serve_connections();
   /// Replaces the connection's timer. TimePoint::max() cancels it.
   void set_timer(Id id, TimePoint time);

@@ -125,6 +125,7 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   subscription.set_prefetch_count(consume.prefetch_count());
   subscription.set_prefetch_bytes(consume.prefetch_bytes());
   subscription.set_no_ack(consume.no_ack());
+  subscription.set_paused(consume.paused());
   if (subscription.priority() == 0) subscription.set_priority(consume.priority());
   subscription.set_exclusive((consume.exclusive() || consume.displace()) &&
                              !subscription.has_stream());
@@ -312,10 +313,22 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
   flow_.set_limits(*consumer, qos.prefetch_count(), qos.prefetch_bytes(), qos.paused());
   // The reply to a pause must follow the deliveries that are on their way, unless they are
   // withheld.
-  if (!qos.paused() || consumer->shared != nullptr) return context.done();
-  const auto awaited = std::make_shared<std::size_t>(consumer->subscriptions.size());
-  const auto done = [context, awaited](const v1::QueueReply&) {
-    if (--*awaited == 0) context.done();
+  if (!qos.reports_backlog() && (!qos.paused() || consumer->shared != nullptr))
+    return context.done();
+  struct Barrier {
+    std::size_t awaited;
+    bool has_backlog = false;
+  };
+  const auto barrier = std::make_shared<Barrier>(Barrier{consumer->subscriptions.size()});
+  const auto done = [context, barrier,
+                     reports = qos.reports_backlog()](const v1::QueueReply& status) {
+    const v1::QueueDescription& queue = status.queue();
+    barrier->has_backlog |= !status.has_queue() ||
+                            (queue.has_stream() ? queue.stream().catching_up() : queue.ready()) > 0;
+    if (--barrier->awaited > 0) return;
+    v1::Reply reply;
+    if (reports) reply.mutable_qos_ok()->set_has_backlog(barrier->has_backlog);
+    context.reply(std::move(reply));
   };
   for (const Subscription& subscription : consumer->subscriptions) {
     subscription.state == Subscription::State::kSubscribed

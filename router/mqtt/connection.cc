@@ -12,10 +12,6 @@ namespace {
 
 // The largest packet before the login, as in RabbitMQ.
 constexpr std::size_t kMaxConnectBytes = 64 << 10;
-// About 10 ms of expensive permission checks. See Users::work().
-constexpr std::int64_t kPermissionWorkPerTurn = 1'000'000;
-// The most output that may stay queued after the session has ended. No budget covers it.
-constexpr std::uint64_t kMaxOutputAfterSession = 256 << 10;
 // How long the client and its next connection wait for a connection that is slow to close.
 constexpr Duration kCloseWait = std::chrono::seconds(1);
 
@@ -46,7 +42,7 @@ void Connection::on_socket_event(tcp::SocketEvent& event) {
 WireConnection::Progress Connection::poll() {
   BufferedSocket& peer = context_.socket;
   const std::uint64_t handled_before = peer.input().consumed() + context_.output.offset();
-  context_.work_limit = context_.services.catalog.state().users().work() + kPermissionWorkPerTurn;
+  context_.begin_turn();
   const bool was_backed_up = peer.replies_backed_up();
   bool has_more_output = false;
   for (bool progress = true; progress && state_ != State::kClosed && !context_.must_yield();) {
@@ -76,7 +72,7 @@ WireConnection::Progress Connection::poll() {
   const bool has_written = !record_.holds_output() && peer.flush() > 0;
   peer.report_written();
   peer.allow_input(accepted_ ? context_.link.session() : nullptr);
-  return {.yielded = context_.must_yield() || (has_written && (has_more_output || was_backed_up)),
+  return {.yielded = context_.end_turn() || (has_written && (has_more_output || was_backed_up)),
           .logged_in = logged_in_,
           .finished = state_ == State::kClosed && peer.disconnected(),
           .handled_bytes = peer.input().consumed() + context_.output.offset() - handled_before,

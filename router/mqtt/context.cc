@@ -29,8 +29,4 @@ const v1::QueueDefinition* Context::find_queue(std::string_view name) const {
   return services.catalog.state().find_queue(client.vhost, name);
 }
 
-bool Context::must_yield() const {
-  return services.catalog.state().users().work() > work_limit;
-}
-
 }  // namespace segue::router::mqtt

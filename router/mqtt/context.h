@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "router/core/publish_batches.h"
+#include "router/core/wire_context.h"
 #include "router/mqtt/messages.h"
 #include "router/mqtt/packet_writer.h"
 
@@ -51,17 +51,15 @@ struct Client {
 std::string session_queue_name(std::string_view client_id);
 
 /// The state that the parts of one connection share. Not thread-safe.
-struct Context {
+struct Context : WireContext {
   using OnReply = std::function<void(const v1::Reply&, const SharedBytes& body)>;
   /// Small, because thousands of devices must fit in memory while they wait for publish credit.
   static constexpr std::uint32_t kMinReadAhead = 2 << 10;
 
   Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& connection)
-      : services(shared),
-        owner(connection),
-        link(shared.core, shared.config.limits, connection),
-        batches(shared.core, shared.config.limits, link),
-        socket(opened, shared, output, link, kMinReadAhead) {}
+      : WireContext(shared, opened, output, connection, kMinReadAhead),
+        services(shared),
+        owner(connection) {}
 
   /// Makes the connection close with `error`, unless it has already failed.
   void fail(Outcome error) {
@@ -72,25 +70,13 @@ struct Context {
   void request(v1::Request message, OnReply on_reply);
   /// Returns the queue from the router's copy of the catalog, or null.
   const v1::QueueDefinition* find_queue(std::string_view name) const;
-  /// Charges other work to the connection's turn, in the units of Users::work().
-  void spend(std::size_t work) const {
-    services.catalog.state().users().add_work(static_cast<std::int64_t>(work));
-  }
-  /// Returns true if permission checks and spend() have used up the connection's turn on the event
-  /// loop.
-  bool must_yield() const;
 
   Services& services;
   SessionLink::Owner& owner;
   Client client;
   PacketWriter output;
-  SessionLink link;
-  PublishBatches batches;
-  BufferedSocket socket;
   std::optional<Outcome> failure;
   std::uint32_t pending_requests = 0;
-  /// The value of Users::work() at which the current turn ends.
-  std::int64_t work_limit = INT64_MAX;
 };
 
 }  // namespace segue::router::mqtt

@@ -15,14 +15,10 @@ constexpr std::int64_t kExpiryToleranceMs = 250;
 }  // namespace
 
 void Deliveries::add(v1::RawDeliver& raw, const SharedBytes& bodies) {
-  Held held{raw.consumer(), raw.first_tag()};
-  if (!held.flags.ParseFromString(raw.batch())) held.flags.Clear();
-  auto messages =
-      MessageBatch::parse(SharedBytes::from(std::move(*held.flags.mutable_messages())), bodies);
-  if (!messages) return context_.fail({Reason::kUnspecifiedError, messages.status().message()});
-  held.messages = *std::move(messages);
-  held_bytes_ += sizeof(Held) + held.messages->memory_bytes();
-  held_.push_back(std::move(held));
+  Result<DeliveredBatch> batch = DeliveredBatch::parse(raw, bodies);
+  if (!batch) return context_.fail({Reason::kUnspecifiedError, batch.status().message()});
+  held_bytes_ += batch->memory_bytes();
+  held_.push_back({*std::move(batch)});
 }
 
 const Message& Deliveries::convert(std::string_view header) {
@@ -67,32 +63,32 @@ bool Deliveries::send_retained(RetainedReader::Scan& scan) {
 }
 
 bool Deliveries::send_batch(Held& held) {
-  const Subscription* const shared =
-      held.consumer == parts_.queue.consumer() ? nullptr : parts_.subscriptions.find(held.consumer);
-  if (shared == nullptr && held.consumer != parts_.queue.consumer()) return true;  // it has ended
+  const Subscription* const shared = held.batch.consumer() == parts_.queue.consumer()
+                                         ? nullptr
+                                         : parts_.subscriptions.find(held.batch.consumer());
+  if (shared == nullptr && held.batch.consumer() != parts_.queue.consumer())
+    return true;  // it has ended
   const std::uint64_t start = context_.output.offset();
-  while (held.next < held.messages->count() && !context_.must_yield() && send_message(held, shared))
+  while (held.next < held.batch.count() && !context_.must_yield() && send_message(held, shared))
     ++held.next;
   if (const std::uint64_t end = context_.output.offset(); end > start)
-    context_.link.on_delivered(held.consumer, held.first_tag + held.next - 1, {start, end - 1});
-  return held.next == held.messages->count();
+    context_.link.on_delivered(held.batch.consumer(), held.batch.tag(held.next - 1),
+                               {start, end - 1});
+  return held.next == held.batch.count();
 }
 
 bool Deliveries::send_message(const Held& held, const Subscription* shared) {
-  const auto index = static_cast<int>(held.next);
-  InFlight::Source source{held.consumer, held.first_tag + held.next};
-  if (shared == nullptr && index < held.flags.offsets_size())
-    source.position = held.flags.offsets(index);
+  InFlight::Source source{held.batch.consumer(), held.batch.tag(held.next)};
+  if (shared == nullptr) source.position = held.batch.offset(held.next);
   // For a member of a shared subscription, a redelivery is a new message with a new packet id.
-  const bool redelivered =
-      source.position && index < held.flags.redelivered_size() && held.flags.redelivered(index);
+  const bool redelivered = source.position && held.batch.redelivered(held.next);
   // A transient queue that has lost its messages gives their positions to new ones.
   const InFlight::Repeat repeat = source.position && (redelivered || parts_.queue.is_durable())
                                       ? parts_.in_flight.find_repeat(source)
                                       : InFlight::Repeat::kNo;
   if (repeat == InFlight::Repeat::kHandled) return true;
 
-  const Message& message = convert(held.messages->header(held.next));
+  const Message& message = convert(held.batch.messages().header(held.next));
   Match match;
   if (shared != nullptr) {
     match.add(*shared, message, context_.client.id);
@@ -109,7 +105,7 @@ bool Deliveries::send_message(const Held& held, const Subscription* shared) {
   }
   const bool resends = repeat == InFlight::Repeat::kResend;
   const std::uint8_t qos = resends ? 2 : std::min(message.qos, match.qos);
-  return write({message, held.messages->body(held.next), source, qos,
+  return write({message, held.batch.messages().body(held.next), source, qos,
                 message.retain && match.retain_as_published, resends || (qos == 1 && redelivered),
                 match.id_properties});
 }
@@ -173,12 +169,11 @@ void Deliveries::settle(const InFlight::Source& source, v1::Outcome outcome) {
 
 void Deliveries::release_first() {
   const Held& held = held_.front();
-  const std::uint32_t count = held.messages->count();
-  if (held.next < count) {
-    context_.link.settle(held.consumer, {held.first_tag + held.next, held.first_tag + count - 1},
+  if (held.next < held.batch.count()) {
+    context_.link.settle(held.batch.consumer(), held.batch.tags_from(held.next),
                          v1::OUTCOME_RELEASE, /*unseen=*/true);
   }
-  held_bytes_ -= sizeof(Held) + held.messages->memory_bytes();
+  held_bytes_ -= held.batch.memory_bytes();
   held_.pop_front();
 }
 

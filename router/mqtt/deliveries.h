@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "router/core/delivered_batch.h"
 #include "router/mqtt/in_flight.h"
 #include "router/mqtt/retained_reader.h"
 #include "router/mqtt/session_queue.h"
@@ -40,10 +41,7 @@ class Deliveries {
 
  private:
   struct Held {
-    std::uint64_t consumer;
-    std::uint64_t first_tag;
-    MessageBatchPtr messages = {};
-    v1::RawDeliveryBatch flags = {};
+    DeliveredBatch batch;
     std::uint32_t next = 0;  // the index of the first unsent message
   };
   struct Outgoing {

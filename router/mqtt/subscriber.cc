@@ -16,7 +16,7 @@ namespace {
 
 // Limits the subscriptions whose retained messages wait for a client that does not read them.
 constexpr std::size_t kMaxRetainedScans = 10'000;
-// The work of a filter that needs no request. See Context::spend().
+// The work of a filter that needs no request. See WireContext::spend().
 constexpr std::size_t kFilterWork = 500;
 
 template <typename Request>
