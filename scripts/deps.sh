@@ -18,10 +18,10 @@ group_test+=(python3-jwt python3-cryptography)
 # For replication.
 group_test+=(etcd-server etcd-client iproute2 nftables spin)
 # For AMQP.
-group_test+=(python3-pika python3-celery amqp-tools amqp-specs)
+group_test+=(python3-pika python3-celery amqp-tools amqp-specs python3-qpid-proton)
 # For MQTT.
 group_test+=(mosquitto mosquitto-clients python3-paho-mqtt)
-# npm fetches MQTT.js. Debian's package would conflict with another build of Node.js.
+# npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
 command -v npm >/dev/null || group_test+=(npm)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)

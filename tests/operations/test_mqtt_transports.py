@@ -1,17 +1,13 @@
 """MQTT over TCP, TLS, WebSocket and WebSocket with TLS, with stock clients and with hostile ones."""
 
-import base64
 import contextlib
-import hashlib
 import http.server
 import os
 import queue
-import shutil
 import signal
 import socket
 import ssl
 import subprocess
-import tarfile
 import threading
 import uuid
 
@@ -19,8 +15,9 @@ import paho.mqtt.client as paho
 import pytest
 
 from browser import start_chromium
-from cluster import MQTT_LISTENERS, SOURCE, TIMEOUT, eventually, make_certificate, running_cluster
+from cluster import MQTT_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
 from mqtt_client import PINGREQ, PINGRESP, PUBACK, Client, Closed, Will, connect_packet, frame, publish_packet
+from npm_packages import open_package
 
 LOGIN = {"user": "root", "password": "secret"}
 CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0, 1, 2, 8, 9, 10
@@ -287,20 +284,8 @@ def test_websocket_asks_for_a_client_certificate_only_if_it_is_required(broker, 
 
 @pytest.fixture(scope="module")
 def mqtt_js():
-    """Returns the bundle for browsers from npm's package mqtt, which is kept in build/npm."""
-    version, digest = MQTT_JS
-    archive = SOURCE / f"build/npm/mqtt-{version}.tgz"
-
-    def is_intact():
-        return archive.exists() and hashlib.sha512(archive.read_bytes()).digest() == base64.b64decode(digest)
-
-    if not is_intact():
-        if not shutil.which("npm"):
-            pytest.skip("needs npm on PATH")
-        archive.parent.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["npm", "pack", "--silent", f"mqtt@{version}"], cwd=archive.parent, check=True, timeout=300)
-        assert is_intact()
-    with tarfile.open(archive) as package:
+    """Returns the bundle for browsers from npm's package mqtt."""
+    with open_package("mqtt", *MQTT_JS) as package:
         return package.extractfile("package/dist/mqtt.min.js").read()
 
 

@@ -1,0 +1,27 @@
+"""Pinned packages from npm. Their archives are fetched once, and kept in build/npm."""
+
+import base64
+import hashlib
+import shutil
+import subprocess
+import tarfile
+
+import pytest
+
+from cluster import SOURCE
+
+
+def open_package(name, version, digest):
+    """Returns a package's archive, whose paths start with "package/". `digest` is its SHA-512 in Base64."""
+    archive = SOURCE / f"build/npm/{name.lstrip('@').replace('/', '-')}-{version}.tgz"
+
+    def is_intact():
+        return archive.exists() and hashlib.sha512(archive.read_bytes()).digest() == base64.b64decode(digest)
+
+    if not is_intact():
+        if not shutil.which("npm"):
+            pytest.skip("needs npm on PATH")
+        archive.parent.mkdir(parents=True, exist_ok=True)
+        subprocess.run(["npm", "pack", "--silent", f"{name}@{version}"], cwd=archive.parent, check=True, timeout=300)
+        assert is_intact()
+    return tarfile.open(archive)
