@@ -24,6 +24,7 @@ SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))
 TIMEOUT = 60
 MQTT_LISTENERS = ("mqtt", "mqtts", "web_mqtt", "web_mqtts")  # TCP, TLS, WebSocket, and WebSocket with TLS
+STOMP_LISTENERS = ("stomp", "stomps", "web_stomp", "web_stomps")
 
 
 def eventually(probe, timeout=TIMEOUT):
@@ -93,10 +94,12 @@ class Cluster:
 
         with running_cluster(kind=SingleProcess, mqtt=MQTT_LISTENERS) as broker:  # for a fixture of a whole module
             host, port = broker.mqtt_address(listener="web_mqtts")
+
+    `stomp` does the same for STOMP_LISTENERS.
     """
 
     def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None, host=None,
-                 production_defaults=False, slow_disks=False, mqtt=()):
+                 production_defaults=False, slow_disks=False, mqtt=(), stomp=()):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
         self.processes = {}
@@ -109,11 +112,11 @@ class Cluster:
             endpoint = f"tcp://{host}:{reserve_port(host)}" if host else f"{prefix}-{name}"
             return {"id": name, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"}
 
-        mqtt = ["mqtt"] if mqtt is True else mqtt or ()
+        optional = [*(["mqtt"] if mqtt is True else mqtt or ()), *(["stomp"] if stomp is True else stomp or ())]
 
         def listeners():
             return ({"http_listen": "127.0.0.1:0", "amqp_listen": "127.0.0.1:0"}
-                    | {f"{name}_listen": f"127.0.0.1:{reserve_port()}" for name in mqtt})
+                    | {f"{name}_listen": f"127.0.0.1:{reserve_port()}" for name in optional})
 
         self.config = {
             "cluster": "test",
@@ -128,7 +131,7 @@ class Cluster:
         for key, value in (settings or {}).items():
             self.config[key] = self.config.get(key, {}) | value if isinstance(value, dict) else value
         directory.mkdir(parents=True)
-        if any(name.endswith("mqtts") for name in mqtt) and "certificate_file" not in self.config.get("tls", {}):
+        if any(name.endswith("s") for name in optional) and "certificate_file" not in self.config.get("tls", {}):
             self.config["tls"] = self.config.get("tls", {}) | make_certificate(directory, "broker")
         self.certificate_file = self.config.get("tls", {}).get("certificate_file")
         self._sync_library = directory / "failing_sync.so" if slow_disks else None
