@@ -15,6 +15,7 @@ import pytest
 from browser import start_chromium
 from cluster import MQTT_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
 from mqtt_client import PINGREQ, PINGRESP, PUBACK, Client, Closed, Will, connect_packet, frame, publish_packet
+from transports import BINARY, CLOSE, CONTINUATION, PING, PONG, TEXT, WebSocket, open_socket, trusting, web_frame
 from npm_packages import open_package
 
 LOGIN = {"user": "root", "password": "secret"}
