@@ -80,6 +80,18 @@ routers:
     # Address for MQTT over WebSocket at the path /ws, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_mqtts_listen: 0.0.0.0:15676
+    # Address for STOMP clients, without TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # stomp_listen: 127.0.0.1:61613
+    # Address for STOMP clients, with TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # stomps_listen: 0.0.0.0:61614
+    # Address for STOMP over WebSocket at the path /ws, without TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # web_stomp_listen: 127.0.0.1:15674
+    # Address for STOMP over WebSocket at the path /ws, with TLS. By default there is none.
+    # Unit: host:port. Default: see above.
+    # web_stomps_listen: 0.0.0.0:15673
     # Address of the management API and the web console, without TLS. Beyond loopback it requires
     # security.require_login. By default there is none.
     # Unit: host:port. Default: see above.
@@ -337,7 +349,7 @@ security:
   # Unit: true or false. Default: false.
   insecure: false
   # Load balancers that may report a client's address with the PROXY protocol or X-Forwarded-For, on
-  # the AMQP, MQTT and HTTP listeners. By default there are none.
+  # the AMQP, MQTT, STOMP and HTTP listeners. By default there are none.
   # Unit: IP address or CIDR range. Default: see above.
   # trusted_proxies: 10.0.8.0/24
 
@@ -354,10 +366,10 @@ tls:
   # Unit: text. Default: see above.
   # ciphers: ECDHE+AESGCM
   # PEM certificates of the authorities that sign client certificates, relative to this file. By
-  # default amqps_listen and mqtts_listen ask for no client certificate.
+  # default no listener asks for a client certificate.
   # Unit: path. Default: see above.
   # client_ca_file: clients.crt
-  # Whether amqps_listen, mqtts_listen and web_mqtts_listen refuse clients without a certificate.
+  # Whether the AMQP, MQTT and STOMP listeners with TLS refuse clients without a certificate.
   # Requires client_ca_file.
   # Unit: true or false. Default: false.
   require_client_certificate: false
@@ -399,6 +411,18 @@ mqtt:
   # Maximum keep-alive interval of MQTT 5 clients. 0s accepts any interval.
   # Unit: duration. From 0 to 65535s. Default: 0s.
   max_keep_alive: 0s
+  # Origins of the web pages that may connect over WebSocket; '*' matches any text. By default any
+  # page may if it needs a password to log in, and otherwise only pages on localhost.
+  # Unit: text. Default: see above.
+  # allowed_origins: https://*.example.com
+
+stomp:
+  # Virtual host of STOMP clients that send no host header.
+  # Unit: text. Default: /.
+  vhost: /
+  # The user as whom STOMP clients without credentials log in. By default they are refused.
+  # Unit: text. Default: see above.
+  # anonymous_user: visitors
   # Origins of the web pages that may connect over WebSocket; '*' matches any text. By default any
   # page may if it needs a password to log in, and otherwise only pages on localhost.
   # Unit: text. Default: see above.

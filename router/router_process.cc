@@ -58,14 +58,26 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
   return options;
 }
 
-std::shared_ptr<tcp::WebSocketOptions> web_mqtt_options(const ClusterConfig& config, bool tls) {
-  tcp::WebSocketOptions options{{"mqtt", "mqttv3.1"}, {"*"}, "mqtt.allowed_origins"};
+/// Returns null unless the listener is for WebSocket.
+std::shared_ptr<tcp::WebSocketOptions> websocket_options(const ClusterConfig& config,
+                                                         const ListenerConfig& listener) {
+  if (!listener.websocket) return nullptr;
+  tcp::WebSocketOptions options{
+      {"mqtt", "mqttv3.1"}, config.mqtt.allowed_origins, "mqtt.allowed_origins"};
+  std::string_view anonymous_user = config.mqtt.anonymous_user;
+  if (listener.protocol == "stomp") {
+    options = {.subprotocols = {"v12.stomp", "v11.stomp", "v10.stomp"},
+               .allowed_origins = config.stomp.allowed_origins,
+               .origins_key = "stomp.allowed_origins",
+               .is_text = true};
+    anonymous_user = config.stomp.anonymous_user;
+  }
   // Any page can make a browser connect to its own machine, and present its user's certificate.
-  const bool needs_password = config.security.require_login && config.mqtt.anonymous_user.empty() &&
-                              !(tls && config.tls.require_client_certificate);
-  if (!config.mqtt.allowed_origins.empty()) {
-    options.allowed_origins = config.mqtt.allowed_origins;
-  } else if (!needs_password) {
+  const bool needs_password = config.security.require_login && anonymous_user.empty() &&
+                              !(listener.tls && config.tls.require_client_certificate);
+  if (options.allowed_origins.empty() && needs_password) {
+    options.allowed_origins = {"*"};
+  } else if (options.allowed_origins.empty()) {
     options.allowed_origins = {"*://localhost", "*://localhost:*", "*://127.0.0.1",
                                "*://127.0.0.1:*"};
   }
@@ -119,6 +131,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
   router_.add_protocol<mqtt::Protocol>("mqtt", []() -> std::int64_t {
     return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
   });
+  router_.add_protocol<amqp::Protocol>("stomp");
   poller_.add_fd(mailbox_.fd());
 }
 
@@ -205,9 +218,9 @@ Status RouterProcess::listen(const ListenerConfig& listener) {
     wanted =
         listener.websocket ? tcp::ClientCertificate::kIgnored : tcp::ClientCertificate::kOptional;
   }
-  const auto websocket = listener.websocket ? web_mqtt_options(config_, listener.tls) : nullptr;
-  SEGUE_ASSIGN_OR_RETURN(bound, tcp_.listen(listener.address, listener.protocol, sockets_,
-                                            transport, wanted, websocket));
+  SEGUE_ASSIGN_OR_RETURN(
+      bound, tcp_.listen(listener.address, listener.protocol, sockets_, transport, wanted,
+                         websocket_options(config_, listener)));
   const std::string protocol(listener.protocol);
   log_.info(protocol + "_listening", {{"listener", listener.name}, {"address", bound}});
   add_listener(std::string(listener.reported_name), bound);

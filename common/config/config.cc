@@ -89,7 +89,11 @@ std::vector<ListenerConfig> RouterConfig::listeners() const {
       {"mqtt", "mqtt", "mqtt", false, false, mqtt_listen},
       {"mqtts", "mqtt", "mqtt/ssl", true, false, mqtts_listen},
       {"web_mqtt", "mqtt", "http/web-mqtt", false, true, web_mqtt_listen},
-      {"web_mqtts", "mqtt", "https/web-mqtt", true, true, web_mqtts_listen}};
+      {"web_mqtts", "mqtt", "https/web-mqtt", true, true, web_mqtts_listen},
+      {"stomp", "stomp", "stomp", false, false, stomp_listen},
+      {"stomps", "stomp", "stomp/ssl", true, false, stomps_listen},
+      {"web_stomp", "stomp", "http/web-stomp", false, true, web_stomp_listen},
+      {"web_stomps", "stomp", "https/web-stomp", true, true, web_stomps_listen}};
   std::erase_if(all, [](const ListenerConfig& listener) { return listener.address.empty(); });
   return all;
 }

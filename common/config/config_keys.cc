@@ -92,6 +92,18 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"routers[].web_mqtts_listen", kAddress, false, "", kNone, kNone, "",
      "Address for MQTT over WebSocket at the path /ws, with TLS. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, web_mqtts_listen)},
+    {"routers[].stomp_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for STOMP clients, without TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, stomp_listen)},
+    {"routers[].stomps_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for STOMP clients, with TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, stomps_listen)},
+    {"routers[].web_stomp_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for STOMP over WebSocket at the path /ws, without TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, web_stomp_listen)},
+    {"routers[].web_stomps_listen", kAddress, false, "", kNone, kNone, "",
+     "Address for STOMP over WebSocket at the path /ws, with TLS. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, web_stomps_listen)},
     {"routers[].http_listen", kAddress, false, "", kNone, kNone, "",
      "Address of the management API and the web console, without TLS. Beyond loopback it requires "
      "security.require_login. By default there is none.",
@@ -323,7 +335,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(security.insecure)},
     {"security.trusted_proxies", kNetworks, false, "", kNone, kNone, "",
      "Load balancers that may report a client's address with the PROXY protocol or "
-     "X-Forwarded-For, on the AMQP, MQTT and HTTP listeners. By default there are none.",
+     "X-Forwarded-For, on the AMQP, MQTT, STOMP and HTTP listeners. By default there are none.",
      SEGUE_FIELD(security.trusted_proxies)},
 
     {"tls.certificate_file", kPath, false, "", kNone, kNone, "",
@@ -339,11 +351,11 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(tls.ciphers)},
     {"tls.client_ca_file", kPath, false, "", kNone, kNone, "",
      "PEM certificates of the authorities that sign client certificates, relative to this file. By "
-     "default amqps_listen and mqtts_listen ask for no client certificate.",
+     "default no listener asks for a client certificate.",
      SEGUE_FIELD(tls.client_ca_file)},
     {"tls.require_client_certificate", kBoolean, false, "false", kNone, kNone, "",
-     "Whether amqps_listen, mqtts_listen and web_mqtts_listen refuse clients without a "
-     "certificate. Requires client_ca_file.",
+     "Whether the AMQP, MQTT and STOMP listeners with TLS refuse clients without a certificate. "
+     "Requires client_ca_file.",
      SEGUE_FIELD(tls.require_client_certificate)},
 
     {"http.allowed_hosts", kHosts, false, "", kNone, kNone, "",
@@ -384,6 +396,16 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Origins of the web pages that may connect over WebSocket; '*' matches any text. By default "
      "any page may if it needs a password to log in, and otherwise only pages on localhost.",
      SEGUE_FIELD(mqtt.allowed_origins)},
+
+    {"stomp.vhost", kText, false, "/", kNone, kNone, "",
+     "Virtual host of STOMP clients that send no host header.", SEGUE_FIELD(stomp.vhost)},
+    {"stomp.anonymous_user", kText, false, "", kNone, kNone, "",
+     "The user as whom STOMP clients without credentials log in. By default they are refused.",
+     SEGUE_FIELD(stomp.anonymous_user)},
+    {"stomp.allowed_origins", kTexts, false, "", kNone, kNone, "",
+     "Origins of the web pages that may connect over WebSocket; '*' matches any text. By default "
+     "any page may if it needs a password to log in, and otherwise only pages on localhost.",
+     SEGUE_FIELD(stomp.allowed_origins)},
 
     {"oauth.resource_server_id", kText, false, "", kNone, kNone, "",
      "Turns on logins with OAuth 2 tokens that have this audience. Clients must then always log "

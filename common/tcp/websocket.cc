@@ -5,6 +5,8 @@
 #include <span>
 #include <utility>
 
+#include "common/base/utf8.h"
+
 namespace segue::tcp {
 namespace {
 
@@ -142,7 +144,7 @@ bool WebSocket::begin_frame() {
   } else if (opcode & kControlBit) {
     if (!(first & kFinalBit) || length >= kLength16)
       close_with(kProtocolError, "a control frame must be final, and have at most 125 bytes");
-  } else if (opcode == kText) {
+  } else if (opcode == kText && !options_->is_text) {
     close_with(kUnsupportedData, "text frames are not accepted; send binary frames");
   } else if (std::exchange(in_message_, !(first & kFinalBit)) != (opcode == kContinuation)) {
     close_with(kProtocolError, "the fragments of a message are out of order");
@@ -160,8 +162,11 @@ std::size_t WebSocket::flush() {
   if (unwritten_ > 0 || (waiting_.empty() && pong_.empty())) return 0;
   unwritten_payload_ = waiting_.size();
   std::string frames = std::exchange(pong_, {});
-  if (!waiting_.empty())
-    frames = std::move(frames) + make_frame(kBinary, std::exchange(waiting_, {}));
+  if (!waiting_.empty()) {
+    // A browser closes the connection if a text frame is not UTF-8.
+    const Opcode opcode = options_->is_text && is_utf8(waiting_) ? kText : kBinary;
+    frames = std::move(frames) + make_frame(opcode, std::exchange(waiting_, {}));
+  }
   unwritten_ = frames.size();
   return count_written(inner_.write(std::move(frames)));
 }

@@ -78,13 +78,16 @@ UpgradeAnswer answer_upgrade(std::string_view request, const WebSocketOptions& o
     return refuse_upgrade("403 Forbidden", fmt::format("the origin {} is not allowed; add it to {}",
                                                        in_quotes(origin), options.origins_key));
   }
+  const std::string accepted =
+      "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+      "Sec-WebSocket-Accept: " +
+      accept_value(key);
   for (const std::string& subprotocol : options.subprotocols) {
-    if (!lists_token(message, HeaderName::sec_websocket_protocol, subprotocol)) continue;
-    return {fmt::format(
-        "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
-        "Sec-WebSocket-Accept: {}\r\nSec-WebSocket-Protocol: {}\r\n\r\n",
-        accept_value(key), subprotocol)};
+    if (lists_token(message, HeaderName::sec_websocket_protocol, subprotocol))
+      return {fmt::format("{}\r\nSec-WebSocket-Protocol: {}\r\n\r\n", accepted, subprotocol)};
   }
+  if (options.is_text && message[HeaderName::sec_websocket_protocol].empty())
+    return {accepted + "\r\n\r\n"};
   return refuse_upgrade(kBadRequest, fmt::format("Sec-WebSocket-Protocol must offer {}",
                                                  fmt::join(options.subprotocols, " or ")));
 }

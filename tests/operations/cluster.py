@@ -268,6 +268,10 @@ class Cluster:
         host, port = self.address(name, listener).rsplit(":", 1)
         return host, int(port)
 
+    def stomp_address(self, name="r1", listener="stomp"):
+        """Waits until a router listens on one of STOMP_LISTENERS, and returns (host, port)."""
+        return self.mqtt_address(name, listener)
+
     def api(self, method, path, body=None, status=None, router="r1", **options):
         """Calls /api/`path`. Asserts `status`, by default any success, and returns the response."""
         options.setdefault("login", self.login)
