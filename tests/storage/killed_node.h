@@ -17,12 +17,13 @@
 namespace segue::storage {
 
 /// Runs a random workload on a node and kills it. Keeps the resulting disk and the messages it
-/// should hold. Provides helpers that damage the disk.
+/// should hold, which depend only on the seed. Provides helpers that damage the disk.
 struct KilledNode {
   explicit KilledNode(std::uint64_t seed) : random(seed) {
     Workload workload(seed, Workload::Kind::kRealistic);
     {
-      ModelNode node(files, 4096, [&] { return static_cast<int>(random.below(4)); });
+      const auto steps = [&] { return static_cast<int>(random.below(4)); };
+      ModelNode node(files, 4096, steps, "/data", ModelNode::Wal::kDeterministic);
       const int age = 20 + static_cast<int>(random.below(100));
       for (int i = 0; i < 160; i += 10) {
         workload.run(node, 10);

@@ -54,9 +54,15 @@ class RunningClock final : public Clock {
 /// messages, checkpoints and recovers. A failure that would terminate a real node sets dead().
 class ModelNode {
  public:
+  /// With kThread, the WAL thread's speed decides how many polls a commit takes. That shifts the
+  /// background work, so the same operations can leave different files. kDeterministic has no
+  /// thread, but cannot wait for space on a full disk.
+  enum class Wal { kThread, kDeterministic };
+
   /// `steps` returns the number of background steps to run per poll. By default all of them run.
   ModelNode(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096,
-            std::function<int()> steps = {}, const std::string& directory = "/data")
+            std::function<int()> steps = {}, const std::string& directory = "/data",
+            Wal wal = Wal::kThread)
       : files_(files), random_(files.fingerprint()) {
     DiskOptions options;
     options.directory = directory;
@@ -72,6 +78,7 @@ class ModelNode {
     // Seed the WAL's checksum salts, so that the same operations always produce the same bytes on
     // disk.
     options.random = &random_;
+    if (wal == Wal::kDeterministic) options.wal_may_write = [] { return true; };
     options.fatal = [this](const Status&) { dead_ = true; };
     auto opened = FileDiskDataCenter::open(
         files, options, std::make_unique<InlineExecutor>([this, steps = std::move(steps)] {
@@ -235,7 +242,7 @@ class ModelNode {
 
  private:
   /// Waits until the shard's last record is committed. Time and background work are paused
-  /// meanwhile, so that a test's course does not depend on the speed of the WAL thread.
+  /// meanwhile, so that a test's course depends little on the speed of the WAL thread.
   bool wait_for_commit(ShardId shard) {
     bool committed = false;
     const bool ended = eventually([&] {

@@ -29,6 +29,16 @@ std::string index_of(const std::string& data) {
   return data.substr(0, data.size() - 5) + ".index";
 }
 
+/// Returns true if both paths name a compacted version of the same segment. Only the name records
+/// the generation, so one in the place of the other is reported as corrupt, not as misplaced.
+bool differ_only_in_generation(const std::string& one, const std::string& other) {
+  const auto name_of = [](const std::string& path) {
+    return *segment_of_file_name(path.substr(path.rfind('/') + 1), ".data");
+  };
+  return directory_of(one) == directory_of(other) && name_of(one).first == name_of(other).first &&
+         name_of(one).generation > 0 && name_of(other).generation > 0;
+}
+
 /// Swaps the files of up to three pairs of segments, within one queue or between two queues.
 void swap_some(KilledNode& node, bool of_two_queues, bool with_index) {
   const auto data = node.paths("/data/shards/", ".data");
@@ -36,7 +46,7 @@ void swap_some(KilledNode& node, bool of_two_queues, bool with_index) {
   for (std::size_t i = 0; i < data.size() && left > 0; ++i) {
     for (std::size_t j = i + 1; j < data.size() && left > 0; ++j) {
       if ((directory_of(data[i]) == directory_of(data[j])) == of_two_queues) continue;
-      if (node.random.below(2) == 0) continue;
+      if (differ_only_in_generation(data[i], data[j]) || node.random.below(2) == 0) continue;
       --left;
       swap_paths(node.files, data[i], data[j]);
       if (with_index) swap_paths(node.files, index_of(data[i]), index_of(data[j]));
@@ -97,8 +107,11 @@ const std::map<std::string, Damage> kMisplacements{
      [](KilledNode& node) {
        const auto data = node.paths("/data/shards/", ".data");
        for (const std::string& gone : node.named()) {
-         if (node.files.exists(gone) || data.empty()) continue;
-         node.files.set_content(gone, node.files.content(data[node.random.below(data.size())]));
+         auto others = data;
+         std::erase_if(others,
+                       [&](const auto& path) { return differ_only_in_generation(path, gone); });
+         if (node.files.exists(gone) || others.empty()) continue;
+         node.files.set_content(gone, node.files.content(others[node.random.below(others.size())]));
        }
      }},
 };
@@ -185,6 +198,15 @@ TEST_P(MisplacedSegments, WithCorruptHeadersRepairSucceedsOrChangesNothing) {
     }
     const Status started = ModelNode(killed.files, 4096).opened();
     EXPECT_TRUE(started.is_ok()) << started.message() << "\n" << done.text;
+  }
+}
+
+TEST(KilledNodes, WithTheSameSeedLeaveTheSameFiles) {
+  for (std::uint64_t seed = 1; seed <= seeds(12); ++seed) {
+    KilledNode first(seed);
+    KilledNode second(seed);
+    EXPECT_TRUE(contents(first.files) == contents(second.files)) << "seed " << seed;
+    EXPECT_TRUE(first.older == second.older) << "seed " << seed;
   }
 }
 
