@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds and runs the broker benchmarks. The arguments are passed to broker_matrix, or to a script in tests/bench if the
-# first is "replication", "migration", "one-queue", "instructions", "recovery", "mqtt" or "--peers".
+# first is "replication", "migration", "one-queue", "instructions", "recovery", "mqtt", "protocols" or "--peers".
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 commit=$(git rev-parse --short HEAD)
 generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg {SINGLE,REPLICAS}.md
-  {single,replicas}.{json,svg} MQTT.md mqtt.json)
+  {single,replicas}.{json,svg} MQTT.md mqtt.json PROTOCOLS.md protocols.json)
 if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
   commit+=' with uncommitted changes'
 fi
@@ -37,6 +37,11 @@ if [ "${1:-}" = mqtt ]; then
   scripts/deps.sh --quiet test
   build release segue_programs mqtt_load
   exec /usr/bin/python3 -B tests/bench/mqtt.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
+fi
+if [ "${1:-}" = protocols ]; then
+  build_with_peer_load segue_programs
+  exec /usr/bin/python3 -B tests/bench/protocols.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" \
+    "${@:2}"
 fi
 if [ "${1:-}" = --peers ]; then
   scripts/deps.sh --quiet etcd

@@ -26,7 +26,8 @@ command -v npm >/dev/null || group_test+=(npm)
 # For the Python client.
 group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
 # For the benchmarks that use peer_load, such as `./dev bench --peers`.
-group_peers=(libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 linux-perf valgrind)
+group_peers=(libqpid-proton11-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 linux-perf
+  valgrind)
 # For `./dev compat`.
 group_compat=(python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php8.2-dev dpkg-dev golang-go
   golang-github-rabbitmq-amqp091-go-dev golang-uber-goleak-dev python3-oslo.messaging python3-oslotest

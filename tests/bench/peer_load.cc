@@ -1,5 +1,5 @@
-// Runs one workload against one broker, and prints the result as a line of JSON. peers.py starts
-// the brokers and calls this program.
+// Runs one workload against one broker, and prints the result as a line of JSON. peers.py and
+// protocols.py start the brokers and call this program.
 #include <charconv>
 #include <cinttypes>
 #include <csignal>
@@ -17,7 +17,8 @@ namespace {
 
 constexpr const char* kPeerLoadUsage = R"(usage: peer_load BROKER PORT MODE [NAME=VALUE...]
 
-BROKER  segue, classic, quorum or stream (AMQP queue types), nats or redis
+BROKER  segue, classic, quorum or stream (AMQP queue types), nats or redis,
+        or amqp10 or stomp (other protocols, with one quorum queue)
 PORT    a port of 127.0.0.1, or for an AMQP queue type also an amqp:// URL
 MODE    both     publish and consume
         publish  publish into a backlog
@@ -43,6 +44,8 @@ messages=0     if not 0, end the run after this many messages
 bulk=0         if not 0, also publish up to this many messages of 16 KiB to a second queue
 keys=0         if not 0, use this many correlation ids in turn; only over AMQP
 readers=1      number of consuming connections; only for a stream, and each gets every message
+stomp_port=0   the port for stomp, which uses PORT only to create and delete the queue
+verify=0       if 1, fail unless as many messages are delivered as confirmed; only for `both`
 keep=0         if 1, do not delete the queues at the end
 ids=0          if 1, give each message a unique id
 headers=0      if 1, give each message three application headers
@@ -69,6 +72,7 @@ void apply_setting(Workload& workload, std::string_view setting) {
   for (auto [known, flag] : {std::pair{"ids", &workload.ids},
                              {"headers", &workload.headers},
                              {"tls", &workload.tls},
+                             {"verify", &workload.verify},
                              {"keep", &workload.keep}}) {
     if (name != known) continue;
     *flag = parse_setting<int>(value) != 0;
@@ -83,6 +87,7 @@ void apply_setting(Workload& workload, std::string_view setting) {
                                {"bulk", &workload.bulk},
                                {"keys", &workload.keys},
                                {"readers", &workload.readers},
+                               {"stomp_port", &workload.stomp_port},
                                {"messages", &workload.messages}}) {
     if (name != known) continue;
     *number = parse_setting<std::size_t>(value);
@@ -123,6 +128,7 @@ void check_workload(const Workload& workload, Mode mode) {
   if (workload.connections > 1 && (workload.rate > 0 || workload.messages > 0 || workload.ids)) {
     fail("rate, messages and ids require a single connection");
   }
+  if (workload.verify && mode != Mode::kPublishAndConsume) fail("verify requires the mode 'both'");
   if (workload.rate > 0 && workload.messages > 0) fail("rate and messages cannot be combined");
   if ((mode == Mode::kConsume || mode == Mode::kDrain) && workload.messages == 0)
     fail("the modes 'consume' and 'drain' require messages");
@@ -132,6 +138,8 @@ std::unique_ptr<Broker> make_broker(const std::string& name, const Workload& wor
   if (name == "segue") return make_segue(workload);
   if (name == "classic" || name == "quorum" || name == "stream")
     return make_rabbitmq(workload, name);
+  if (name == "amqp10") return make_amqp10(workload);
+  if (name == "stomp") return make_stomp(workload);
   if (name == "nats") return make_nats(workload);
   if (name == "redis") return make_redis(workload);
   fail("unknown broker '" + name + "'");
@@ -146,6 +154,7 @@ void print_measurement(const Measurement& result) {
                 sorted[sorted.size() * 99 / 100], sorted.back());
   }
   if (result.bulk_rate > 0) std::printf(R"(, "bulk_rate": %.1f)", result.bulk_rate);
+  if (result.driver_cores > 0) std::printf(R"(, "driver_cores": %.2f)", result.driver_cores);
   std::puts("}");
 }
 

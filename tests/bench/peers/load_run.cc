@@ -1,6 +1,7 @@
 #include "load_run.h"
 
 #include <algorithm>
+#include <ctime>
 #include <thread>
 
 #include "support.h"
@@ -16,6 +17,8 @@ constexpr std::uint64_t kBurstBytes = 256 << 10;
 /// Publishers pause when the consumer is this many windows behind. They would otherwise take the
 /// CPU from the consumer of a broker that accepts messages faster than it delivers them.
 constexpr std::uint64_t kMaxLeadWindows = 10;
+/// The longest wait for the deliveries that remain after the last confirm.
+constexpr std::chrono::seconds kDeliveryTimeout{30};
 
 /// Returns bytes that do not compress.
 std::string random_body(std::size_t size) {
@@ -67,10 +70,25 @@ Measurement LoadRun::measure() {
 
   auto result = observe();
   stopping_ = true;
+  if (workload_.verify) {
+    for (std::size_t i = 0; i < senders.size(); ++i) threads[i].join();
+    await_deliveries();
+    awaits_deliveries_ = false;
+  }
   threads.clear();
+  if (workload_.verify && consumed() != confirmed_) {
+    fail(std::to_string(confirmed_) + " messages were confirmed, but " +
+         std::to_string(consumed()) + " were delivered");
+  }
   std::sort(latencies_ms_.begin(), latencies_ms_.end());
   result.latencies_ms = std::move(latencies_ms_);
   return result;
+}
+
+void LoadRun::await_deliveries() const {
+  const auto deadline = Clock::now() + kDeliveryTimeout;
+  while (consumed() < confirmed_ && Clock::now() < deadline)
+    std::this_thread::sleep_for(Receiver::kWait);
 }
 
 Measurement LoadRun::observe() {
@@ -86,10 +104,13 @@ Measurement LoadRun::observe() {
     confirmed_before = confirmed_;
     consumed_before = consumed();
   }
+  const std::clock_t cpu_before = std::clock();
   limit_reached_.get_future().wait_until(start_ + length);
   result.confirmed = confirmed_ - confirmed_before;
   result.consumed = consumed() - consumed_before;
   result.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
+  result.driver_cores =
+      static_cast<double>(std::clock() - cpu_before) / CLOCKS_PER_SEC / result.seconds;
 
   const auto messages = mode_ == Mode::kPublish ? result.confirmed
                         : mode_ != Mode::kPublishAndConsume
@@ -158,7 +179,7 @@ void LoadRun::publish(Sender& sender) {
 }
 
 void LoadRun::consume(Receiver& receiver) {
-  for (std::uint64_t own = 0; !stopping_;) {
+  for (std::uint64_t own = 0; !stopping_ || awaits_deliveries_;) {
     const std::size_t received = receiver.receive();
     own += received;
     consumed_ += received;

@@ -27,6 +27,8 @@ struct Measurement {
   double rate = 0;
   /// Messages per second of the bulk publisher that ran beside the workload, if any.
   double bulk_rate = 0;
+  /// The CPUs that this process kept busy, or 0 if that was not measured.
+  double driver_cores = 0;
   /// The sorted confirm latencies of a workload with a fixed rate.
   std::vector<double> latencies_ms;
 };
@@ -55,6 +57,8 @@ class LoadRun {
 
   /// Waits for the end of the run, and returns the counts after the warm-up.
   Measurement observe();
+  /// Waits for the remaining deliveries. Requires that the senders have finished.
+  void await_deliveries() const;
 
   Broker& broker_;
   const Workload& workload_;
@@ -62,6 +66,7 @@ class LoadRun {
   std::string body_;
   Clock::time_point start_;
   std::atomic<bool> stopping_ = false;
+  std::atomic<bool> awaits_deliveries_ = workload_.verify;  // keeps the receivers running
   std::atomic<std::uint64_t> confirmed_ = 0;
   std::atomic<std::uint64_t> consumed_ = 0;
   std::atomic<std::size_t> finished_readers_ = 0;
