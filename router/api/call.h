@@ -11,7 +11,7 @@
 #include "common/text/json_output.h"
 #include "router/api/api_session.h"
 #include "router/api/request_budget.h"
-#include "router/api/url.h"
+#include "router/base/url.h"
 
 namespace segue::router::api {
 

@@ -7,7 +7,7 @@
 #include "common/base/utf8.h"
 #include "common/crypto/base64.h"
 #include "common/crypto/password.h"
-#include "router/api/url.h"
+#include "router/base/url.h"
 
 namespace segue::router::api {
 

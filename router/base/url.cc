@@ -1,17 +1,14 @@
-#include "router/api/url.h"
+#include "router/base/url.h"
 
 #include <fmt/core.h>
 
 #include <algorithm>
 #include <cctype>
 #include <charconv>
-#include <optional>
 
 #include "common/base/utf8.h"
 
-namespace segue::router::api {
-
-namespace {
+namespace segue::router {
 
 std::optional<std::string> percent_decode(std::string_view text, bool in_query) {
   std::string decoded;
@@ -30,8 +27,6 @@ std::optional<std::string> percent_decode(std::string_view text, bool in_query) 
   }
   return is_utf8(decoded) ? std::optional(decoded) : std::nullopt;
 }
-
-}  // namespace
 
 Result<Url> parse_url(std::string_view target) {
   const Status invalid(Code::kPreconditionFailed,
@@ -73,4 +68,4 @@ std::string lower_case(std::string_view text) {
   return lower;
 }
 
-}  // namespace segue::router::api
+}  // namespace segue::router
