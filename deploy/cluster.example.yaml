@@ -60,11 +60,11 @@ routers:
     # Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.
     # Unit: bytes. From 64MiB to 16TiB. Default: see above.
     # memory_limit: 1GiB
-    # Address for AMQP 0-9-1 clients, without TLS. Beyond loopback it requires
+    # Address for AMQP 0-9-1 and 1.0, without TLS. Beyond loopback it requires
     # security.require_login. By default there is none.
     # Unit: host:port. Default: see above.
     # amqp_listen: 127.0.0.1:5672
-    # Address for AMQP 0-9-1 clients, with TLS. Requires tls.certificate_file and tls.key_file. By
+    # Address for AMQP 0-9-1 and 1.0, with TLS. Requires tls.certificate_file and tls.key_file. By
     # default there is none.
     # Unit: host:port. Default: see above.
     # amqps_listen: 0.0.0.0:5671

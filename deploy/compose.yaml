@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose.yaml exec r1 segue status
 # Messages live in the named volumes n1-data, n2-data and n3-data, and survive `down` (not `down -v`).
 # AMQP clients connect to 127.0.0.1:5672, and the console is at http://127.0.0.1:15672.
-# For MQTT, uncomment its listeners in config/cluster.yaml, and add their ports to r1 below.
+# For MQTT or STOMP, uncomment its listeners in config/cluster.yaml, and add their ports to r1 below.
 # The directory config/ is mounted in every container.
 # The first start generates keys and a password in the volume `secrets`. To connect from outside the
 # containers, see docs/how-to/deploy-a-cluster.md.

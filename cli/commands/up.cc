@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -39,17 +40,22 @@ using std::chrono::milliseconds;
 constexpr std::uint16_t kAmqpPort = 5672;
 constexpr std::uint16_t kConsolePort = 15672;
 constexpr std::uint16_t kMetricsPort = 15692;
-constexpr std::pair<std::string_view, std::uint16_t> kMqttPorts[] = {
-    {"mqtt", 1883}, {"mqtts", 8883}, {"web_mqtt", 15675}, {"web_mqtts", 15676}};
+// A protocol's listeners, by name.
+using Ports = std::array<std::pair<std::string_view, std::uint16_t>, 4>;
+constexpr Ports kMqttPorts = {
+    {{"mqtt", 1883}, {"mqtts", 8883}, {"web_mqtt", 15675}, {"web_mqtts", 15676}}};
+constexpr Ports kStompPorts = {
+    {{"stomp", 61613}, {"stomps", 61614}, {"web_stomp", 15674}, {"web_stomps", 15673}}};
 
 constexpr const char* kUpDescription =
     "Runs one router and several nodes on this machine until Ctrl-C, for development and testing. "
     "The data directory holds the data, the logs (logs/ID.log) and a generated cluster.yaml, and "
     "is kept between runs.\n\n"
     "AMQP clients connect to 127.0.0.1:5672. MQTT is on port 1883, with TLS on 8883, and over "
-    "WebSocket on 15675 and 15676. TLS clients must trust tls.crt in the data directory. The web "
-    "console and the HTTP API are at http://127.0.0.1:15672, and metrics are on the ports from "
-    "15692. If such a port is in use, or --endpoint is given, a free port replaces it.\n\n"
+    "WebSocket on 15675 and 15676. --stomp adds STOMP on 61613, 61614, 15674 and 15673. TLS "
+    "clients must trust tls.crt in the data directory. The web console and the HTTP API are at "
+    "http://127.0.0.1:15672, and metrics are on the ports from 15692. If such a port is in use, or "
+    "--endpoint is given, a free port replaces it.\n\n"
     "--config runs every router and node in the file. Data then goes to storage.data_dir or "
     "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
     "Raising --nodes adds nodes to the cluster in the data directory, even while another "
@@ -128,6 +134,7 @@ class UpCommand final : public Command {
                    });
     options.text(definitions_, {"definitions", 0, "FILE",
                                 "create missing objects from this definitions file at startup"});
+    options.flag(stomp_, {"stomp", 0, "", "also serve STOMP, over TCP and WebSocket"});
     options.flag(no_restart_, {"no-restart", 0, "", "do not restart processes that exit"});
     options.duration(ready_timeout_,
                      {"ready-timeout", 0, "TIME",
@@ -135,7 +142,7 @@ class UpCommand final : public Command {
   }
 
   Status check(const OptionTable& options) override {
-    for (const char* name : {"nodes", "replicas", "endpoint", "http"}) {
+    for (const char* name : {"nodes", "replicas", "endpoint", "http", "stomp"}) {
       if (config_ && options.given(name)) {
         return usage_error(fmt::format("--{} cannot be combined with --config", name));
       }
@@ -352,8 +359,12 @@ class UpCommand final : public Command {
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
     plan.listeners["http"] = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
     plan.listeners["amqp"] = free_listen_address(endpoint_ ? 0 : kAmqpPort);
-    for (const auto& [name, port] : kMqttPorts)
-      plan.listeners.emplace(name, free_listen_address(endpoint_ ? 0 : port));
+    const auto add_listeners = [&](const Ports& ports) {
+      for (const auto& [name, port] : ports)
+        plan.listeners.emplace(name, free_listen_address(endpoint_ ? 0 : port));
+    };
+    add_listeners(kMqttPorts);
+    if (stomp_) add_listeners(kStompPorts);
     plan.tls = true;
     plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
     SEGUE_ASSIGN_OR_RETURN(yaml, cluster_yaml(plan));
@@ -500,10 +511,11 @@ class UpCommand final : public Command {
     return fmt::format("\nAMQP:    {}%2F{}", url, replaced ? " (port 5672 is in use)" : "");
   }
 
-  std::string mqtt_lines(const RouterConfig& router, const LocalCluster& cluster) const {
+  std::string listener_lines(const char* label, const Ports& ports, const RouterConfig& router,
+                             const LocalCluster& cluster) const {
     const std::vector<ListenerConfig> listeners = router.listeners();
     std::string out;
-    for (const auto& [name, port] : kMqttPorts) {
+    for (const auto& [name, port] : ports) {
       const auto listener = std::ranges::find(listeners, name, &ListenerConfig::name);
       if (listener == listeners.end()) continue;
       std::string url = listener_url(cluster, router.id, std::string(name), listener->address);
@@ -511,7 +523,7 @@ class UpCommand final : public Command {
       if (listener->websocket)
         url = (listener->tls ? "wss" : "ws") + url.substr(name.size()) + "ws";
       const bool replaced = !config_ && !endpoint_ && listener->address.ends_with(":0");
-      out += fmt::format("\n{:9}{}{}", out.empty() ? "MQTT:" : "", url,
+      out += fmt::format("\n{:9}{}{}", out.empty() ? label : "", url,
                          replaced ? fmt::format(" (port {} is in use)", port) : "");
     }
     return out;
@@ -540,7 +552,8 @@ class UpCommand final : public Command {
       out += " (port 5680 is in use)";
     }
     out += amqp_line(config.routers.front(), cluster);
-    out += mqtt_lines(config.routers.front(), cluster);
+    out += listener_lines("MQTT:", kMqttPorts, config.routers.front(), cluster);
+    out += listener_lines("STOMP:", kStompPorts, config.routers.front(), cluster);
     out += console_line(config.routers.front(), cluster);
     if (login_refused_) {
       console.write(out + "\n\nPress Ctrl-C to stop the cluster.\n");
@@ -606,6 +619,7 @@ class UpCommand final : public Command {
   std::string data_dir_;
   std::optional<std::string> endpoint_;
   std::optional<std::string> http_;
+  bool stomp_ = false;
   bool no_restart_ = false;
   milliseconds ready_timeout_{std::chrono::seconds(60)};
   std::string config_path_;

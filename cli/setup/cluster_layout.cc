@@ -70,8 +70,12 @@ void place_single_broker(JsonValue& config, const ClusterConfig& broker, const s
         make_address("", everywhere, port_of(listener.address));
   }
   // Each protocol in use also gets its listener with TLS.
-  for (const auto& [name, port] :
-       {std::pair("amqp", "5671"), {"http", "15671"}, {"mqtt", "8883"}, {"web_mqtt", "15676"}}) {
+  for (const auto& [name, port] : {std::pair("amqp", "5671"),
+                                   {"http", "15671"},
+                                   {"mqtt", "8883"},
+                                   {"web_mqtt", "15676"},
+                                   {"stomp", "61614"},
+                                   {"web_stomp", "15673"}}) {
     if (std::ranges::count(broker.routers.front().listeners(), name, &ListenerConfig::name) > 0)
       set_default(router, fmt::format("{}s_listen", name).c_str(),
                   make_address("", everywhere, port));

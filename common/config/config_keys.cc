@@ -73,11 +73,11 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.",
      SEGUE_ELEMENT_FIELD(routers, memory_limit)},
     {"routers[].amqp_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for AMQP 0-9-1 clients, without TLS. Beyond loopback it requires "
+     "Address for AMQP 0-9-1 and 1.0, without TLS. Beyond loopback it requires "
      "security.require_login. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, amqp_listen)},
     {"routers[].amqps_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for AMQP 0-9-1 clients, with TLS. Requires tls.certificate_file and tls.key_file. "
+     "Address for AMQP 0-9-1 and 1.0, with TLS. Requires tls.certificate_file and tls.key_file. "
      "By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, amqps_listen)},
     {"routers[].mqtt_listen", kAddress, false, "", kNone, kNone, "",

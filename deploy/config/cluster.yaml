@@ -8,6 +8,8 @@ routers:
     amqp_listen: 0.0.0.0:5672
     # mqtt_listen: 0.0.0.0:1883
     # web_mqtt_listen: 0.0.0.0:15675
+    # stomp_listen: 0.0.0.0:61613
+    # web_stomp_listen: 0.0.0.0:15674
     http_listen: 0.0.0.0:15672
     metrics_listen: 0.0.0.0:15692
 

@@ -10,6 +10,8 @@ routers:
     amqp_listen: 127.0.0.1:5672
     # mqtt_listen: 127.0.0.1:1883
     # web_mqtt_listen: 127.0.0.1:15675
+    # stomp_listen: 127.0.0.1:61613
+    # web_stomp_listen: 127.0.0.1:15674
     http_listen: 127.0.0.1:15672
     metrics_listen: 127.0.0.1:15692
 

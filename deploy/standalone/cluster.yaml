@@ -10,6 +10,9 @@ routers:
     # MQTT is off unless these variables hold addresses, such as 0.0.0.0:1883 and 0.0.0.0:15675.
     mqtt_listen: ${SEGUE_MQTT_LISTEN:-}
     web_mqtt_listen: ${SEGUE_WEB_MQTT_LISTEN:-}
+    # So is STOMP, whose usual ports are 61613 and 15674.
+    stomp_listen: ${SEGUE_STOMP_LISTEN:-}
+    web_stomp_listen: ${SEGUE_WEB_STOMP_LISTEN:-}
     http_listen: 0.0.0.0:15672
     metrics_listen: 0.0.0.0:15692
 

@@ -135,13 +135,14 @@ def test_converts_a_brokers_settings_and_files(directory, tmp_path):
     assert (login["user"], login["password"], login["routers"][0]) == ("boss", "secret", "tcp://b:5680")
 
 
-def test_a_converted_broker_keeps_its_mqtt_listeners_and_gains_those_with_tls(directory, tmp_path):
+def test_a_converted_broker_keeps_its_optional_listeners_and_gains_those_with_tls(directory, tmp_path):
     (tmp_path / "old.yaml").write_text((SOURCE / "deploy/debian/cluster.yaml").read_text()
-                                       .replace("# mqtt_listen", "mqtt_listen")
+                                       .replace("# mqtt_listen", "mqtt_listen").replace("# web_stomp", "web_stomp")
                                        .replace("# web_mqtt_listen: 127.0.0.1:15675", 'web_mqtt_listen: ""'))
     directory.init("a", "b", "c", "--from", "old.yaml")
     config = (directory.unpack("c") / "cluster.yaml").read_text()
     assert config.count('"0.0.0.0:1883"') == config.count('"0.0.0.0:8883"') == 3 and ":15676" not in config
+    assert config.count('"0.0.0.0:15674"') == config.count('"0.0.0.0:15673"') == 3 and ":61614" not in config
 
 
 def test_uses_an_existing_etcd_as_documented(directory, tmp_path):

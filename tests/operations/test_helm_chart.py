@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import subprocess
 
@@ -165,19 +166,21 @@ def test_a_certificate_closes_the_plain_port_of_the_management_api(render):
     assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15671]
 
 
-@pytest.mark.parametrize("mqtt, secret, expected", [
+@pytest.mark.parametrize("values, secret, expected", [
     ({}, "console", {}),
-    ({"enabled": True}, "", {"mqtt": 1883}),
-    ({"websocket": True}, "", {"web-mqtt": 15675}),
-    ({"enabled": True, "websocket": True}, "console", {"mqtts": 8883, "web-mqtts": 15676}),
-    ({"enabled": True, "plain": True}, "console", {"mqtt": 1883, "mqtts": 8883})])
-def test_mqtt_listeners_are_configured_exposed_and_admitted(render, job, mqtt, secret, expected):
-    objects = render(mqtt=mqtt, console={"tlsSecret": secret})
-    assert {key: value for key, value in configuration(objects)["routers"][0].items() if "mqtt" in key} == {
+    ({"mqtt": {"enabled": True}, "stomp": {"websocket": True}}, "", {"mqtt": 1883, "web-stomp": 15674}),
+    ({"mqtt": {"websocket": True}, "stomp": {"enabled": True}}, "", {"web-mqtt": 15675, "stomp": 61613}),
+    (dict.fromkeys(("mqtt", "stomp"), {"enabled": True, "websocket": True}), "console",
+     {"mqtts": 8883, "web-mqtts": 15676, "stomps": 61614, "web-stomps": 15673}),
+    ({"mqtt": {"enabled": True, "plain": True}}, "console", {"mqtt": 1883, "mqtts": 8883})])
+def test_optional_listeners_are_configured_exposed_and_admitted(render, job, values, secret, expected):
+    objects = render(**values, console={"tlsSecret": secret})
+    is_optional = re.compile("mqtt|stomp").search
+    assert {key: value for key, value in configuration(objects)["routers"][0].items() if is_optional(key)} == {
         name.replace("-", "_") + "_listen": f"0.0.0.0:{port}" for name, port in expected.items()}
     for ports, key in ((objects["Service/segue"]["spec"]["ports"], "port"),
                        (container(objects, WORKLOADS["routers"])["ports"], "containerPort")):
-        assert {port["name"]: port[key] for port in ports if "mqtt" in port["name"]} == expected
+        assert {port["name"]: port[key] for port in ports if is_optional(port["name"])} == expected
     clients = objects["NetworkPolicy/segue-router"]["spec"]["ingress"][1]
     assert {port["port"] for port in clients["ports"]} == {5671, 5672, 5680, 15671, 15672, *expected.values()}
     result = job.run(objects)

@@ -66,11 +66,13 @@ def test_default_ports(up):
     for expected in ("Console: http://127.0.0.1:15672/\n", ":15692/metrics", ":15693/metrics",
                      "mqtt://127.0.0.1:1883/\n", ":8883/\n", "ws://127.0.0.1:15675/ws\n", ":15676/ws\n"):
         assert expected in output
-    assert "new cluster" not in output
+    assert "new cluster" not in output and "STOMP" not in output
 
 
 def test_a_port_in_use_is_replaced(up):
-    output = up(isolated("15672 15693 1883"))
+    output = up(isolated("15672 15693 1883"), "--stomp")
+    for expected in "STOMP:   stomp://127.0.0.1:61613/\n", ":61614/\n", "ws://127.0.0.1:15674/ws\n", ":15673/ws\n":
+        assert expected in output
     assert re.search(r"MQTT: +mqtt://127.0.0.1:\d{5}/ \(port 1883 is in use\)", output)
     port = re.search(r"Console: http://127.0.0.1:(\d+)/ \(port 15672 is in use\)", output)[1]
     assert port not in ("0", "15672") and ":15693/" not in output

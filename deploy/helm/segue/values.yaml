@@ -117,6 +117,15 @@ mqtt:
   # Like amqp.plain, for ports 1883 and 15675.
   plain: auto
 
+# The STOMP listeners. Other STOMP settings go in config.stomp.
+stomp:
+  # Serves STOMP on port 61613 of the Service, and with console.tlsSecret on port 61614.
+  enabled: false
+  # Serves STOMP over WebSocket on port 15674, and with console.tlsSecret on port 15673.
+  websocket: false
+  # Like amqp.plain, for ports 61613 and 15674.
+  plain: auto
+
 # The console and the HTTP API. The Service RELEASE-console serves them inside the cluster, on port 15672.
 console:
   # Optional Secret of type kubernetes.io/tls. Replaces that port with HTTPS on port 15671 of both Services, and adds

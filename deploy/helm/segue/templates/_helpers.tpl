@@ -29,17 +29,22 @@ labels:
 {{- if or (not .Values.console.tlsSecret) (and .Values.ingress.enabled .Values.ingress.plainBackend) }}true{{ end }}
 {{- end }}
 
-{{/* The ports of the enabled MQTT listeners by name, as JSON. */}}
-{{- define "segue.mqttPorts" -}}
+{{/* The ports of the enabled MQTT and STOMP listeners by name, as JSON. */}}
+{{- define "segue.optionalPorts" -}}
+{{- $all := dict "mqtt" 1883 "mqtts" 8883 "web-mqtt" 15675 "web-mqtts" 15676 }}
+{{- $all = merge $all (dict "stomp" 61613 "stomps" 61614 "web-stomp" 15674 "web-stomps" 15673) }}
 {{- $tls := .Values.console.tlsSecret }}
-{{- $plain := toString .Values.mqtt.plain }}
 {{- $ports := dict }}
-{{- if or (eq $plain "true") (and (eq $plain "auto") (not $tls)) }}
-{{- $ports = dict "mqtt" 1883 "web-mqtt" 15675 }}
+{{- range $protocol := list "mqtt" "stomp" }}
+{{- $values := get $.Values $protocol | default dict }}
+{{- $plain := toString $values.plain }}
+{{- range $name, $enabled := dict $protocol $values.enabled (print "web-" $protocol) $values.websocket }}
+{{- if and $enabled (or (eq $plain "true") (and (eq $plain "auto") (not $tls))) }}
+{{- $ports = merge $ports (pick $all $name) }}
 {{- end }}
-{{- if $tls }}{{ $ports = merge $ports (dict "mqtts" 8883 "web-mqtts" 15676) }}{{ end }}
-{{- if not .Values.mqtt.enabled }}{{ $ports = omit $ports "mqtt" "mqtts" }}{{ end }}
-{{- if not .Values.mqtt.websocket }}{{ $ports = omit $ports "web-mqtt" "web-mqtts" }}{{ end }}
+{{- if and $enabled $tls }}{{ $ports = merge $ports (pick $all (print $name "s")) }}{{ end }}
+{{- end }}
+{{- end }}
 {{- toJson $ports }}
 {{- end }}
 
@@ -96,7 +101,7 @@ routers:
 {{- if include "segue.plainAmqp" . }}
     amqp_listen: 0.0.0.0:5672
 {{- end }}
-{{- range $listener, $port := include "segue.mqttPorts" . | fromJson }}
+{{- range $listener, $port := include "segue.optionalPorts" . | fromJson }}
     {{ replace "-" "_" $listener }}_listen: 0.0.0.0:{{ $port }}
 {{- end }}
 {{- if .Values.console.tlsSecret }}

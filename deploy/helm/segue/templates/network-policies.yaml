@@ -20,7 +20,7 @@ spec:
     {{- /* A rule with an empty `from` would admit everyone, so an empty list omits its rule. */}}
     {{- if and (eq $role "router") $.Values.networkPolicy.clients }}
     - ports: [{port: 5671}, {port: 5672}, {port: 5680}, {port: 15671}, {port: 15672}
-              {{- range include "segue.mqttPorts" $ | fromJson }}, {port: {{ . }}}{{ end }}]
+              {{- range include "segue.optionalPorts" $ | fromJson }}, {port: {{ . }}}{{ end }}]
       from: {{ toJson $.Values.networkPolicy.clients }}
     {{- end }}
     {{- if and (eq $role "router") $.Values.networkPolicy.management }}

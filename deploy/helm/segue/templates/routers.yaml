@@ -21,7 +21,7 @@ spec:
     - {name: amqps, port: 5671, targetPort: amqps}
     - {name: https, port: 15671, targetPort: https}
     {{- end }}
-    {{- range $listener, $port := include "segue.mqttPorts" . | fromJson }}
+    {{- range $listener, $port := include "segue.optionalPorts" . | fromJson }}
     - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
     {{- end }}
 ---
@@ -61,7 +61,7 @@ spec:
             - {name: amqps, containerPort: 5671}
             - {name: https, containerPort: 15671}
             {{- end }}
-            {{- range $listener, $port := include "segue.mqttPorts" . | fromJson }}
+            {{- range $listener, $port := include "segue.optionalPorts" . | fromJson }}
             - {name: {{ $listener }}, containerPort: {{ $port }}}
             {{- end }}
           lifecycle:
