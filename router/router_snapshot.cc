@@ -33,6 +33,14 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
                     "The time from receiving a message until its node has stored it.",
                     publish.confirm_times());
   report_.gauge("segue_router_sessions", "Open client sessions.").add(sessions.open_count());
+  std::map<std::string_view, std::uint64_t> by_protocol;
+  sessions.for_each([&](const Session& session) {
+    if (session.open() && !session.identity().management)
+      ++by_protocol[session.identity().protocol];
+  });
+  report_.gauge("segue_router_protocol_sessions", "Open client sessions of each protocol.");
+  for (const char* protocol : {"amqp", "amqp10", "mqtt", "segue", "stomp"})
+    report_.add(by_protocol[protocol], {{"protocol", protocol}});
   auto throttled = publish.throttled_sessions();
   report_.gauge("segue_router_throttled_sessions",
                 "Sessions whose publishes are slowed or blocked.");

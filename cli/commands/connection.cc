@@ -129,10 +129,10 @@ class ConnectionList final : public ClientsCommand {
   void add_row(const v1::SessionDescription& session) {
     const std::int64_t age = SystemClock().wall_ms() - session.opened_ms();
     table_.add({connection_id(session), or_dash(session.user()), session.vhost(), session.address(),
-                human_duration(std::max<std::int64_t>(0, age)), grouped(session.consumers()),
-                grouped(session.published()), grouped(session.delivered()),
-                grouped(session.unconfirmed()), state_text(session.throttle()),
-                or_dash(session.client_name())});
+                protocol_name(session), human_duration(std::max<std::int64_t>(0, age)),
+                grouped(session.consumers()), grouped(session.published()),
+                grouped(session.delivered()), grouped(session.unconfirmed()),
+                state_text(session.throttle()), or_dash(session.client_name())});
   }
 
   static constexpr auto kRight = Table::Align::kRight;
@@ -141,6 +141,7 @@ class ConnectionList final : public ClientsCommand {
                 {"USER"},
                 {"VHOST"},
                 {"ADDRESS"},
+                {"PROTOCOL"},
                 {"AGE"},
                 {"CONSUMERS", kRight},
                 {"PUBLISHED", kRight},

@@ -261,6 +261,9 @@ std::string channel_name(const v1::SessionDescription& connection, std::uint32_t
 
 std::string protocol_name(const v1::SessionDescription& connection) {
   if (connection.protocol() == "amqp") return "AMQP 0-9-1";
+  if (connection.protocol() == "amqp10") return "AMQP 1-0";
+  if (connection.protocol() == "stomp")
+    return (connection.websocket() ? "Web STOMP " : "STOMP ") + connection.protocol_version();
   if (connection.protocol() != "mqtt") return connection.protocol();
   std::string version = connection.protocol_version();
   std::ranges::replace(version, '.', '-');

@@ -68,21 +68,23 @@ Reply check_port(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   if (std::ranges::count(answering_router(status).listeners(), port, &v1::Listener::port) == 0) {
     return check_result(
-        fmt::format("the router has no AMQP, MQTT or HTTP listener on port {}", port));
+        fmt::format("the router has no AMQP, MQTT, STOMP or HTTP listener on port {}", port));
   }
   return ok(JsonWriter().begin_object().field("status", "ok").field("port", port).end_object());
 }
 
 Reply check_protocols(Call& call) {
+  // The keys have no punctuation, so that amqp10 also stands for amqp1.0 and amqp1-0.
   static const std::map<std::string, std::string> kAliases = {
-      {"amqp091", "amqp"},           {"amqp0.9.1", "amqp"},        {"amqp0-9-1", "amqp"},
-      {"amqp0_9_1", "amqp"},         {"amqps", "amqp/ssl"},        {"management", "http"},
-      {"http_api", "http"},          {"http-api", "http"},         {"mqtts", "mqtt/ssl"},
-      {"web-mqtt", "http/web-mqtt"}, {"web_mqtt", "http/web-mqtt"}};
+      {"amqp091", "amqp"},          {"amqp10", "amqp"},      {"amqps", "amqp/ssl"},
+      {"management", "http"},       {"httpapi", "http"},     {"mqtts", "mqtt/ssl"},
+      {"webmqtt", "http/web-mqtt"}, {"stomps", "stomp/ssl"}, {"webstomp", "http/web-stomp"}};
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   const std::string wanted = lower_case(call["protocols"]);
   for (const std::string_view name : split(wanted, ',')) {
-    const auto alias = kAliases.find(std::string(name));
+    std::string key(name);
+    std::erase_if(key, [](char letter) { return letter == '.' || letter == '-' || letter == '_'; });
+    const auto alias = kAliases.find(key);
     const std::string protocol = alias == kAliases.end() ? std::string(name) : alias->second;
     if (std::ranges::count(answering_router(status).listeners(), protocol,
                            &v1::Listener::protocol) == 0) {

@@ -2095,7 +2095,7 @@ components:
         state: {enum: [running, flow, blocked]}
         throttle_reason: {type: string, description: "Why publishes are slowed down or blocked. Missing while running."}
         throttle_node: {type: string, description: "The node that throttle_reason is about, if any."}
-        protocol: {type: string, description: "As in RabbitMQ, such as AMQP 0-9-1, MQTT 3-1-1 or Web MQTT 5-0."}
+        protocol: {type: string, description: "As in RabbitMQ, such as AMQP 1-0, MQTT 3-1-1 or Web STOMP 1.2."}
         channels: {type: integer}
         consumers: {type: integer}
         unconfirmed: {type: integer}

@@ -71,6 +71,7 @@ export function connectionsPage(scope) {
         'client_properties.connection_name'),
       text('State', connectionState, 'state'),
       text('Address', (row) => row.peer_host, 'peer_host'),
+      text('Protocol', (row) => row.protocol, 'protocol'),
       text('Router', (row) => row.node, 'node'),
       text('User', (row) => row.user || muted('anonymous'), 'user'),
       vhostColumn(undefined, 'vhost'),

@@ -149,6 +149,7 @@ export function queuePage(scope, vhost, name) {
   return () => {
     const queue = poll.data;
     const down = queue?.state === 'down';
+    const isInternal = name.startsWith('amq.mqtt.'); // No exchange routes to it by name.
     const mayTake = !queue?.stream && may('read', name);
     const mayRedrive = mayTake && may('write');
     return [
@@ -161,7 +162,7 @@ export function queuePage(scope, vhost, name) {
         ],
         queue && [
           !down && [
-            (may('write', name) || may('write', 'amq.default')) &&
+            !isInternal && (may('write', name) || may('write', 'amq.default')) &&
               button('Publish', () => publish(vhost, '', name), 'primary'),
             mayRedrive && button('Redrive', () => redrive(url, queue)),
             may('configure', name) &&

@@ -231,7 +231,7 @@ def test_who_publishes_here(cluster, console):
     with pytest.raises(pika.exceptions.ConnectionClosedByBroker):
         checkout.connection.sleep(60)
     console.click("Connections", console.find("nav"))
-    assert "r2" in console.find("tr", "billing").text
+    assert all(text in console.find("tr", "billing").text for text in ("r2", "AMQP 0-9-1"))
     console.gone("tr", "checkout")
 
 
