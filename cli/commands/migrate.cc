@@ -208,7 +208,7 @@ class Migrate final : public SessionCommand {
       std::ranges::move(client_notes(clients, source.topology), std::back_inserter(notes));
       std::ranges::move(overview.protocol_notes, std::back_inserter(differences));
       std::ranges::move(
-          find_mqtt_differences(source, overview.mqtt_listeners, options_.segue_status),
+          find_plugin_differences(source, overview.plugin_listeners, options_.segue_status),
           std::back_inserter(differences));
     }
     Imported predicted;

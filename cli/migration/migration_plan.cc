@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <iterator>
 #include <tuple>
 
 #include "common/base/utf8.h"
@@ -213,15 +214,45 @@ void leave_mqtt_sessions(BrokerView& source, bool to_rabbitmq) {
                      "with a run without --follow before the clients connect to Segue"});
 }
 
-std::vector<DefinitionNote> find_mqtt_differences(const BrokerView& source,
-                                                  std::set<std::string> listeners,
-                                                  const v1::ClusterStatusOk& segue) {
-  const bool has_sessions = std::ranges::any_of(
-      source.queues, [](const auto& queue) { return is_mqtt_session_queue(queue.first.second); });
-  if (listeners.empty() && !has_sessions) return {};
-  std::vector<DefinitionNote> notes = {
+bool is_stomp_subscription(std::string_view queue) {
+  return queue.starts_with("stomp-subscription-");
+}
+
+std::vector<DefinitionNote> find_plugin_differences(const BrokerView& source,
+                                                    const std::set<std::string>& listeners,
+                                                    const v1::ClusterStatusOk& segue) {
+  std::vector<DefinitionNote> notes;
+  // Returns false if RabbitMQ does not use the protocol.
+  const auto check_listeners = [&](const std::string& protocol, const auto& is_its_queue) {
+    const auto is_its = [&](const std::string& name) {
+      return name.find(protocol) != std::string::npos;
+    };
+    std::set<std::string> missing;
+    std::ranges::copy_if(listeners, std::inserter(missing, missing.end()), is_its);
+    const auto has_its_name = [&](const auto& queue) { return is_its_queue(queue.first.second); };
+    if (missing.empty() && std::ranges::none_of(source.queues, has_its_name)) return false;
+    bool is_served = false;
+    for (const v1::RouterDescription& router : segue.routers()) {
+      for (const v1::Listener& listener : router.listeners()) {
+        is_served |= is_its(listener.protocol());
+        missing.erase(listener.protocol());
+      }
+    }
+    // RabbitMQ's plugin may have been disabled for the move.
+    if (missing.empty() && !is_served) missing = {protocol};
+    for (const std::string& name : missing) {
+      notes.push_back({false, "listener " + in_quotes(name),
+                       fmt::format("Segue has no such listener; set routers[].{0}_listen, "
+                                   "{0}s_listen, web_{0}_listen or web_{0}s_listen",
+                                   protocol)});
+    }
+    return true;
+  };
+  check_listeners("stomp", is_stomp_subscription);
+  if (!check_listeners("mqtt", is_mqtt_session_queue)) return notes;
+  notes.push_back(
       {false, "MQTT",
-       "retained messages and delayed wills are not moved; publish the retained messages again"}};
+       "retained messages and delayed wills are not moved; publish the retained messages again"});
   const auto outlasts_default = [](const auto& queue) {
     return is_mqtt_session_queue(queue.first.second) &&
            number_of(queue.second, kExpires).value_or(INT64_MAX) >
@@ -231,20 +262,6 @@ std::vector<DefinitionNote> find_mqtt_differences(const BrokerView& source,
     notes.push_back({false, "MQTT sessions",
                      "some are kept for more than a day, which is Segue's default limit; raise "
                      "mqtt.max_session_expiry before their clients connect"});
-  }
-  bool serves_mqtt = false;
-  for (const v1::RouterDescription& router : segue.routers()) {
-    for (const v1::Listener& listener : router.listeners()) {
-      serves_mqtt |= listener.protocol().find("mqtt") != std::string::npos;
-      listeners.erase(listener.protocol());
-    }
-  }
-  // RabbitMQ's plugin may have been disabled for the move.
-  if (listeners.empty() && !serves_mqtt) listeners = {"mqtt"};
-  for (const std::string& protocol : listeners) {
-    notes.push_back({false, "listener " + in_quotes(protocol),
-                     "Segue has no such MQTT listener; set routers[].mqtt_listen, mqtts_listen, "
-                     "web_mqtt_listen or web_mqtts_listen"});
   }
   return notes;
 }
@@ -312,6 +329,9 @@ std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_r
        "a reply to a temporary queue or to amq.rabbitmq.reply-to does not cross between "
        "the brokers; switch both sides together"});
   notes.push_back({false, "messages with an expiration", "their time to live starts again"});
+  notes.push_back({false, "messages from AMQP 1.0 publishers",
+                   "move as AMQP 0-9-1 messages, and lose properties such as subject and group-id; "
+                   "see docs/how-to/migrate-from-rabbitmq.md"});
   if (!to_rabbitmq) return notes;
   notes.push_back({false, "routes",
                    "RabbitMQ cannot keep a message's exchange and routing key; consumers see the "

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "cli/migration/broker.h"
@@ -48,11 +49,14 @@ Definitions needed_definitions(const BrokerView& source);
 /// lasting run would keep every session from expiring, and would not copy an UNSUBSCRIBE.
 void leave_mqtt_sessions(BrokerView& source, bool to_rabbitmq);
 
-/// Returns what RabbitMQ's MQTT clients will miss in Segue, if it has any. `listeners` are the
-/// protocols of its MQTT listeners.
-std::vector<DefinitionNote> find_mqtt_differences(const BrokerView& source,
-                                                  std::set<std::string> listeners,
-                                                  const v1::ClusterStatusOk& segue);
+/// Returns true for the name of a queue that a STOMP subscription has declared.
+bool is_stomp_subscription(std::string_view queue);
+
+/// Returns what RabbitMQ's MQTT and STOMP clients will miss in Segue, if it has any. `listeners`
+/// are the protocols of its listeners for them.
+std::vector<DefinitionNote> find_plugin_differences(const BrokerView& source,
+                                                    const std::set<std::string>& listeners,
+                                                    const v1::ClusterStatusOk& segue);
 
 /// Returns what the applications will notice about moved messages.
 std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq);

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/migration/migration_plan.h"
 #include "cli/migration/rabbitmq_objects.h"
 #include "common/api/object_json.h"
 #include "common/definitions/definitions_members.h"
@@ -25,10 +26,6 @@ void keep_items(JsonValue& document, const char* section, const Keeps& keeps) {
   const auto list = document.find(section);
   if (list == document.end() || !list->is_array()) return;
   std::erase_if(list->get_ref<JsonValue::array_t&>(), std::not_fn(keeps));
-}
-
-bool is_stomp_subscription(const std::string& queue) {
-  return queue.starts_with("stomp-subscription-");
 }
 
 /// Returns true for a queue that delays an MQTT will. Segue could not cancel a copy of that will
@@ -103,9 +100,10 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   // Remove the unselected queues first, or the report would contain notes about them.
   const auto is_selected = [&](const JsonValue& item, const char* member) {
     const Definitions::Key key(text_in(item, "vhost"), text_in(item, member));
-    const bool is_generated = key.second.starts_with("amq.") && view.state(key).auto_delete;
-    return selection.has_queue(key) && !is_generated && !is_stomp_subscription(key.second) &&
-           !is_delayed_will(key.second);
+    const bool is_generated =
+        (key.second.starts_with("amq.") || is_stomp_subscription(key.second)) &&
+        view.state(key).auto_delete;
+    return selection.has_queue(key) && !is_generated && !is_delayed_will(key.second);
   };
   keep_items(document, "queues",
              [&](const JsonValue& queue) { return is_selected(queue, "name"); });
@@ -116,13 +114,8 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   SEGUE_RETURN_IF_ERROR(convert(document, view.document));
   selection.select_users(view.document.definitions);
   for (auto& [key, queue] : view.queues) {
-    if (!is_stomp_subscription(key.second) && !is_mqtt_session_queue(key.second)) continue;
     // A mirror could not give such a subscriber the topic of a message.
-    queue.exclusive = queue.auto_delete = false;
-    if (!selection.has_queue(key) || !is_stomp_subscription(key.second)) continue;
-    view.document.notes.push_back({true, queue_label(key),
-                                   "stores a STOMP subscription, and Segue lacks this protocol; "
-                                   "keep its client on RabbitMQ"});
+    if (is_mqtt_session_queue(key.second)) queue.exclusive = queue.auto_delete = false;
   }
   return view;
 }
@@ -272,8 +265,8 @@ Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
       overview.amqp = api_;
       overview.amqp->port = static_cast<std::uint16_t>(Members(listener, "").number("port"));
     }
-    if (protocol.find("mqtt") != std::string::npos) {
-      overview.mqtt_listeners.insert(protocol);
+    if (protocol.find("mqtt") != std::string::npos || protocol.find("stomp") != std::string::npos) {
+      overview.plugin_listeners.insert(protocol);
       continue;
     }
     if (!known.insert(protocol).second) continue;
@@ -314,9 +307,10 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                                          const Definitions& definitions) {
   std::vector<DefinitionNote> notes;
   for (const RabbitMqCluster::Client& client : clients) {
-    const bool is_supported = client.protocol.starts_with("AMQP 0-9") ||
-                              client.protocol.ends_with("MQTT 3-1-1") ||
-                              client.protocol.ends_with("MQTT 5-0");
+    const bool is_supported =
+        client.protocol.starts_with("AMQP 0-9") || client.protocol == "AMQP 1-0" ||
+        client.protocol.find("STOMP") != std::string::npos ||
+        client.protocol.ends_with("MQTT 3-1-1") || client.protocol.ends_with("MQTT 5-0");
     if (!client.protocol.empty() && !is_supported) {
       notes.push_back({true, client.label,
                        fmt::format("uses {}, and cannot connect to Segue; keep it on RabbitMQ, and "
@@ -331,6 +325,10 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                        "logs in with a certificate; set tls.client_ca_file, and name the user "
                        "after the certificate's common name"});
     }
+    if (client.protocol != "AMQP 1-0") continue;
+    notes.push_back({false, client.label,
+                     "uses AMQP 1.0; check that it needs neither filter expressions nor v1 "
+                     "addresses such as /exchange/NAME"});
   }
   return notes;
 }

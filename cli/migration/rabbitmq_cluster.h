@@ -33,8 +33,8 @@ class RabbitMqCluster final : public Broker {
     Result<BrokerUrl> amqp;
     /// One for each protocol that RabbitMQ listens for and Segue lacks.
     std::vector<DefinitionNote> protocol_notes;
-    bool is_segue = false;                      // another Segue cluster, which has the same API
-    std::set<std::string> mqtt_listeners = {};  // their protocols, such as "mqtt/ssl"
+    bool is_segue = false;                        // another Segue cluster, which has the same API
+    std::set<std::string> plugin_listeners = {};  // of MQTT and STOMP, such as "mqtt/ssl"
   };
 
   /// An interrupt of `console`, which must outlive this object, ends an import early.

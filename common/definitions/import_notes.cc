@@ -59,8 +59,7 @@ std::string behavior_of(const v1::CatalogOperation& operation, const Definitions
     const v1::QueueDefinition& queue = operation.declare_queue().queue();
     if (is_stream(queue)) {
       return std::string(
-                 "is a stream, which clients can read over AMQP 0-9-1 but not the stream "
-                 "protocol") +
+                 "is a stream, which clients can read over AMQP but not the stream protocol") +
              (replicated ? "" : std::string("; it ") + kSingleCopy);
     }
     const auto vhost = definitions.vhosts.find(queue.vhost());
@@ -108,7 +107,7 @@ void add_behavior_notes(ReadDefinitions& document, const v1::ClusterStatusOk& cl
 std::string shovel_advice(const JsonValue& value) {
   Members shovel(value, "");
   if (shovel.text("src-protocol", "") == "amqp10" || shovel.text("dest-protocol", "") == "amqp10") {
-    return "uses AMQP 1.0, which Segue does not support; keep it on RabbitMQ";
+    return "uses AMQP 1.0, which `segue shovel` does not speak; keep it on RabbitMQ";
   }
   const std::string queue = shovel.text("src-queue", "");
   std::string command = fmt::format(

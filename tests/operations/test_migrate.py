@@ -18,7 +18,9 @@ from pika import spec
 from amqp_client import HEADER, Closed, Connection, frame, properties
 from cluster import BIN, TIMEOUT, eventually, make_certificate
 from identity_provider import EVERYTHING, Provider
+from ports import reserve_port
 from processes import pause_process
+from protocol_migration import check_migration
 from two_brokers import (LOGIN, amqp_url, api_url, bodies_in, drain, fill, length, make_broker, migrate,  # noqa: F401
                          numbered, open_channel, source, target)
 
@@ -283,19 +285,25 @@ def test_the_check_names_backlogs_and_differences(source, target):
     channel.declare("strict", arguments={"x-queue-type": "quorum", "x-delivery-limit": 1})
     channel.declare("log", arguments={"x-queue-type": "stream"})
     channel.declare("stomp-subscription-sensor")
+    channel.declare("stomp-subscription-page", auto_delete=True)
     channel.declare("cache", exclusive=True)
     channel.call(spec.Queue.Bind(queue="cache", exchange="amq.fanout"))
     channel.consume("q")
     fill(source, "retry", [b"123"] * 2)
-    report = json.loads(target.segue("migrate", "--from", api_url(source), "--check", "--json", code=1))
+    report = json.loads(target.segue("migrate", "--from", api_url(source), "--check", "--json"))
     assert [(one["name"], one["messages"], one["message_bytes"], one["action"]) for one in report["queues"]] == [
-        ("log", 0, 0, "copy"), ("q", 0, 0, "skip"), ("retry", 2, 6, "move"), ("strict", 0, 0, "move")]
+        ("log", 0, 0, "copy"), ("q", 0, 0, "skip"), ("retry", 2, 6, "move"),
+        ("stomp-subscription-sensor", 0, 0, "move"), ("strict", 0, 0, "move")]
     differences = {note["object"]: note["text"] for note in report["differences"]}
     for name, word in ("retry", "time to live"), ("strict", "delivery limit"), ("log", "offset"), ("cache", "mirror"):
         assert word in differences[f"queue '{name}'"]
-    assert "request and reply" in differences
-    assert [note["object"] for note in report["notes"] if note["left_out"]] == ["queue 'stomp-subscription-sensor'"]
+    assert "request and reply" in differences and "stomp_listen" in differences["listener 'stomp'"]
     assert len(target.get("queues")) == 1
+
+
+def test_amqp10_messages_and_durable_stomp_subscriptions_move(make_broker):
+    source, target = (make_broker(stomp_listen=f"127.0.0.1:{reserve_port()}") for _ in range(2))
+    check_migration(api_url(source), source.address(listener="amqp"), source.address(listener="stomp"), LOGIN, target)
 
 
 def test_the_rate_covers_all_queues(source, target):

@@ -57,7 +57,7 @@ def test_devices_resume_their_sessions_and_connected_ones_are_skipped(source, ta
     channel.consume("mqtt-subscription-onlineqos0")
     report = target.segue(*migrate(source), code=1)
     assert f"{4 * BACKLOG} messages moved" in report and "skipped: has 1 consumer at the source" in report
-    assert "retained messages and delayed wills are not moved" in report and "no such MQTT listener" not in report
+    assert "retained messages and delayed wills are not moved" in report and "no such listener" not in report
     assert mqtt_queues(target) == {"mqtt-subscription-oldqos1": 86_400_000, "mqtt-subscription-newqos1": 3_600_000}
     check_moved_sessions(connect_to(target))
 
