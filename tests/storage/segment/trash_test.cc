@@ -46,7 +46,7 @@ TEST(Trash, AReplayOnAFullDiskGetsTheSpaceOfTheFilesThatItReplaces) {
   StoreHarness harness(files);
   std::uint64_t stored = 0;
   for (std::uint64_t id = 1; id <= kTrashedQueues; ++id) {
-    harness.store().store(kShard, QueueId{id}, {run_of(1, 3)},
+    harness.store().store(StoreHarness::kShard, QueueId{id}, {run_of(1, 3)},
                           [&](const Status& status) { stored += status.is_ok() ? 1 : 0; });
   }
   harness.executor().stop();
