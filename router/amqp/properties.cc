@@ -236,6 +236,29 @@ void append_properties(std::string& to, const Properties& properties) {
   store_number(to.data() + start, flags, 2);
 }
 
+std::string header_table(const Properties& properties) {
+  EncodedValues originals;
+  if (!split_list(properties.amqp_encoding(), originals)) originals = {};
+  std::string table;
+  append_headers(table, properties.headers(), originals[kHeaders]);
+  return table.erase(0, 4);
+}
+
+bool has_priority(const Properties& properties) {
+  return properties.priority() != 0 ||
+         (Reader(properties.amqp_encoding()).number(2) & flag_of(kPriority)) != 0;
+}
+
+void add_exact_values(Properties& properties, std::string_view table, bool zero_priority) {
+  if (table.empty() && !zero_priority) return;
+  std::string list;
+  append_number(
+      list, (table.empty() ? 0 : flag_of(kHeaders)) | (zero_priority ? flag_of(kPriority) : 0), 2);
+  if (!table.empty()) append_long_string(list, table);
+  if (zero_priority) list += '\0';
+  SEGUE_CHECK(read_properties(list, properties).is_ok());
+}
+
 std::size_t omit_largest_headers(std::string& list, std::size_t max_bytes) {
   constexpr std::string_view kMarker = "x-omitted-headers";
   constexpr std::size_t kMarkerBytes = 1 + kMarker.size() + 1 + 8;

@@ -24,6 +24,14 @@ Status read_properties(std::string_view list, v1::Properties& properties);
 /// fit a short string.
 void append_properties(std::string& to, const v1::Properties& properties);
 
+/// Returns the content of the table of headers that append_properties() writes.
+std::string header_table(const v1::Properties& properties);
+/// Returns true if the message has a priority, which may be 0.
+bool has_priority(const v1::Properties& properties);
+/// Adds the headers in the content of a valid table, and a priority of 0, with their original
+/// bytes. Keeps the value of an existing header. Requires that `properties` has no amqp_encoding.
+void add_exact_values(v1::Properties& properties, std::string_view table, bool zero_priority);
+
 /// Shortens a result of append_properties() to `max_bytes` by leaving out its largest headers. Adds
 /// their number as the header x-omitted-headers, and returns it. Requires that the list is longer,
 /// and that `max_bytes` is what fits a frame of at least 4,096 bytes.

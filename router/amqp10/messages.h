@@ -1,6 +1,10 @@
 #pragma once
 
 // Converts between AMQP 1.0 messages and v1::MessageHeader, by RabbitMQ's rules.
+//
+// Properties.amqp10_encoding keeps the publisher's annotations, properties and application
+// properties. For a body of data sections, their outline and the footer follow. Any other body is
+// stored in its encoding, together with the footer, and has the type "amqp-1.0".
 
 #include <cstdint>
 #include <optional>
@@ -8,6 +12,7 @@
 #include <string_view>
 
 #include "router/amqp10/addresses.h"
+#include "router/amqp10/sections.h"
 #include "router/core/session_core.h"
 
 namespace segue::router::amqp10 {
@@ -17,9 +22,9 @@ class PublishConverter {
  public:
   struct Converted {
     std::string_view header;  // a serialized MessageHeader
-    std::string_view body;    // points into the message
+    std::string_view body;    // points into the message, unless that has several data sections
     bool durable;
-    /// The size of the sections that had to be converted, or 0 if the previous result was reused.
+    /// The size of the sections that had to be checked or converted.
     std::size_t work_bytes;
   };
 
@@ -36,7 +41,18 @@ class PublishConverter {
   void forget() { reusable_ = false; }
 
  private:
+  /// Fills `header_`, and checks it. Requires that `encoding_` belongs to `sections`.
+  Status read_header(const Session& session, const Address* target, const Sections& sections);
+  Status check_header(const Session& session) const;
+
   const SessionCore& core_;
+  std::string encoding_;     // the current message's amqp10_encoding
+  std::string joined_body_;  // see append_outline()
+  // The previous result, and the input that `header_` does not hold.
+  v1::MessageHeader header_;
+  std::string serialized_;
+  std::string header_section_;
+  bool had_target_ = false;
   bool reusable_ = false;
 };
 
@@ -48,10 +64,13 @@ class DeliveryConverter {
     bool redelivered;
     std::uint32_t delivery_count;
     std::optional<std::uint64_t> offset;
+
+    bool operator==(const History&) const = default;
   };
-  /// The payload of the delivery is `prefix`, the body and `suffix`.
+  /// The payload of the delivery is `prefix`, `body` and `suffix`.
   struct Converted {
     std::string_view prefix;
+    std::string_view body;  // the end of the stored body, which is usually all of it
     std::string_view suffix;
     /// See PublishConverter::Converted.
     std::size_t work_bytes;
@@ -59,6 +78,19 @@ class DeliveryConverter {
 
   /// Converts a serialized MessageHeader. The result is valid until the next call.
   Converted convert(std::string_view header, std::string_view body, const History& history);
+
+ private:
+  /// Replaces the previous result, from `serialized_` and `history_`.
+  void convert_header();
+
+  std::string serialized_;
+  History history_{};  // with an offset of 0, if any
+  v1::MessageHeader header_;
+  Sections original_;       // views of the amqp10_encoding in `header_`, if that is valid
+  v1::Properties implied_;  // the conversion of `original_`
+  std::string prefix_;
+  std::size_t offset_at_ = 0;  // the position of the offset's 8 bytes in `prefix_`
+  std::size_t body_at_ = 0;    // where the body's sections start in `prefix_`
 };
 
 }  // namespace segue::router::amqp10
