@@ -14,6 +14,7 @@
 #include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
 #include "router/mqtt/protocol.h"
+#include "router/stomp/protocol.h"
 
 namespace segue::router {
 
@@ -131,7 +132,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
   router_.add_protocol<mqtt::Protocol>("mqtt", []() -> std::int64_t {
     return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
   });
-  router_.add_protocol<amqp::Protocol>("stomp");
+  router_.add_protocol<stomp::Protocol>("stomp");
   poller_.add_fd(mailbox_.fd());
 }
 

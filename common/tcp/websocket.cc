@@ -44,6 +44,19 @@ std::string make_frame(Opcode opcode, std::string_view data) {
   return frame;
 }
 
+/// Ends a frame after each NUL and line feed, which is how a STOMP frame ends. Many clients expect
+/// one STOMP frame in each message, and some limit the size of a message.
+void append_text_frames(std::string& to, std::string_view output) {
+  static constexpr std::string_view kEnd("\0\n", 2);
+  while (!output.empty()) {
+    const std::size_t end = std::min(output.find(kEnd), output.size());
+    const std::string_view message = output.substr(0, end + kEnd.size());
+    // A browser closes the connection if a text frame is not UTF-8.
+    to += make_frame(is_utf8(message) ? kText : kBinary, message);
+    output.remove_prefix(message.size());
+  }
+}
+
 /// Unmasks `data`, and rotates `mask` so that it applies to the bytes that follow.
 void unmask(std::span<char> data, std::span<char, kMaskBytes> mask) {
   std::uint32_t key = 0;
@@ -162,10 +175,10 @@ std::size_t WebSocket::flush() {
   if (unwritten_ > 0 || (waiting_.empty() && pong_.empty())) return 0;
   unwritten_payload_ = waiting_.size();
   std::string frames = std::exchange(pong_, {});
-  if (!waiting_.empty()) {
-    // A browser closes the connection if a text frame is not UTF-8.
-    const Opcode opcode = options_->is_text && is_utf8(waiting_) ? kText : kBinary;
-    frames = std::move(frames) + make_frame(opcode, std::exchange(waiting_, {}));
+  if (options_->is_text) {
+    append_text_frames(frames, std::exchange(waiting_, {}));
+  } else if (!waiting_.empty()) {
+    frames = std::move(frames) + make_frame(kBinary, std::exchange(waiting_, {}));
   }
   unwritten_ = frames.size();
   return count_written(inner_.write(std::move(frames)));

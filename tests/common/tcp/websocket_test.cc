@@ -116,6 +116,36 @@ TEST(WebSocket, WritesTheShortestLength) {
   }
 }
 
+TEST(WebSocketUpgrade, LetsOnlyAProtocolOfTextOmitTheSubprotocol) {
+  const std::string request = upgrade_with("Sec-WebSocket-Protocol", "X-Other");
+  const WebSocketOptions text{.subprotocols = {"v12.stomp"}, .is_text = true};
+  const std::string response = answer_upgrade(request, text).response;
+  EXPECT_THAT(response, StartsWith("HTTP/1.1 101 "));
+  EXPECT_THAT(response, testing::EndsWith("xOo=\r\n\r\n"));
+  EXPECT_THAT(answer_upgrade(kUpgradeRequest, text).refusal, HasSubstr("must offer v12.stomp"));
+  EXPECT_THAT(answer_upgrade(request, {{"mqtt"}}).refusal, HasSubstr("must offer mqtt"));
+}
+
+TEST(WebSocket, AcceptsTextFramesForAProtocolOfText) {
+  WebSocketPeer peer({.subprotocols = {"mqtt"}, .is_text = true});
+  open_websocket(peer);
+  peer.send(client_frame(0x01, "a") + client_frame(0x80, "b") + client_frame(0x82, "\xff"));
+  EXPECT_EQ(peer.payload, "ab\xff");
+  EXPECT_FALSE(peer.closed);
+}
+
+TEST(WebSocket, SendsEachFrameOfAProtocolOfTextAsOneMessage) {
+  WebSocketPeer peer({.subprotocols = {"mqtt"}, .is_text = true});
+  open_websocket(peer);
+  peer.room = 0;
+  EXPECT_EQ(peer.websocket.write("x\0\n\xff\0\n\n"s), 0u);
+  peer.make_room(12);
+  EXPECT_LT(peer.reported_written, 7u);
+  peer.make_room(1);
+  EXPECT_EQ(peer.reported_written, 7u);
+  EXPECT_EQ(peer.output, "\x81\x03x\0\n\x82\x03\xff\0\n\x81\x01\n"s);
+}
+
 TEST(WebSocket, CountsOnlyWrittenPayload) {
   WebSocketPeer peer;
   open_websocket(peer);
