@@ -10,6 +10,7 @@
 #include "common/config/config_values.h"
 #include "common/process/descriptor_limit.h"
 #include "router/amqp/protocol.h"
+#include "router/amqp10/protocol.h"
 #include "router/base/errors.h"
 #include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
@@ -129,6 +130,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
           },
           log_) {
   router_.add_protocol<amqp::Protocol>("amqp");
+  router_.add_protocol<amqp10::Protocol>("amqp10");
   router_.add_protocol<mqtt::Protocol>("mqtt", []() -> std::int64_t {
     return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
   });

@@ -25,6 +25,8 @@ std::string string_of(const Fields& fields, const std::string& name) {
   return value.has_bytes_value() ? value.bytes_value() : value.string_value();
 }
 
+}  // namespace
+
 void read_client_properties(const Fields& properties, Client& client) {
   const Fields& capabilities = field_of(properties, "capabilities").table_value().fields();
   client.accepts_cancel = field_of(capabilities, "consumer_cancel_notify").bool_value();
@@ -42,16 +44,8 @@ void read_client_properties(const Fields& properties, Client& client) {
     client.properties = table.SerializeAsString();
 }
 
-}  // namespace
-
-void write_start(FrameWriter& output, const ClusterConfig& config, bool has_certificate) {
+Fields server_properties(const ClusterConfig& config) {
   Fields properties;
-  Fields& capabilities = *properties["capabilities"].mutable_table_value()->mutable_fields();
-  for (const char* name : {"publisher_confirms", "exchange_exchange_bindings", "basic.nack",
-                           "consumer_cancel_notify", "connection.blocked", "consumer_priorities",
-                           "authentication_failure_close", "per_consumer_qos", "direct_reply_to"}) {
-    capabilities[name].set_bool_value(true);
-  }
   // Clients choose their behaviour by these two. For example, Celery raises the prefetch limit of
   // running consumers for its scheduled tasks only if the product is RabbitMQ.
   properties["product"].set_string_value(config.amqp.product);
@@ -60,6 +54,17 @@ void write_start(FrameWriter& output, const ClusterConfig& config, bool has_cert
   properties["segue_version"].set_string_value(SEGUE_VERSION);
   properties["cluster_name"].set_string_value(config.cluster);
   properties["platform"].set_string_value("C++");
+  return properties;
+}
+
+void write_start(FrameWriter& output, const ClusterConfig& config, bool has_certificate) {
+  Fields properties = server_properties(config);
+  Fields& capabilities = *properties["capabilities"].mutable_table_value()->mutable_fields();
+  for (const char* name : {"publisher_confirms", "exchange_exchange_bindings", "basic.nack",
+                           "consumer_cancel_notify", "connection.blocked", "consumer_priorities",
+                           "authentication_failure_close", "per_consumer_qos", "direct_reply_to"}) {
+    capabilities[name].set_bool_value(true);
+  }
   output.method(0, MethodId::kConnectionStart,
                 {0, 9, table_content(properties),
                  has_certificate ? "PLAIN AMQPLAIN EXTERNAL" : "PLAIN AMQPLAIN", "en_US"});
@@ -70,7 +75,11 @@ Status read_start_ok(const Method& method, const std::string& certificate_name, 
   SEGUE_RETURN_IF_ERROR(read_table(method.bytes("client-properties"), properties));
   read_client_properties(properties, client);
   client.mechanism = method.bytes("mechanism");
-  const std::string_view response = method.bytes("response");
+  return read_credentials(method.bytes("response"), certificate_name, client);
+}
+
+Status read_credentials(std::string_view response, const std::string& certificate_name,
+                        Client& client) {
   Credentials& login = client.credentials;
   if (client.mechanism == "PLAIN") {
     const std::size_t user = response.find('\0') + 1;

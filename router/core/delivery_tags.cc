@@ -1,7 +1,6 @@
 #include "router/core/delivery_tags.h"
 
 #include <algorithm>
-#include <optional>
 
 namespace segue::router {
 
@@ -14,31 +13,50 @@ std::uint64_t DeliveryTags::add(std::uint64_t consumer, NumberRange tags, bool n
   return first;
 }
 
+DeliveryTags::Runs::iterator DeliveryTags::split_after(std::uint64_t tag) {
+  const auto next = open_.upper_bound(tag);
+  if (next == open_.end() || next->first - tag >= next->second.tags.count()) return next;
+  Run& tail = next->second;
+  const std::uint64_t own_tag = tail.tags.last - (tail.last_tag - tag);
+  open_.emplace_hint(next, tag, Run{tail.consumer, {tail.tags.first, own_tag}, tag});
+  tail.tags.first = own_tag + 1;
+  return next;
+}
+
+DeliveryTags::Runs::iterator DeliveryTags::mark_run(Runs::iterator run, v1::Outcome outcome) {
+  marked_.emplace_back(run->second).outcome = outcome;
+  unacked_ -= run->second.tags.count();
+  return open_.erase(run);
+}
+
 bool DeliveryTags::mark(std::uint64_t tag, bool multiple, v1::Outcome outcome) {
-  auto end = open_.end();
-  std::optional<Run> head;
-  if (tag != 0 || !multiple) {
-    end = open_.lower_bound(tag);
-    if (end == open_.end() || end->first - tag >= end->second.tags.count()) return false;
-    // Split the run after `tag`.
-    Run& tail = end->second;
-    const std::uint64_t own_tag = tail.tags.last - (tail.last_tag - tag);
-    head = Run{tail.consumer, {tail.tags.first, own_tag}, tag, outcome};
-    tail.tags.first = own_tag + 1;
-    if (tail.last_tag == tag) end = open_.erase(end);
+  if (tag == 0 && multiple) {
+    tag = last_tag_;
+  } else if (const auto run = open_.lower_bound(tag);
+             run == open_.end() || run->first - tag >= run->second.tags.count()) {
+    return false;
   }
-  if (multiple) {
-    for (auto run = open_.begin(); run != end; run = open_.erase(run)) {
-      marked_.emplace_back(run->second).outcome = outcome;
-      unacked_ -= run->second.tags.count();
-    }
-  } else if (head->tags.count() > 1) {
-    open_.emplace(tag - 1, Run{head->consumer, {head->tags.first, head->tags.last - 1}, tag - 1});
-    head->tags.first = head->tags.last;
-  }
-  if (head) unacked_ -= head->tags.count();
-  if (head) marked_.push_back(*head);
+  mark_range({multiple ? 0 : tag, tag}, outcome);
   return true;
+}
+
+void DeliveryTags::mark_range(NumberRange tags, v1::Outcome outcome) {
+  auto run = tags.first == 0 ? open_.begin() : split_after(tags.first - 1);
+  while (run != open_.end() && run->first <= tags.last) run = mark_run(run, outcome);
+  if (run == open_.end() || run->first - tags.last >= run->second.tags.count()) return;
+  // The range ends within this run. Splitting it would allocate for each ack of a single message.
+  Run& tail = run->second;
+  const std::uint64_t own_tag = tail.tags.last - (tail.last_tag - tags.last);
+  marked_.push_back({tail.consumer, {tail.tags.first, own_tag}, tags.last, outcome});
+  unacked_ -= marked_.back().tags.count();
+  tail.tags.first = own_tag + 1;
+}
+
+std::size_t DeliveryTags::mark_consumer(std::uint64_t consumer, v1::Outcome outcome) {
+  const std::size_t visited = open_.size();
+  for (auto run = open_.begin(); run != open_.end();)
+    run = run->second.consumer == consumer ? mark_run(run, outcome) : std::next(run);
+  return visited;
 }
 
 bool DeliveryTags::contains(std::uint64_t consumer, std::uint64_t tag) const {

@@ -28,6 +28,11 @@ class DeliveryTags {
   /// Sets the outcome of `tag` and, with `multiple`, of all lower tags. With `multiple`, tag 0
   /// stands for all. Returns false, without any effect, if the tag is unknown or already marked.
   bool mark(std::uint64_t tag, bool multiple, v1::Outcome outcome);
+  /// Sets the outcome of the unmarked deliveries among `tags`. The cost depends on their number,
+  /// and not on the width of the range.
+  void mark_range(NumberRange tags, v1::Outcome outcome);
+  /// Sets the outcome of a consumer's unmarked deliveries. Returns the number of runs visited.
+  std::size_t mark_consumer(std::uint64_t consumer, v1::Outcome outcome);
   /// Removes and returns the marked deliveries.
   std::vector<Run> take_marked() { return std::exchange(marked_, {}); }
   void unmark();
@@ -36,14 +41,22 @@ class DeliveryTags {
 
   /// Returns true if the delivery with the consumer's own `tag` has not been taken.
   bool contains(std::uint64_t consumer, std::uint64_t tag) const;
+  std::uint64_t last_tag() const { return last_tag_; }
   /// Returns the number of deliveries that are not marked.
   std::uint64_t unacked() const { return unacked_; }
   std::uint64_t memory_bytes() const { return 2 * sizeof(Run) * (open_.size() + marked_.size()); }
 
  private:
+  using Runs = std::map<std::uint64_t, Run>;  // by last_tag
+
+  /// Makes a run end at `tag`, if that is unmarked. Returns the first run after `tag`.
+  Runs::iterator split_after(std::uint64_t tag);
+  /// Returns the next run.
+  Runs::iterator mark_run(Runs::iterator run, v1::Outcome outcome);
+
   std::uint64_t last_tag_ = 0;
-  std::uint64_t unacked_ = 0;          // the deliveries in `open_`
-  std::map<std::uint64_t, Run> open_;  // by last_tag
+  std::uint64_t unacked_ = 0;  // the deliveries in `open_`
+  Runs open_;
   std::vector<Run> marked_;
 };
 

@@ -48,6 +48,11 @@ class PublishBatches {
   bool empty() const { return runs_.empty() && open_bytes_ == 0; }
 
   void on_confirm(const v1::Confirm& confirm, const OnOutcome& on_outcome);
+  /// Returns a publish's number on its channel. Requires that it has not had its outcome yet.
+  std::uint64_t number_of(std::uint64_t seq) const {
+    const Run& run = runs_.lower_bound(seq)->second;
+    return run.first_number + (seq - run.first_seq);
+  }
   /// Requires that the publish has not had its outcome yet.
   ChannelNumber channel_of(std::uint64_t seq) const {
     return runs_.lower_bound(seq)->second.channel;

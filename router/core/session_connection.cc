@@ -43,12 +43,14 @@ WireConnection::Progress SessionConnection::poll() {
   const bool has_written = client.flush() > 0;
   client.report_written();
   client.allow_input(has_opened_ ? shared_.link.session() : nullptr);
-  return {.yielded = shared_.end_turn() || (has_written && (was_backed_up || !shared_.delivering)),
-          .logged_in = has_opened_,
-          .waits = state_ == State::kReleasing,
-          .finished = state_ == State::kClosed && client.disconnected(),
-          .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before,
-          .next_timer = next_timer()};
+  return {
+      .yielded = shared_.end_turn() ||
+                 (has_written && (was_backed_up || shared_.awaits_output || !shared_.delivering)),
+      .logged_in = has_opened_,
+      .waits = state_ == State::kReleasing,
+      .finished = state_ == State::kClosed && client.disconnected(),
+      .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before,
+      .next_timer = next_timer()};
 }
 
 std::uint64_t SessionConnection::memory_bytes() const {

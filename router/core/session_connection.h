@@ -24,6 +24,8 @@ struct SessionContext : WireContext {
   /// False once the client has disconnected, or the connection has begun to close. Deliveries must
   /// then be released instead of written.
   bool delivering = true;
+  /// True if advance() has more to write once the socket has taken the output.
+  bool awaits_output = false;
 };
 
 /// Runs a connection that logs in, exchanges frames and closes: its turns on the event loop, its

@@ -19,6 +19,12 @@ void Subscription::reset() {
   state = State::kWaiting;
 }
 
+bool Consumer::has_withheld() const {
+  std::uint64_t received = 0;
+  for (const Subscription& one : subscriptions) received += one.delivered - one.settled.count();
+  return shared != nullptr && received > unsettled();
+}
+
 std::uint64_t max_waiting_acks(const Subscription& subscription, const v1::PeerSettle& settle) {
   constexpr std::uint64_t kLimit = 8;
   const auto is_ack = [](const v1::SettledTags& tags) { return tags.outcome() == v1::OUTCOME_ACK; };

@@ -95,6 +95,8 @@ struct Consumer {
     if (first().terms.no_ack()) return 0;
     return tags ? tags->unsettled() : first().delivered - first().settled.count();
   }
+  /// Returns true if deliveries wait in `shared` for their turn.
+  bool has_withheld() const;
   /// Updates `progressed_at`. Call at least once per second.
   void note_progress(TimePoint now) {
     const std::uint64_t held = unsettled();

@@ -320,12 +320,14 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
     bool has_backlog = false;
   };
   const auto barrier = std::make_shared<Barrier>(Barrier{consumer->subscriptions.size()});
-  const auto done = [context, barrier,
+  const auto done = [this, context, barrier, number = consumer->number,
                      reports = qos.reports_backlog()](const v1::QueueReply& status) {
     const v1::QueueDescription& queue = status.queue();
     barrier->has_backlog |= !status.has_queue() ||
                             (queue.has_stream() ? queue.stream().catching_up() : queue.ready()) > 0;
     if (--barrier->awaited > 0) return;
+    const Consumer* const current = consumers_.find(context.session(), number);
+    barrier->has_backlog |= current != nullptr && current->has_withheld();
     v1::Reply reply;
     if (reports) reply.mutable_qos_ok()->set_has_backlog(barrier->has_backlog);
     context.reply(std::move(reply));

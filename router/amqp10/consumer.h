@@ -1,0 +1,83 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+
+#include "router/amqp10/outgoing_link.h"
+#include "router/core/delivered_batch.h"
+
+namespace segue::router::amqp10 {
+
+/// A link that consumes from a queue.
+///
+/// Credit limits further deliveries, but a node limits unsettled ones. So the link sets the node's
+/// prefetch limit to about its credit plus its unsettled deliveries. If the node sends more than
+/// the credit allows, the link holds that excess, pauses the consumer, and releases the excess once
+/// no delivery is on its way. See decision 95.
+class Consumer final : public OutgoingLink {
+ public:
+  Consumer(Context& context, Channel& channel, const Attach& attach)
+      : OutgoingLink(context, channel, attach), max_message_bytes_(attach.max_message_bytes) {}
+  ~Consumer() override { context_.consumers.erase(number_); }
+
+  Status start(const Attach& attach) override;
+  void on_flow(const LinkFlow& flow) override;
+  void on_delivery(DeliveredBatch batch);
+  /// Reports that the client has settled `count` deliveries.
+  void on_settled(std::uint64_t count);
+  /// Handles a cancellation by the broker.
+  void on_cancelled(const v1::Error& reason);
+
+  std::uint64_t memory_bytes() const override { return Link::memory_bytes() + held_bytes_; }
+  void describe(v1::ChannelDescription& session) const override {
+    session.set_consumers(session.consumers() + (is_subscribed_ ? 1 : 0));
+  }
+
+ private:
+  enum class Source {
+    kQueue,
+    kStream,   // cannot take back a delivery, so the excess stays here
+    kReplies,  // likewise, and has neither acknowledgements nor a prefetch limit
+  };
+  /// The search for ready messages during a drain.
+  struct Drain {
+    std::uint64_t round = 0;  // counts flow frames, each of which invalidates a running probe
+    bool is_probing = false;
+    bool is_exhausted = false;
+    bool has_progress = false;  // since the last probe began
+    TimePoint progress_at = {};
+    TimePoint next_probe_at = {};
+  };
+
+  void consume(v1::Request message);
+  void advance() override;
+  bool wind_down() override;
+
+  void write_held();
+  /// Writes the next message of the first held batch. Returns false if the link has failed instead.
+  bool write_next(const DeliveredBatch& batch, std::uint64_t tag);
+  void drop_first_batch();
+  void release_held();
+
+  std::uint32_t wanted_prefetch() const;
+  void update_prefetch();
+  /// Sets the node's prefetch limit, where 0 pauses the consumer.
+  void set_prefetch(std::uint32_t count, bool reports_backlog, RequestQueue::OnReply on_reply);
+  void probe();
+
+  const std::uint64_t max_message_bytes_;
+  Source source_ = Source::kQueue;
+  std::uint64_t number_ = 0;  // the consumer's, or 0 until it has started
+  bool is_subscribed_ = false;
+  std::uint64_t unsettled_ = 0;  // at the client
+  std::uint32_t prefetch_ = 0;   // as last sent
+  bool awaits_pause_ = false;
+  Drain drain_;
+
+  std::list<DeliveredBatch> held_;
+  std::uint32_t next_held_ = 0;  // the index of the first unwritten message in the first batch
+  std::uint64_t held_count_ = 0;
+  std::uint64_t held_bytes_ = 0;
+};
+
+}  // namespace segue::router::amqp10
