@@ -63,6 +63,13 @@ Status read_property(client::Properties& to, const std::string& name, const Json
     to.headers = std::move(*headers);
     return Status::ok();
   }
+  if (name == "amqp10_encoding") {
+    SEGUE_RETURN_IF_ERROR(read_text(to.amqp10_encoding, name, value));
+    auto bytes = base64_decode(to.amqp10_encoding);
+    if (!bytes) return wrong_line("\"amqp10_encoding\" is not valid base64");
+    to.amqp10_encoding = *std::move(bytes);
+    return Status::ok();
+  }
   if (name == "delivery_mode" || name == "priority") {
     SEGUE_ASSIGN_OR_RETURN(number, read_number(name, value, 0, name == "priority" ? 255 : 2));
     (name == "priority" ? to.priority : to.delivery_mode) = static_cast<std::uint32_t>(number);
@@ -163,6 +170,9 @@ void write_properties(JsonWriter& json, const client::Properties& properties, De
   if (shown && properties.deliver_at) {
     json.field("deliver_at_ms", std::int64_t{properties.deliver_at->time_since_epoch().count()});
   }
+  if (!properties.amqp10_encoding.empty()) {
+    json.field("amqp10_encoding", base64_encode(properties.amqp10_encoding));
+  }
   json.end_object();
 }
 
@@ -230,8 +240,10 @@ std::string browsed_line(const std::string& queue, const BrowsedMessage& message
 }
 
 std::string properties_text(const client::Properties& properties) {
+  client::Properties readable = properties;
+  readable.amqp10_encoding.clear();
   JsonWriter json;
-  write_properties(json, properties, Delay::kShown);
+  write_properties(json, readable, Delay::kShown);
   return json.take();
 }
 

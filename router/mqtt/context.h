@@ -26,7 +26,7 @@ struct Services : WireServices {
 
   /// Returns the Unix time in microseconds.
   std::function<std::int64_t()> wall_us = [this] { return time.wall_ms * 1000; };
-  DeliveryConverter deliveries;
+  DeliveryConverter deliveries{config.mqtt.exchange};
   /// The header of the publish that is being converted, and its serialized form.
   v1::MessageHeader header;
   std::string serialized_header;

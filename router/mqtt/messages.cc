@@ -8,6 +8,8 @@
 #include "common/base/utf8.h"
 #include "common/messages/expiry.h"
 #include "common/protocol/mqtt_names.h"
+#include "router/amqp10/addresses.h"
+#include "router/amqp10/section_reader.h"
 #include "router/mqtt/topics.h"
 
 namespace segue::router::mqtt {
@@ -145,6 +147,16 @@ void append_properties(const v1::Properties& properties, std::string& to) {
   append_user_properties(properties, to);
 }
 
+/// Replaces the properties that RabbitMQ converts differently for a message from AMQP 1.0.
+void adapt_amqp10_properties(std::string_view exchange, v1::Properties& properties) {
+  if (properties.type() == amqp10::kEncodedBodyType)
+    properties.set_content_type("message/vnd.rabbitmq.amqp");
+  if (!properties.reply_to().starts_with('/')) return;
+  const Result<amqp10::Address> address = amqp10::parse_address(properties.reply_to());
+  if (address && address->exchange == exchange && !address->routing_key.empty())
+    (*properties.mutable_headers())[kResponseTopicHeader].set_string_value(address->routing_key);
+}
+
 /// Returns the real topic, unless the message has received another routing key since its publish.
 std::string topic_of(const v1::MessageHeader& header) {
   const std::string& topic = header.properties().mqtt().topic();
@@ -196,6 +208,8 @@ const Message& DeliveryConverter::convert(std::string_view serialized) {
   serialized_ = serialized;
   // The publisher's router has checked that the header can be parsed.
   if (!header_.ParseFromString(serialized_)) header_.Clear();
+  if (!header_.properties().amqp10_encoding().empty())
+    adapt_amqp10_properties(exchange_, *header_.mutable_properties());
   const v1::Properties& properties = header_.properties();
   const v1::MqttProperties& exact = properties.mqtt();
   message_.topic = topic_of(header_);

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "router/mqtt/packets.h"
 
@@ -44,10 +45,14 @@ struct Message {
 /// connections share one instance. Not thread-safe.
 class DeliveryConverter {
  public:
+  /// `exchange` is the one to which MQTT clients publish.
+  explicit DeliveryConverter(std::string exchange) : exchange_(std::move(exchange)) {}
+
   /// Converts a serialized MessageHeader. The result is valid until the next call.
   const Message& convert(std::string_view serialized);
 
  private:
+  std::string exchange_;
   std::string serialized_;
   v1::MessageHeader header_;
   Message message_;

@@ -38,7 +38,7 @@ Properties forwarded(const mqtt::PropertyList& list) {
 
 /// Returns the topic and properties that a client reads from the delivery of a stored message.
 std::pair<std::string, Properties> deliver(std::string_view header) {
-  mqtt::DeliveryConverter converter;
+  mqtt::DeliveryConverter converter("amq.topic");
   const mqtt::Message& message = converter.convert(header);
   mqtt::Connect connect;
   connect.version = mqtt::Version::k5;

@@ -73,7 +73,7 @@ TEST(MqttDeliveryConverter, IgnoresForgedProperties) {
   forged.set_content_type("a\0b"s);
   forged.set_correlation_data(std::string(1 << 16, 'x'));
   forged.add_user_properties()->set_name(std::string(1 << 16, 'x'));
-  DeliveryConverter converter;
+  DeliveryConverter converter("amq.topic");
   const Message& message = converter.convert(header.SerializeAsString());
   EXPECT_EQ(message.topic, "public/a");
   EXPECT_EQ(message.qos, 2);

@@ -43,6 +43,8 @@ class Properties:
     delay_ms: int = 0
     deliver_at_ms: int = 0
     group_id: str = ""
+    #: Opaque. Lets AMQP 1.0 consumers see a forwarded message as its AMQP 1.0 publisher encoded it.
+    amqp10_encoding: bytes = field(default=b"", repr=False)
 
 
 _SCALAR_PROPERTIES = [each.name for each in fields(Properties) if each.name != "headers"]
