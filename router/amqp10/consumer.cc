@@ -157,19 +157,19 @@ void Consumer::write_held() {
 
 bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
   const std::uint32_t index = next_held_;
-  const std::string_view body = batch.messages().body(index);
   const auto converted = context_.services.deliveries.convert(
-      batch.messages().header(index), body,
+      batch.messages().header(index), batch.messages().body(index),
       {batch.redelivered(index), batch.delivery_count(index), batch.offset(index)});
   context_.spend(kWorkPerConvertedByte * converted.work_bytes);
-  const std::size_t bytes = converted.prefix.size() + body.size() + converted.suffix.size();
+  const std::size_t bytes =
+      converted.prefix.size() + converted.body.size() + converted.suffix.size();
   if (max_message_bytes_ != 0 && bytes > max_message_bytes_) {
     fail(Status(Code::kContentTooLarge,
                 fmt::format("the next message has {} bytes, but the link's max-message-size is {}",
                             bytes, max_message_bytes_)));
     return false;
   }
-  write_message(tag, is_pre_settled_, {converted.prefix, body, converted.suffix});
+  write_message(tag, is_pre_settled_, {converted.prefix, converted.body, converted.suffix});
   return true;
 }
 

@@ -54,7 +54,7 @@ struct Services : WireServices {
   explicit Services(const WireServices& router) : WireServices(router) {}
 
   PublishConverter publishes{core};
-  DeliveryConverter deliveries;
+  DeliveryConverter deliveries{config.mqtt.exchange};
 };
 
 /// The state that a connection shares with its sessions and links.

@@ -207,7 +207,7 @@ void DeliveryConverter::convert_header() {
   append_header_section(prefix_, properties, is_first, history_.delivery_count);
   writer.append_annotations(prefix_, history_.offset.has_value());
   offset_at_ = prefix_.size() - 8;
-  writer.append_properties(prefix_);
+  writer.append_properties(prefix_, mqtt_exchange_);
   writer.append_application_properties(prefix_);
   body_at_ = prefix_.size();
 }

@@ -76,6 +76,9 @@ class DeliveryConverter {
     std::size_t work_bytes;
   };
 
+  /// `mqtt_exchange` is the exchange to which MQTT clients publish.
+  explicit DeliveryConverter(std::string_view mqtt_exchange) : mqtt_exchange_(mqtt_exchange) {}
+
   /// Converts a serialized MessageHeader. The result is valid until the next call.
   Converted convert(std::string_view header, std::string_view body, const History& history);
 
@@ -83,6 +86,7 @@ class DeliveryConverter {
   /// Replaces the previous result, from `serialized_` and `history_`.
   void convert_header();
 
+  std::string mqtt_exchange_;
   std::string serialized_;
   History history_{};  // with an offset of 0, if any
   v1::MessageHeader header_;

@@ -136,7 +136,7 @@ void SectionWriter::append_annotations(std::string& to, bool has_offset) const {
   });
 }
 
-void SectionWriter::append_properties(std::string& to) const {
+void SectionWriter::append_properties(std::string& to, std::string_view mqtt_exchange) const {
   using Properties = v1::Properties;
   const auto differs = [this](const auto getter) {
     return (current_.*getter)() != (implied_.*getter)();
@@ -173,7 +173,7 @@ void SectionWriter::append_properties(std::string& to) const {
     if (must_encode(kUserIdField, &Properties::user_id)) list.binary(current_.user_id());
     list.copy(original[kToField]).copy(original[kSubjectField]);
     if (has_response_topic) {
-      list.string("/exchanges/" + percent_encode(header_.exchange()) + "/" +
+      list.string("/exchanges/" + percent_encode(mqtt_exchange) + "/" +
                   percent_encode(routing_key_of_topic(current_.mqtt().response_topic())));
     } else if (must_encode(kReplyToField, &Properties::reply_to)) {
       list.string(queue_address(current_.reply_to()));

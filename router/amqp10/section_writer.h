@@ -23,7 +23,8 @@ class SectionWriter {
   bool is_dead_letter() const { return deaths_ != nullptr; }
   /// With `has_offset`, the section ends in 8 bytes for the value of x-stream-offset.
   void append_annotations(std::string& to, bool has_offset) const;
-  void append_properties(std::string& to) const;
+  /// MQTT's Response Topic becomes an address of `mqtt_exchange`.
+  void append_properties(std::string& to, std::string_view mqtt_exchange) const;
   void append_application_properties(std::string& to) const;
 
  private:

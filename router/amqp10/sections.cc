@@ -1,10 +1,18 @@
 #include "router/amqp10/sections.h"
 
+#include <fmt/core.h>
+
 #include "router/amqp10/errors.h"
 
 namespace segue::router::amqp10 {
 
 namespace {
+
+// Each table takes three of the 64 Protobuf levels that a message header may have.
+constexpr int kMaxHeaderDepth = 16;
+constexpr int kMaxBodyDepth = 100;
+// Limits how long the check of one message keeps the event loop busy.
+constexpr std::size_t kMaxMessageValues = 1'000'000;
 
 constexpr char kShortBinary = '\xa0';
 constexpr char kLongBinary = '\xb0';
@@ -51,12 +59,20 @@ void append_data_head(std::string& to, const Value& section, std::size_t size) {
 Result<Sections> Sections::split(std::string_view message) {
   Sections sections;
   Descriptor previous = Descriptor::kNone;
+  std::size_t values_left = kMaxMessageValues;
   for (Reader reader(message); !reader.at_end();) {
     const Value section = Value::read(reader);
     const Descriptor kind = section.descriptor();
-    // This covers the body, too. Some clients ignore the size of a list, and would read surplus
-    // bytes in it as further sections, such as properties with a forged user-id.
-    if (!has_section_type(section) || !section.is_well_formed()) {
+    // Check the body, too. Some clients ignore the size of a list, and would read surplus bytes in
+    // it as further sections, such as properties with a forged user-id.
+    const int max_depth = is_body(kind) ? kMaxBodyDepth : kMaxHeaderDepth;
+    if (!has_section_type(section) || !section.is_well_formed(max_depth, values_left)) {
+      if (values_left == 0) {
+        return Status(
+            Code::kContentTooLarge,
+            fmt::format("the message has more than {} values; send its body as a data section",
+                        kMaxMessageValues));
+      }
       return Status(kDecodeError, "a section of the message is malformed, or nested too deeply");
     }
     if (!may_follow(kind, previous)) {

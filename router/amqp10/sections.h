@@ -14,7 +14,7 @@ namespace segue::router::amqp10 {
 /// Views of a message's sections. An omitted section is null.
 struct Sections {
   /// Returns kDecodeError unless `message` consists of well-formed sections in the right order. All
-  /// of them are optional.
+  /// of them are optional. Returns CONTENT_TOO_LARGE if they hold too many values.
   static Result<Sections> split(std::string_view message);
 
   Value header;

@@ -111,6 +111,8 @@ void Value::read_constructor(Reader& reader) {
     Value descriptor;
     descriptor.code_ = static_cast<std::uint8_t>(reader.number(1));
     descriptor.read_content(reader);
+    // Compound descriptors are reserved, and nothing would check their elements.
+    if (descriptor.code_ >= 0xc0) reader.fail();
     if (level == 0) descriptor_ = descriptor_of(descriptor);
     if (level == 0 && descriptor.is_text()) descriptor_name_ = descriptor.bytes();
     code_ = static_cast<std::uint8_t>(reader.number(1));
@@ -152,12 +154,19 @@ Value Value::find(std::string_view key) const {
   return {};
 }
 
-bool Value::is_well_formed(int depth) const {
+bool Value::is_well_formed() const {
+  std::size_t unlimited = SIZE_MAX;
+  return is_well_formed(kMaxDepth, unlimited);
+}
+
+bool Value::is_well_formed(int max_depth, std::size_t& values_left) const {
+  if (values_left == 0) return false;
+  --values_left;
   if (code_ < 0xc0) return true;
   Elements inner = elements();
-  if (depth == kMaxDepth || (type_ == Type::kMap && inner.left_ % 2 != 0)) return false;
+  if (max_depth == 0 || (type_ == Type::kMap && inner.left_ % 2 != 0)) return false;
   while (!inner.at_end()) {
-    if (!inner.next().is_well_formed(depth + 1)) return false;
+    if (!inner.next().is_well_formed(max_depth - 1, values_left)) return false;
   }
   return inner.reader_.ok() && inner.reader_.at_end();
 }

@@ -85,7 +85,9 @@ class Value {
   static Value read(Reader& reader);
   /// Returns true if all elements can be read, at any level, and if they are nested at most 16
   /// levels deep. Takes linear time. Does not check that strings are UTF-8.
-  bool is_well_formed() const { return is_well_formed(0); }
+  bool is_well_formed() const;
+  /// Does the same for other limits. Subtracts this value and all its elements from `values_left`.
+  bool is_well_formed(int max_depth, std::size_t& values_left) const;
 
   /// For a described value, the remaining functions refer to the value after the descriptor.
   Descriptor descriptor() const { return descriptor_; }
@@ -116,7 +118,6 @@ class Value {
  private:
   void read_constructor(Reader& reader);
   void read_content(Reader& reader);
-  bool is_well_formed(int depth) const;
 
   std::string_view encoded_;
   std::string_view content_;
