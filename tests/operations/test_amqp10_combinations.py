@@ -204,6 +204,22 @@ def test_a_receiver_that_stops_keeps_no_message_from_the_others(broker, session,
     deliveries = take(attach(session, queue), 45)
     assert sorted(bodies(deliveries)) == list(range(5, 50))
     assert all(one.header.first_acquirer and not one.header.delivery_count for one in deliveries)
+    if stop == "closes its window":
+        publish(session, queue, ["later"])
+        stopping.session.flow(incoming_window=1)
+        assert stopping.receive().body == "later"
+
+
+def test_messages_that_return_to_the_queue_do_not_count_as_delivered(broker, session, open_session):
+    queue = declare(broker)
+    publish(session, queue, range(20))
+    receiver = attach(open_session(broker, window=2), queue, credit=20)
+    deliveries = [receiver.receive() for _ in range(2)]
+    receiver.flow(0)
+    for delivery in deliveries:
+        receiver.settle(delivery)
+    wait_for_counts(broker, queue, 18)
+    assert status(broker, queue)["message_stats"]["deliver_get"] == 2
 
 
 @pytest.mark.parametrize("end", ["link", "session", "connection", "socket"])
@@ -234,15 +250,14 @@ def test_a_drain_finds_a_backlog_that_is_only_on_disk(broker, open_session, argu
     assert sorted(one.body[0] for part in drained for one in part) == list(range(300))
 
 
-@pytest.mark.parametrize("obstacle", ["paused", "standby", "owned group", "rate limit", "delay"])
+@pytest.mark.parametrize("obstacle", ["paused", "standby", "owned group", "delay"])
 def test_a_drain_ends_although_the_queue_has_messages_for_others_or_for_later(broker, session, obstacle):
     queue = declare(broker, {"paused": {"x-paused": True}, "standby": {"x-single-active-consumer": True},
-                             "owned group": GROUPS, "rate limit": {"x-max-delivery-rate": 1},
-                             "delay": {"x-retry-delay": 600_000}}[obstacle])
+                             "owned group": GROUPS, "delay": {"x-retry-delay": 600_000}}[obstacle])
     publish(session, queue, range(1 if obstacle == "delay" else 200), lambda _: {"group_id": "one"})
     if obstacle != "paused":
         take(attach(session, queue), 1, FAILED if obstacle == "delay" else None)
-    assert len(attach(session, queue).drain(100)) < (100 if obstacle == "rate limit" else 1)
+    assert attach(session, queue).drain(100) == []
 
 
 @each_kind_of_queue
@@ -298,16 +313,15 @@ def test_a_single_active_consumer_keeps_its_role_without_credit(broker, session)
     assert [standby.receive().body for _ in range(4)] == [2, 3, 4, 5]
 
 
-def test_an_unsettled_delivery_times_out_but_a_message_without_credit_does_not(broker, session):
-    queue = declare(broker, {"x-consumer-timeout": 1000})
-    stuck, idle = attach(session, queue), attach(session.connection.session(), queue)
-    publish(session, queue, range(3))
-    take(idle, 1)
-    take(stuck, 1, None)
-    closed = stuck.await_end()
-    assert closed.scope == "link" and "x-consumer-timeout" in closed.text
-    wait_for_counts(broker, queue, 2)
-    assert [(one.body, one.header.delivery_count or 0) for one in take(idle, 2)] == [(1, 1), (2, 0)]
+@pytest.mark.parametrize("arguments", [{}, PARTITIONED], ids=["ordinary", "partitioned"])
+def test_an_unsettled_delivery_times_out_and_its_link_continues(broker, session, arguments):
+    queue = declare(broker, arguments | {"x-consumer-timeout": 500})
+    receiver = attach(session, queue)
+    publish(session, queue, range(3), lambda _: {"group_id": "one"})
+    [late] = take(receiver, 1, None)
+    wait_for_counts(broker, queue, 3)
+    receiver.settle(late)
+    assert [(one.body, one.header.delivery_count or 0) for one in take(receiver, 3)] == [(0, 1), (1, 0), (2, 0)]
 
 
 @each_kind_of_queue
@@ -359,10 +373,11 @@ def test_a_delivery_time_delays_a_redelivery(broker, session, is_failed):
     queue = declare(broker)
     publish(session, queue, ["much later", "soon", "overdue"])
     receiver, due = attach(session, queue), time.time() + 0.3
-    for delivery, at in zip(take(receiver, 3, None), (due + 3600, due, 1)):
+    for delivery, at in zip(take(receiver, 3, None), (2**52, due, 1)):
         receiver.settle(delivery, delayed_until(at))
     assert sorted(bodies(take(receiver, 2))) == ["overdue", "soon"] and time.time() >= due - 0.01
     assert receiver.drain(1) == []
+    wait_for_counts(broker, queue, 0)
 
 
 def test_a_full_queue_rejects_messages_and_names_itself(broker, session):

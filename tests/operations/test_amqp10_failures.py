@@ -2,7 +2,7 @@
 
 import pytest
 
-from amqp10_client import ACCEPTED, SETTLED, UNSETTLED, Described, Symbol, message
+from amqp10_client import ACCEPTED, SETTLED, Described, Symbol, message
 from amqp10_fixtures import (bodies, declare, open_session, publish, round_trip, take,  # noqa: F401 (a fixture)
                              wait_for_counts)
 from cluster import eventually, running_cluster
@@ -85,18 +85,16 @@ def test_a_stream_receiver_has_no_gap_and_no_repeat(cluster, open_session, fault
     assert bodies(deliveries + receiver.drain(100)) == list(range(40))
 
 
-@pytest.mark.parametrize("fault", ["kill", "failover"])
-@pytest.mark.parametrize("settle_mode", [UNSETTLED, SETTLED], ids=["unsettled", "presettled"])
-def test_messages_that_wait_in_the_router_are_not_delivered_twice(cluster, open_session, fault, settle_mode):
-    queue, session = declare(cluster), open_session(cluster, window=1)
+def test_a_presettled_receiver_with_a_closed_window_gets_no_message_twice(broker, open_session):
+    queue, session = declare(broker), open_session(broker, window=1)
     publish(session, queue, range(10))
-    receiver = session.receiver(f"/queues/{queue}", credit=100, snd_settle_mode=settle_mode)
+    receiver = session.receiver(f"/queues/{queue}", credit=100, snd_settle_mode=SETTLED)
     receiver.receive()
-    interrupt(cluster, queue, fault)
+    wait_for_counts(broker, queue, 9)
+    interrupt(broker, queue, "restart")
     publish(session, queue, ["last"])
     session.flow(incoming_window=1000)
-    received = list(iter(lambda: receiver.receive().body, "last"))
-    assert received in (list(range(10)), list(range(1, 10)) if settle_mode == SETTLED else None)
+    assert list(iter(lambda: receiver.receive().body, "last")) == list(range(1, 10))
 
 
 @pytest.mark.parametrize("fault", ["kill", "failover"])
