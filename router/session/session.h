@@ -40,6 +40,9 @@ class Session {
     bool confirms_before_return = false;
     /// The client can replace its token, so the session stays open when that expires.
     bool replaces_tokens = false;
+    /// The most bytes that each byte of a consumer's tag adds to a delivery. A consumer with a long
+    /// tag gets a smaller window, because the nodes do not count those bytes.
+    std::uint8_t tag_weight = 0;
   };
   struct Identity {
     SessionId id;
