@@ -21,6 +21,7 @@ constexpr std::pair<Code, std::string_view> kConditions[] = {
     {Code::kShardBlocked, "amqp:resource-limit-exceeded"},
     {Code::kNotAllowed, "amqp:not-allowed"},
     {Code::kNotImplemented, "amqp:not-implemented"},
+    {kPublishRefused, "amqp:unauthorized-access"},
     {kDecodeError, "amqp:decode-error"},
     {kInvalidField, "amqp:invalid-field"},
     {kIllegalState, "amqp:illegal-state"},

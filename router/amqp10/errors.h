@@ -15,6 +15,8 @@ inline constexpr Code kResourceDeleted{804};
 inline constexpr Code kHandleInUse{805};
 inline constexpr Code kUnattachedHandle{806};
 inline constexpr Code kTransferLimitExceeded{807};
+/// Has the condition of ACCESS_REFUSED, but is no missing permission. So it ends only the link.
+inline constexpr Code kPublishRefused{808};
 
 /// Returns the error for a frame or a field whose elements have the wrong types.
 Status malformed(std::string_view what);

@@ -25,7 +25,7 @@ Status IncomingLink::begin_delivery(Composite& fields) {
     return unsupported("transactions", "wait for the outcome of each message");
   --credit_;
   ++delivery_count_;
-  current_ = {fields.required_number(1), is_pre_settled_};
+  current_ = {fields.required_number(1), /*is_settled=*/false};
   frames_ = 0;
   wake();
   return {};

@@ -20,6 +20,7 @@ Result<Attach> Attach::parse(const Value& performative) {
       .client_node = fields[receives ? 6 : 5],
       .address = terminus.bytes(0),
       .is_dynamic = terminus.flag(4),
+      .is_resumed = !fields[7].elements().at_end() || fields.flag(8),
       .delivery_count = fields.number(9).value_or(0),
       .max_message_bytes = fields[10].is_unsigned() ? fields[10].number() : 0,
       .properties = fields.expect(13, Value::Type::kMap)};
@@ -59,7 +60,10 @@ void Link::write_attach(bool is_refused, std::string_view queue) {
   const Value node = Value::read(reader);
   const Value client_node = Value::read(reader);
   const auto append_node = [&](Encoder& fields) {
-    if (is_refused || !is_dynamic_) return void(fields.copy(is_refused ? Value() : node));
+    if (is_refused) return void(fields.null());
+    // A missing target is the anonymous relay, but the client would take it for a refusal.
+    if (node.is_null()) return void(fields.described(Descriptor::kTarget).list([] {}));
+    if (!is_dynamic_) return void(fields.copy(node));
     fields.described(node.descriptor()).list([&] {
       Value::Elements requested = node.elements();
       requested.next();

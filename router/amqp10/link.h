@@ -23,6 +23,7 @@ struct Attach {
   Value client_node;
   std::string_view address;  // of `node`
   bool is_dynamic;           // the client asks for a new queue as `node`
+  bool is_resumed;           // the client remembers unsettled deliveries of the link
   std::uint32_t delivery_count;
   std::uint64_t max_message_bytes;  // 0 means no limit
   Value properties;

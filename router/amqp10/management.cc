@@ -76,7 +76,9 @@ void RequestLink::run_call(ManagementCall& call) {
 void RequestLink::on_reply(const v1::Reply& reply) {
   is_running_ = false;
   const Status error = amqp::translate_error(reply.error(), context_.vhost);
-  if (error.code() == Code::kAccessRefused) return fail(error);
+  // As in RabbitMQ, a missing permission ends the session, but a forbidden name gets a response.
+  if (error.code() == Code::kAccessRefused && !is_forbidden_name(reply.error().cause()))
+    return fail(error);
   pair_->calls.front().on_reply(reply, context_);
 }
 

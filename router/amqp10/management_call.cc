@@ -2,6 +2,9 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+#include <utility>
+
 #include "common/api/object_json.h"
 #include "common/crypto/base64.h"
 #include "common/protocol/reply_queue.h"
@@ -22,13 +25,6 @@ Status bad_request(std::string text) {
   return Status(kInvalidField, std::move(text));
 }
 
-int http_status_of(const Status& error, const v1::ErrorCause& cause) {
-  if (error.code() == Code::kNotFound) return 404;
-  if (error.code() == Code::kResourceError) return 403;
-  if (cause.reason() == Cause::ATTRIBUTE_DIFFERS) return 409;
-  return is_temporary(error.code()) ? 503 : 400;
-}
-
 /// A binding's location holds its arguments, so that deleting it needs no lookup.
 std::string location_of(const v1::BindingDescription& binding) {
   const bool to_queue = binding.to_exchange().empty();
@@ -39,10 +35,39 @@ std::string location_of(const v1::BindingDescription& binding) {
                      percent_encode(base64_encode(amqp::table_content(binding.arguments()))));
 }
 
+bool fits_int(const amqp::Fields::value_type& argument) {
+  return argument.second.has_int_value() &&
+         std::in_range<std::int32_t>(argument.second.int_value());
+}
+
+/// Appends a binding's map. With `narrow`, its integer arguments are ints instead of longs.
+void append_binding(Encoder& to, const v1::BindingDescription& binding, bool narrow) {
+  constexpr std::uint8_t kIntFormat = 0x71;
+  const bool to_queue = binding.to_exchange().empty();
+  to.map([&] {
+    to.string("source").string(binding.exchange());
+    to.string(to_queue ? "destination_queue" : "destination_exchange");
+    to.string(to_queue ? binding.queue() : binding.to_exchange());
+    to.string("binding_key").string(binding.routing_key());
+    to.string("location").string(location_of(binding));
+    to.string("arguments").map([&] {
+      for (const auto& argument : binding.arguments()) {
+        const auto number = static_cast<std::uint64_t>(argument.second.int_value());
+        to.string(argument.first);
+        narrow&& fits_int(argument) ? to.fixed(kIntFormat, number, 4) : to.field(argument.second);
+      }
+    });
+  });
+}
+
 }  // namespace
 
-/// Reads the entries of a request's map. A missing entry has its default, and an entry of the wrong
-/// type is reported by status().
+bool is_forbidden_name(const v1::ErrorCause& cause) {
+  return cause.reason() == Cause::RESERVED_NAME || cause.reason() == Cause::DEFAULT_EXCHANGE;
+}
+
+/// Reads the entries of a request's map. A missing entry has its default. status() reports an entry
+/// that has the wrong type or has not been read.
 class ManagementCall::BodyReader {
  public:
   explicit BodyReader(const Value& body) : body_(body) {}
@@ -58,10 +83,18 @@ class ManagementCall::BodyReader {
   amqp::Fields arguments() {
     return to_field(find("arguments", Value::Type::kMap)).table_value().fields();
   }
-  const Status& status() const { return status_; }
+  Status status() const {
+    for (Value::Elements entries = body_.elements(); !entries.at_end(); entries.next()) {
+      const std::string_view key = entries.next().bytes();
+      if (std::ranges::find(known_, key) == known_.end())
+        return bad_request(fmt::format("the request has the unknown entry {}", in_quotes(key)));
+    }
+    return status_;
+  }
 
  private:
   Value find(std::string_view key, Value::Type type) {
+    known_.push_back(key);
     const Value value = body_.find(key);
     const bool is_text = value.is_text() && is_utf8(value.bytes());
     if (value.is_null() || (type == Value::Type::kString ? is_text : value.type() == type))
@@ -71,6 +104,7 @@ class ManagementCall::BodyReader {
   }
 
   const Value& body_;
+  std::vector<std::string_view> known_;
   Status status_;
 };
 
@@ -101,10 +135,12 @@ Status ManagementCall::translate(std::string_view verb, std::string_view path, c
   if (verb == "DELETE" && path.starts_with(kBindingPrefix))
     return translate_unbind(path.substr(kBindingPrefix.size()));
   SEGUE_ASSIGN_OR_RETURN(url, parse_url(path));
-  const std::vector<std::string>& parts = url.segments;
+  std::vector<std::string>& parts = url.segments;
+  if (path.ends_with('/')) parts.emplace_back();  // the empty name
   const std::string_view kind = parts.empty() ? std::string_view() : parts[0];
   BodyReader entries(body);
-  if (kind == "queues") {
+  if (kind == "queues" && parts.size() > 1) {
+    if (parts[1].empty()) return bad_request("the queue's name is empty");
     translate_queue(verb, parts, entries, context);
   } else if (kind == "exchanges" && parts.size() == 2 && verb == "PUT") {
     v1::ExchangeDeclare& declare = *request_.mutable_exchange_declare();
@@ -143,14 +179,14 @@ Status ManagementCall::translate(std::string_view verb, std::string_view path, c
 
 void ManagementCall::translate_queue(std::string_view verb, const std::vector<std::string>& path,
                                      BodyReader& entries, const Context& context) {
-  name_ = path.size() > 1 ? path[1] : "";
-  if (verb == "PUT" && path.size() <= 2) {
+  name_ = path[1];
+  if (verb == "PUT" && path.size() == 2) {
     v1::QueueDeclare& declare = *request_.mutable_queue_declare();
     declare.set_name(name_);
+    declare.set_durable(entries.flag("durable", true));
     // RabbitMQ ignores `durable` when it compares exclusive queues.
     const v1::QueueDefinition* const current = context.find_queue(name_);
-    declare.set_durable(current != nullptr && current->exclusive() ? current->durable()
-                                                                   : entries.flag("durable", true));
+    if (current != nullptr && current->exclusive()) declare.set_durable(current->durable());
     declare.set_exclusive(entries.flag("exclusive"));
     declare.set_auto_delete(entries.flag("auto_delete"));
     *declare.mutable_arguments() = entries.arguments();
@@ -175,6 +211,7 @@ Status ManagementCall::translate_unbind(std::string_view location) {
     if (equals == std::string_view::npos || !value) return invalid;
     parts[part.substr(0, equals)] = *value;
   }
+  if (parts.size() != 4) return invalid;
   v1::Unbind& unbind = *request_.mutable_unbind();
   unbind.set_exchange(parts["src"]);
   unbind.set_queue(parts["dstq"]);
@@ -200,6 +237,18 @@ void ManagementCall::respond(int status, const WriteBody& write_body) {
   write_body(message.described(Descriptor::kValue));
 }
 
+// RabbitMQ's clients choose the class of their exception by these numbers.
+int ManagementCall::http_status_of(const Status& error, const v1::ErrorCause& cause) const {
+  if (error.code() == Code::kResourceError || is_forbidden_name(cause)) return 403;
+  if (is_temporary(error.code())) return 503;
+  if (request_.has_bind()) return 400;
+  if (error.code() == Code::kNotFound) return 404;
+  const bool conflicts =
+      cause.reason() == Cause::ATTRIBUTE_DIFFERS ||
+      (cause.reason() == Cause::INVALID_ARGUMENT && request_.has_queue_declare());
+  return conflicts ? 409 : 400;
+}
+
 void ManagementCall::respond_with_error(const Status& error, const v1::ErrorCause& cause) {
   respond(http_status_of(error, cause), [&](Encoder& body) { body.string(error.message()); });
 }
@@ -222,7 +271,6 @@ void ManagementCall::on_reply(const v1::Reply& reply, const Context& context) {
 
 void ManagementCall::respond_with_queue(const v1::QueueDeclareOk& declared,
                                         const Context& context) {
-  if (name_.empty()) name_ = declared.name();
   const v1::QueueDefinition* const queue = context.find_queue(addressed_queue(name_));
   if (queue == nullptr) return respond_with_error(no_such_object("queue", name_), {});
   // Clients look for the node that leads the queue, but every router is equally near to it.
@@ -247,14 +295,11 @@ void ManagementCall::add_bindings(const v1::ListBindingsOk& page) {
   for (const v1::BindingDescription& binding : page.bindings()) {
     request_.mutable_list_bindings()->set_after_number(binding.number());
     if (binding.routing_key() != name_) continue;
-    const bool to_queue = binding.to_exchange().empty();
-    match.map([&] {
-      match.string("source").string(binding.exchange());
-      match.string(to_queue ? "destination_queue" : "destination_exchange");
-      match.string(to_queue ? binding.queue() : binding.to_exchange());
-      match.string("binding_key").string(name_).string("arguments").table(binding.arguments());
-      match.string("location").string(location_of(binding));
-    });
+    append_binding(match, binding, /*narrow=*/false);
+    // To unbind, the Java and .NET clients look for equal arguments, and an int never equals a
+    // long. The catalog does not keep the width, so list both.
+    if (std::ranges::any_of(binding.arguments(), fits_int))
+      append_binding(match, binding, /*narrow=*/true);
   }
   if (bindings_.size() > kMaxListingBytes) {
     return respond_with_error(

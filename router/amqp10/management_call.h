@@ -8,6 +8,9 @@
 
 namespace segue::router::amqp10 {
 
+/// Returns true if a request was refused because nobody may use the name in it.
+bool is_forbidden_name(const v1::ErrorCause& cause);
+
 /// One request on a management link, in the form that RabbitMQ's clients use: an HTTP verb, a path
 /// and a map. Translates it to a v1::Request, and the reply to a response. Does no I/O.
 class ManagementCall {
@@ -37,6 +40,7 @@ class ManagementCall {
                        BodyReader& entries, const Context& context);
   Status translate_unbind(std::string_view location);
   void respond_with_queue(const v1::QueueDeclareOk& declared, const Context& context);
+  int http_status_of(const Status& error, const v1::ErrorCause& cause) const;
   void add_bindings(const v1::ListBindingsOk& page);
   /// `write_body` takes an Encoder, and appends one value.
   template <typename WriteBody>

@@ -1,4 +1,5 @@
 #include "router/amqp10/messages.h"
+#include "common/protocol/error_cause.h"
 
 #include <fmt/core.h>
 #include <google/protobuf/io/coded_stream.h>
@@ -145,17 +146,19 @@ Status PublishConverter::check_header(const Session& session) const {
   const v1::UserDefinition* const account =
       user.empty() || user == session.user() ? nullptr : core_.account_of(session);
   if (account != nullptr && !has_role(*account, kImpersonatorTag)) {
-    Status refusal(Code::kAccessRefused,
-                   fmt::format("user_id property set to {} but authenticated user was {}",
-                               in_quotes(user), in_quotes(session.user())));
+    const Status refusal(Code::kAccessRefused,
+                         fmt::format("user_id property set to {} but authenticated user was {}",
+                                     in_quotes(user), in_quotes(session.user())));
     core_.audit().on_refused(session, "publish", header_.exchange(), refusal);
-    return refusal;
+    return Status(kPublishRefused, refusal.message());
   }
   const std::optional<v1::Error> error = core_.check_publish(session, header_);
   if (!error) return {};
   // The TTL and the delivery time are valid, so only a user-id can fail a precondition.
   const Code code = code_from_number(error->code());
-  return Status(code == Code::kPreconditionFailed ? Code::kAccessRefused : code, error->text());
+  const bool ends_only_link =
+      code == Code::kPreconditionFailed || error->cause().reason() == Cause::INTERNAL_EXCHANGE;
+  return Status(ends_only_link ? kPublishRefused : code, error->text());
 }
 
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,

@@ -36,8 +36,11 @@ Status Publisher::check_target() {
   v1::MessageHeader header;
   header.set_exchange(target_->exchange);
   header.set_routing_key(target_->routing_key);
-  if (const auto error = context_.services.core.check_publish(*session, header))
-    return amqp::translate_error(*error, context_.vhost);
+  if (const auto error = context_.services.core.check_publish(*session, header)) {
+    const Status refusal = amqp::translate_error(*error, context_.vhost);
+    const bool is_internal = error->cause().reason() == Cause::INTERNAL_EXCHANGE;
+    return is_internal ? Status(kPublishRefused, refusal.message()) : refusal;
+  }
   if (!target_is_deleted()) {
     accept();
     return {};

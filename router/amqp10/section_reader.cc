@@ -55,7 +55,7 @@ Status read_properties_section(const Value& section, v1::Properties& to) {
   const Value created = fields.expect(kCreationTimeField, Value::Type::kTimestamp);
   to.set_timestamp_ms(static_cast<std::int64_t>(created.number()));
   const std::string_view user = fields.bytes(kUserIdField);
-  if (!is_utf8(user)) return Status(Code::kAccessRefused, "the message's user-id is not UTF-8");
+  if (!is_utf8(user)) return Status(kPublishRefused, "the message's user-id is not UTF-8");
   to.mutable_user_id()->assign(user);
   return fields.ok() ? Status() : malformed("message's properties section");
 }

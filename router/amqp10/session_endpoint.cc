@@ -67,7 +67,9 @@ Result<bool> SessionEndpoint::on_frame(const Frame& frame) {
   } else if (type == Descriptor::kAttach) {
     if (Result<bool> handled = on_attach(frame.performative); !handled || !*handled) return handled;
   } else if (type == Descriptor::kDetach) {
-    if (Link* link = attached_link(fields.required_number(0))) link->on_detach(fields.flag(1));
+    // Like RabbitMQ, ignore a repeated detach.
+    Link* const link = find(fields.required_number(0));
+    if (link != nullptr && !link->is_released()) link->on_detach(fields.flag(1));
   } else {
     return Status(kDecodeError, "a frame has an unknown performative");
   }
@@ -89,7 +91,10 @@ Result<bool> SessionEndpoint::on_attach(const Value& performative) {
   }
   context_.spend(kWorkPerConvertedByte * performative.encoded().size());
   Link& link = *(links_[attach.handle] = make_link(attach));
-  if (Status started = link.start(attach); !started) link.fail(std::move(started));
+  Status started = attach.is_resumed
+                       ? unsupported("resumed links", "attach a link without unsettled deliveries")
+                       : link.start(attach);
+  if (!started) link.fail(std::move(started));
   return true;
 }
 
