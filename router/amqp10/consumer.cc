@@ -20,6 +20,8 @@ namespace {
 // also belong to another consumer's groups.
 constexpr Duration kDrainPatience = std::chrono::seconds(1);
 constexpr Duration kProbeInterval = std::chrono::milliseconds(20);
+// How long a closed session window may keep messages from the queue's other consumers.
+constexpr Duration kWindowPatience = std::chrono::milliseconds(500);
 
 }  // namespace
 
@@ -104,9 +106,7 @@ bool Consumer::wind_down() {
 
 void Consumer::on_flow(const LinkFlow& flow) {
   OutgoingLink::on_flow(flow);
-  drain_ = {.round = drain_.round + 1,
-            .is_probing = drain_.is_probing,
-            .progress_at = context_.services.time.now};
+  drain_ = {.round = drain_.round + 1, .is_probing = drain_.is_probing};
 }
 
 void Consumer::on_delivery(DeliveredBatch batch) {
@@ -124,11 +124,13 @@ void Consumer::on_settled(std::uint64_t count) {
 }
 
 void Consumer::advance() {
+  if (channel_.is_open()) window_deadline_ = TimePoint::max();
   write_held();
   if (!is_attached()) return;
   report_flow(held_.empty() && (drain_.is_exhausted || source_ == Source::kReplies));
   if (source_ == Source::kReplies) return;
-  if (is_draining() && credit() > 0 && held_.empty()) probe();
+  if (source_ == Source::kQueue && !channel_.is_open()) watch_window();
+  if (is_draining() && usable_credit() > 0 && held_.empty()) probe();
   update_prefetch();
 }
 
@@ -189,6 +191,18 @@ void Consumer::release_held() {
 
 // ---- the node's prefetch limit
 
+void Consumer::watch_window() {
+  const TimePoint now = context_.services.time.now;
+  channel_.awaiting_window.push(id());
+  if (held_.empty()) return;
+  window_deadline_ = std::min(window_deadline_, now + kWindowPatience);
+  if (now < window_deadline_) context_.sleeping.push(id());
+}
+
+std::uint32_t Consumer::usable_credit() const {
+  return context_.services.time.now < window_deadline_ ? credit() : 0;
+}
+
 std::uint32_t Consumer::wanted_prefetch() const {
   return static_cast<std::uint32_t>(std::min<std::uint64_t>(credit() + unsettled_, UINT32_MAX));
 }
@@ -196,34 +210,33 @@ std::uint32_t Consumer::wanted_prefetch() const {
 // Runs before the settlements are sent, which would otherwise make the node send an excess.
 void Consumer::update_prefetch() {
   const std::uint32_t wanted = wanted_prefetch();
-  if (credit() > 0) {
+  if (usable_credit() > 0) {
     // Clients top up their credit as they settle, so small differences soon cancel out.
     const std::uint32_t difference = std::max(wanted, prefetch_) - std::min(wanted, prefetch_);
     const bool is_starved = wanted > prefetch_ && unsettled_ + held_count_ >= prefetch_;
-    if (is_starved || difference > prefetch_ / 4) set_prefetch(wanted, false, nullptr);
+    if (is_starved || difference > prefetch_ / 4) set_prefetch(wanted, nullptr);
     return;
   }
   const bool has_excess = !held_.empty() && source_ == Source::kQueue;
   if (awaits_pause_ || (prefetch_ <= unsettled_ && !has_excess)) return;
   awaits_pause_ = true;
-  set_prefetch(0, false, [this](const v1::Reply&) {
+  set_prefetch(0, [this](const v1::Reply&) {
     awaits_pause_ = false;
     // If the consumer has resumed meanwhile, later messages could overtake the released ones.
-    if (prefetch_ > 0 || credit() > 0 || source_ != Source::kQueue) return;
+    if (prefetch_ > 0 || usable_credit() > 0 || source_ != Source::kQueue) return;
     release_held();
     context_.link.flush_settlements();
   });
 }
 
-void Consumer::set_prefetch(std::uint32_t count, bool reports_backlog,
-                            RequestQueue::OnReply on_reply) {
+void Consumer::set_prefetch(std::uint32_t count, RequestQueue::OnReply on_reply) {
   prefetch_ = count;
   v1::Request message;
   v1::Qos& qos = *message.mutable_qos();
   qos.set_consumer(number_);
   qos.set_prefetch_count(std::max(count, 1u));
   qos.set_paused(count == 0);
-  qos.set_reports_backlog(reports_backlog);
+  qos.set_reports_backlog(on_reply != nullptr);
   request(std::move(message), std::move(on_reply));
 }
 
@@ -236,7 +249,7 @@ void Consumer::probe() {
   // The client's publishes and settlements may add messages to the queue.
   context_.batches.flush();
   context_.link.flush_settlements();
-  set_prefetch(wanted_prefetch(), true, [this, round = drain_.round](const v1::Reply& reply) {
+  set_prefetch(wanted_prefetch(), [this, round = drain_.round](const v1::Reply& reply) {
     drain_.is_probing = false;
     if (round != drain_.round) return;
     const TimePoint answered_at = context_.services.time.now;

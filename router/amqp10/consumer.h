@@ -44,7 +44,7 @@ class Consumer final : public OutgoingLink {
     std::uint64_t round = 0;  // counts flow frames, each of which invalidates a running probe
     bool is_probing = false;
     bool is_exhausted = false;
-    bool has_progress = false;  // since the last probe began
+    bool has_progress = true;  // since the last probe began
     TimePoint progress_at = {};
     TimePoint next_probe_at = {};
   };
@@ -59,10 +59,14 @@ class Consumer final : public OutgoingLink {
   void drop_first_batch();
   void release_held();
 
+  void watch_window();
+  /// Returns the credit, or 0 if the session's window has been closed for too long.
+  std::uint32_t usable_credit() const;
   std::uint32_t wanted_prefetch() const;
   void update_prefetch();
-  /// Sets the node's prefetch limit, where 0 pauses the consumer.
-  void set_prefetch(std::uint32_t count, bool reports_backlog, RequestQueue::OnReply on_reply);
+  /// Sets the node's prefetch limit, where 0 pauses the consumer. `on_reply`, if set, runs after
+  /// the deliveries that are on their way, and gets a QosOk.
+  void set_prefetch(std::uint32_t count, RequestQueue::OnReply on_reply);
   void probe();
 
   const std::uint64_t max_message_bytes_;
@@ -72,6 +76,7 @@ class Consumer final : public OutgoingLink {
   std::uint64_t unsettled_ = 0;  // at the client
   std::uint32_t prefetch_ = 0;   // as last sent
   bool awaits_pause_ = false;
+  TimePoint window_deadline_ = TimePoint::max();  // see usable_credit()
   Drain drain_;
 
   std::list<DeliveredBatch> held_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/messages/expiry.h"
 #include "router/amqp10/consumer.h"
 #include "router/amqp10/errors.h"
 #include "router/amqp10/management.h"
@@ -28,9 +29,11 @@ std::optional<Settlement> settlement_of(const Value& state, std::int64_t now_ms)
   Composite modified(state);
   if (modified.flag(/*undeliverable here*/ 1)) return Settlement{v1::OUTCOME_REJECT};
   const auto due_ms = static_cast<std::int64_t>(modified[2].find("x-opt-delivery-time").number());
-  // Only a requeue can be delayed.
-  if (due_ms > now_ms)
-    return Settlement{v1::OUTCOME_REQUEUE, static_cast<std::uint64_t>(due_ms - now_ms)};
+  // Only a requeue can be delayed. A node would ignore one with too long a delay.
+  if (due_ms > now_ms) {
+    return Settlement{v1::OUTCOME_REQUEUE,
+                      static_cast<std::uint64_t>(std::min(due_ms - now_ms, kMaxExpirationMs))};
+  }
   return Settlement{modified.flag(/*delivery failed*/ 0) ? v1::OUTCOME_REQUEUE
                                                          : v1::OUTCOME_RELEASE};
 }

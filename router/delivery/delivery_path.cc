@@ -126,6 +126,9 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   subscription.set_prefetch_bytes(consume.prefetch_bytes());
   subscription.set_no_ack(consume.no_ack());
   subscription.set_paused(consume.paused());
+  // A protocol that controls the flow by pausing returns its excess, which must not be counted.
+  subscription.set_may_withhold(consume.paused() && !consume.no_ack() &&
+                                !subscription.has_stream());
   if (subscription.priority() == 0) subscription.set_priority(consume.priority());
   subscription.set_exclusive((consume.exclusive() || consume.displace()) &&
                              !subscription.has_stream());
