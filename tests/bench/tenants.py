@@ -30,7 +30,8 @@ TRAFFIC_SECONDS = 10
 MAX_SECONDS = 0.5
 REPLICAS = 3
 # These stand for the rounds of tenant_generator.py among the topologies.
-GENERATED, GENERATED_MQTT = "generated", "generated_mqtt"
+GENERATED = "generated"
+GENERATED_PROTOCOLS = {f"generated_{protocol}": protocol for protocol in tenant_generator.WIRE_TENANTS}
 
 
 class Tenant:
@@ -217,7 +218,7 @@ def report(name, seed, run):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    names = [*TOPOLOGIES, GENERATED, GENERATED_MQTT]
+    names = [*TOPOLOGIES, GENERATED, *GENERATED_PROTOCOLS]
     parser.add_argument("topologies", nargs="*", metavar="TOPOLOGY", help="any of: " + ", ".join(names))
     parser.add_argument("--rounds", type=int, help="rounds per topology (default 3, and 40 for the generated ones)")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 30), help="the seed of the first round")
@@ -229,10 +230,11 @@ def main():
     passed = True
     for name in options.topologies or names:
         seeds = range(options.seed, options.seed + (options.rounds or (3 if name in TOPOLOGIES else 40)))
-        if name == GENERATED_MQTT:
+        if name in GENERATED_PROTOCOLS:
             for seed in seeds:
-                passed &= report(name, seed, lambda directory, log: tenant_generator.run_mqtt_round(
-                    seed, directory, seconds=2, replicas=REPLICAS if seed % 4 == 0 else None, log=log))
+                passed &= report(name, seed, lambda directory, log: tenant_generator.run_wire_round(
+                    GENERATED_PROTOCOLS[name], seed, directory, seconds=2, replicas=REPLICAS if seed % 4 == 0 else None,
+                    log=log))
             continue
         if name != GENERATED:
             for seed in seeds:

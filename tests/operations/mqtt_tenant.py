@@ -1,34 +1,19 @@
-"""The MQTT side of tenant_generator.py: valid packets with random options and sizes, repeated without waiting."""
+"""The MQTT side of tenant_generator.py."""
 
 import contextlib
-import itertools
-import select
-import time
 
 from mqtt_client import (PINGREQ, PROPERTIES, PUBACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will, ack_packet,
                          frame, options, publish_packet, subscribe_packet, unsubscribe_packet)
+from wire_tenant import WireTenant
 
 # The properties that a client may put into each packet.
 MESSAGE_PROPERTIES = ["message_expiry", "content_type", "response_topic", "correlation_data", "user_properties"]
 CONNECT_PROPERTIES = ["session_expiry", "receive_maximum", "topic_alias_maximum", "maximum_packet_size",
                       "user_properties"]
-MAX_OPEN = 30
 
 
-class MqttTenant:
-    """Logs in to the virtual host `name`, whose user and password have the same name."""
-
-    def __init__(self, address, name, generator):
-        self.address, self.name, self.random = address, name, generator
-        self.clients = []  # of earlier steps, which stay connected without reading
-        self.serial = itertools.count()
-
-    def close(self):
-        for client in self.clients:
-            client.abort()
-
-    def size(self, most):
-        return self.random.choice([1, round(most ** self.random.random()), most])
+class MqttTenant(WireTenant):
+    LISTENER, VARIANTS = "mqtt", [V3, V5, V5]
 
     def properties(self, names):
         def value(kind):
@@ -50,7 +35,6 @@ class MqttTenant:
                                for one in range(number * count, (number + 1) * count)]
 
     def packets(self, version):
-        """Returns a description, and a function from a repetition's number to a packet."""
         kind = self.random.choice(["publish"] * 4 + ["subscribe"] * 3 + ["unsubscribe", "acknowledge", "ping"])
         qos = self.random.randrange(3)
         if kind == "publish":
@@ -72,7 +56,6 @@ class MqttTenant:
                                                             [(one, options(qos)) for one in filters(number)])
 
     def connector(self, version):
-        """Returns a description, and a function that returns a new client, or None if the broker refuses it."""
         arguments = self.properties(CONNECT_PROPERTIES) | {"clean_start": self.random.random() < 0.4}
         if self.random.random() < 0.5:
             arguments["will"] = Will("a/will", b"x" * self.size(30_000), self.random.randrange(3),
@@ -91,34 +74,3 @@ class MqttTenant:
                 client.abort()
 
         return f"{ids} client ids, {list(arguments)}", connect
-
-    def flood(self, seconds):
-        """Sends random packets on some new connections for `seconds`. Returns a description of the step."""
-        version, count = self.random.choice([V3, V5, V5]), self.size(10)
-        (connection, connect), kinds = self.connector(version), [self.packets(version) for _ in range(self.size(2))]
-        reads, reconnects = self.random.random() < 0.5, self.random.random() < 0.25
-        unsent, sent, deadline = {}, 0, time.monotonic() + seconds
-        while time.monotonic() < deadline:
-            if len(unsent) < count and (client := connect()):
-                unsent[client.socket] = b""
-                self.clients.append(client)
-            readable, writable, _ = select.select(unsent if reads else [], unsent, [], 0.01)
-            for socket in {*readable, *writable}:
-                try:
-                    if socket in readable and not socket.recv(1 << 20):
-                        raise ConnectionError
-                    if socket in writable:
-                        if not unsent[socket]:
-                            unsent[socket] = memoryview(b"".join(packet(sent) for _, packet in kinds))
-                            sent += 1
-                        unsent[socket] = unsent[socket][socket.send(unsent[socket]):]
-                        if reconnects and not unsent[socket]:
-                            raise ConnectionError
-                except ConnectionError:
-                    del unsent[socket]
-                    socket.close()
-            self.clients = [client for client in self.clients if client.socket.fileno() >= 0]
-            if len(self.clients) > MAX_OPEN:
-                self.clients.pop(0).abort()
-        return (f"{sent} x {[description for description, _ in kinds]} on {count} connections of version {version}, "
-                f"{connection}, reads {reads}, reconnects {reconnects}")

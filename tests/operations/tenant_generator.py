@@ -12,13 +12,16 @@ import re
 import time
 from dataclasses import dataclass
 
+from amqp10_tenant import Amqp10Tenant
 from cluster import Cluster, eventually, fetch, running_cluster
 from mqtt_tenant import MqttTenant
 from native_session import Ended, Session, protocol
 from request_templates import FILLER, OPERATIONS, PUBLISH, Reference, Sized, Template, is_entry, slots, vocabulary
+from stomp_tenant import StompTenant
 from tenant_checks import Measurements, add_administrator, add_tenant, resident_mib, second_tenant
 
 MEMORY_LIMIT_MIB = 128
+WIRE_TENANTS = {"mqtt": MqttTenant, "amqp10": Amqp10Tenant, "stomp": StompTenant}
 NOT_FOUND = 404
 MAX_SIZES = {"text": 1 << 19, "array": 1 << 15, "table": 1 << 15}
 LARGE = (1 << 31) - 1
@@ -392,7 +395,7 @@ def measured_round(seed, generator, directory, replicas, log, connections=10):
     # Tenants use TCP. A router does not limit the unread input of a Unix socket, whose clients it trusts.
     memory = {"memory_limit": f"{MEMORY_LIMIT_MIB}MiB"}
     cluster = Cluster(directory / f"seed{seed}", nodes=replicas or 1, replicas=replicas, host="127.0.0.1",
-                      settings=memory, router=memory, mqtt=True)
+                      settings=memory, router=memory, mqtt=True, stomp=True)
     with contextlib.closing(cluster):
         cluster.start_all()
         add_administrator(cluster)
@@ -420,12 +423,12 @@ def run_round(explorer, seed, directory, seconds=1, replicas=None, log=print):
     return cluster.measurements
 
 
-def run_mqtt_round(seed, directory, seconds=1, replicas=None, log=print, steps=6):
-    """Like run_round(), for a tenant that speaks MQTT."""
-    generator = random.Random(seed)
+def run_wire_round(protocol_name, seed, directory, seconds=1, replicas=None, log=print, steps=6):
+    """Like run_round(), for a tenant that speaks one of the protocols in WIRE_TENANTS."""
+    generator, kind = random.Random(seed), WIRE_TENANTS[protocol_name]
     with measured_round(seed, generator, directory, replicas, log, connections=40) as (cluster, limits, report):
         add_tenant(cluster, "eve", limits)
-        with contextlib.closing(MqttTenant(cluster.address(listener="mqtt"), "eve", generator)) as tenant:
+        with contextlib.closing(kind(cluster.address(listener=kind.LISTENER), "eve", generator)) as tenant:
             for _ in range(steps):
                 report(tenant.flood(seconds))
     return cluster.measurements

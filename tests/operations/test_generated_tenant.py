@@ -2,7 +2,7 @@
 
 import pytest
 
-from tenant_generator import exploration, run_mqtt_round, run_round
+from tenant_generator import exploration, run_round, run_wire_round
 
 
 @pytest.fixture(scope="module")
@@ -24,6 +24,6 @@ def test_the_cluster_stays_within_its_limits_and_restarts(explorer, seed, tmp_pa
     run_round(explorer, seed, tmp_path, seconds=0.5)
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_the_cluster_stays_within_its_limits_with_an_mqtt_tenant(seed, tmp_path):
-    run_mqtt_round(seed, tmp_path, seconds=0.5)
+@pytest.mark.parametrize("protocol, seed", [("mqtt", 1), ("mqtt", 2), ("amqp10", 1), ("stomp", 1)])
+def test_the_cluster_stays_within_its_limits_with_a_tenant_of_another_protocol(protocol, seed, tmp_path):
+    run_wire_round(protocol, seed, tmp_path, seconds=0.5)
