@@ -33,7 +33,7 @@ void Channel::on_flow(std::uint32_t client_next_incoming_id, std::uint32_t clien
   Payload payload{std::string_view(rest_).substr(rest_written_)};
   rest_written_ = rest_.size() - write_frames(rest_handle_, 0, false, payload);
   if (rest_written_ < rest_.size()) return;
-  rest_ = std::string();
+  std::string().swap(rest_);  // an assignment would keep the memory
   context_.runnable.push(static_cast<LinkId>(number_ << 8 | rest_handle_));
 }
 

@@ -54,10 +54,10 @@ class Channel {
   bool is_sending(std::uint32_t handle) const { return !rest_.empty() && rest_handle_ == handle; }
   /// Drops that part, because the link is being detached.
   void abandon(std::uint32_t handle) {
-    if (is_sending(handle)) rest_ = std::string();
+    if (is_sending(handle)) std::string().swap(rest_);
   }
 
-  std::uint64_t memory_bytes() const { return tags.memory_bytes() + rest_.size(); }
+  std::uint64_t memory_bytes() const { return tags.memory_bytes() + rest_.capacity(); }
 
   /// The unsettled deliveries to the client.
   DeliveryTags tags;

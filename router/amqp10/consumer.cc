@@ -47,7 +47,14 @@ Status Consumer::start(const Attach& attach) {
   }
   // A queue that this router does not know yet may be a stream. If not, the filters are refused.
   const v1::QueueDefinition* const queue = context_.find_queue(wanted.queue());
-  const bool may_be_stream = queue == nullptr ? !attach.is_dynamic : is_stream(*queue);
+  const Session* const session = context_.link.session();
+  if (session == nullptr) return {};  // the connection is about to close
+  // An error about the options must not reveal a queue to a user who may not read it.
+  const Rights user = context_.services.core.rights_of(*session);
+  const bool is_known =
+      queue != nullptr &&
+      (user.is_anonymous() || user.may(context_.vhost, Users::Right::kRead, queue->name()));
+  const bool may_be_stream = is_known ? is_stream(*queue) : !attach.is_dynamic;
   SEGUE_RETURN_IF_ERROR(read_source_options(attach, may_be_stream, wanted));
   wanted.set_tag(printable(name().substr(0, 255)));
   wanted.set_channel(channel_.number() + 1u);

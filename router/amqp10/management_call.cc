@@ -122,10 +122,11 @@ Result<ManagementCall> ManagementCall::parse(std::string_view message, const Con
   }
   Composite fields(properties);
   ManagementCall call;
-  call.bytes_ = sizeof call + message.size();
   Encoder(call.message_id_).copy(fields[0]);
   const Status translated = call.translate(fields.bytes(3), fields.bytes(2), body, context);
   if (!translated) call.respond_with_error(translated, {});
+  // Small values take about 50 times their encoded size.
+  call.bytes_ = sizeof call + message.size() + call.request_.SpaceUsedLong();
   return call;
 }
 

@@ -20,6 +20,10 @@ namespace segue::router::amqp10 {
 
 namespace {
 
+// Limits all sections except the body, as the frame size does in AMQP 0-9-1. While they are being
+// converted, small values take about 50 times their encoded size.
+constexpr std::uint64_t kMaxSectionBytes = 128 << 10;
+
 /// Frees a buffer that has held a large body.
 void release_if_large(std::string& buffer) {
   if (buffer.capacity() > 1 << 20) std::string().swap(buffer);
@@ -80,7 +84,7 @@ Result<PublishConverter::Converted> PublishConverter::convert(const Session& ses
                                                               std::string_view message) {
   SEGUE_ASSIGN_OR_RETURN(sections, Sections::split(message));
   if (sections.body.empty()) return Status(kDecodeError, "message has no body");
-  const std::size_t max_bytes = session.identity().max_header_bytes;
+  const std::size_t max_bytes = std::min(kMaxSectionBytes, session.identity().max_header_bytes);
   release_if_large(joined_body_);
   release_if_large(encoding_);
   encoding_ = sections.annotations.encoded();

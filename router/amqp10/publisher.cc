@@ -66,6 +66,7 @@ Status Publisher::on_message(Delivery delivery, std::string_view message) {
   const auto converted =
       context_.services.publishes.convert(*session, target_ ? &*target_ : nullptr, message);
   if (!converted) {
+    context_.spend(kWorkPerConvertedByte * message.size());
     const Status& error = converted.status();
     if (delivery.is_settled) return error;
     channel_.write_outcome(delivery.id, delivery.id, Descriptor::kRejected, error);

@@ -37,8 +37,11 @@ Status read_source_options(const Attach& attach, bool is_stream, v1::Consume& co
   if (source.bytes(kDistributionMode) == "copy" && !is_stream)
     return unsupported("queue browsers", "use a stream, or `segue peek`");
   auto& arguments = *consume.mutable_arguments();
-  if (const Value priority = attach.properties.find("rabbitmq:priority"); !priority.is_null())
+  if (const Value priority = attach.properties.find("rabbitmq:priority"); !priority.is_null()) {
+    if (!priority.is_integer())
+      return Status(kInvalidField, "the link property rabbitmq:priority must be an integer");
     arguments["x-priority"] = to_field(priority);
+  }
   for (auto filters = source.expect(kFilters, Value::Type::kMap).elements(); !filters.at_end();) {
     const Value key = filters.next();
     const Value filter = filters.next();

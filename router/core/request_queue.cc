@@ -8,7 +8,9 @@ namespace segue::router {
 
 void RequestQueue::send(v1::Request request, OnReply on_reply) {
   constexpr std::uint64_t kEntryBytes = 512;
-  const std::uint64_t bytes = kEntryBytes + request.ByteSizeLong();
+  // SpaceUsedLong() is slow, and kEntryBytes covers a small request.
+  const std::uint64_t bytes =
+      kEntryBytes + (request.ByteSizeLong() > 128 ? request.SpaceUsedLong() : 0);
   bytes_ += bytes;
   waiting_.push_back({std::move(request), std::move(on_reply), bytes});
   poll();

@@ -20,6 +20,8 @@ namespace segue::router {
 
 namespace {
 
+// The bytes per delivery up to which a consumer's tag does not shrink its window.
+constexpr std::uint64_t kUncountedTagBytes = 128;
 constexpr std::size_t kMaxTagBytes = 255;
 constexpr std::size_t kMaxListedArgumentBytes = 1024;
 // The cost of checking and cancelling one reader, without the pattern, in units of RoutingBudget.
@@ -134,7 +136,9 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
                              !subscription.has_stream());
   subscription.set_displace(consume.displace());
   subscription.set_reports_positions(consume.reports_positions());
-  subscription.set_window_bytes(next_window_bytes(session));
+  const std::uint64_t parts =
+      1 + session.dialect().tag_weight * consume.tag().size() / kUncountedTagBytes;
+  subscription.set_window_bytes((next_window_bytes(session) + parts - 1) / parts);
   subscription.set_session(session.id().value);
   subscription.set_counts_headers(session.dialect().repeats_headers);
   subscription.set_pauses_on_timeout(session.dialect().reports_timeouts);

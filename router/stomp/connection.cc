@@ -94,8 +94,8 @@ Result<bool> Connection::execute(const Frame& frame) {
                                   : finished(subscriptions_.unsubscribe(frame));
   }
   if (command != "DISCONNECT") {
-    return Status(kBadCommand, fmt::format("Could not interpret command \"{}\"\n",
-                                           printable(command.substr(0, 80))));
+    return Status(kBadCommand,
+                  fmt::format("Could not interpret command \"{}\"\n", printable(command)));
   }
   if (const std::string* const receipt = frame.find("receipt")) last_receipt_ = *receipt;
   close_gracefully();
@@ -175,7 +175,11 @@ Status Connection::connect(const Frame& frame) {
   identity.producer_id = fmt::format("stomp-{:x}-{:x}", services.incarnation, number_);
   identity.mechanism = login.has_certificate ? "EXTERNAL" : "PLAIN";
   identity.dialect = {
-      .reply_queue_per_consumer = true, .repeats_headers = true, .reports_timeouts = true};
+      .reply_queue_per_consumer = true,
+      .repeats_headers = true,
+      .reports_timeouts = true,
+      // A MESSAGE has the subscription's id up to three times, and escapes can double it.
+      .tag_weight = 6};
   identity.max_header_bytes =
       std::min<std::uint64_t>(2 * kMaxHeadBytes, services.config.limits.max_frame_bytes / 2);
   log_in(std::move(identity), std::move(login));

@@ -123,7 +123,8 @@ Status FrameReader::read_head(InputBuffer& input, Version version, const Limits&
 }
 
 Status FrameReader::parse_head(std::string_view head, Version version) {
-  frame_.command = take_line(head);
+  // No command is this long. The string keeps its memory for as long as the connection lasts.
+  frame_.command = take_line(head).substr(0, 80);
   const bool is_connect = frame_.command == "CONNECT" || frame_.command == "STOMP";
   const auto decode = [&](std::string_view text) -> std::optional<std::string> {
     // The specification has no escapes in CONNECT, but RabbitMQ does, and some clients rely on it.
