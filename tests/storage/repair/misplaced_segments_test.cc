@@ -212,7 +212,7 @@ TEST(KilledNodes, WithTheSameSeedLeaveTheSameFiles) {
 
 TEST(RecoveryDryRun, FailsExactlyWhenStartupFails) {
   std::size_t refused = 0;
-  for (std::uint64_t seed = 1; seed <= seeds(20); ++seed) {
+  for (std::uint64_t seed = 1; seed <= seeds(20) || (refused <= 5 && seed <= 20); ++seed) {
     for (const auto& [name, damage] : kCheckpoints) {
       KilledNode killed(seed);
       damage(killed);
