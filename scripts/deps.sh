@@ -21,6 +21,8 @@ group_test+=(etcd-server etcd-client iproute2 nftables spin)
 group_test+=(python3-pika python3-celery amqp-tools amqp-specs python3-qpid-proton)
 # For MQTT.
 group_test+=(mosquitto mosquitto-clients python3-paho-mqtt)
+# For STOMP.
+group_test+=(python3-stomp)
 # npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
 command -v npm >/dev/null || group_test+=(npm)
 # For the Python client.

@@ -1,13 +1,16 @@
 """Drives the web console in headless Chromium, by the text that a user sees."""
 
+import contextlib
+import http.server
 import shutil
+import threading
 from urllib.parse import quote
 
 from selenium import webdriver
 from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.chrome.service import Service
 
-from cluster import eventually
+from cluster import TIMEOUT, eventually
 from ports import reserve_port
 
 # Returns the first displayed element under `scope` that matches a selector and contains a text.
@@ -40,6 +43,26 @@ def start_chromium(*flags):
         options.add_argument(flag)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
     return webdriver.Chrome(service=Service(shutil.which("chromedriver"), port=reserve_port()), options=options)
+
+
+@contextlib.contextmanager
+def page_with_script(script):
+    """Opens a page on 127.0.0.1 that loads `script`. Yields the driver, and the port that serves the page."""
+
+    class Page(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.send_header("Content-Type", "text/javascript" if self.path == "/script.js" else "text/html")
+            self.end_headers()
+            self.wfile.write(script if self.path == "/script.js" else b'<script src="/script.js"></script>')
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Page) as server, contextlib.ExitStack() as stack:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        stack.callback(server.shutdown)
+        driver = stack.enter_context(start_chromium("--ignore-certificate-errors"))
+        driver.set_script_timeout(TIMEOUT)
+        driver.get(f"http://127.0.0.1:{server.server_port}/")
+        yield driver, server.server_port
 
 
 class Console:

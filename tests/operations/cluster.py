@@ -65,10 +65,11 @@ def fetch(address, method, path, body=None, headers=None, login=None, tls=None):
         connection.close()
 
 
-def make_certificate(directory, name):
+def make_certificate(directory, name, for_browser=False):
     """Creates a self-signed certificate for 127.0.0.1, and returns its `tls` settings."""
+    kind = ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"] if for_browser else ["ed25519"]  # Chromium lacks Ed25519
     certificate, key = str(directory / f"{name}.crt"), str(directory / f"{name}.key")
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}",
+    subprocess.run(["openssl", "req", "-x509", "-newkey", *kind, "-nodes", "-subj", f"/CN={name}",
                     "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key],
                    check=True, capture_output=True)
     return {"certificate_file": certificate, "key_file": key}

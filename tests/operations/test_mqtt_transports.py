@@ -1,22 +1,20 @@
 """MQTT over TCP, TLS, WebSocket and WebSocket with TLS, with stock clients and with hostile ones."""
 
 import contextlib
-import http.server
 import os
 import queue
 import signal
 import subprocess
-import threading
 import uuid
 
 import paho.mqtt.client as paho
 import pytest
 
-from browser import start_chromium
+from browser import page_with_script
 from cluster import MQTT_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
 from mqtt_client import PINGREQ, PINGRESP, PUBACK, Client, Closed, Will, connect_packet, frame, publish_packet
-from transports import BINARY, CLOSE, CONTINUATION, PING, PONG, TEXT, WebSocket, open_socket, trusting, web_frame
 from npm_packages import open_package
+from transports import BINARY, CLOSE, CONTINUATION, PING, PONG, TEXT, WebSocket, open_socket, trusting, web_frame
 
 LOGIN = {"user": "root", "password": "secret"}
 MQTT_JS = "5.10.4", "wN+SuhT2/ZaG6NPxca0N6YtRivnMxk6VflxQUEeqDH4erKdj+wPAGhHmcTLzvqfE4sJRxrEJ+XJxUc0No0E7eQ=="
@@ -40,11 +38,7 @@ def wait_for_connection(cluster, client):
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
     directory = tmp_path_factory.mktemp("transports")
-    # Chromium does not support the Ed25519 keys of make_certificate().
-    tls = {"certificate_file": str(directory / "broker.crt"), "key_file": str(directory / "broker.key")}
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                    "-subj", "/CN=broker", "-addext", "subjectAltName=IP:127.0.0.1",
-                    "-out", tls["certificate_file"], "-keyout", tls["key_file"]], check=True, capture_output=True)
+    tls = make_certificate(directory, "broker", for_browser=True)
     device = make_certificate(directory, "device")
     settings = {"tls": tls | {"client_ca_file": device["certificate_file"]},
                 "security": {"trusted_proxies": ["127.0.0.1"]}, "timeouts": {"login": "1m"}}
@@ -256,20 +250,7 @@ ROUND_TRIP = """
 
 
 def test_mqtt_js_in_a_browser(broker, mqtt_js, topic):
-    class Page(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            self.send_response(200)
-            self.send_header("Content-Type", "text/javascript" if self.path == "/mqtt.js" else "text/html")
-            self.end_headers()
-            self.wfile.write(mqtt_js if self.path == "/mqtt.js" else b'<script src="/mqtt.js"></script>')
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Page) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        with contextlib.ExitStack() as stack:
-            stack.callback(server.shutdown)
-            driver = stack.enter_context(start_chromium("--ignore-certificate-errors"))
-            driver.set_script_timeout(TIMEOUT)
-            driver.get(f"http://127.0.0.1:{server.server_port}/")
-            for scheme, listener, version in ("ws", "web_mqtt", 4), ("wss", "web_mqtts", 5):
-                url = f"{scheme}://{broker.address(listener=listener)}/ws"
-                assert driver.execute_script(ROUND_TRIP, url, version, topic) == [[True] * 3, True]
+    with page_with_script(mqtt_js) as (driver, _):
+        for scheme, listener, version in ("ws", "web_mqtt", 4), ("wss", "web_mqtts", 5):
+            url = f"{scheme}://{broker.address(listener=listener)}/ws"
+            assert driver.execute_script(ROUND_TRIP, url, version, topic) == [[True] * 3, True]

@@ -1,0 +1,239 @@
+"""STOMP together with failures of nodes and routers, and with Segue's queue features and limits."""
+
+import contextlib
+import signal
+from urllib.parse import quote
+
+import pytest
+from pika import spec
+
+from cluster import eventually, running_cluster
+from stomp_client import Refused, frame
+from stomp_fixtures import Site, add_guest, addresses_of, bodies, shared_cluster  # noqa: F401 (a fixture)
+
+BURST = 100
+
+
+@pytest.fixture
+def site(shared_cluster):
+    """Also starts the processes that an earlier test has stopped."""
+    for name in "n1", "n2", "r1":
+        shared_cluster.resume(name) if name in shared_cluster.processes else shared_cluster.start(name)
+    shared_cluster.wait_until_connected()
+    shared_cluster.wait_for_shards(lambda shard: shard["available"])
+    with contextlib.closing(Site(addresses_of(shared_cluster))) as opened:
+        yield opened
+
+
+def send_all(client, destination, numbers):
+    """Sends messages whose bodies are also their receipt ids, and does not wait."""
+    client.write(b"".join(frame("SEND", number, destination=destination, receipt=f"m{number}") for number in numbers))
+
+
+def receipts(client):
+    return [one["receipt-id"] for one in client.pending if one.command == "RECEIPT"]
+
+
+def check_traffic(site, disturbances):
+    """Sends a burst before and after each disturbance, while a subscriber holds unacknowledged messages."""
+    sender, subscriber = site.connect(), site.subscriber("/queue/q", ack="client-individual", prefetch_count=10)
+    seen, total = set(), 0
+    for disturb in disturbances:
+        numbers = range(total, total := total + 2 * BURST)
+        send_all(sender, "/queue/q", numbers[:BURST])
+        subscriber.pending.insert(0, subscriber.message())
+        disturb(site.queue("q"))
+        send_all(sender, "/queue/q", numbers[BURST:])
+        for number in numbers:
+            sender.expect("RECEIPT", f"m{number}")
+        while len(seen) < total:
+            message = subscriber.message()
+            assert int(message.body) not in seen or message["redelivered"] == "true"
+            seen.add(int(message.body))
+            subscriber.send("ACK", id=message["ack"])
+    assert seen == set(range(total)) and sender.pending == []
+
+
+def test_clients_stay_connected_through_a_crash_and_a_shard_move(shared_cluster, site):
+    def crash(queue):
+        shared_cluster.kill(queue["node"])
+        shared_cluster.start(queue["node"])
+
+    def move(queue):
+        shared_cluster.segue("shard", "move", queue["shard"], "n1" if queue["node"] == "n2" else "n2", "--wait")
+
+    check_traffic(site, [crash, move])
+
+
+def test_clients_stay_connected_through_a_failover():
+    with running_cluster(nodes=3, replicas=3, stomp=True, settings={"shards": 4}) as cluster:
+        add_guest(cluster)
+        with contextlib.closing(Site(addresses_of(cluster))) as site:
+            check_traffic(site, [lambda queue: cluster.kill(queue["node"])])
+
+
+@pytest.mark.parametrize("last", ["SEND", "COMMIT", "DISCONNECT"])
+def test_a_receipt_waits_for_the_node_and_its_messages_survive_a_crash(shared_cluster, site, last):
+    client, other = site.connect(), site.connect()
+    client.publish("/queue/q", "first")
+    node = site.queue("q")["node"]
+    shared_cluster.pause(node)
+    client.send("BEGIN", transaction="t")
+    client.send("SEND", "second", destination="/queue/q", transaction="t" if last == "COMMIT" else None,
+                receipt="r" if last == "SEND" else None)
+    if last != "SEND":
+        client.send(last, transaction="t", receipt="r")
+    with pytest.raises(TimeoutError):
+        client.receive(timeout=0.2)
+    shared_cluster.resume(node)
+    client.expect("RECEIPT", "r")
+    shared_cluster.kill(node)
+    shared_cluster.start(node)
+    eventually(lambda: site.api("GET", "queues/{}/q?allow_down=true").json["state"] == "running")
+    other.subscribe("/queue/q")
+    assert bodies(other.messages(2)) == ["first", "second"]
+
+
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL], ids=["stop", "kill"])
+def test_a_durable_subscription_outlives_its_router(shared_cluster, site, how):
+    durable = {"id": "s", "durable": True, "auto_delete": False, "ack": "client"}
+    subscriber, sender = site.subscriber("/topic/a", **durable), site.connect()
+    subscriber.subscribe("/topic/private")
+    sender.publish("/topic/a", "held")
+    subscriber.message()
+    send_all(sender, "/topic/a", range(BURST))
+    sender.expect("RECEIPT", "m0")
+    shared_cluster.stop("r1", how)
+    errors = [client.wait_closed() for client in (subscriber, sender)]
+    if how == signal.SIGTERM:
+        assert errors[0]["message"] == "connection_forced"
+    shared_cluster.start("r1")
+    shared_cluster.wait_until_connected()
+    site.addresses = addresses_of(shared_cluster)
+    resumed = site.subscriber("/topic/a", **durable)
+    held, *rest = resumed.messages(2 + len(receipts(sender)))
+    assert (held.body, held["redelivered"]) == (b"held", "true")
+    assert [f"m{body}" for body in bodies(rest)] == ["m0", *receipts(sender)]
+    eventually(lambda: len(site.queues()) == 1)
+
+
+def test_a_partitioned_queue_keeps_each_key_in_order(site):
+    site.channel.declare("k", arguments={"x-key-source": "header:customer", "x-partitions": 4})
+    sent = [f"{key}:{number}" for number in range(3) for key in "abcdefghijkl"]
+    sender = site.connect()
+    for body in sent:
+        sender.publish("/amq/queue/k", body, customer=body[0])
+    assert sum(partition["messages"] > 0 for partition in site.queue("k")["partitions"]) > 1
+    subscriber, received = site.subscriber("/amq/queue/k", ack="client", prefetch_count=6), []
+    while len(received) < len(sent):
+        received += subscriber.messages(6)
+        assert site.channel.ready("k") == len(sent) - len(received)
+        subscriber.ack(received[-1])  # covers the messages of all partitions
+    assert sorted(bodies(received), key=lambda body: body[0]) == sorted(sent)
+    eventually(lambda: site.queue("k")["messages"] == 0)
+
+
+@pytest.mark.parametrize("headers, reason", [({"expiration": 1}, "expired"), ({"x_message_ttl": 1}, "expired"),
+                                             ({"x_max_length": 0}, "maxlen")])
+def test_dead_letters(site, headers, reason):
+    dead = site.subscriber("/queue/dead")
+    site.send("/queue/q", "body", x_dead_letter_exchange="", x_dead_letter_routing_key="dead", key="value", **headers)
+    letter = dead.message()
+    assert (letter.body, letter["key"], letter["x-first-death-reason"]) == (b"body", "value", reason)
+    assert "expiration" not in letter.headers
+
+
+def test_nacks_count_towards_the_delivery_limit(site):
+    site.channel.declare("q", arguments={"x-queue-type": "quorum", "x-delivery-limit": 2,
+                                         "x-dead-letter-exchange": "amq.fanout"})
+    dead, client = site.subscriber("/exchange/amq.fanout"), site.subscriber("/amq/queue/q", ack="client")
+    site.publish("q")
+    for count in None, "1", "2":
+        message = client.message()
+        assert message.headers.get("x-delivery-count") == count
+        client.nack(message)
+    assert dead.message()["x-first-death-reason"] == "delivery_limit"
+
+
+@pytest.mark.parametrize("last", ["SEND", "COMMIT", "DISCONNECT"])
+def test_a_rejected_message_causes_an_error_instead_of_a_receipt(site, last):
+    site.channel.declare("q", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+    client = site.connect()
+    client.publish("/amq/queue/q", "accepted")
+    client.write(frame("BEGIN", transaction="t")
+                 + frame("SEND", destination="/amq/queue/q", transaction="t" if last == "COMMIT" else None,
+                         receipt="r" if last == "SEND" else None)
+                 + (b"" if last == "SEND" else frame(last, transaction="t", receipt="r")))
+    error = client.wait_closed()
+    assert "'q'" in error.body.decode() and receipts(client) == []
+    assert last != "SEND" or error["receipt-id"] == "r"
+    assert site.take("q", 1) == ["accepted"]
+
+
+def test_the_limits_of_a_virtual_host(site):
+    site.api("PUT", "vhosts/{}", {"limits": {"max-bytes": 100_000, "max-queues": 1}})
+    for command, headers in ("SUBSCRIBE", {}), ("SEND", {"reply_to": "/temp-queue/a"}):
+        site.channel.declare("q")
+        with pytest.raises(Refused, match="queue"):
+            site.connect().call(command, destination="/topic/a", **headers)
+    client, accepted = site.connect(), []
+    with pytest.raises(Refused, match="max-bytes"):
+        eventually(lambda: accepted.append(client.publish("/queue/q", "x" * 50_000)))
+    assert site.channel.ready("q") == len(accepted)
+    site.api("PUT", "vhosts/{}", {"limits": {"max-connections": 1}})
+    with pytest.raises(Refused, match="^Bad CONNECT.*connection"):
+        site.connect()
+
+
+def test_a_message_above_the_size_limit_is_refused(site):
+    for length in None, 3 << 19:
+        client = site.connect()
+        with contextlib.suppress(ConnectionError):
+            client.send("SEND", "x" * (3 << 19), destination="/queue/q", content_length=length, receipt="r")
+        assert "max_message_bytes" in client.wait_closed().body.decode() and receipts(client) == []
+
+
+@pytest.mark.parametrize("unsubscribes", [False, True])
+def test_a_consumer_timeout_closes_the_connection(site, unsubscribes):
+    site.channel.declare("q", arguments={"x-consumer-timeout": 200})
+    site.publish("q", b"job")
+    client = site.connect()
+    client.send("SUBSCRIBE", destination="/amq/queue/q", id="s", ack="client")
+    client.message()
+    if unsubscribes:
+        client.send("UNSUBSCRIBE", id="s")
+    error = client.wait_closed()
+    assert error["message"] == "precondition_failed" and b"timed out" in error.body
+    assert site.get("q").method.redelivered
+
+
+def test_a_send_declares_a_deleted_queue_again(site):
+    """RabbitMQ declares the queue once per connection, and then sends receipts for messages that it drops."""
+    client = site.connect()
+    client.publish("/queue/q", "first")
+    site.channel.call(spec.Queue.Delete(queue="q"))
+    client.publish("/queue/q", "second")
+    assert site.exists("q") and site.take("q", 1) == ["second"]
+
+
+def test_a_subscribe_declares_a_deleted_queue_again(site):
+    client = site.subscriber("/queue/q", id="s", ack="client")
+    client.publish("/queue/q", "first")
+    held = client.message()
+    site.channel.call(spec.Queue.Delete(queue="q"))
+    assert client.expect("ERROR")["message"] == "Server cancelled subscription"
+    with pytest.raises(Refused, match="^Subscription not found"):
+        client.ack(held)
+    client.subscribe("/queue/q", id="s", ack="client")
+    client.publish("/queue/q", "second")
+    client.ack(message := client.message())
+    assert message.body == b"second"
+    eventually(lambda: site.queue("q")["messages"] == 0)
+
+
+def test_an_operator_closes_a_connection(site):
+    client = site.subscriber("/topic/a")
+    [row] = [row for row in site.api("GET", "vhosts/{}/connections").json if "STOMP" in row["protocol"]]
+    site.api("DELETE", "connections/" + quote(row["name"], safe=""))
+    assert client.wait_closed()["message"] == "connection_forced"
+    eventually(lambda: not site.queues())
