@@ -140,6 +140,27 @@ CASES = {name: (login + data, answer) for login, table in ((b"", BEFORE_LOGIN), 
 
 # Segue's intended differences: the reason, and then Segue's answer in each case.
 DIFFERENCES = {
+    "A client that has not logged in gets one attempt per connection.": {
+        "no CONNECT": ("Illegal command", CLOSED), "unknown version": ("Version mismatch", CLOSED),
+        **dict.fromkeys(["wrong password", "unknown user", "unknown virtual host", "invalid heart-beat"],
+                        ("Bad CONNECT", CLOSED))},
+    "RabbitMQ closes the connection without saying why.": {
+        "second CONNECT": ("Bad CONNECT", CLOSED),
+        **dict.fromkeys(["unknown escape", "header without a colon", "short content-length", "invalid content-length"],
+                        ("frame_error", CLOSED))},
+    "The frame has only one meaning.": {"carriage return in a header": (None, OPEN)},
+    "RabbitMQ silently discards the content of the open transaction.": {"second BEGIN": ("Bad transaction", OPEN)},
+    "RabbitMQ silently starts at the end, which skips messages.": {
+        "unknown kind of stream offset": ("Processing error", OPEN)},
+    "RabbitMQ accepts a value that AMQP 0-9-1 and its own HTTP API cannot represent.": {
+        **dict.fromkeys(["queue name that is not UTF-8", "long queue name", "long routing key"],
+                        ("Invalid destination", OPEN)),
+        **dict.fromkeys(["priority above 255", "negative prefetch-count"], ("Processing error", OPEN))},
+    "RabbitMQ takes the message's persistence for the queue's, and asks for an exclusive queue.": {
+        "persistent:false for a durable queue": (None, OPEN)},
+    "RabbitMQ reports only that it has crashed.": {
+        "id of a temporary queue": ("Invalid id", OPEN),
+        "stream with automatic acknowledgement": ("not_implemented", CLOSED)},
 }
 SEGUE_ANSWERS = {name: answer for cases in DIFFERENCES.values() for name, answer in cases.items()}
 

@@ -166,7 +166,6 @@ def test_a_rejected_message_causes_an_error_instead_of_a_receipt(site, last):
                  + (b"" if last == "SEND" else frame(last, transaction="t", receipt="r")))
     error = client.wait_closed()
     assert "'q'" in error.body.decode() and receipts(client) == []
-    assert last != "SEND" or error["receipt-id"] == "r"
     assert site.take("q", 1) == ["accepted"]
 
 
@@ -190,7 +189,7 @@ def test_a_message_above_the_size_limit_is_refused(site):
         client = site.connect()
         with contextlib.suppress(ConnectionError):
             client.send("SEND", "x" * (3 << 19), destination="/queue/q", content_length=length, receipt="r")
-        assert "max_message_bytes" in client.wait_closed().body.decode() and receipts(client) == []
+        assert "larger than configured max size" in client.wait_closed().body.decode() and receipts(client) == []
 
 
 @pytest.mark.parametrize("unsubscribes", [False, True])

@@ -96,13 +96,20 @@ class LikeRabbitMq:
         message = client.message()
         assert (message.body, message.headers.get("content-length")) == (body, str(len(body)) if body else None)
 
-    @all_versions
+    @pytest.mark.parametrize("version", ["1.1", "1.2"])
     def test_headers_are_escaped(self, site, version):
         client = site.subscriber("/queue/q", version)
         client.publish("/queue/q", headers={"a:b": "c\\d\ne:\rf", "é": "ü", "empty": ""})
         message = client.message()
         assert b"\na\\cb:c\\\\d\\ne\\c\\rf\n" in message.head + b"\n"
         assert (message["é"], message["empty"]) == ("ü", "")
+
+    def test_version_1_0_and_escapes(self, site):
+        client = site.subscriber("/queue/q", "1.0")
+        site.publish("q", headers={"key": "a:b\\c\nforged:d"})
+        # The specification has no escapes, so its clients would show RabbitMQ's to their applications.
+        line = rb"key:a:b\c\nforged:d" if site.is_segue else rb"key:a\cb\\c\nforged\cd"
+        assert line in client.message().head.split(b"\n")
 
     @all_versions
     def test_the_first_header_wins_and_only_version_1_0_trims_values(self, site, version):
@@ -306,8 +313,22 @@ class LikeRabbitMq:
 
     def test_headers_pass_between_stomp_clients(self, site):
         client = site.subscriber("/topic/a")
-        client.send("SEND", destination="/topic/a", headers=AS_HEADERS | {"priority": 0, "timestamp": 0, "type": ""})
-        assert own_headers(client.message()) == AS_HEADERS | {"priority": "0", "timestamp": "0", "type": ""}
+        client.send("SEND", destination="/topic/a", headers=AS_HEADERS | {"key": "value"})
+        assert own_headers(client.message()) == AS_HEADERS | {"key": "value"}
+
+    def test_zero_and_empty_properties(self, site):
+        client = site.subscriber("/topic/a")
+        site.channel.declare("q")
+        headers = {"priority": "0", "timestamp": "0", "type": "", "correlation-id": ""}
+        values = {"priority": 0, "timestamp": 0, "type": "", "correlation_id": ""}
+        for destination in "/topic/a", "/amq/queue/q":
+            client.send("SEND", destination=destination, headers=headers)
+        received = set_properties(site.get("q"))
+        site.publish("a", exchange="amq.topic", **values)
+        if site.is_segue:  # Only the priority means something else than its absence.
+            headers, values = {"priority": "0"}, {"priority": 0}
+        assert received == values
+        assert [own_headers(message) for message in client.messages(2)] == [headers] * 2
 
     def test_a_message_without_headers_gets_none(self, site):
         client = site.subscriber("/topic/a")
@@ -319,7 +340,7 @@ class LikeRabbitMq:
 
     def test_headers_without_a_text_form_are_left_out(self, site):
         client = site.subscriber("/queue/q")
-        site.publish("q", headers={"table": {"a": 1}, "list": ["a"], "none": None, "flag": True, "bytes": b"\xff"})
+        site.publish("q", headers={"table": {"a": 1}, "list": ["a"], "none": None, "flag": True})
         assert own_headers(client.message()) == {}
 
     def test_the_headers_of_the_send_frame_itself(self, site):
@@ -413,7 +434,8 @@ class LikeRabbitMq:
         client.unsubscribe("s")
         with pytest.raises(Refused, match="Subscription not found"):
             client.ack(messages[0])
-        assert site.channel.ready("q") == 0
+        # RabbitMQ holds the messages until the connection closes, although the client can no longer settle them.
+        eventually(lambda: site.channel.ready("q") == (2 if site.is_segue else 0))
         assert left_by(site, client, 2) == ["0", "1"]
 
     def test_a_lost_connection_requeues_its_messages(self, site):

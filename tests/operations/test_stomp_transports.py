@@ -3,15 +3,18 @@
 import contextlib
 import os
 import queue
+import re
 import select
 import ssl
+import subprocess
+import sys
 import uuid
 
 import pytest
 import stomp
 
 from browser import page_with_script
-from cluster import STOMP_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
+from cluster import SOURCE, STOMP_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
 from npm_packages import open_package
 from stomp_client import Client, Closed, Refused, frame, open_client
 from stomp_fixtures import add_guest
@@ -258,3 +261,11 @@ def test_heartbeats_keep_a_connection_open(broker):
         eventually(beat)
         assert "heartbeat" in silent.wait_closed().body.decode()
         beating.ping()
+
+
+def test_the_example_of_the_reference_page(broker):
+    [program] = re.findall(r"^```python\n(.*?)^```$", (SOURCE / "docs/reference/stomp.md").read_text(), re.M | re.S)
+    assert "61613" in program
+    program = program.replace("61613", str(broker.mqtt_address(listener="stomp")[1]))
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=TIMEOUT) == "hello\n"
+    eventually(lambda: broker.get("queues/%2F/orders")["messages"] == 0)
