@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "router/amqp/fields.h"
+#include "router/amqp/properties.h"
 #include "router/stomp/destinations.h"
 
 namespace segue::router::stomp {
@@ -55,6 +56,8 @@ Status read_properties(const Frame& send, v1::Properties& properties) {
   SEGUE_ASSIGN_OR_RETURN(priority, send.number<std::uint8_t>("priority"));
   SEGUE_ASSIGN_OR_RETURN(seconds, send.number<std::uint64_t>("timestamp"));
   properties.set_priority(priority);
+  // AMQP 1.0 consumers take a missing priority for 4, so a priority of 0 must stay visible.
+  amqp::add_exact_values(properties, {}, priority == 0 && send.find("priority") != nullptr);
   properties.set_timestamp_ms(amqp::to_milliseconds(seconds));
   if (send.flag("persistent") == true) properties.set_delivery_mode(2);
   return {};
@@ -77,7 +80,7 @@ void append_properties(std::string& to, const v1::Properties& properties,
   }
   if (const std::uint32_t mode = properties.delivery_mode(); mode != 0)
     output.append_header(to, "persistent", mode == 2 ? "true" : std::to_string(mode));
-  if (properties.priority() != 0)
+  if (amqp::has_priority(properties))
     output.append_header(to, "priority", std::to_string(properties.priority()));
   if (const std::int64_t time_ms = properties.timestamp_ms(); time_ms != 0)
     output.append_header(to, "timestamp", std::to_string(amqp::to_seconds(time_ms)));
