@@ -49,7 +49,7 @@ def broker():
 
 def sessions(cluster, protocol):
     text = fetch(cluster.address(listener="metrics"), "GET", "/metrics").body.decode()
-    return int(re.search(rf'^segue_router_protocol_sessions{{[^}}]*protocol="{protocol}"[^}}]*}} (\d+)$', text, re.M)[1])
+    return int(re.search(rf'segue_router_protocol_sessions{{[^}}]*protocol="{protocol}"[^}}]*}} (\d+)', text)[1])
 
 
 @pytest.mark.parametrize("kind, listener, protocol, title, channels", [
