@@ -32,7 +32,7 @@ Status Consumer::start(const Attach& attach) {
   v1::Consume& wanted = *message.mutable_consume();
   if (wants_reply_queue(attach)) {
     if (!is_pre_settled_)
-      return Status(kInvalidField,
+      return Status(Code::kNotImplemented,
                     "a receiver of direct replies needs the sender settle mode 'settled'");
     source_ = Source::kReplies;
     wanted.set_queue("amq.rabbitmq.reply-to");

@@ -138,6 +138,9 @@ Status ManagementCall::translate(std::string_view verb, std::string_view path, c
   SEGUE_ASSIGN_OR_RETURN(url, parse_url(path));
   std::vector<std::string>& parts = url.segments;
   if (path.ends_with('/')) parts.emplace_back();  // the empty name
+  // An AMQP 0-9-1 client could not use such a name, because its line breaks would be removed.
+  if (verb == "PUT" && parts.size() > 1 && parts[1].find_first_of("\r\n") != std::string::npos)
+    return bad_request(fmt::format("the name {} contains a line break", in_quotes(parts[1])));
   const std::string_view kind = parts.empty() ? std::string_view() : parts[0];
   BodyReader entries(body);
   if (kind == "queues" && parts.size() > 1) {
