@@ -168,7 +168,11 @@ bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
   const std::uint32_t index = next_held_;
   const auto converted = context_.services.deliveries.convert(
       batch.messages().header(index), batch.messages().body(index),
-      {batch.redelivered(index), batch.delivery_count(index), batch.offset(index)});
+      {batch.redelivered(index), batch.delivery_count(index), batch.offset(index)},
+      [this](std::string_view name) {
+        const v1::QueueDefinition* const queue = context_.find_queue(name);
+        return queue != nullptr && is_quorum(*queue);
+      });
   context_.spend(kWorkPerConvertedByte * converted.work_bytes);
   const std::size_t bytes =
       converted.prefix.size() + converted.body.size() + converted.suffix.size();

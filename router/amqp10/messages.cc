@@ -1,5 +1,4 @@
 #include "router/amqp10/messages.h"
-#include "common/protocol/error_cause.h"
 
 #include <fmt/core.h>
 #include <google/protobuf/io/coded_stream.h>
@@ -10,6 +9,8 @@
 #include "common/base/utf8.h"
 #include "common/catalog/user_tags.h"
 #include "common/messages/expiry.h"
+#include "common/messages/redrive.h"
+#include "common/protocol/error_cause.h"
 #include "router/amqp/properties.h"
 #include "router/amqp10/errors.h"
 #include "router/amqp10/header_values.h"
@@ -66,7 +67,9 @@ bool is_encoded_body(std::string_view body) {
 
 void append_header_section(std::string& to, const v1::Properties& properties, bool is_first,
                            std::uint32_t delivery_count) {
-  const std::optional<std::int64_t> ttl_ms = parse_expiration(properties.expiration());
+  // As in RabbitMQ, the expiry interval of MQTT applies, but is not reported.
+  const std::optional<std::int64_t> ttl_ms =
+      properties.has_mqtt() ? std::nullopt : parse_expiration(properties.expiration());
   Encoder list(to);
   list.described(Descriptor::kHeader).list([&] {
     list.boolean(properties.delivery_mode() == 2);
@@ -167,15 +170,16 @@ Status PublishConverter::check_header(const Session& session) const {
 
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
                                                         std::string_view body,
-                                                        const History& history) {
+                                                        const History& history,
+                                                        const IsQuorum& is_quorum) {
   History key = history;
   if (key.offset) key.offset = 0;
   std::size_t work_bytes = 0;
   release_if_large(prefix_);
-  if (prefix_.empty() || header != serialized_ || key != history_) {
+  if (prefix_.empty() || uses_catalog_ || header != serialized_ || key != history_) {
     serialized_ = header;
     history_ = key;
-    convert_header();
+    convert_header(is_quorum);
     work_bytes = header.size();
   }
   prefix_.resize(body_at_);
@@ -189,7 +193,7 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
   return {prefix_, body, original_.footer.encoded(), work_bytes + original_.body.size()};
 }
 
-void DeliveryConverter::convert_header() {
+void DeliveryConverter::convert_header(const IsQuorum& is_quorum) {
   // The publisher's router has checked that the header can be parsed.
   if (!header_.ParseFromString(serialized_)) header_.Clear();
   const v1::Properties& properties = header_.properties();
@@ -210,8 +214,16 @@ void DeliveryConverter::convert_header() {
   const SectionWriter writer(header_, original_, implied_);
   const bool is_first =
       !history_.redelivered && history_.delivery_count == 0 && !writer.is_dead_letter();
+  std::int64_t count = history_.delivery_count;
+  uses_catalog_ = count == 0 && is_quorum && writer.is_dead_letter();
+  if (uses_catalog_) {
+    for (const Rejections& rejections : rejections_of(header_)) {
+      if (is_quorum(rejections.queue)) count += rejections.count;
+    }
+  }
   prefix_.clear();
-  append_header_section(prefix_, properties, is_first, history_.delivery_count);
+  append_header_section(prefix_, properties, is_first,
+                        static_cast<std::uint32_t>(std::min<std::int64_t>(count, UINT32_MAX)));
   writer.append_annotations(prefix_, history_.offset.has_value());
   offset_at_ = prefix_.size() - 8;
   writer.append_properties(prefix_, mqtt_exchange_);

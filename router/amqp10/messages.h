@@ -7,6 +7,7 @@
 // stored in its encoding, together with the footer, and has the type "amqp-1.0".
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -76,22 +77,29 @@ class DeliveryConverter {
     std::size_t work_bytes;
   };
 
+  using IsQuorum = std::function<bool(std::string_view queue)>;
+
   /// `mqtt_exchange` is the exchange to which MQTT clients publish.
   explicit DeliveryConverter(std::string_view mqtt_exchange) : mqtt_exchange_(mqtt_exchange) {}
 
   /// Converts a serialized MessageHeader. The result is valid until the next call.
-  Converted convert(std::string_view header, std::string_view body, const History& history);
+  ///
+  /// As in RabbitMQ, the delivery-count of a dead letter's first delivery is how often consumers of
+  /// quorum queues have rejected it.
+  Converted convert(std::string_view header, std::string_view body, const History& history,
+                    const IsQuorum& is_quorum = {});
 
  private:
   /// Replaces the previous result, from `serialized_` and `history_`.
-  void convert_header();
+  void convert_header(const IsQuorum& is_quorum);
 
   std::string mqtt_exchange_;
   std::string serialized_;
   History history_{};  // with an offset of 0, if any
   v1::MessageHeader header_;
-  Sections original_;       // views of the amqp10_encoding in `header_`, if that is valid
-  v1::Properties implied_;  // the conversion of `original_`
+  Sections original_;          // views of the amqp10_encoding in `header_`, if that is valid
+  v1::Properties implied_;     // the conversion of `original_`
+  bool uses_catalog_ = false;  // so the result cannot be reused
   std::string prefix_;
   std::size_t offset_at_ = 0;  // the position of the offset's 8 bytes in `prefix_`
   std::size_t body_at_ = 0;    // where the body's sections start in `prefix_`

@@ -7,6 +7,7 @@ import time
 import uuid
 
 import pytest
+from google.protobuf import json_format
 from pika import spec
 
 import amqp10_client
@@ -16,7 +17,7 @@ from amqp10_client import (REJECTED, RELEASED, Array, Byte, Char, Closed, Compos
                            Symbol, Timestamp, UByte, UInt, ULong, UShort, encode, message, section)
 from amqp_client import properties
 from cluster import TIMEOUT, SingleProcess, eventually, running_cluster
-from native_session import Session
+from native_session import Session, protocol
 
 ID = uuid.UUID("f81d4fae-7dec-11d0-a765-00a0c91e6bf6")
 ROUTE = {"x-exchange": "", "x-routing-key": "q"}
@@ -79,9 +80,11 @@ class Site:
         self.devices.append(mqtt_client.Client(self.mqtt_address, user=f"{self.vhost}:guest", password="guest"))
         return self.devices[-1]
 
-    def publish_natively(self, body=b"x", **values):
+    def publish_natively(self, body=b"x", headers=None, **values):
         native = Session(self.broker.config["routers"][0]["endpoint"], self.vhost, self.broker.login)
-        assert native.publish([({"routing_key": "q", "properties": values}, body)]) == [None]
+        header = protocol.Publish().batch.headers.add(routing_key="q", properties=values)
+        json_format.ParseDict({"headers": headers or {}}, header.properties)
+        assert native.publish([(header, body)]) == [None]
         native.close()
 
     def segue(self, *arguments, **options):
@@ -177,6 +180,14 @@ class LikeRabbitMq:
         site.send(message(), "/queues/counted")
         failed = Composite("modified", delivery_failed=True)
         assert [site.receive("counted", failed).header.delivery_count for _ in range(3)] == [0, 1, 2]
+
+    @pytest.mark.parametrize("kind, count", [("classic", 0), ("quorum", 1)])
+    def test_a_dead_letter_counts_the_rejections_in_quorum_queues(self, site, kind, count):
+        site.channel.declare("work", arguments={"x-queue-type": kind, "x-dead-letter-exchange": "",
+                                                "x-dead-letter-routing-key": "q"})
+        site.send(message(), "/queues/work")
+        site.receive("work", REJECTED)
+        assert site.receive().header.delivery_count == count
 
     def test_a_dead_letter_has_its_history_and_no_ttl(self, site):
         site.channel.declare("work", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
@@ -299,9 +310,11 @@ class LikeRabbitMq:
     def test_messages_from_mqtt(self, site, data, correlation_id):
         site.bind("q", "amq.topic", "#")
         site.device().publish("a/b", b"x", 1, content_type="text/plain", correlation_data=data, response_topic="r/é",
-                              payload_format=1, user_properties=[("x-a", "1"), ("b", "2"), ("b", "3")])
+                              payload_format=1, message_expiry=600,
+                              user_properties=[("x-a", "1"), ("b", "2"), ("b", "3")])
         delivery = site.receive()
-        assert (delivery.header.durable, delivery.application_properties, delivery.body) == (True, {"b": "2"}, b"x")
+        assert (delivery.header.durable, delivery.header.ttl) == (True, None)
+        assert (delivery.application_properties, delivery.body) == ({"b": "2"}, b"x")
         assert delivery.annotations == {"x-exchange": "amq.topic", "x-routing-key": "a.b", "x-a": "1"}
         assert delivery.properties == Composite("properties", content_type="text/plain", correlation_id=correlation_id,
                                                 reply_to="/exchanges/amq.topic/r.%C3%A9")
