@@ -172,6 +172,11 @@ Result<v1::Request> declare_request(const Frame& frame, const Destination& desti
   // In a SEND, `persistent` describes the message. RabbitMQ also applies it to the queue, which is
   // then deleted with the publisher's connection.
   const auto persistent = frame.command == "SEND" ? std::nullopt : frame.flag("persistent");
+  // A misspelt value must not silently declare a queue that loses its messages.
+  if ((frame.find("durable") != nullptr && !frame.flag("durable")) ||
+      (frame.command != "SEND" && frame.find("persistent") != nullptr && !persistent)) {
+    return Status(kBadValue, "the headers 'durable' and 'persistent' must be true or false");
+  }
   const bool durable = frame.flag("durable").value_or(persistent.value_or(is_queue));
   declare.set_exclusive(
       frame.flag("exclusive").value_or(is_queue ? !durable : destination.kind == Kind::kExchange));

@@ -45,6 +45,12 @@ Status read_properties(const Frame& send, v1::Properties& properties) {
     const bool is_text = is_utf8(value);
     if (is_property ? !is_text : !is_utf8(name))
       return Status(kBadValue, fmt::format("the header {} is not UTF-8", in_quotes(name)));
+    // AMQP 0-9-1 consumers would receive the message without this header.
+    if ((is_property ? value : name).size() > amqp::kMaxShortString) {
+      return Status(kBadValue, fmt::format("the {} of the header {} exceeds {} bytes",
+                                           is_property ? "value" : "name", in_quotes(name),
+                                           amqp::kMaxShortString));
+    }
     // The first of several headers with the same name wins.
     if (is_property) {
       if (send.find(name) == &value) *(properties.*property->edit)() = value;
