@@ -211,7 +211,7 @@ void Connection::write_open() {
 // ---- session events
 
 void Connection::on_session_event(SessionLink::Event& event) {
-  if (event.frame.has_confirm()) return on_confirm(event.frame.confirm());
+  if (event.frame.has_confirm()) return on_confirm(*event.frame.mutable_confirm());
   const v1::ConsumerCancelled& cancelled = event.frame.consumer_cancelled();
   const auto found =
       context_.consumers.find(event.delivery ? event.delivery->consumer() : cancelled.consumer());
@@ -221,7 +221,12 @@ void Connection::on_session_event(SessionLink::Event& event) {
   batch ? found->second->on_delivery(*std::move(batch)) : context_.fail(batch.status());
 }
 
-void Connection::on_confirm(const v1::Confirm& confirm) {
+void Connection::on_confirm(v1::Confirm& confirm) {
+  // The error of an unavailable shard names no queue, but the outcome must.
+  for (v1::Rejected& rejected : *confirm.mutable_rejected()) {
+    if (rejected.error().entity().empty() && !rejected.queues().empty())
+      rejected.mutable_error()->set_entity(rejected.queues(0));
+  }
   // A publisher lasts until all its publishes have had their outcomes.
   const auto publisher = [this](LinkId link) -> Publisher& {
     return static_cast<Publisher&>(*sessions_.at(link >> 8).find(link & kMaxHandle));

@@ -46,7 +46,7 @@ class Connection final : public SessionConnection {
   Result<bool> on_begin(const Frame& frame);
   void open_session(bool only_authenticate);
   void write_open();
-  void on_confirm(const v1::Confirm& confirm);
+  void on_confirm(v1::Confirm& confirm);
   void run_link(LinkId link);
 
   const std::uint64_t id_;

@@ -41,6 +41,9 @@ void DeliveryFlow::subscribe(Subscription& subscription) {
   routes_.send(*subscription.route, std::move(command),
                catalog_.required_index_for(subscription.queue));
   subscription.state = Subscription::State::kSubscribed;
+  // A node gives each new subscription one turn, even a paused one. SetPrefetch takes that back.
+  if (subscription.terms.paused() && subscription.consumer->shared == nullptr)
+    send_limits(subscription);
 }
 
 void DeliveryFlow::map_tags(Consumer& consumer) {

@@ -210,6 +210,13 @@ def test_a_receiver_that_stops_keeps_no_message_from_the_others(broker, session,
         assert stopping.receive().body == "later"
 
 
+def test_a_receiver_without_credit_takes_no_message_from_its_queue(broker, session):
+    queue = declare(broker)
+    publish(session, queue, range(3))
+    attach(session, queue).close()
+    assert status(broker, queue)["delivered_total"] == 0
+
+
 def test_messages_that_return_to_the_queue_do_not_count_as_delivered(broker, session, open_session):
     queue = declare(broker)
     publish(session, queue, range(20))
@@ -413,10 +420,11 @@ def test_revoked_permissions_end_the_links_that_need_them(make_cluster, open_ses
         cluster.api("PUT", "permissions/%2F/ann", {"configure": ".*", "write": write, "read": read})
 
     cluster = make_cluster(nodes=1)
-    cluster.api("PUT", "users/ann", {"password": "secret", "tags": "administrator"})
-    cluster.login = ("ann", "secret")
+    cluster.api("PUT", "users/root", {"password": "secret", "tags": "administrator"})
+    cluster.login = ("root", "secret")
+    cluster.api("PUT", "users/ann", {"password": "secret", "tags": ""})
     permit(".*", ".*")
-    queue, session = declare(cluster), open_session(cluster, login=cluster.login)
+    queue, session = declare(cluster), open_session(cluster, login=("ann", "secret"))
     publish(session, queue, range(3))
     sender, receiver = session.connection.session().sender(f"/queues/{queue}"), attach(session, queue)
     take(receiver, 1, None)

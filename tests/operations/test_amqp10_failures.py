@@ -15,7 +15,7 @@ OFFSET_SPEC = Symbol("rabbitmq:stream-offset-spec")
 
 @pytest.fixture(scope="module")
 def single_copies():
-    with running_cluster(routers=2, settings={"shards": 4}) as cluster:
+    with running_cluster(routers=2) as cluster:
         yield cluster
 
 
