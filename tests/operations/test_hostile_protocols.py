@@ -179,8 +179,9 @@ def test_a_malformed_value_is_refused_in_a_frame_a_message_and_a_request(broker,
     value, session = MALFORMED_VALUES[name], broker.amqp10().session()
     for payload in (section("value", value), message(annotations={"x-a": value})):
         assert session.sender("/queues/q").send(payload).error.condition == DECODE_ERROR
-    with pytest.raises(Closed, match=DECODE_ERROR):
-        session.management().request("PUT", "/queues/q", value)
+    requests = session.management().sender
+    requests.publish(message(Raw(section("value", value)), to="/queues/q", subject="PUT"))
+    assert requests.await_end().condition == DECODE_ERROR
     session.flow(properties={"a": value})
     assert session.await_end().condition == DECODE_ERROR
 
