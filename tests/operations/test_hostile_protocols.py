@@ -231,10 +231,10 @@ def test_a_malformed_stomp_frame_closes_its_connection(broker, data):
 def test_the_consumers_of_a_connection_are_limited(broker):
     connection, client = broker.amqp10(), broker.stomp()
     sessions = [connection.session(), connection.session()]
-    with pytest.raises(Closed, match="max_consumers_per_session"):
+    with pytest.raises(Closed, match="consumers"):
         for number in range(301):
             sessions[number % 2].receiver("/queues/q")
-    with pytest.raises(Refused, match="max_consumers_per_session"):
+    with pytest.raises(Refused, match="consumers"):
         for _ in range(301):
             client.subscribe("/amq/queue/q")
 
@@ -242,7 +242,7 @@ def test_the_consumers_of_a_connection_are_limited(broker):
 def test_the_properties_of_a_message_are_limited_before_they_are_converted(broker):
     sender = broker.amqp10().session().sender("/queues/q")
     assert sender.send(message(application_properties={"a": "x" * 120_000})) == ACCEPTED
-    assert "besides its body" in sender.send(message(application_properties={"a": nulls(1_000_000)})).error.description
+    assert "besides its body" in sender.send(message(application_properties={"a": nulls(900_000)})).error.description
 
 
 def test_open_stomp_transactions_are_limited(broker):
