@@ -408,6 +408,7 @@ def test_the_edits_of_a_forwarder_replace_only_their_parts(site):
     del line["properties"]["user_id"]
     site.segue("publish", "--ndjson", stdin=json.dumps(line))
     delivery = site.receive()
-    assert delivery.properties == Composite("properties", **ALL_PROPERTIES | {"reply_to": "/queues/new", "user_id": None})
+    edited = {"reply_to": "/queues/new", "user_id": None}
+    assert delivery.properties == Composite("properties", **ALL_PROPERTIES | edited)
     assert typed(delivery.application_properties) == typed({"kept": Symbol("s"), "edited": 2, "added": 3})
     assert delivery.annotations == ROUTE | {"x-id": "new"}

@@ -47,7 +47,8 @@ def test_exchanges_and_bindings(connection, name, queue):
 def test_properties_and_bodies_arrive_unchanged(connection, queue):
     when = datetime(2030, 1, 2, 3, 4, 5, 6000, UTC)
     headers = {"void": None, "no": False, "n": -1, "x": 0.5, "s": "é", "b": b"\xff", "t": when, "in": [{"a": []}, {}]}
-    properties = segue.Properties(content_type="text/plain", message_id="m", priority=3, headers=headers)
+    properties = segue.Properties(content_type="text/plain", message_id="m", priority=3, headers=headers,
+                                  amqp10_encoding=b"\0\xff")
     buffer = bytearray(b"mutable")
     connection.publish(queue, "é", properties=properties)
     connection.publish(queue, b"")
