@@ -102,6 +102,7 @@ AFTER_LOGIN = {
         "invalid reply-to": send(reply_to="/queue/a/b"),
         "invalid queue argument": send(x_max_length="many"),
         "invalid durable": send(durable="yes"),
+        "invalid persistent subscription": subscribe("/topic/a", persistent="TRUE"),
         "invalid ack": subscribe(ack="never"),
         "invalid prefetch-count": subscribe(prefetch_count="many"),
         "invalid x-priority": subscribe(x_priority="high"),
@@ -152,13 +153,16 @@ DIFFERENCES = {
     "RabbitMQ silently discards the content of the open transaction.": {"second BEGIN": ("Bad transaction", OPEN)},
     "RabbitMQ silently starts at the end, which skips messages.": {
         "unknown kind of stream offset": ("Processing error", OPEN)},
-    "RabbitMQ accepts a value that AMQP 0-9-1 and its own HTTP API cannot represent.": {
+    "RabbitMQ accepts a value that is invalid in AMQP 0-9-1.": {
         **dict.fromkeys(["queue name that is not UTF-8", "long queue name", "long routing key"],
                         ("Invalid destination", OPEN)),
         **dict.fromkeys(["priority above 255", "negative prefetch-count"], ("Processing error", OPEN))},
     "RabbitMQ takes the message's persistence for the queue's, and asks for an exclusive queue.": {
         "persistent:false for a durable queue": (None, OPEN)},
+    "The queue is not locked. Its flags differ from the requested ones.": {
+        "exclusive header for a shared queue": ("precondition_failed", CLOSED)},
     "RabbitMQ reports only that it has crashed.": {
+        **dict.fromkeys(["long correlation-id", "long header name"], ("Processing error", OPEN)),
         "id of a temporary queue": ("Invalid id", OPEN),
         "stream with automatic acknowledgement": ("not_implemented", CLOSED)},
 }

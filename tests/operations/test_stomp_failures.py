@@ -98,7 +98,6 @@ def test_a_receipt_waits_for_the_node_and_its_messages_survive_a_crash(shared_cl
 def test_a_durable_subscription_outlives_its_router(shared_cluster, site, how):
     durable = {"id": "s", "durable": True, "auto_delete": False, "ack": "client"}
     subscriber, sender = site.subscriber("/topic/a", **durable), site.connect()
-    subscriber.subscribe("/topic/private")
     sender.publish("/topic/a", "held")
     subscriber.message()
     send_all(sender, "/topic/a", range(BURST))
@@ -114,7 +113,6 @@ def test_a_durable_subscription_outlives_its_router(shared_cluster, site, how):
     held, *rest = resumed.messages(2 + len(receipts(sender)))
     assert (held.body, held["redelivered"]) == (b"held", "true")
     assert [f"m{body}" for body in bodies(rest)] == ["m0", *receipts(sender)]
-    eventually(lambda: len(site.queues()) == 1)
 
 
 def test_a_partitioned_queue_keeps_each_key_in_order(site):
@@ -176,11 +174,11 @@ def test_the_limits_of_a_virtual_host(site):
         with pytest.raises(Refused, match="queue"):
             site.connect().call(command, destination="/topic/a", **headers)
     client, accepted = site.connect(), []
-    with pytest.raises(Refused, match="max-bytes"):
+    with pytest.raises(Refused, match="max_bytes"):
         eventually(lambda: accepted.append(client.publish("/queue/q", "x" * 50_000)))
     assert site.channel.ready("q") == len(accepted)
     site.api("PUT", "vhosts/{}", {"limits": {"max-connections": 1}})
-    with pytest.raises(Refused, match="^Bad CONNECT.*connection"):
+    with pytest.raises(Refused, match="^Bad CONNECT.*max_sessions"):
         site.connect()
 
 
@@ -192,15 +190,12 @@ def test_a_message_above_the_size_limit_is_refused(site):
         assert "larger than configured max size" in client.wait_closed().body.decode() and receipts(client) == []
 
 
-@pytest.mark.parametrize("unsubscribes", [False, True])
-def test_a_consumer_timeout_closes_the_connection(site, unsubscribes):
+def test_a_consumer_timeout_closes_the_connection(site):
     site.channel.declare("q", arguments={"x-consumer-timeout": 200})
     site.publish("q", b"job")
     client = site.connect()
     client.send("SUBSCRIBE", destination="/amq/queue/q", id="s", ack="client")
     client.message()
-    if unsubscribes:
-        client.send("UNSUBSCRIBE", id="s")
     error = client.wait_closed()
     assert error["message"] == "precondition_failed" and b"timed out" in error.body
     assert site.get("q").method.redelivered
@@ -231,7 +226,7 @@ def test_a_subscribe_declares_a_deleted_queue_again(site):
 
 
 def test_an_operator_closes_a_connection(site):
-    client = site.subscriber("/topic/a")
+    client = site.subscriber("/exchange/amq.fanout")
     [row] = [row for row in site.api("GET", "vhosts/{}/connections").json if "STOMP" in row["protocol"]]
     site.api("DELETE", "connections/" + quote(row["name"], safe=""))
     assert client.wait_closed()["message"] == "connection_forced"

@@ -230,7 +230,7 @@ class LikeRabbitMq:
         eventually(lambda: not site.queues())
 
     @pytest.mark.parametrize("destination, subscription, name", [
-        ("/topic/a.b", "s", "PO4vLDWGBa2OYsoJpy4B3g"), ("/topic/é%2F", "ü" * 200, "DedKcp3knzs8u0UBzCfU9A"),
+        ("/topic/a.b", "s", "PO4vLDWGBa2OYsoJpy4B3g"), ("/topic/é%2F", "ü" * 100, "5Fx3Z1_JBWndSX7j4XZXGQ"),
         ("/topic/€", "", "w63cTTwr2CE5w6ljhSy4PQ"), ("/exchange/amq.fanout", "s", "5qIFX4hlX83eDhRACQnKzw"),
         ("/exchange/amq.direct/key", "s", "2bAvEgyqpB204JtM9_mcIQ")], ids=range(5))
     def test_the_queue_of_a_durable_subscription_has_the_name_that_rabbitmq_generates(self, site, destination,

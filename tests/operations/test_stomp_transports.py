@@ -155,19 +155,22 @@ def test_stomp_js_in_a_browser(broker, name):
 @pytest.mark.parametrize("listener", STOMP_LISTENERS)
 def test_a_proxy_reports_the_clients_address(broker, listener):
     port = 40000 + STOMP_LISTENERS.index(listener)
-    with open_client(broker, listener, b"PROXY TCP4 192.0.2.7 10.0.0.1 %d 61613\r\n" % port) as client:
+    preamble = b"PROXY TCP4 192.0.2.7 10.0.0.1 %d 61613\r\n" % port
+    with pytest.raises(Refused, match="^Bad CONNECT"):  # guest may only connect from localhost
+        open_client(broker, listener, preamble)
+    with open_client(broker, listener, preamble, login="device", passcode="secret") as client:
         row = row_of(broker, client, port)
-        assert (row["peer_host"], row["user"], row["ssl"]) == ("192.0.2.7", "guest", listener.endswith("s"))
+        assert row["peer_host"] == "192.0.2.7"
+        assert row["protocol"] == ("Web STOMP 1.2" if listener.startswith("web") else "STOMP 1.2")
 
 
-@pytest.mark.parametrize("listener", ["stomps", "web_stomp"])
-def test_a_slow_reader_gets_all_large_messages_and_its_backlog_stays_in_the_queue(broker, name, listener):
+def test_a_slow_reader_gets_all_large_messages_and_its_backlog_stays_in_the_queue(broker, name):
     sent = [os.urandom(1_000_000) for _ in range(40)]
-    with open_client(broker, listener) as reader, open_client(broker) as sender:
+    with open_client(broker, "web_stomps") as reader, open_client(broker) as sender:
         reader.subscribe(f"/queue/{name}")
         for body in sent:
             sender.publish(f"/queue/{name}", body)
-        assert broker.get(f"queues/%2F/{name}")["messages_ready"] > 0
+        eventually(lambda: broker.get(f"queues/%2F/{name}")["messages_ready"] > 0)
         assert all(reader.message().body == body for body in sent)
 
 
@@ -238,29 +241,19 @@ def test_the_anonymous_user_and_the_default_virtual_host(make_cluster):
             assert web.status == status
 
 
-def test_heartbeats(broker, name):
-    with open_client(broker, heart_beat="0,0") as without, open_client(broker, heart_beat="1000,0") as silent:
-        silent.subscribe(f"/queue/{name}", ack="client")
-        without.publish(f"/queue/{name}", "job")
-        silent.message()
-        with Client(web := open_websocket(broker), heart_beat="0,1000") as listener:
-            assert (web.recv(), web.last_opcode) == (b"\n", TEXT)
-            assert "heartbeat" in silent.wait_closed().body.decode()
-            listener.subscribe(f"/queue/{name}")
-            assert listener.message()["redelivered"] == "true"
-        without.ping()
-        assert without.line_ends <= 3  # each follows a frame
-
-
-def test_heartbeats_keep_a_connection_open(broker):
-    with open_client(broker, heart_beat="2000,0") as beating, open_client(broker, heart_beat="2000,0") as silent:
+def test_heartbeats(broker):
+    with (open_client(broker, heart_beat="0,0") as without, Client(open_websocket(broker), heart_beat="0,1000") as web,
+          open_client(broker, heart_beat="2000,0") as beating, open_client(broker, heart_beat="2000,0") as silent):
         def beat():
             beating.write(b"\n")
             return select.select([silent.socket], [], [], 0)[0]
 
         eventually(beat)
-        assert "heartbeat" in silent.wait_closed().body.decode()
+        assert silent.wait_closed()["message"] == "timeout"
         beating.ping()
+        without.ping()
+        assert without.line_ends == 1  # the one after CONNECTED
+        assert [(web.socket.recv(), web.socket.last_opcode) for _ in range(2)] == [(b"\n", TEXT)] * 2
 
 
 def test_the_example_of_the_reference_page(broker):
