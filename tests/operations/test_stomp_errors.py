@@ -78,7 +78,8 @@ AFTER_LOGIN = {
         **{f"SEND to '{name}'": send(name) for name in (
             "", "/queue", "/queue/", "/queue/a/b", "/topic", "/topic/", "/topic/a/b", "/exchange", "/exchange/",
             "/exchange//q", "/exchange/amq.direct/a/b", "/amq/queue/", "/amq/queue/a/b", "/temp-queue/a")},
-        **{f"SUBSCRIBE to '{name}'": subscribe(name) for name in ("/queue/", "/topic/", "/exchange//q", "/temp-queue/a")},
+        **{f"SUBSCRIBE to '{name}'": subscribe(name)
+           for name in ("/queue/", "/topic/", "/exchange//q", "/temp-queue/a")},
     },
     ("Invalid header", OPEN): {"SEND with message-id": send(message_id=1), "ACK with invalid id": frame("ACK", id=1)},
     ("Missing header", OPEN): {"ACK without id": frame("ACK"), "NACK without id": frame("NACK")},
@@ -93,7 +94,8 @@ AFTER_LOGIN = {
     ("Subscription not found", OPEN): {"ACK for unknown subscription": frame("ACK", id="T_s@@session@@1")},
     ("Duplicated subscription identifier", CLOSED): {"repeated id": subscribe() * 2,
                                                      "repeated destination without id": subscribe(id=None) * 2},
-    ("Missing transaction", OPEN): {f"{name} without transaction": frame(name) for name in ("BEGIN", "COMMIT", "ABORT")},
+    ("Missing transaction", OPEN): {f"{name} without transaction": frame(name)
+                                    for name in ("BEGIN", "COMMIT", "ABORT")},
     ("Bad transaction", OPEN): {"COMMIT without BEGIN": COMMIT, "ABORT without BEGIN": frame("ABORT", transaction="t"),
                                 "SEND without BEGIN": send(transaction="t"), "second COMMIT": BEGIN + COMMIT * 2},
     ("Processing error", OPEN): {
