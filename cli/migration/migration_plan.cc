@@ -329,9 +329,10 @@ std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_r
        "a reply to a temporary queue or to amq.rabbitmq.reply-to does not cross between "
        "the brokers; switch both sides together"});
   notes.push_back({false, "messages with an expiration", "their time to live starts again"});
-  notes.push_back({false, "messages from AMQP 1.0 publishers",
-                   "move as AMQP 0-9-1 messages, and lose properties such as subject and group-id; "
-                   "see docs/how-to/migrate-from-rabbitmq.md"});
+  notes.push_back(
+      {false, "messages from AMQP 1.0 publishers",
+       "move as AMQP 0-9-1 messages, and lose properties such as subject and group-sequence; "
+       "see docs/how-to/migrate-from-rabbitmq.md"});
   if (!to_rabbitmq) return notes;
   notes.push_back({false, "routes",
                    "RabbitMQ cannot keep a message's exchange and routing key; consumers see the "

@@ -310,9 +310,13 @@ std::optional<AmqpLink::Event> AmqpLink::on_method(Channel channel, std::uint32_
       send(channel, AMQP_CHANNEL_CLOSE_OK_METHOD, &reply);
       return closed;
     }
-    case AMQP_CONNECTION_CLOSE_METHOD:
-      status_ = Status(Code::kIoError, close_reason<amqp_connection_close_t>(fields));
+    case AMQP_CONNECTION_CLOSE_METHOD: {
+      const auto& close = *static_cast<const amqp_connection_close_t*>(fields);
+      const bool is_crash = close.reply_code == AMQP_INTERNAL_ERROR && close.class_id == 0;
+      status_ = Status(is_crash ? Code::kInternalError : Code::kIoError,
+                       close_reason<amqp_connection_close_t>(fields));
       break;
+    }
     default:
       break;
   }

@@ -95,6 +95,7 @@ class AmqpLink {
   AmqpLink(const AmqpLink&) = delete;
   AmqpLink& operator=(const AmqpLink&) = delete;
 
+  /// The code is kInternalError if the broker has reported a fault that no method has caused.
   const Status& status() const { return status_; }
   /// Returns the socket. Wait for it only after next_event() has returned nullopt.
   int descriptor() const;

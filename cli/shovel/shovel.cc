@@ -25,6 +25,9 @@ constexpr std::size_t kMaxHeldBytes = 256 << 20;
 constexpr int kEventsPerPoll = 256;
 // A shovel that runs once gives up after this long without progress.
 constexpr Duration kGiveUpAfter = std::chrono::minutes(1);
+// A shovel gives up after this many internal errors of the source, each within kGiveUpAfter of the
+// last.
+constexpr int kMaxSourceFaults = 3;
 // A stopping shovel waits this long for a confirm. Unconfirmed messages stay at the source.
 constexpr Duration kStopTimeout = std::chrono::seconds(10);
 
@@ -141,6 +144,8 @@ void Shovel::poll() {
   }
   for (SourceQueue& queue : queues_) queue.flush(now);
   if (is_lost(destination_)) set_destination(nullptr);
+  if (source_.link != nullptr && source_.link->status().code() == Code::kInternalError)
+    on_source_fault(now);
   if (is_lost(source_)) {
     for (SourceQueue& queue : queues_) queue.set_link(nullptr);
   }
@@ -151,6 +156,17 @@ void Shovel::poll() {
   std::array sockets = {readable(has_room() ? source_.link.get() : nullptr),
                         readable(destination_.link.get())};
   ::poll(sockets.data(), sockets.size(), kPollMilliseconds);
+}
+
+void Shovel::on_source_fault(TimePoint now) {
+  if (now - std::exchange(source_fault_at_, now) > kGiveUpAfter) source_faults_ = 0;
+  // RabbitMQ fails like this on a message that it cannot convert. Each attempt counts as a delivery
+  // of all messages in transit, so a quorum queue would eventually discard them.
+  if (++source_faults_ < kMaxSourceFaults) return;
+  failure_ =
+      Status(Code::kIoError,
+             "the source keeps closing the connection with an internal error; check its log for a "
+             "message that it cannot deliver over AMQP 0-9-1, and remove that message");
 }
 
 bool Shovel::has_room() const {

@@ -79,6 +79,7 @@ class Shovel {
   bool connect(Peer& peer);
   bool is_lost(Peer& peer);
   void log_problem(Peer& peer, const Status& problem);
+  void on_source_fault(TimePoint now);
   bool has_room() const;
   void publish_report(bool finished);
 
@@ -91,6 +92,8 @@ class Shovel {
   TimePoint progress_at_;           // when a message last had an outcome
   std::uint64_t connection_failures_ = 0;
   std::uint64_t moved_by_replaced_ = 0;  // by the routes whose SourceQueue was reused
+  int source_faults_ = 0;
+  TimePoint source_fault_at_{};
   Status failure_;
   bool is_interrupted_ = false;
 

@@ -29,7 +29,7 @@ def check_migration(api, amqp, stomp, login, target, vhost="/"):
     session.management().request("PUT", "/queues/typed", {"durable": True})
     sender = session.sender("/queues/typed")
     for sent in (message(b"data", application_properties={"n": 1}, message_id=id, correlation_id=ULong(5),
-                         subject="lost", group_id="lost", reply_to="/queues/r", content_type="text/plain"),
+                         subject="lost", group_id="g", reply_to="/queues/r", content_type="text/plain"),
                  message({"key": "value"})):
         assert sender.send(sent).kind == "accepted"
 
@@ -56,6 +56,5 @@ def check_migration(api, amqp, stomp, login, target, vhost="/"):
     data, value = receiver.receive(), receiver.receive()
     assert (data.body, data.application_properties, value.body) == (b"data", {"n": 1}, {"key": "value"})
     kept = data.properties
-    assert (kept.message_id, kept.correlation_id, kept.reply_to, kept.content_type, kept.subject) == (
-        id, "5", "/queues/r", "text/plain", None)
-    return data
+    assert (kept.message_id, kept.correlation_id, kept.reply_to, kept.content_type, kept.group_id, kept.subject) == (
+        id, "5", "/queues/r", "text/plain", "g", None)

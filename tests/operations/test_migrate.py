@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from pika import spec
 
-from amqp_client import HEADER, Closed, Connection, frame, properties
+from amqp_client import HEADER, Closed, Connection, frame, method_frame, properties
 from cluster import BIN, TIMEOUT, eventually, make_certificate
 from identity_provider import EVERYTHING, Provider
 from ports import reserve_port
@@ -350,7 +350,10 @@ def test_messages_that_a_get_holds_are_left(source, target):
 
 @contextlib.contextmanager
 def corrupting_proxy(address, corrupt):
-    """Forwards AMQP connections, and passes the header of each delivery with 77 bytes through `corrupt`."""
+    """Forwards AMQP connections, and passes the header of each delivery with 77 bytes through `corrupt`.
+
+    If that returns None, the client gets an internal error instead.
+    """
 
     def upstream(client, broker):
         with contextlib.suppress(OSError):
@@ -365,7 +368,9 @@ def corrupting_proxy(address, corrupt):
                 kind, channel, size = struct.unpack(">BHI", head)
                 payload = frames.read(size + 1)[:-1]
                 marked = kind == HEADER and payload[4:12] == struct.pack(">Q", 77)
-                client.sendall(frame(kind, channel, corrupt(payload) if marked else payload))
+                payload = corrupt(payload) if marked else payload
+                client.sendall(method_frame(0, spec.Connection.Close(541, "INTERNAL_ERROR", 0, 0)) if payload is None
+                               else frame(kind, channel, payload))
 
     def serve():
         with contextlib.suppress(OSError):
@@ -404,6 +409,15 @@ def test_an_unreadable_message_is_delivered_once_and_stops_no_other_queue(source
     assert re.search(rf"/ +bad +0 +1 .*{problem}", report)
     assert set(bodies_in(target, "q")) == set(numbered(50))
     eventually(lambda: open_channel(source).ready("bad") == 1)
+
+
+def test_a_message_that_crashes_the_source_does_not_use_up_the_delivery_limit(source, target):
+    open_channel(source).declare("bad", arguments={"x-queue-type": "quorum", "x-delivery-limit": 3})
+    fill(source, "bad", [bytes(77), b"next"])
+    with corrupting_proxy(source.address(listener="amqp"), lambda payload: None) as url:
+        process = target.spawn(*migrate(source, "--rabbitmq-amqp", url), stderr=subprocess.PIPE)
+        assert "keeps closing the connection" in process.communicate(timeout=TIMEOUT)[1] and process.returncode != 0
+    eventually(lambda: open_channel(source).ready("bad") == 2)
 
 
 def test_a_password_is_not_sent_in_clear_to_another_machine(source, make_broker):
