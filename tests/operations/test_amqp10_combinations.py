@@ -432,8 +432,8 @@ def test_revoked_permissions_end_the_links_that_need_them(make_cluster, open_ses
     assert receiver.await_end().condition == "amqp:unauthorized-access"
     assert sender.send(message(3)) == ACCEPTED
     permit("^$", ".*")
-    with pytest.raises(Closed, match="amqp:unauthorized-access"):
-        sender.send(message(4))
+    sender.publish(message(4))
+    assert sender.await_end().condition == "amqp:unauthorized-access"
     wait_for_counts(cluster, queue, 4)
 
 
