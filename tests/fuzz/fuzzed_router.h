@@ -66,6 +66,7 @@ class Node final : public router::NodeChannel {
       if (request.has_get()) fill(*reply.mutable_delivery(), request.get().consumer(), 1);
     }
   }
+  bool has_replies() const { return !replies_.empty(); }
   void send_replies(router::Router& router) {
     for (v1::NodeFrame& frame : std::exchange(replies_, {}))
       (void)router.on_node_frame("n1", frame, {});

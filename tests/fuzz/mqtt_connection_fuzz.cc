@@ -117,8 +117,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     }
     if (!data.empty()) send({SocketEvent::Type::kData, peer.id, data});
     if ((control & kWait) == 0) continue;
-    // Resuming a session takes several requests, one after the other.
-    for (int round = 0; round < 6; ++round) {
+    // Resuming a session takes several requests, one after the other. A tick is the most expensive
+    // part of an input, so stop once the node has nothing to answer.
+    for (int round = 0; round < 6 && (round == 0 || fuzzed.node.has_replies()); ++round) {
       fuzzed.router.end_iteration();
       send({SocketEvent::Type::kWritten, peer.id, {}, std::exchange(peer.socket->unreported, 0)});
       fuzzed.advance(std::chrono::milliseconds(20));
@@ -131,7 +132,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   // Each unanswered request must time out before the connection reads its next packet, and a will
   // can be delayed for a day.
   for (std::size_t round = 0; round <= size && fuzzed.router.socket_count() > 0; ++round)
-    fuzzed.advance(std::chrono::minutes(1));
+    fuzzed.advance(std::chrono::hours(24));
   for (int round = 0; round < 8; ++round) fuzzed.advance(std::chrono::hours(24));
   fuzzed.finish();
   SEGUE_CHECK(fuzzed.router.socket_count() == 0);

@@ -37,7 +37,7 @@ class StompTenant(WireTenant):
             return kind, lambda number: frame("X") * 100
         if kind == "subscribe":
             subscribe = self.subscriptions()
-            return f"{subscribe(0)[:400]}", subscribe
+            return f"{kind} with {subscribe(0)[-120:]}", subscribe
         if kind == "resubscribe":
             destination = self.destinations()
             return f"{kind} to {destination(0)}", lambda number: (

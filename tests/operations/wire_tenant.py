@@ -32,7 +32,10 @@ class WireTenant:
         variant, count = self.random.choice(self.VARIANTS), self.size(10)
         (connection, connect), kinds = self.connector(variant), [self.packets(variant) for _ in range(self.size(2))]
         reads, reconnects = self.random.random() < 0.5, self.random.random() < 0.25
-        unsent, sent, deadline = {}, 0, time.monotonic() + seconds
+        # Setting up the first connections must not use up the time.
+        first = list(filter(None, (connect() for _ in range(count))))
+        self.clients += first
+        unsent, sent, deadline = {client.socket: b"" for client in first}, 0, time.monotonic() + seconds
         while time.monotonic() < deadline:
             if len(unsent) < count and (client := connect()):
                 unsent[client.socket] = b""
