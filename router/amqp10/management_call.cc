@@ -20,6 +20,9 @@ namespace segue::router::amqp10 {
 namespace {
 
 constexpr std::size_t kMaxListingBytes = 4 << 20;
+// A small value takes about 50 times its encoded size, in each copy of the request.
+constexpr std::size_t kMaxRequestValues = 4096;
+constexpr int kMaxRequestDepth = 16;
 
 Status bad_request(std::string text) {
   return Status(kInvalidField, std::move(text));
@@ -113,10 +116,16 @@ class ManagementCall::BodyReader {
 Result<ManagementCall> ManagementCall::parse(std::string_view message, const Context& context) {
   Value properties;
   Value body;
+  std::size_t values_left = kMaxRequestValues;
   for (Reader reader(message); !reader.at_end();) {
     const Value section = Value::read(reader);
-    if (!reader.ok() || !section.is_well_formed())
-      return Status(kDecodeError, "the management request is malformed");
+    if (!reader.ok() || !section.is_well_formed(kMaxRequestDepth, values_left)) {
+      if (values_left > 0) return Status(kDecodeError, "the management request is malformed");
+      return Status(
+          Code::kContentTooLarge,
+          fmt::format("a management request may have at most {} values; send fewer arguments",
+                      kMaxRequestValues));
+    }
     if (section.descriptor() == Descriptor::kProperties) properties = section;
     if (section.descriptor() == Descriptor::kValue) body = section;
   }
@@ -125,7 +134,6 @@ Result<ManagementCall> ManagementCall::parse(std::string_view message, const Con
   Encoder(call.message_id_).copy(fields[0]);
   const Status translated = call.translate(fields.bytes(3), fields.bytes(2), body, context);
   if (!translated) call.respond_with_error(translated, {});
-  // Small values take about 50 times their encoded size.
   call.bytes_ = sizeof call + message.size() + call.request_.SpaceUsedLong();
   return call;
 }

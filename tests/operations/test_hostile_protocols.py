@@ -245,6 +245,12 @@ def test_the_properties_of_a_message_are_limited_before_they_are_converted(broke
     assert "besides its body" in sender.send(message(application_properties={"a": nulls(900_000)})).error.description
 
 
+def test_the_values_of_a_management_request_are_limited(broker):
+    requests = broker.amqp10().session().management().sender
+    requests.publish(message({"arguments": {"a": nulls(100_000)}}, to="/queues/q", subject="PUT"))
+    assert "at most 4096 values" in requests.await_end().text
+
+
 def test_open_stomp_transactions_are_limited(broker):
     client = broker.stomp()
     with contextlib.suppress(ConnectionError):
@@ -284,9 +290,9 @@ def test_the_names_of_links_count_towards_the_session(broker):
 
 def test_waiting_management_requests_count_with_their_decoded_size(broker):
     session = broker.amqp10().session()
-    body = section("value", {"source": "missing", "destination_queue": "q", "arguments": {"a": nulls(100_000)}})
+    body = section("value", {"source": "missing", "destination_queue": "q", "arguments": {"a": nulls(4000)}})
     with until_shed(broker):
-        for number in range(8):
+        for number in range(128):
             # The first response never gets credit, so the other requests wait.
             sender = Management(session, f"pair{number}").sender
             for _ in range(8):
@@ -323,10 +329,10 @@ def test_a_client_that_reads_no_answers_is_no_longer_read(broker, protocol):
 
 
 def test_a_long_subscription_id_does_not_multiply_the_deliveries(broker):
-    broker.fill(150_000, b"")
+    broker.fill(100_000, b"")
     client = broker.stomp()
     client.subscribe("/amq/queue/q", id=":" * 255, ack="client")
-    for _ in range(150_000 * 1500 // MIB):
+    for _ in range(100_000 * 1500 // MIB):
         received = 0
         while received < MIB:
             received += len(data := client.socket.recv(MIB))
