@@ -418,8 +418,8 @@ class Session(Endpoint):
             link.flow(credit)
         return link
 
-    def management(self):
-        return Management(self)
+    def management(self, name="management-link-pair"):
+        return Management(self, name)
 
     def send(self, performative, payload=b""):
         self.connection.send(self.channel, performative, payload)
@@ -548,7 +548,7 @@ class Link(Endpoint):
 class Management:
     """The pair of links through which RabbitMQ's clients declare queues, exchanges and bindings."""
 
-    def __init__(self, session, name="management-link-pair"):
+    def __init__(self, session, name):
         ends = {end: Composite(end, address="/management") for end in ("source", "target")}
         fields = ends | {"name": name, "snd_settle_mode": SETTLED, "rcv_settle_mode": 0, "properties": {"paired": True}}
         self.sender, self.receiver = session.sender(None, **fields), session.receiver(None, **fields)
