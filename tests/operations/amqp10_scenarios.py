@@ -56,7 +56,7 @@ DIFFERENCES = {
                          "settled on an unsettled link"], "accepted"),
         **dict.fromkeys(["receiver that settles second", "unknown outcome"], "/queues/q"),
         "dynamic source without a capability": "/queues/amq.",
-        "queue without a body": 201,
+        **dict.fromkeys(["queue without a body", "exclusive quorum queue"], 201),
         "unpaired link": "attach",
         "request before credit": "200"},
     "The deprecated addresses of version 1 are refused, and a bare name never declares a queue.": {
