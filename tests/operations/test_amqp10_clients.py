@@ -64,7 +64,7 @@ def queue(broker):
 
 def open_connection(broker, password="guest", vhost=VHOST, **options):
     return BlockingConnection(broker.address(listener="amqp"), TIMEOUT, user="guest", password=password,
-                              allowed_mechs="PLAIN", allow_insecure_mechs=True, virtual_host=f"vhost:{vhost}", **options)
+                              allow_insecure_mechs=True, virtual_host=f"vhost:{vhost}", **options)
 
 
 @pytest.fixture
@@ -281,7 +281,8 @@ const receive = (receiver, count) => collect(receiver, ['message'], count);
 // Returns the outcomes, unless the link is pre-settled.
 async function send(address, messages, options = {}) {
   const sender = connection.open_sender({target: address, ...options});
-  const outcomes = options.snd_settle_mode ? [] : collect(sender, ['accepted', 'released', 'rejected'], messages.length);
+  const names = ['accepted', 'released', 'rejected'];
+  const outcomes = options.snd_settle_mode ? [] : collect(sender, names, messages.length);
   for (const message of messages) {
     while (!sender.sendable()) await once(sender, 'sendable');
     sender.send({durable: true, ...message});
@@ -312,7 +313,8 @@ def rhea(broker, tmp_path_factory):
         host, port = broker.address(listener=listener).split(":")
         login = {} if "cert" in options else {"username": "guest", "password": "guest"}
         options |= {"host": host, "port": int(port), "hostname": f"vhost:{VHOST}"} | login
-        command = ["node", "-e", RHEA_PROGRAM.replace("SCRIPT", script), json.dumps({"options": options, "queue": queue})]
+        argument = json.dumps({"options": options, "queue": queue})
+        command = ["node", "-e", RHEA_PROGRAM.replace("SCRIPT", script), argument]
         return json.loads(subprocess.check_output(command, cwd=directory, timeout=TIMEOUT))
 
     return run
@@ -361,7 +363,8 @@ def test_rhea_answers_a_large_request_over_tls_with_a_certificate(broker, rhea, 
         const replies = connection.open_receiver({source: {dynamic: true}});
         await once(replies, 'receiver_open');
         const reply = receive(replies, 1), content = require('crypto').randomBytes(900000);
-        await send(queue, [{reply_to: replies.source.address, message_id: 7, body: rhea.message.data_section(content)}]);
+        const body = rhea.message.data_section(content);
+        await send(queue, [{reply_to: replies.source.address, message_id: 7, body}]);
         const [{message}] = await reply;
         return [message.correlation_id, content.equals(message.body.content)];""",
                 queue, "amqps", max_frame_size=4096, **tls) == [7, True]

@@ -56,6 +56,7 @@ class RandomReceivers:
         self.rng, self.publisher, self.session, self.queue = rng, publisher, session, queue
         self.arguments, self.is_presettled = arguments, settle_mode == SETTLED
         self.links = [attach(session, queue, arguments, snd_settle_mode=settle_mode) for _ in range(count)]
+        self.has_groups = GROUPS.items() <= arguments.items()
         self.published = 0
         self.ready = set()  # unused for a stream
         self.held = {link: [] for link in self.links}
@@ -80,11 +81,10 @@ class RandomReceivers:
         self.ready.remove(number)
         assert bool(delivery.header.first_acquirer) == (self.deliveries[number] == 0), delivery
         assert (delivery.header.delivery_count or 0) == self.failures[number], delivery
-        has_groups = GROUPS.items() <= self.arguments.items()
-        if has_groups:
+        if self.has_groups:
             assert not any(other.body[0] % self.KEYS == number % self.KEYS
                            for owner in self.links if owner is not link for other in self.held[owner]), "two owners"
-        if self.deliveries[number] == 0 and (len(self.links) == 1 or has_groups):
+        if self.deliveries[number] == 0 and (len(self.links) == 1 or self.has_groups):
             sequence = number % self.KEYS if self.arguments else 0
             assert number > self.newest.get(sequence, -1), "out of order"
             self.newest[sequence] = number
@@ -124,6 +124,8 @@ class RandomReceivers:
         self.allowed[link] = limit
 
     def drain(self, link):
+        if self.has_groups and any(self.held[owner] for owner in self.links if owner is not link):
+            return  # Such a drain takes a second, and has its own test.
         credit = max(link.credit, 0) + self.rng.choice([1, 3, 50])
         expected = self.received[link] + min(credit, self.available_to(link))
         link.received.clear()
@@ -146,7 +148,7 @@ class RandomReceivers:
 
     def use_all_credit(self, _):
         def can_receive(link):
-            if link.credit <= 0 or not GROUPS.items() <= self.arguments.items():
+            if link.credit <= 0 or not self.has_groups:
                 return link.credit > 0 and self.available_to(link) > 0
             taken = {one.body[0] % self.KEYS for owner in self.links if owner is not link for one in self.held[owner]}
             return any(number % self.KEYS not in taken for number in self.ready)
