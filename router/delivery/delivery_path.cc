@@ -47,6 +47,13 @@ std::size_t metadata_bytes_of(const Consumer& consumer, const v1::Subscribe& ter
   return bytes;
 }
 
+/// Returns how many of the consumer's deliveries are withheld, or have been returned to the nodes.
+std::uint64_t unwritten_count(const Consumer& consumer) {
+  std::uint64_t received = 0;
+  for (const Subscription& one : consumer.subscriptions) received += one.last_tag();
+  return received - consumer.last_tag();
+}
+
 /// Copies the consumer's settings that only listings use.
 void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
   consumer.tag = consume.tag().substr(0, kMaxTagBytes);
@@ -324,9 +331,11 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
     return context.done();
   struct Barrier {
     std::size_t awaited;
-    bool has_backlog = false;
+    bool has_backlog;
+    std::uint64_t unwritten;
   };
-  const auto barrier = std::make_shared<Barrier>(Barrier{consumer->subscriptions.size()});
+  const auto barrier = std::make_shared<Barrier>(Barrier{
+      consumer->subscriptions.size(), consumer->has_withheld(), unwritten_count(*consumer)});
   const auto done = [this, context, barrier, number = consumer->number,
                      reports = qos.reports_backlog()](const v1::QueueReply& status) {
     const v1::QueueDescription& queue = status.queue();
@@ -334,7 +343,8 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
                             (queue.has_stream() ? queue.stream().catching_up() : queue.ready()) > 0;
     if (--barrier->awaited > 0) return;
     const Consumer* const current = consumers_.find(context.session(), number);
-    barrier->has_backlog |= current != nullptr && current->has_withheld();
+    // A withheld message can return to a partition that has already reported no backlog.
+    barrier->has_backlog |= current != nullptr && unwritten_count(*current) != barrier->unwritten;
     v1::Reply reply;
     if (reports) reply.mutable_qos_ok()->set_has_backlog(barrier->has_backlog);
     context.reply(std::move(reply));
