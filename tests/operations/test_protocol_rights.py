@@ -33,7 +33,8 @@ TOPOLOGY = {"queues": [{"name": "q", "durable": True}], "exchanges": [{"name": "
 
 class Broker:
     def __init__(self, cluster):
-        self.cluster, self.amqp, self.stomp = cluster, cluster.address(listener="amqp"), cluster.address(listener="stomp")
+        self.cluster = cluster
+        self.amqp, self.stomp = cluster.address(listener="amqp"), cluster.address(listener="stomp")
         self.channel = amqp_client.Connection(self.amqp, login=cluster.login, vhost="v").channel()
         self.channel.call(spec.Confirm.Select())
 
