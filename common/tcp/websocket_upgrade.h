@@ -14,7 +14,7 @@ struct WebSocketOptions {
   std::vector<std::string> allowed_origins = {"*"};
   std::string origins_key = {};  // the configuration key of allowed_origins, for errors
   /// True for a protocol of text. The client may then send text frames and omit the subprotocol,
-  /// and output that is UTF-8 is sent in text frames.
+  /// and output that is UTF-8 is sent in text frames. A NUL followed by a line feed ends a message.
   bool is_text = false;
 };
 

@@ -17,7 +17,10 @@ segue_benchmark(pipeline_ceiling FOLDER ceiling LIBRARIES segue_cli_core)
 segue_benchmark(mqtt_load)
 
 # Only the benchmarks that run other brokers install their client libraries.
-pkg_check_modules(peer_clients QUIET IMPORTED_TARGET librabbitmq libqpid-proton libnats hiredis)
-if(peer_clients_FOUND)
-  segue_benchmark(peer_load FOLDER peers LIBRARIES segue_client segue_common PkgConfig::peer_clients)
+pkg_check_modules(peer_clients QUIET IMPORTED_TARGET librabbitmq libnats hiredis)
+# Debian's pkg-config file for Qpid Proton names directories that do not exist.
+find_library(SEGUE_QPID_PROTON qpid-proton)
+if(peer_clients_FOUND AND SEGUE_QPID_PROTON)
+  segue_benchmark(peer_load FOLDER peers LIBRARIES segue_client segue_common PkgConfig::peer_clients
+    ${SEGUE_QPID_PROTON})
 endif()
