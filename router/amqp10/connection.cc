@@ -28,7 +28,6 @@ constexpr std::size_t kWorkPerRun = 100;
 // The codes of a SASL outcome.
 constexpr std::uint8_t kSaslOk = 0;
 constexpr std::uint8_t kSaslRefused = 1;
-constexpr std::uint8_t kSaslTemporaryError = 4;
 
 }  // namespace
 
@@ -289,19 +288,20 @@ void Connection::stop_consuming() {
 }
 
 void Connection::write_close(const Status* error) {
-  if (step_ == Step::kSaslInit || step_ == Step::kLogin) {
-    const bool is_temporary_error = is_temporary(error->code()) ||
-                                    error->code() == Code::kConnectionForced ||
-                                    error->code() == Code::kResourceError;
-    return context_.output.frame(0, Descriptor::kSaslOutcome, [&](Encoder& fields) {
-      fields.ubyte(is_temporary_error ? kSaslTemporaryError : kSaslRefused);
-    });
+  Status reason = error == nullptr ? Status() : *error;
+  // Clients such as rhea reconnect after this error or a closed socket, but give up after any other
+  // error, and after any failed SASL outcome.
+  if (is_temporary(reason.code())) reason = Status(Code::kConnectionForced, error->message());
+  const bool may_retry =
+      reason.code() == Code::kConnectionForced || reason.code() == Code::kResourceError;
+  if ((step_ == Step::kSaslInit || step_ == Step::kLogin) && !may_retry) {
+    context_.output.frame(0, Descriptor::kSaslOutcome,
+                          [](Encoder& fields) { fields.ubyte(kSaslRefused); });
   }
   if (step_ < Step::kOpen) return;
   if (step_ < Step::kFrames) write_open();  // which must precede a close frame
-  context_.output.frame(0, Descriptor::kClose, [&](Encoder& fields) {
-    append_error(fields, error == nullptr ? Status() : *error);
-  });
+  context_.output.frame(0, Descriptor::kClose,
+                        [&](Encoder& fields) { append_error(fields, reason); });
 }
 
 // ---- listings

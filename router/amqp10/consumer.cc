@@ -101,6 +101,7 @@ bool Consumer::wind_down() {
     request(std::move(cancel), nullptr);
     return false;
   }
+  settle_unfinished();
   release_held();
   if (std::exchange(unsettled_, 0) == 0) return true;
   context_.spend(10 * channel_.tags.mark_consumer(number_, v1::OUTCOME_REQUEUE));
@@ -124,9 +125,25 @@ void Consumer::on_delivery(DeliveredBatch batch) {
   wake();
 }
 
-void Consumer::on_settled(std::uint64_t count) {
-  SEGUE_CHECK(unsettled_ >= count);
-  unsettled_ -= count;
+// A returned message goes to the head of its queue. If it could use credit that the client granted
+// before returning it, a message that is always returned would starve all others.
+void Consumer::settle(const Settled& settled) {
+  const bool is_return =
+      settled.outcome == v1::OUTCOME_RELEASE || settled.outcome == v1::OUTCOME_REQUEUE;
+  const bool has_unsent_credit =
+      is_attached() && usable_credit() > 0 && held_.empty() && prefetch_ <= unsettled_;
+  if (!is_return || (returns_.empty() && !has_unsent_credit)) return forward(settled);
+  returns_.push_back(settled);
+  if (returns_.size() > 1) return;
+  set_prefetch(wanted_prefetch(), [this](const v1::Reply&) {
+    for (const Settled& returned : std::exchange(returns_, {})) forward(returned);
+  });
+}
+
+void Consumer::forward(const Settled& settled) {
+  SEGUE_CHECK(unsettled_ >= settled.tags.count());
+  unsettled_ -= settled.tags.count();
+  context_.link.settle(number_, settled.tags, settled.outcome, /*unseen=*/false, settled.delay_ms);
   wake();
 }
 
@@ -144,6 +161,7 @@ void Consumer::advance() {
 // ---- deliveries
 
 void Consumer::write_held() {
+  settle_unfinished();
   while (!held_.empty() && can_write()) {
     const DeliveredBatch& batch = held_.front();
     const std::uint32_t first = next_held_;
@@ -158,7 +176,10 @@ void Consumer::write_held() {
     if (!is_pre_settled_) {
       unsettled_ += written.count();
     } else if (source_ != Source::kReplies) {
-      context_.link.settle(number_, written, v1::OUTCOME_ACK);
+      unfinished_tag_ = written.last;
+      if (written.count() > 1)
+        context_.link.settle(number_, {written.first, written.last - 1}, v1::OUTCOME_ACK);
+      settle_unfinished();
     }
     if (next_held_ == batch.count()) drop_first_batch();
   }
@@ -184,6 +205,13 @@ bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
   }
   write_message(tag, is_pre_settled_, {converted.prefix, converted.body, converted.suffix});
   return true;
+}
+
+void Consumer::settle_unfinished() {
+  if (unfinished_tag_ == 0 || channel_.is_sending(handle_)) return;
+  const std::uint64_t tag = std::exchange(unfinished_tag_, 0);
+  context_.link.settle(number_, {tag, tag},
+                       has_abandoned_message() ? v1::OUTCOME_RELEASE : v1::OUTCOME_ACK);
 }
 
 void Consumer::drop_first_batch() {
@@ -254,7 +282,7 @@ void Consumer::set_prefetch(std::uint32_t count, RequestQueue::OnReply on_reply)
 // Asks the queue's nodes whether messages are ready, behind the deliveries that the credit allows.
 void Consumer::probe() {
   const TimePoint now = context_.services.time.now;
-  if (drain_.is_probing) return;
+  if (drain_.is_probing || !returns_.empty()) return;
   if (now < drain_.next_probe_at) return context_.sleeping.push(id());
   drain_.is_probing = true;
   // The client's publishes and settlements may add messages to the queue.

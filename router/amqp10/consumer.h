@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <list>
+#include <vector>
 
 #include "router/amqp10/outgoing_link.h"
 #include "router/core/delivered_batch.h"
@@ -16,6 +17,12 @@ namespace segue::router::amqp10 {
 /// no delivery is on its way. See decision 95.
 class Consumer final : public OutgoingLink {
  public:
+  struct Settled {
+    NumberRange tags;
+    v1::Outcome outcome;
+    std::uint64_t delay_ms;
+  };
+
   Consumer(Context& context, Channel& channel, const Attach& attach)
       : OutgoingLink(context, channel, attach), max_message_bytes_(attach.max_message_bytes) {}
   ~Consumer() override { context_.consumers.erase(number_); }
@@ -23,12 +30,14 @@ class Consumer final : public OutgoingLink {
   Status start(const Attach& attach) override;
   void on_flow(const LinkFlow& flow) override;
   void on_delivery(DeliveredBatch batch);
-  /// Reports that the client has settled `count` deliveries.
-  void on_settled(std::uint64_t count);
+  /// Passes on the client's outcome for some deliveries.
+  void settle(const Settled& settled);
   /// Handles a cancellation by the broker.
   void on_cancelled(const v1::Error& reason);
 
-  std::uint64_t memory_bytes() const override { return Link::memory_bytes() + held_bytes_; }
+  std::uint64_t memory_bytes() const override {
+    return Link::memory_bytes() + held_bytes_ + sizeof(Settled) * returns_.capacity();
+  }
   void describe(v1::ChannelDescription& session) const override {
     session.set_consumers(session.consumers() + (is_subscribed_ ? 1 : 0));
   }
@@ -50,12 +59,15 @@ class Consumer final : public OutgoingLink {
   };
 
   void consume(v1::Request message);
+  void forward(const Settled& settled);
   void advance() override;
   bool wind_down() override;
 
   void write_held();
   /// Writes the next message of the first held batch. Returns false if the link has failed instead.
   bool write_next(const DeliveredBatch& batch, std::uint64_t tag);
+  /// Acknowledges the last pre-settled message once all its frames are written.
+  void settle_unfinished();
   void drop_first_batch();
   void release_held();
 
@@ -73,11 +85,13 @@ class Consumer final : public OutgoingLink {
   Source source_ = Source::kQueue;
   std::uint64_t number_ = 0;  // the consumer's, or 0 until it has started
   bool is_subscribed_ = false;
-  std::uint64_t unsettled_ = 0;  // at the client
-  std::uint32_t prefetch_ = 0;   // as last sent
+  std::uint64_t unsettled_ = 0;       // at the client
+  std::uint64_t unfinished_tag_ = 0;  // see settle_unfinished()
+  std::uint32_t prefetch_ = 0;        // as last sent
   bool awaits_pause_ = false;
   TimePoint window_deadline_ = TimePoint::max();  // see usable_credit()
   Drain drain_;
+  std::vector<Settled> returns_;  // wait until the node has used the earlier credit
 
   std::list<DeliveredBatch> held_;
   std::uint32_t next_held_ = 0;  // the index of the first unwritten message in the first batch

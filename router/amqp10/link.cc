@@ -118,6 +118,7 @@ bool Link::fails_with(const v1::Reply& reply) {
 
 void Link::begin_closing() {
   if (!is_closing()) state_ = State::kClosing;
+  has_abandoned_message_ |= channel_.is_sending(handle_);
   channel_.abandon(handle_);
   wake();
 }

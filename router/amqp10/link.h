@@ -76,6 +76,8 @@ class Link {
   LinkId id() const { return static_cast<LinkId>(channel_.number() << 8 | handle_); }
   void wake() { (runs_last() ? context_.runnable_last : context_.runnable).push(id()); }
   bool is_closing() const { return state_ >= State::kClosing; }
+  /// Returns true if the link began to close before the last frame of a message was written.
+  bool has_abandoned_message() const { return has_abandoned_message_; }
   /// Answers the attach frame, unless the link is closing. A dynamic node gets the address of
   /// `queue`.
   void accept(std::string_view queue = {});
@@ -121,6 +123,7 @@ class Link {
   std::string dynamic_queue_;
   bool is_released_ = false;
   bool is_stopped_ = false;
+  bool has_abandoned_message_ = false;
   bool reports_closed_ = true;
 };
 

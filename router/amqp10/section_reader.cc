@@ -96,7 +96,7 @@ std::string_view header_of_annotation(const Value& key) {
 
 Status read_sections(const Sections& sections, v1::Properties& properties) {
   Composite header(sections.header);
-  properties.set_delivery_mode(header.flag(0) ? 2 : 1);
+  properties.set_delivery_mode(header.flag(0) ? 2 : 0);
   const std::optional<std::uint32_t> priority = header.number(1);
   properties.set_priority(priority.value_or(0));
   if (const auto ttl_ms = header.number(2)) properties.set_expiration(std::to_string(*ttl_ms));

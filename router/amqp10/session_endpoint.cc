@@ -168,11 +168,8 @@ Status SessionEndpoint::on_disposition(Composite& fields) {
     return static_cast<std::uint64_t>(std::max<std::int64_t>(tag, 0));
   };
   channel_.tags.mark_range({as_tag(first_tag), as_tag(last_tag)}, settlement->outcome);
-  for (const DeliveryTags::Run& run : channel_.tags.take_marked()) {
-    context_.consumers.at(run.consumer)->on_settled(run.tags.count());
-    context_.link.settle(run.consumer, run.tags, run.outcome, /*unseen=*/false,
-                         settlement->delay_ms);
-  }
+  for (const DeliveryTags::Run& run : channel_.tags.take_marked())
+    context_.consumers.at(run.consumer)->settle({run.tags, run.outcome, settlement->delay_ms});
   if (is_settled) return {};
   context_.output.frame(channel_.number(), Descriptor::kDisposition, [&](Encoder& answer) {
     answer.boolean(/*role: receiver*/ false)

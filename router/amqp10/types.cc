@@ -176,9 +176,9 @@ Value::Elements::Elements(const Value& compound) : reader_(compound.content_) {
   left_ = reader_.number(size_width(compound.code_));
   // An array of nulls could otherwise have billions of elements in a few bytes.
   if (left_ > compound.content_.size()) reader_.fail();
-  // Some clients omit the constructor of an empty array.
-  if (compound.type_ == Type::kArray && (left_ > 0 || !reader_.at_end()))
-    constructor_.emplace().read_constructor(reader_);
+  // Even an empty array has one. A receiver would otherwise take the next value's first byte for
+  // it.
+  if (compound.type_ == Type::kArray) constructor_.emplace().read_constructor(reader_);
 }
 
 Value Value::Elements::next() {

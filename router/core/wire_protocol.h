@@ -95,4 +95,20 @@ class WireProtocol {
   virtual void add_metrics(metrics::Report& /*report*/) const {}
 };
 
+/// A protocol whose only work is that of its connections. They share one `Services`, which is
+/// constructed from WireServices.
+template <typename Connection, typename Services>
+class ProtocolOf final : public WireProtocol {
+ public:
+  explicit ProtocolOf(const WireServices& services) : services_(services) {}
+
+  std::unique_ptr<WireConnection> accept(const tcp::SocketEvent& opened,
+                                         std::function<void()> wake) override {
+    return std::make_unique<Connection>(services_, opened, std::move(wake));
+  }
+
+ private:
+  Services services_;
+};
+
 }  // namespace segue::router

@@ -149,6 +149,7 @@ void append_properties(const v1::Properties& properties, std::string& to) {
 
 /// Replaces the properties that RabbitMQ converts differently for a message from AMQP 1.0.
 void adapt_amqp10_properties(std::string_view exchange, v1::Properties& properties) {
+  if (properties.delivery_mode() != 2) properties.set_delivery_mode(1);  // which gives QoS 0
   if (properties.type() == amqp10::kEncodedBodyType)
     properties.set_content_type("message/vnd.rabbitmq.amqp");
   if (!properties.reply_to().starts_with('/')) return;

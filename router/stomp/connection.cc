@@ -6,6 +6,7 @@
 #include "common/rules/catalog_checks.h"
 #include "router/amqp/errors.h"
 #include "router/base/errors.h"
+#include "router/base/url.h"
 
 namespace segue::router::stomp {
 
@@ -65,6 +66,7 @@ bool Connection::read_frame() {
   awaits_confirms_ = false;
   const Result<bool> done = execute(**frame);
   if (done && !*done) return true;
+  if (!done) transactions_.on_refused(**frame);
   reader_.consume(input);
   if (done) return true;
   closes_connection(done.status()) ? context_.fail(done.status())
@@ -141,9 +143,11 @@ Status Connection::negotiate_version(const Frame& frame) {
 
 Status Connection::negotiate_heartbeats(const Frame& frame) {
   const std::vector<std::string_view> parts = split(frame.text("heart-beat", "0,0"), ',');
-  const auto sends_ms = parse_integer<std::uint32_t>(trimmed(parts.front()));
-  const auto expects_ms = parse_integer<std::uint32_t>(trimmed(parts.back()));
-  if (parts.size() != 2 || !sends_ms || !expects_ms)
+  const auto part = [&](std::size_t index) {
+    return parts.size() == 2 ? parse_integer<std::uint32_t>(trimmed(parts[index])) : std::nullopt;
+  };
+  const std::optional<std::uint32_t> sends_ms = part(0), expects_ms = part(1);
+  if (!sends_ms || !expects_ms)
     return Status(kBadConnect, "the header 'heart-beat' must be two numbers, such as 10000,10000");
   const std::chrono::milliseconds output = granted_interval(*expects_ms);
   const std::chrono::milliseconds input = granted_interval(*sends_ms);

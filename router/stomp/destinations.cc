@@ -8,6 +8,7 @@
 #include "common/crypto/base64.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
+#include "router/base/url.h"
 
 namespace segue::router::stomp {
 

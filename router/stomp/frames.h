@@ -23,8 +23,6 @@ enum class Version { k10, k11, k12 };
 inline constexpr std::string_view kVersionNames[] = {"1.0", "1.1", "1.2"};
 inline constexpr std::string_view kAllVersions = "1.0,1.1,1.2";
 
-/// Returns the parts of `text` between separators, including the empty ones.
-std::vector<std::string_view> split(std::string_view text, char separator);
 /// Returns `text` without the spaces around it.
 std::string_view trimmed(std::string_view text);
 

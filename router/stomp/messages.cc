@@ -4,6 +4,7 @@
 
 #include "router/amqp/fields.h"
 #include "router/amqp/properties.h"
+#include "router/base/url.h"
 #include "router/stomp/destinations.h"
 
 namespace segue::router::stomp {
@@ -34,6 +35,15 @@ constexpr std::string_view kConvertedHeaders[] = {"destination", "persistent", "
 // An application header with one of these names would mislead the subscriber.
 constexpr std::string_view kBrokerHeaders[] = {"destination", "subscription",   "message-id", "ack",
                                                "redelivered", "content-length", "user-id"};
+
+/// Returns true if a client could take `name` for one of kBrokerHeaders. Some clients ignore the
+/// case of a name, or trim any Unicode white space around it.
+bool imitates_broker_header(std::string_view name) {
+  const auto is_visible = [](char character) { return character > ' ' && character <= '~'; };
+  while (!name.empty() && !is_visible(name.front())) name.remove_prefix(1);
+  while (!name.empty() && !is_visible(name.back())) name.remove_suffix(1);
+  return std::ranges::count(kBrokerHeaders, lower_case(name)) > 0;
+}
 
 }  // namespace
 
@@ -73,7 +83,7 @@ void append_properties(std::string& to, const v1::Properties& properties,
                        const FrameWriter& output) {
   for (const auto* header : amqp::sorted_fields(properties.headers())) {
     const auto& [name, value] = *header;
-    if (std::ranges::count(kBrokerHeaders, name) > 0) continue;
+    if (imitates_broker_header(name)) continue;
     if (value.has_string_value()) output.append_header(to, name, value.string_value());
     if (value.has_bytes_value()) output.append_header(to, name, value.bytes_value());
     if (value.has_int_value()) output.append_header(to, name, std::to_string(value.int_value()));

@@ -8,6 +8,7 @@
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/fields.h"
 #include "router/base/errors.h"
+#include "router/base/url.h"
 #include "router/stomp/messages.h"
 
 namespace segue::router::stomp {
@@ -384,15 +385,16 @@ Result<Subscriptions::Acknowledgement> Subscriptions::read_acknowledgement(
                   fmt::format("Message with id \"{}\" has no subscription", printable(id)));
   }
   const Subscription& subscription = consumers_.at(found->second);
-  if (front.substr(name.size() + 2) != context_.session_name ||
-      *number <= subscription.tag_offset ||
-      !subscription.unsettled.contains(*number - subscription.tag_offset)) {
+  // A message of an earlier subscription with this name has been requeued, and gets the unused tag
+  // 0.
+  const std::uint64_t tag = *number - std::min(*number, subscription.tag_offset);
+  if (front.substr(name.size() + 2) != context_.session_name || *number == 0 ||
+      (tag != 0 && !subscription.unsettled.contains(tag))) {
     return Status(Code::kPreconditionFailed, fmt::format("unknown delivery tag {}", *number));
   }
   const v1::Outcome rejection =
       frame.flag("requeue").value_or(true) ? v1::OUTCOME_REQUEUE : v1::OUTCOME_REJECT;
-  return Acknowledgement{found->second, *number - subscription.tag_offset,
-                         frame.command == "ACK" ? v1::OUTCOME_ACK : rejection};
+  return Acknowledgement{found->second, tag, frame.command == "ACK" ? v1::OUTCOME_ACK : rejection};
 }
 
 void Subscriptions::settle(const Acknowledgement& acknowledgement) {

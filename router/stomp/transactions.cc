@@ -75,13 +75,20 @@ Status Transactions::begin(const Frame& frame) {
 Result<bool> Transactions::commit(const Frame& frame) {
   SEGUE_ASSIGN_OR_RETURN(found, find(frame));
   Transaction& transaction = found->second;
+  if (transaction.has_failed) {
+    erase(found);
+    return Status(kBadTransaction,
+                  "the transaction was aborted, because one of its frames was refused; "
+                  "see the earlier ERROR");
+  }
   // Free each body once it is copied, so that a large transaction does not take twice its size.
   for (auto& [header, body, receipt] : std::exchange(transaction.sends, {})) {
     publisher_.publish(header, std::string(std::move(body)), receipt ? &*receipt : nullptr,
                        /*needs_sync=*/true);
   }
   if (transaction.acknowledgements.empty()) {
-    finish(found, frame);
+    erase(found);
+    context_.receipts.add(frame.find("receipt"));
     return true;
   }
   // If a publish is rejected, the messages that caused it must be redelivered.
@@ -95,14 +102,20 @@ Result<bool> Transactions::commit(const Frame& frame) {
 
 Status Transactions::abort(const Frame& frame) {
   SEGUE_ASSIGN_OR_RETURN(found, find(frame));
-  finish(found, frame);
+  erase(found);
+  context_.receipts.add(frame.find("receipt"));
   return {};
 }
 
-void Transactions::finish(Open::iterator transaction, const Frame& frame) {
+void Transactions::on_refused(const Frame& frame) {
+  // Only these frames would be missing from the transaction.
+  if (frame.command != "SEND" && frame.command != "ACK" && frame.command != "NACK") return;
+  if (const Result<Open::iterator> found = find(frame)) (*found)->second.has_failed = true;
+}
+
+void Transactions::erase(Open::iterator transaction) {
   bytes_ -= transaction->second.bytes;
   open_.erase(transaction);
-  context_.receipts.add(frame.find("receipt"));
 }
 
 void Transactions::clear() {

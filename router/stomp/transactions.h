@@ -24,6 +24,8 @@ class Transactions {
   Status begin(const Frame& frame);
   Result<bool> commit(const Frame& frame);
   Status abort(const Frame& frame);
+  /// Keeps the transaction of a refused frame from being committed, if the frame names one.
+  void on_refused(const Frame& frame);
 
   bool empty() const { return open_.empty(); }
   bool is_settling() const { return settling_; }
@@ -40,6 +42,7 @@ class Transactions {
     std::vector<Send> sends;
     std::vector<Subscriptions::Acknowledgement> acknowledgements;
     std::uint64_t bytes = 0;
+    bool has_failed = false;
   };
   using Open = std::map<std::string, Transaction>;
 
@@ -47,7 +50,7 @@ class Transactions {
   Result<Open::iterator> find(const Frame& frame);
   /// Fails if the open transactions then exceed their limit.
   Status grow(Transaction& transaction, std::uint64_t bytes);
-  void finish(Open::iterator transaction, const Frame& frame);
+  void erase(Open::iterator transaction);
 
   Context& context_;
   Subscriptions& subscriptions_;

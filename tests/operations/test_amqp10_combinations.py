@@ -212,6 +212,37 @@ def test_a_receiver_that_stops_keeps_no_message_from_the_others(broker, session,
         assert stopping.receive().body == "later"
 
 
+@pytest.mark.parametrize("is_completed", [False, True])
+def test_a_pre_settled_message_stays_in_its_queue_until_its_last_frame_is_sent(broker, session, open_session,
+                                                                              is_completed):
+    queue, body = declare(broker), b"x" * 5000
+    publish(session, queue, [body])
+    receiver = attach(open_session(broker, window=2, max_frame_size=512), queue, snd_settle_mode=SETTLED, credit=1)
+    eventually(lambda: status(broker, queue)["messages_ready"] == 0)
+    round_trip(attach(receiver.session, declare(broker)))
+    if is_completed:
+        receiver.session.flow(incoming_window=100)
+    receiver.close()
+    assert bodies(receiver.deliveries) + bodies(attach(session, queue).drain(1)) == [body]
+
+
+@pytest.mark.parametrize("state", [RELEASED, FAILED], ids=["released", "failed"])
+def test_credit_that_precedes_a_return_goes_to_the_next_message(broker, session, state):
+    # Proton tops up its credit in this order. A message that is always returned must not starve the others.
+    queue = declare(broker)
+    publish(session, queue, ["poison", "good"])
+    receiver = attach(session, queue)
+    [poison] = take(receiver, 1, None)
+    connection, frames = session.connection, []
+    connection.write, write = frames.append, connection.write
+    receiver.flow(1)
+    receiver.settle(poison, state)
+    connection.write = write
+    write(b"".join(frames))
+    assert receiver.receive().body == "good"
+    assert bodies(receiver.drain(5)) == ["poison"]
+
+
 def test_a_receiver_without_credit_takes_no_message_from_its_queue(broker, session):
     queue = declare(broker)
     publish(session, queue, range(3))

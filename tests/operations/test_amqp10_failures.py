@@ -5,7 +5,7 @@ import termios
 
 import pytest
 
-from amqp10_client import ACCEPTED, SETTLED, Described, Symbol, message
+from amqp10_client import ACCEPTED, SETTLED, Connection, Described, Symbol, message
 from amqp10_fixtures import (bodies, declare, open_session, publish, round_trip, take,  # noqa: F401 (a fixture)
                              wait_for_counts)
 from cluster import eventually, running_cluster
@@ -193,9 +193,13 @@ def test_a_router_that_stops_reports_the_outcomes_of_the_messages_that_it_has_ta
     sender = session.sender(f"/queues/{queue}")
     broker.pause("n2")
     numbers = [sender.publish(message(body)) for body in range(10)]
+    late = Connection(broker.address("r2", "amqp"), open_now=False)
     session.connection.session()  # the router has now read the messages
     broker.processes["r2"].terminate()
     broker.wait_for_log("r2", "event=router_stopping")
+    # A client would take a failed SASL outcome for a wrong password, and stop reconnecting.
+    with pytest.raises((EOFError, ConnectionError)):
+        late.log_in()
     broker.resume("n2")
     assert [sender.outcome(number) for number in numbers] == [ACCEPTED] * 10
     assert sender.await_end().condition == "amqp:connection:forced"

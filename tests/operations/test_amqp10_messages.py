@@ -98,9 +98,7 @@ class Site:
 
 
 def set_properties(received):
-    """Omits the delivery mode 1, which means the same as none."""
-    values = {name: value for name, value in vars(received.properties).items() if value is not None}
-    return {name: value for name, value in values.items() if (name, value) != ("delivery_mode", 1)}
+    return {name: value for name, value in vars(received.properties).items() if value is not None}
 
 
 def typed(entries):
@@ -354,6 +352,16 @@ def test_a_native_client_cannot_forge_the_user_id_or_the_body(site):
     site.publish_natively(b"y" * 300, amqp10_encoding=b"\0\x53\x75\xa0\4\xff\xff\xff\xff\0\x53\x75\xa0\0")
     assert site.receive().bodies == [b"y" * 300, b""]
     assert site.refusal(message(user_id=b"\xff")) == "amqp:unauthorized-access"
+
+
+def test_an_array_without_a_constructor_cannot_hide_a_user_id(site):
+    # rhea would take the next byte for the constructor, and then read the binary's content as sections.
+    hidden = message(Raw(), user_id=b"boss")
+    elements = b"\2\xe0\1\0\xa0" + bytes([len(hidden)]) + hidden
+    body = section("value", Raw(b"\xc0" + bytes([len(elements)]) + elements))
+    assert site.refusal(body) == "amqp:decode-error"
+    site.publish_natively(body, type="amqp-1.0")
+    assert site.receive().bodies == [body]
 
 
 def test_oversized_properties_and_too_many_values_are_refused(site):

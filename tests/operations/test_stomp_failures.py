@@ -231,3 +231,39 @@ def test_an_operator_closes_a_connection(site):
     site.api("DELETE", "connections/" + quote(row["name"], safe=""))
     assert client.wait_closed()["message"] == "connection_forced"
     eventually(lambda: not site.queues())
+
+
+def test_a_transaction_with_a_refused_frame_cannot_be_committed(site):
+    site.send("/queue/in", "order")
+    client = site.subscriber("/queue/in", ack="client-individual")
+    received = client.message()
+    client.call("BEGIN", transaction="t")
+    with pytest.raises(Refused, match="Invalid header"):
+        client.publish("/queue/out", received.body, transaction="t", message_id=received["message-id"])
+    client.ack(received, transaction="t")
+    with pytest.raises(Refused, match="Bad transaction"):
+        client.call("COMMIT", transaction="t")
+    client.call("BEGIN", transaction="t")
+    client.disconnect()
+    assert bodies(site.subscriber("/queue/in").messages(1)) == ["order"]
+
+
+@pytest.mark.parametrize("name", ["user-id ", " user-id", "\tuser-id", "user-id\u00a0", "\ufeffuser-id", "User-Id"])
+def test_a_header_that_a_client_could_take_for_the_user_id_is_not_delivered(site, name):
+    # For example, stomp.js trims the names of headers.
+    subscriber = site.subscriber("/queue/q")
+    site.publish("q", headers={name: "boss", "other-user-id": "kept"})
+    received = subscriber.message()
+    assert b"boss" not in received.head and received["other-user-id"] == "kept"
+
+
+def test_an_ack_for_an_earlier_subscription_with_the_same_id_has_no_effect(site):
+    site.send("/queue/q", "work")
+    client = site.subscriber("/queue/q", id="s", ack="client")
+    first = client.message()
+    client.unsubscribe("s")
+    client.subscribe("/queue/q", id="s", ack="client")
+    again = client.message()
+    client.ack(first)
+    client.nack(again)
+    assert bodies([again, client.message()]) == ["work", "work"]
