@@ -68,7 +68,7 @@ class StompConnection {
     return !received.empty();
   }
 
- private:
+  /// Sends a frame, and waits for a frame that starts with `reply`.
   void request(const std::string& head, std::string_view reply) {
     add(head);
     flush();
@@ -79,6 +79,7 @@ class StompConnection {
     }
   }
 
+ private:
   TcpStream stream_;
   std::string input_, output_;
 };
@@ -115,6 +116,11 @@ class StompReceiver : public Receiver {
     connection_.add("SUBSCRIBE\nid:0\ndestination:/amq/queue/" + queue_name(0) +
                     "\nack:client\nprefetch-count:" + std::to_string(workload.prefetch) + "\n");
     connection_.flush();
+  }
+
+  // RabbitMQ can drop the last acknowledgements if a DISCONNECT follows them at once.
+  ~StompReceiver() override {
+    connection_.request("UNSUBSCRIBE\nid:0\nreceipt:end\n", "RECEIPT\n");
   }
 
   std::size_t receive() override {
