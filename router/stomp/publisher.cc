@@ -7,6 +7,15 @@
 
 namespace segue::router::stomp {
 
+namespace {
+
+// PublishBatches returns a publish's channel with its outcome. Here the channel records whether the
+// client waits for that outcome.
+constexpr ChannelNumber kAwaitedChannel = 1;
+constexpr ChannelNumber kUnawaitedChannel = 2;
+
+}  // namespace
+
 Result<const std::string*> Publisher::convert(const Frame& send) {
   if (last_ && last_->headers == send.headers) return &last_->serialized;
   if (send.find("message-id") != nullptr)
@@ -51,16 +60,23 @@ Status Publisher::check(v1::MessageHeader& header) const {
 }
 
 void Publisher::publish(std::string_view header, std::string_view body, const std::string* receipt,
-                        bool needs_sync) {
-  context_.batches.add(1, context_.receipts.add_publish(), header, body,
-                       needs_sync || receipt != nullptr);
+                        Origin origin) {
+  const bool is_awaited = receipt != nullptr || origin == Origin::kTransaction;
+  context_.batches.add(is_awaited ? kAwaitedChannel : kUnawaitedChannel,
+                       context_.receipts.add_publish(), header, body,
+                       /*needs_sync=*/is_awaited || origin == Origin::kPersistentSend);
   context_.receipts.add(receipt);
 }
 
 void Publisher::on_confirm(const v1::Confirm& confirm) {
   context_.batches.on_confirm(
-      confirm, [this](ChannelNumber, NumberRange numbers, const v1::Error* error) {
-        error == nullptr ? context_.receipts.on_confirmed(numbers) : context_.fail(*error);
+      confirm, [this](ChannelNumber channel, NumberRange numbers, const v1::Error* error) {
+        // A full queue with x-overflow is the application's choice, and not a failure of the
+        // broker.
+        const bool is_done =
+            error == nullptr ||
+            (channel == kUnawaitedChannel && code_from_number(error->code()) == Code::kQueueFull);
+        is_done ? context_.receipts.on_confirmed(numbers) : context_.fail(*error);
       });
 }
 

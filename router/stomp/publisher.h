@@ -11,6 +11,8 @@ namespace segue::router::stomp {
 /// Converts SEND frames, and publishes them. Not thread-safe.
 class Publisher {
  public:
+  enum class Origin { kSend, kPersistentSend, kTransaction };
+
   Publisher(Context& context, Subscriptions& subscriptions)
       : context_(context), subscriptions_(subscriptions) {}
 
@@ -19,7 +21,7 @@ class Publisher {
   Result<const std::string*> convert(const Frame& send);
   /// Publishes a message, and adds its receipt unless that is null.
   void publish(std::string_view header, std::string_view body, const std::string* receipt,
-               bool needs_sync);
+               Origin origin);
   /// Closes the connection if a publish was rejected, because STOMP has no negative receipt.
   void on_confirm(const v1::Confirm& confirm);
   /// Stops reusing the last result of convert(). Call before the catalog can change.

@@ -33,7 +33,9 @@ Result<bool> Transactions::send(const Frame& frame) {
   if (header == nullptr) return false;
   const std::string* const receipt = frame.find("receipt");
   if (frame.find("transaction") == nullptr) {
-    publisher_.publish(*header, frame.body, receipt, frame.flag("persistent") == true);
+    using enum Publisher::Origin;
+    publisher_.publish(*header, frame.body, receipt,
+                       frame.flag("persistent") == true ? kPersistentSend : kSend);
     return true;
   }
   SEGUE_ASSIGN_OR_RETURN(found, find(frame));
@@ -84,7 +86,7 @@ Result<bool> Transactions::commit(const Frame& frame) {
   // Free each body once it is copied, so that a large transaction does not take twice its size.
   for (auto& [header, body, receipt] : std::exchange(transaction.sends, {})) {
     publisher_.publish(header, std::string(std::move(body)), receipt ? &*receipt : nullptr,
-                       /*needs_sync=*/true);
+                       Publisher::Origin::kTransaction);
   }
   if (transaction.acknowledgements.empty()) {
     erase(found);

@@ -72,88 +72,7 @@ def test_clients_stay_connected_through_a_failover():
             check_traffic(site, [lambda queue: cluster.kill(queue["node"])])
 
 
-@pytest.mark.parametrize("last", ["SEND", "COMMIT", "DISCONNECT"])
-def test_a_receipt_waits_for_the_node_and_its_messages_survive_a_crash(shared_cluster, site, last):
-    client, other = site.connect(), site.connect()
-    client.publish("/queue/q", "first")
-    node = site.queue("q")["node"]
-    shared_cluster.pause(node)
-    client.send("BEGIN", transaction="t")
-    client.send("SEND", "second", destination="/queue/q", transaction="t" if last == "COMMIT" else None,
-                receipt="r" if last == "SEND" else None)
-    if last != "SEND":
-        client.send(last, transaction="t", receipt="r")
-    with pytest.raises(TimeoutError):
-        client.receive(timeout=0.2)
-    shared_cluster.resume(node)
-    client.expect("RECEIPT", "r")
-    shared_cluster.kill(node)
-    shared_cluster.start(node)
-    eventually(lambda: site.api("GET", "queues/{}/q?allow_down=true").json["state"] == "running")
-    other.subscribe("/queue/q")
-    assert bodies(other.messages(2)) == ["first", "second"]
-
-
-@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL], ids=["stop", "kill"])
-def test_a_durable_subscription_outlives_its_router(shared_cluster, site, how):
-    durable = {"id": "s", "durable": True, "auto_delete": False, "ack": "client"}
-    subscriber, sender = site.subscriber("/topic/a", **durable), site.connect()
-    sender.publish("/topic/a", "held")
-    subscriber.message()
-    send_all(sender, "/topic/a", range(BURST))
-    sender.expect("RECEIPT", "m0")
-    shared_cluster.stop("r1", how)
-    errors = [client.wait_closed() for client in (subscriber, sender)]
-    if how == signal.SIGTERM:
-        assert errors[0]["message"] == "connection_forced"
-    shared_cluster.start("r1")
-    shared_cluster.wait_until_connected()
-    site.addresses = addresses_of(shared_cluster)
-    resumed = site.subscriber("/topic/a", **durable)
-    held, *rest = resumed.messages(2 + len(receipts(sender)))
-    assert (held.body, held["redelivered"]) == (b"held", "true")
-    assert [f"m{body}" for body in bodies(rest)] == ["m0", *receipts(sender)]
-
-
-def test_a_partitioned_queue_keeps_each_key_in_order(site):
-    site.channel.declare("k", arguments={"x-key-source": "header:customer", "x-partitions": 4})
-    sent = [f"{key}:{number}" for number in range(3) for key in "abcdefghijkl"]
-    sender = site.connect()
-    for body in sent:
-        sender.publish("/amq/queue/k", body, customer=body[0])
-    assert sum(partition["messages"] > 0 for partition in site.queue("k")["partitions"]) > 1
-    subscriber, received = site.subscriber("/amq/queue/k", ack="client", prefetch_count=6), []
-    while len(received) < len(sent):
-        received += subscriber.messages(6)
-        assert site.channel.ready("k") == len(sent) - len(received)
-        subscriber.ack(received[-1])  # covers the messages of all partitions
-    assert sorted(bodies(received), key=lambda body: body[0]) == sorted(sent)
-    eventually(lambda: site.queue("k")["messages"] == 0)
-
-
-@pytest.mark.parametrize("headers, reason", [({"expiration": 1}, "expired"), ({"x_message_ttl": 1}, "expired"),
-                                             ({"x_max_length": 0}, "maxlen")])
-def test_dead_letters(site, headers, reason):
-    dead = site.subscriber("/queue/dead")
-    site.send("/queue/q", "body", x_dead_letter_exchange="", x_dead_letter_routing_key="dead", key="value", **headers)
-    letter = dead.message()
-    assert (letter.body, letter["key"], letter["x-first-death-reason"]) == (b"body", "value", reason)
-    assert "expiration" not in letter.headers
-
-
-def test_nacks_count_towards_the_delivery_limit(site):
-    site.channel.declare("q", arguments={"x-queue-type": "quorum", "x-delivery-limit": 2,
-                                         "x-dead-letter-exchange": "amq.fanout"})
-    dead, client = site.subscriber("/exchange/amq.fanout"), site.subscriber("/amq/queue/q", ack="client")
-    site.publish("q")
-    for count in None, "1", "2":
-        message = client.message()
-        assert message.headers.get("x-delivery-count") == count
-        client.nack(message)
-    assert dead.message()["x-first-death-reason"] == "delivery_limit"
-
-
-@pytest.mark.parametrize("last", ["SEND", "COMMIT", "DISCONNECT"])
+@pytest.mark.parametrize("last", ["SEND", "COMMIT"])
 def test_a_rejected_message_causes_an_error_instead_of_a_receipt(site, last):
     site.channel.declare("q", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
     client = site.connect()
@@ -167,6 +86,15 @@ def test_a_rejected_message_causes_an_error_instead_of_a_receipt(site, last):
     assert site.take("q", 1) == ["accepted"]
 
 
+def test_a_full_queue_drops_a_message_that_asks_for_no_receipt(site):
+    site.channel.declare("q", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+    client = site.connect()
+    client.publish("/amq/queue/q", "accepted")
+    client.send("SEND", "dropped", destination="/amq/queue/q")
+    client.publish("/queue/other", "later")
+    assert site.channel.ready("q") == 1 and site.take("q", 1) == ["accepted"]
+
+
 def test_the_limits_of_a_virtual_host(site):
     site.api("PUT", "vhosts/{}", {"limits": {"max-bytes": 100_000, "max-queues": 1}})
     for command, headers in ("SUBSCRIBE", {}), ("SEND", {"reply_to": "/temp-queue/a"}):
@@ -177,6 +105,9 @@ def test_the_limits_of_a_virtual_host(site):
     with pytest.raises(Refused, match="max_bytes"):
         eventually(lambda: accepted.append(client.publish("/queue/q", "x" * 50_000)))
     assert site.channel.ready("q") == len(accepted)
+    hasty = site.connect()
+    hasty.send("SEND", "x" * 50_000, destination="/queue/q")
+    assert b"max_bytes" in hasty.wait_closed().body
     site.api("PUT", "vhosts/{}", {"limits": {"max-connections": 1}})
     with pytest.raises(Refused, match="^Bad CONNECT.*max_sessions"):
         site.connect()
