@@ -332,8 +332,7 @@ def test_a_long_subscription_id_does_not_multiply_the_deliveries(broker):
     broker.fill(100_000, b"")
     client = broker.stomp()
     client.subscribe("/amq/queue/q", id=":" * 255, ack="client")
-    for _ in range(100_000 * 1500 // MIB):
-        received = 0
-        while received < MIB:
-            received += len(data := client.socket.recv(MIB))
-            assert data, "the router has closed the connection"
+    received = 0
+    while received < 100_000 * 1500:  # each MESSAGE has the escaped id three times
+        received += len(data := client.socket.recv(MIB))
+        assert data, "the router has closed the connection"
