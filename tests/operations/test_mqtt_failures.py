@@ -400,10 +400,14 @@ def test_a_client_can_alternate_between_routers_while_its_old_queue_is_deleted(b
 def test_live_messages_do_not_wait_for_the_node_of_the_retained_messages(broker, name):
     with connect(broker) as publisher:
         publisher.publish(f"{name}/state", "retained", qos=1, retain=True)
-        silent = status(broker, "amq.mqtt.retained")["node"]
+        retained = status(broker, "amq.mqtt.retained")
+        silent = retained["node"]
         candidates = (keep(broker, f"{name}-{number}") for number in range(50))
-        device = next(one for number, one in enumerate(candidates)
-                      if status(broker, f"mqtt-subscription-{name}-{number}qos1")["node"] != silent)
+        device = next(one for one in candidates
+                      if status(broker, queue_of(one.client_id))["shard"] != retained["shard"])
+        # Earlier tests may have moved all shards to one node.
+        if status(broker, queue_of(device.client_id))["node"] == silent:
+            interrupt(broker, queue_of(device.client_id), "move")
         device.subscribe(f"{name}/+", qos=1, retain_handling=2)
         broker.pause(silent)
         assert device.subscribe(f"{name}/+", qos=1) == [1]

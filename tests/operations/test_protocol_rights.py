@@ -1,6 +1,7 @@
 """Tries everything that an AMQP 1.0 or STOMP client can do, in every role."""
 
 import contextlib
+import uuid
 
 import pytest
 from pika import spec
@@ -21,7 +22,7 @@ from tenant_checks import add_administrator
 #   D  write right on the default exchange
 #   O  full rights on other objects, and on everything in the virtual host "other"
 ROLES = "FTICWRDO"
-NAMES = r"^(q|x|amq\.topic|amq\.gen-.*|stomp-subscription-.*)$"
+NAMES = r"^(q|x|amq\.topic|(amq|client)\.gen-.*|stomp-subscription-.*)$"
 RIGHTS = ("configure", "write", "read")
 PERMISSIONS = dict.fromkeys("FTI", dict.fromkeys(RIGHTS, NAMES)) | {
     "C": {"configure": NAMES}, "W": {"write": NAMES}, "R": {"read": NAMES}, "D": {"write": r"^amq\.default$"},
@@ -108,9 +109,9 @@ def bind(key, **destination):
 
 
 def declare_with(**arguments):
-    """Declares a queue with a generated name."""
-    return request("PUT", "/queues/", {"exclusive": True, "arguments": {
-        "x-" + name.replace("_", "-"): value for name, value in arguments.items()}})
+    """Declares a new exclusive queue. As in RabbitMQ's clients, the client generates its name."""
+    body = {"exclusive": True, "arguments": {"x-" + name.replace("_", "-"): value for name, value in arguments.items()}}
+    return lambda session: request("PUT", f"/queues/client.gen-{uuid.uuid4().hex}", body)(session)
 
 
 def receive_replies(session):
