@@ -1092,28 +1092,28 @@ class Libraries:
 
         arguments = QUORUM | {"x-max-length": library.number(10), "x-quorum-initial-group-size": Int(1)}
         flags = {"durable": True, "auto_delete": False}
-        binding = {"source": "x", "destination_queue": "work", "binding_key": "k", "arguments": {}}
+        binding = {"source": "x", "destination_queue": "jobs", "binding_key": "k", "arguments": {}}
         assert request("PUT", "/exchanges/x", flags | {"type": "topic", "arguments": {}}) == "204"
-        assert request("PUT", "/queues/work", flags | {"exclusive": False, "arguments": arguments}) == "201"
+        assert request("PUT", "/queues/jobs", flags | {"exclusive": False, "arguments": arguments}) == "201"
         assert request("POST", "/bindings", binding) == "204"
 
         session = connection.session()
         publisher = attach(session, "target", "/exchanges/x/k", UNSETTLED)
-        consumer = attach(session, "source", "/queues/work", UNSETTLED)
+        consumer = attach(session, "source", "/queues/jobs", UNSETTLED)
         consumer.flow(100)
         assert publisher.send(message(b"first", {"durable": True})) == ACCEPTED
         consumer.settle(consumer.receive())
         # To pause, a client takes back its credit and waits for the echo.
         assert echo(consumer, 0).link_credit == 0
         assert publisher.send(message(b"second", {"durable": True})) == ACCEPTED
-        assert request("GET", "/queues/work") == "200" and not consumer.deliveries
+        assert request("GET", "/queues/jobs") == "200" and not consumer.deliveries
         consumer.flow(100)
         assert consumer.receive().body == b"second"
         assert consumer.close().error is None
 
-        assert request("DELETE", "/bindings/src=x;dstq=work;key=k;args=") == "204"
+        assert request("DELETE", "/bindings/src=x;dstq=jobs;key=k;args=") == "204"
         assert publisher.send(message()) == RELEASED
-        assert [request("DELETE", path) for path in ("/queues/work/messages", "/queues/work", "/exchanges/x")] == [
+        assert [request("DELETE", path) for path in ("/queues/jobs/messages", "/queues/jobs", "/exchanges/x")] == [
             "200", "200", "204"]
         for endpoint in responses, requests, requests.session, connection:
             assert endpoint.close().error is None

@@ -181,28 +181,28 @@ class LikeRabbitMq:
 
     @pytest.mark.parametrize("kind, count", [("classic", 0), ("quorum", 1)])
     def test_a_dead_letter_counts_the_rejections_in_quorum_queues(self, site, kind, count):
-        site.channel.declare("work", arguments={"x-queue-type": kind, "x-dead-letter-exchange": "",
+        site.channel.declare("jobs", arguments={"x-queue-type": kind, "x-dead-letter-exchange": "",
                                                 "x-dead-letter-routing-key": "q"})
-        site.send(message(), "/queues/work")
-        site.receive("work", REJECTED)
+        site.send(message(), "/queues/jobs")
+        site.receive("jobs", REJECTED)
         assert site.receive().header.delivery_count == count
 
     def test_a_dead_letter_has_its_history_and_no_ttl(self, site):
-        site.channel.declare("work", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
-        site.bind("work", "amq.direct", "key")
+        site.channel.declare("jobs", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"})
+        site.bind("jobs", "amq.direct", "key")
         sent = message(b"x", {"ttl": 600_000}, {"x-cc": ["other"]}, {"x-last-death-queue": "own"}, subject="s")
         site.send(sent, "/exchanges/amq.direct/key")
-        bare = site.receive("work", REJECTED).bare
+        bare = site.receive("jobs", REJECTED).bare
         letter = site.receive()
         assert (letter.bare, letter.header.ttl, letter.header.first_acquirer) == (bare, None, False)
         deaths = letter.annotations.pop("x-opt-deaths")
         assert type(deaths) is Array and len(deaths) == 1
         assert [type(deaths[0].pop(name)) for name in ("first-time", "last-time")] == [Timestamp, Timestamp]
-        assert typed(deaths[0]) == typed({"queue": "work", "reason": Symbol("rejected"), "count": ULong(1),
+        assert typed(deaths[0]) == typed({"queue": "jobs", "reason": Symbol("rejected"), "count": ULong(1),
                                           "exchange": "amq.direct", "routing-keys": Array(["key", "other"]),
                                           "ttl": UInt(600_000)})
         letter.annotations.pop("x-cc", None)
-        death = {"queue": "work", "reason": "rejected", "exchange": "amq.direct"}
+        death = {"queue": "jobs", "reason": "rejected", "exchange": "amq.direct"}
         assert letter.annotations == ROUTE | {f"x-{which}-death-{name}": value for name, value in death.items()
                                               for which in ("first", "last")}
 
