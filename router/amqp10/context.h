@@ -82,7 +82,7 @@ struct Context : SessionContext {
   /// Management links run last, so that a request sees the effects of all earlier frames.
   LinkQueue runnable_last;
   LinkQueue awaiting_output;
-  /// The links to run at the next tick.
+  /// The links that wait for time to pass. They run again on the router's next timer tick.
   LinkQueue sleeping;
 };
 

@@ -51,7 +51,7 @@ class DeliveryTags {
 
   /// Makes a run end at `tag`, if that is unmarked. Returns the first run after `tag`.
   Runs::iterator split_after(std::uint64_t tag);
-  /// Returns the next run.
+  /// Gives a run its outcome, and moves it from `open_` to `marked_`. Returns the run after it.
   Runs::iterator mark_run(Runs::iterator run, v1::Outcome outcome);
 
   std::uint64_t last_tag_ = 0;

@@ -67,7 +67,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// Returns true while the protocol cannot take another frame, for example during a request.
   virtual bool holds_input() const { return false; }
   virtual void on_logged_in() = 0;
-  /// Must call SessionContext::fail().
+  /// Reports that the session core has refused the login or ended the session. An override must
+  /// pass the reason to SessionContext::fail(), which closes the connection.
   virtual void on_session_closed(const v1::Close& close) = 0;
   /// Receives deliveries, confirms, returns and cancellations.
   virtual void on_session_event(SessionLink::Event& event) = 0;
