@@ -42,9 +42,7 @@ Status CheckpointJob::save_queue(const QueueSnapshot& queue) {
   for (const SegmentSnapshot& segment : queue.segments) {
     if (segment.changed) SEGUE_RETURN_IF_ERROR(save_segment(queue, segment));
   }
-  const Status stat =
-      write_queue_stat(context_.files, queue.files->directory, queue.total, queue.valid);
-  if (!stat.is_ok()) context_.log.debug("queue_stat_not_written", {{"reason", stat}});
+  write_queue_stat(context_, queue.files->directory, queue.total, queue.valid);
   return {};
 }
 

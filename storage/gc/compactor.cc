@@ -246,7 +246,7 @@ void Compactor::sweep() {
 bool Compactor::idle() const {
   return copy_ == nullptr && queues_.empty() && awaiting_quiet_.empty() &&
          !(credit_changed_ && !awaiting_credit_.empty()) && !sweep_ && removals_.empty() &&
-         removing_ == 0;
+         removing_.empty();
 }
 
 std::vector<ShardId> Compactor::take_wanted_checkpoints() {
@@ -292,6 +292,8 @@ bool Compactor::begin_step(QueueId queue) {
   const std::uint64_t credit = earned - std::min(earned, stats_.copied_bytes);
   const auto step = next_gc_step(usage, thresholds, credit, max_copy_bytes_);
   if (!step && !needs_checkpoint) {
+    // A manual run lasts until the files on disk show its result.
+    if (requested && removing_.contains(queue)) return true;
     forced_.erase(queue);
     deferred_.erase(queue);
     if (next_gc_step(usage, configured, kNoLimit)) awaiting_credit_.insert(queue);
@@ -379,8 +381,9 @@ void Compactor::end_copy() {
     }
     // NOT_FOUND is expected if the queue was deleted during the compaction.
     if (copier.status().code() != Code::kNotFound) {
-      context_.log.warn("segments_not_collected",
-                        {{"queue", plan.queue->id}, {"reason", copier.status()}});
+      context_.log.warn(
+          "segments_not_collected",
+          {{"queue", plan.queue_name}, {"queue_id", plan.queue->id}, {"reason", copier.status()}});
     }
     return;
   }
@@ -401,15 +404,15 @@ void Compactor::end_copy() {
     output_bytes += segment->disk_bytes();
     removal->copies.push_back(segment->name());
   }
+  const std::uint64_t reclaimed = copy->source_bytes - std::min(copy->source_bytes, output_bytes);
   const TimePoint began = clock_.now();
-  auto flags = store_.install(plan, std::move(segments));
+  auto flags = store_.install(plan, std::move(segments), reclaimed);
   stats_.last_pause = clock_.now() - began;
   stats_.longest_pause = std::max(stats_.longest_pause, stats_.last_pause);
   if (!flags) return;  // the queue was deleted
   ++stats_.copies;
   stats_.copied_bytes += output_bytes;
-  stats_.reclaimed_bytes +=
-      copy->source_bytes > output_bytes ? copy->source_bytes - output_bytes : 0;
+  stats_.reclaimed_bytes += reclaimed;
   credit_changed_ = true;
   removal->queue = plan.queue;
   removal->flags = std::move(*flags);
@@ -453,7 +456,7 @@ void Compactor::release_reserve() {
 // be stored only in an old index file.
 void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
   if (removal->queue->dropped) return;
-  ++removing_;
+  removing_.insert(removal->queue->id);
   executor_.post({[this, removal] {
                     SegmentFiles& files = store_.worker().files;
                     removal->status = write_flags(files, *removal);
@@ -461,7 +464,7 @@ void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
                     return true;
                   },
                   [this, removal] {
-                    --removing_;
+                    removing_.erase(removing_.find(removal->queue->id));
                     if (removal->status.is_ok() || removal->status.code() == Code::kNotFound)
                       return;
                     context_.log.warn("segments_not_removed",

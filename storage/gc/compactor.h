@@ -100,7 +100,7 @@ class Compactor {
   /// Schedules another scan of the queues whose compaction was postponed, if it may now proceed.
   void enqueue_waiting();
   void scan_queues(TimePoint now);
-  /// Starts the queue's next garbage collection step. Returns false if there is none to start now.
+  /// Starts the queue's next garbage collection step. Returns true if the queue needs another scan.
   bool begin_step(QueueId queue);
   void begin_slice();
   void end_copy();
@@ -151,7 +151,7 @@ class Compactor {
   TimePoint next_scan_{};
   std::deque<std::shared_ptr<Removal>> removals_;  // failed segment deletions awaiting a retry
   TimePoint next_removal_{};
-  int removing_ = 0;
+  std::multiset<QueueId> removing_;     // one entry for each segment deletion in progress
   std::shared_ptr<GcReserve> reserve_;  // disk space set aside for compaction; null if disabled
   bool reserving_ = true;
   bool has_reserve_ = false;

@@ -6,6 +6,7 @@
 #include <limits>
 
 #include "common/base/check.h"
+#include "storage/segment/queue_stat.h"
 
 namespace segue::storage {
 
@@ -57,6 +58,22 @@ void keep_valid(const SegmentTable& table, const SegmentLoad& plan, ReadMessages
     table.for_valid(sequence, 1,
                     [&](Sequence first, std::uint32_t) { to.corrupt.push_back(first); });
   }
+}
+
+/// Returns the segments' file names without padding, such as "1-2,671". Shortens a long list.
+std::string short_names(std::span<const SegmentName> segments) {
+  constexpr std::size_t kMaxListed = 8;
+  if (segments.size() > kMaxListed) {
+    return fmt::format("{},({} more),{}", short_names(segments.first(1)), segments.size() - 2,
+                       short_names(segments.last(1)));
+  }
+  std::string names;
+  for (const SegmentName segment : segments) {
+    if (!names.empty()) names += ',';
+    names += std::to_string(segment.first.value);
+    if (segment.generation > 0) names += fmt::format("-{}", segment.generation);
+  }
+  return names;
 }
 
 }  // namespace
@@ -162,6 +179,7 @@ void SegmentStore::end_store(StoreCall& call) {
         queue->table.set_written(write.segment, write.first_ordinal + write.messages,
                                  write.records_end);
       }
+      report_splits(*queue, call);
     } else if (call.attempt == queue->attempt) {
       // This store() call failed, so all later calls with the same `attempt` number will fail too.
       // Roll them all back. New calls get the next number, so they can succeed.
@@ -174,6 +192,41 @@ void SegmentStore::end_store(StoreCall& call) {
     forget_if_empty(*queue);
   }
   call.done(call.status);
+}
+
+void SegmentStore::report_splits(Queue& queue, const StoreCall& call) {
+  std::optional<Sequence> active;
+  if (call.before.state == SegmentState::kActive) active = call.before.segment;
+  for (const SegmentWrite& write : call.writes) {
+    if (active && *active != write.segment) {
+      const SegmentName both[] = {SegmentName(*active), SegmentName(write.segment)};
+      log_change(queue, std::span(both).first(1), both, 0);
+      update_queue_stat(queue);
+    }
+    active = write.segment;
+  }
+}
+
+void SegmentStore::log_change(const Queue& queue, std::span<const SegmentName> from,
+                              std::span<const SegmentName> into, std::uint64_t reclaimed_bytes) {
+  const char* event = "segment_compacted";
+  if (from.size() > 1) event = "segments_merged";
+  if (into.size() > 1) event = "segment_split";
+  // The field `shard` is omitted, because it would loosen the log's rate limit.
+  context_.log.info(event, {{"queue", name_of(*queue.files)},
+                            {"queue_id", queue.files->id},
+                            {"from", short_names(from)},
+                            {"into", short_names(into)},
+                            {"reclaimed_bytes", reclaimed_bytes}});
+}
+
+void SegmentStore::update_queue_stat(const Queue& queue) {
+  executor_.post({[this, files = queue.files, total = queue.table.total_messages(),
+                   valid = queue.table.messages()] {
+                    write_queue_stat(context_, files->directory, total, valid);
+                    return true;
+                  },
+                  {}});
 }
 
 // ---- load
@@ -335,6 +388,7 @@ void SegmentStore::remove_segments(Queue& queue, std::vector<SegmentName> segmen
                     return true;
                   },
                   {}});
+  update_queue_stat(queue);
 }
 
 void SegmentStore::forget_if_empty(Queue& queue) {
@@ -442,11 +496,19 @@ void SegmentStore::end_collecting(const CopyPlan& plan) {
 }
 
 std::optional<std::vector<IndexFlags>> SegmentStore::install(
-    const CopyPlan& plan, std::vector<std::unique_ptr<Segment>> copies) {
+    const CopyPlan& plan, std::vector<std::unique_ptr<Segment>> copies,
+    std::uint64_t reclaimed_bytes) {
   Queue* const queue = find(plan.queue);
   if (queue == nullptr) return {};
   touch(*queue);
-  return queue->table.install(std::move(copies), plan.sources);
+  std::vector<SegmentName> from;
+  std::vector<SegmentName> into;
+  for (const CopySource& source : plan.sources) from.push_back(source.name);
+  for (const auto& copy : copies) into.push_back(copy->name());
+  log_change(*queue, from, into, reclaimed_bytes);
+  auto flags = queue->table.install(std::move(copies), plan.sources);
+  update_queue_stat(*queue);
+  return flags;
 }
 
 std::optional<ScrubSegment> SegmentStore::next_sealed(QueueId id, Sequence after) const {

@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -122,9 +123,11 @@ class SegmentStore {
   void end_collecting(const CopyPlan& plan);
   /// Finishes a compaction by replacing the original segments with `copies`. Messages may have been
   /// settled during the compaction. Returns the updated flags, which the caller must write to the
-  /// new index files. Returns nullopt if the queue was deleted.
+  /// new index files. Returns nullopt if the queue was deleted. Logs the change and updates
+  /// `queue_stat`.
   std::optional<std::vector<IndexFlags>> install(const CopyPlan& plan,
-                                                 std::vector<std::unique_ptr<Segment>> copies);
+                                                 std::vector<std::unique_ptr<Segment>> copies,
+                                                 std::uint64_t reclaimed_bytes);
   /// Returns the next sealed segment whose checksums should be verified. Its first sequence number
   /// is greater than `after`. Skips segments whose messages are all settled.
   std::optional<ScrubSegment> next_sealed(QueueId queue, Sequence after) const;
@@ -155,6 +158,13 @@ class SegmentStore {
   Queue* find(const std::shared_ptr<QueueFiles>& files);
   void end_store(StoreCall& call);
   bool step_store(StoreCall& call);
+  /// Reports each segment that `call` has filled and continued in a new one.
+  void report_splits(Queue& queue, const StoreCall& call);
+  /// Logs that the segments `from` have become the segments `into`.
+  void log_change(const Queue& queue, std::span<const SegmentName> from,
+                  std::span<const SegmentName> into, std::uint64_t reclaimed_bytes);
+  /// Writes the queue's current counts to `queue_stat`, after the jobs that are already posted.
+  void update_queue_stat(const Queue& queue);
   void begin_load(std::shared_ptr<LoadCall> call);
   void end_load(const std::shared_ptr<LoadCall>& call);
   void complete_load(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded);

@@ -539,6 +539,61 @@ TEST_F(CompactorTest, ManualRunCollectsGarbageBelowTheThresholds) {
   EXPECT_LT(disk_bytes(), 5'000u);
 }
 
+TEST_F(CompactorTest, LogsEachChangeOfSegmentsAndUpdatesQueueStat) {
+  const auto queue_stat = [&] {
+    harness_.executor().poll();
+    return files_.content("/data/shards/3/queues/a%2Fb-7/queue_stat");
+  };
+  const auto logged = [&](const std::string& event, const std::string& fields) {
+    return harness_.log().contains("event=" + event + " queue=a/b queue_id=7 " + fields);
+  };
+  ASSERT_TRUE(harness_.put(kQueue, {run_of(1, 20, 10'000)}).is_ok());  // six fit in a segment
+  EXPECT_EQ(queue_stat(), "20\t20\n");
+  EXPECT_TRUE(logged("segment_split", "from=7 into=7,13 reclaimed_bytes=0"));
+  ASSERT_TRUE(harness_.checkpoint().is_ok());
+
+  harness_.settle(kQueue, 1, 6);  // drops a segment
+  EXPECT_EQ(queue_stat(), "14\t14\n");
+
+  harness_.settle(kQueue, 7, 11);
+  poll_until_idle();
+  EXPECT_EQ(queue_stat(), "9\t9\n");
+  const std::uint64_t reclaimed = compactor_.stats().reclaimed_bytes;
+  EXPECT_GT(reclaimed, 50'000u);
+  EXPECT_TRUE(
+      logged("segment_compacted", "from=7 into=7-1 reclaimed_bytes=" + std::to_string(reclaimed)));
+
+  harness_.settle(kQueue, 13, 15);  // too little for a compaction
+  poll_until_idle();
+  EXPECT_EQ(queue_stat(), "6\t6\n");
+  EXPECT_TRUE(logged("segments_merged", "from=7-1,13 into=7-2 reclaimed_bytes=30"));
+}
+
+TEST_F(CompactorTest, LogsTheSplitOfAnOversizedSegmentInOneShortLine) {
+  harness_.context().segment_bytes = 16 * kSegment;
+  ASSERT_TRUE(harness_.put(kQueue, {run_of(1, 61, 10'000)}).is_ok());
+  store_.end_active(kQueue);
+  ASSERT_TRUE(harness_.checkpoint().is_ok());
+  harness_.settle(kQueue, 61, 61);
+  poll_until_idle();
+  EXPECT_EQ(files_.content("/data/shards/3/queues/a%2Fb-7/queue_stat"), "60\t60\n");
+  EXPECT_TRUE(harness_.log().contains(
+      "event=segment_split queue=a/b queue_id=7 from=1 into=\"1-1,(8 more),55-1\""));
+}
+
+TEST_F(CompactorTest, ManualRunLastsUntilTheSourcesAreDeleted) {
+  fill(kQueue, 100);
+  harness_.settle(kQueue, 1, 20);
+  ASSERT_TRUE(compactor_.command(GcCommand::kRun, kQueue).is_ok());
+  for (int i = 0; i < 100 && compactor_.stats().copies == 0; ++i) poll();
+  ASSERT_EQ(compactor_.stats().copies, 1u);
+  clock_.advance(seconds(1));
+  compactor_.poll(clock_.now());  // the background jobs have yet to run
+  EXPECT_TRUE(compactor_.queue(kQueue).running);
+  poll_until_idle();
+  EXPECT_FALSE(compactor_.queue(kQueue).running);
+}
+
 TEST_F(CompactorTest, KeepsSourcesUntilTheFlagsOfTheCopyAreWritten) {
   fill(kQueue, 200);
   settle_except(kQueue, 200, 10);
