@@ -35,9 +35,11 @@ constexpr const char* kStatusHelp =
     "  segue gc status --json | jq 'map(.debt_bytes) | add'\n";
 
 constexpr const char* kRunHelp =
-    "Compacts every segment that is less than 90 % live, regardless of the usual thresholds, at up "
-    "to gc.bytes_per_second. Returns once collection has started, unless --wait is given. Without "
-    "QUEUE, skips individually paused queues and prints their number.\n\n"
+    "Writes the messages that are only in the write-ahead log to their segments. Then compacts "
+    "every segment that is less than 90 % live, regardless of the usual thresholds, at up to "
+    "gc.bytes_per_second. Returns at once, unless --wait is given.\n\n"
+    "With QUEUE, runs on the node that leads the queue. Without QUEUE, also covers followers and "
+    "partitioned queues, but skips individually paused queues and prints their number.\n\n"
     "Examples:\n"
     "  segue gc run orders --wait\n"
     "  segue gc run\n";

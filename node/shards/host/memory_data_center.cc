@@ -24,6 +24,7 @@
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_census.h"
 #include "node/shards/host/last_value_indexer.h"
+#include "node/shards/host/manual_collection.h"
 #include "node/shards/host/queue_browse.h"
 #include "node/shards/host/queue_requests.h"
 #include "node/shards/host/shard_roles.h"
@@ -95,9 +96,11 @@ struct DiskBackedParts {
         browse(damage, queues, output, clock),
         census(disk, damage, queues, shards, subscriptions, clock),
         indexer(disk, damage, queues, shards, clock, log),
+        collection(disk, queues, shards, checkpointer),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
-                 disk, queues, shards, gets, browse, census, unused, tasks, output, clock),
+                 disk, queues, shards, gets, browse, census, collection, unused, tasks, output,
+                 clock),
         delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
@@ -129,6 +132,7 @@ struct DiskBackedParts {
   QueueBrowse browse;
   KeyCensus census;
   LastValueIndexer indexer;
+  ManualCollection collection;
   QueueRequests requests;
   Delivery delivery;
   DeadLetterForwarder dead_letters;
@@ -617,6 +621,8 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.producers.on_tick(wall_ms);
   if (parts.catalog_loaded) open.expiry.on_tick();
   open.checkpointer.on_tick();
+  // This comes second, so that repeated runs cannot keep out the checkpoints that the WAL needs.
+  open.collection.on_tick();
   open.dead_letters.on_tick();
   for (const auto& [id, shard] : open.shards.all()) {
     shard->leader.on_tick();

@@ -452,24 +452,9 @@ void QueueRequests::list_segments(const Queue& queue, const v1::ListSegments& wa
       description.set_priority(static_cast<std::uint32_t>(priority));
     }
   }
-  for (const Lane* lane : lanes) {
-    const storage::QueueGc collecting = disk_.collecting(lane->messages.id());
-    list.set_paused(list.paused() || collecting.paused);
-    list.set_running(list.running() || collecting.running);
-  }
-}
-
-Status QueueRequests::collect(storage::GcCommand command, const Queue* queue) {
-  if (queue == nullptr) return disk_.collect(command, std::nullopt);
-  Status result;
-  queue->each_lane([&](const Lane& lane) {
-    const Status status = disk_.collect(command, lane.messages.id());
-    if (!status) result = status;
-  });
-  if (queue->delay_lane != nullptr && result) {
-    result = disk_.collect(command, queue->delay_lane->messages.id());
-  }
-  return result;
+  const storage::QueueGc collecting = collection_.state_of(queue);
+  list.set_paused(collecting.paused);
+  list.set_running(collecting.running);
 }
 
 void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, const Queue* queue,
@@ -479,13 +464,13 @@ void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, const Queu
     case v1::CollectGarbage::ACTION_STATUS:
       break;
     case v1::CollectGarbage::ACTION_RUN:
-      result = collect(storage::GcCommand::kRun, queue);
+      result = collection_.command(storage::GcCommand::kRun, queue);
       break;
     case v1::CollectGarbage::ACTION_PAUSE:
-      result = collect(storage::GcCommand::kPause, queue);
+      result = collection_.command(storage::GcCommand::kPause, queue);
       break;
     case v1::CollectGarbage::ACTION_RESUME:
-      result = collect(storage::GcCommand::kResume, queue);
+      result = collection_.command(storage::GcCommand::kResume, queue);
       break;
     default:
       result = Status(Code::kNotImplemented, "this node does not support the GC action");
@@ -495,7 +480,7 @@ void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, const Queu
   const storage::GcStats& stats = disk.gc;
   v1::GarbageDescription& garbage = *reply.mutable_garbage();
   garbage.set_paused(stats.paused);
-  garbage.set_running(stats.running);
+  garbage.set_running(stats.running || collection_.has_waiting_runs());
   garbage.set_debt_bytes(stats.debt_bytes);
   garbage.set_waiting_queues(stats.waiting_queues);
   garbage.set_paused_queues(stats.paused_queues);

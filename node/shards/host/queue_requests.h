@@ -7,6 +7,7 @@
 #include "node/shards/delivery/queue_gets.h"
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_census.h"
+#include "node/shards/host/manual_collection.h"
 #include "node/shards/host/queue_browse.h"
 #include "node/shards/host/queue_sampler.h"
 #include "node/shards/retention/unused_queues.h"
@@ -25,8 +26,8 @@ class QueueRequests {
   /// backup request names its own. The references must outlive this object.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                const KeyCensus& census, UnusedQueues& unused, IncrementalTaskQueue& tasks,
-                PeerOutput& output, const LoopTime& clock)
+                const KeyCensus& census, ManualCollection& collection, UnusedQueues& unused,
+                IncrementalTaskQueue& tasks, PeerOutput& output, const LoopTime& clock)
       : backup_options_(backup),
         disk_(disk),
         queues_(queues),
@@ -34,6 +35,7 @@ class QueueRequests {
         gets_(gets),
         browse_(browse),
         census_(census),
+        collection_(collection),
         unused_(unused),
         tasks_(tasks),
         output_(output),
@@ -63,7 +65,6 @@ class QueueRequests {
   /// Acts on the entire node if `queue` is null.
   void collect_garbage(const v1::CollectGarbage& wanted, const Queue* queue, v1::QueueReply& reply);
   void backup(const v1::NodeBackup& wanted, v1::QueueReply& reply);
-  Status collect(storage::GcCommand command, const Queue* queue);
   void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes);
   void describe(const Queue& queue, v1::QueueDescription& description) const;
 
@@ -74,6 +75,7 @@ class QueueRequests {
   QueueGets& gets_;
   QueueBrowse& browse_;
   const KeyCensus& census_;
+  ManualCollection& collection_;
   UnusedQueues& unused_;
   IncrementalTaskQueue& tasks_;
   PeerOutput& output_;

@@ -45,6 +45,10 @@ void Checkpointer::on_tick() {
   }
 }
 
+void Checkpointer::request(ShardId shard) {
+  if (!shutting_down_ && requested_.insert(shard).second) todo_.push_back(shard);
+}
+
 void Checkpointer::forget(ShardId shard) {
   forced_.erase(shard);
   changed_since_.erase(shard);
@@ -63,6 +67,7 @@ void Checkpointer::step() {
   if (clock_.now < paused_until_ && !shutting_down_) return;
   while (!current_ && !todo_.empty()) {
     Shard* shard = shards_.find(todo_.front());
+    const bool requested = requested_.erase(todo_.front()) > 0;
     todo_.pop_front();
     if (shard == nullptr) continue;
     // Until a damaged copy is replaced, a restart must find the damage again.
@@ -70,8 +75,10 @@ void Checkpointer::step() {
     const bool keeps_evidence =
         replica.defect() ? replica.defect()->hidden : !replica.damage().empty();
     if (forced_.erase(shard->state.id()) > 0 ||
-        (shard->state.applied() > shard->state.checkpointed() && !keeps_evidence))
+        (shard->state.applied() > shard->state.checkpointed() && !keeps_evidence)) {
       begin(shard->state);
+      current_->requested = requested;
+    }
   }
   if (current_ && !current_->writing && save_backoffs()) {
     auto& stores = current_->stores;
@@ -166,6 +173,7 @@ void Checkpointer::begin_shutdown(std::function<void()> done) {
   shutting_down_ = true;
   shutdown_done_ = std::move(done);
   todo_.clear();
+  requested_.clear();
   add_changed_shards();
   // A queue is removed before its deletion commits, so a shard with pending commands may differ
   // from its checkpoint too.

@@ -19,7 +19,7 @@
 namespace segue::node {
 
 /// Checkpoints shards so that WAL files can be recycled. Checkpoints are due after the WAL grows by
-/// Options::wal_bytes, Options::interval after a shard changes, and at shutdown.
+/// Options::wal_bytes, Options::interval after a shard changes, on request and at shutdown.
 ///
 /// A checkpoint captures the shard's state, flushes its messages to segment files, and then writes
 /// the state to disk. One checkpoint runs at a time. Never blocks. Reactor thread only.
@@ -45,6 +45,13 @@ class Checkpointer {
 
   /// Schedules the checkpoints that are due.
   void on_tick();
+  /// Schedules a checkpoint that includes everything the shard has applied so far. Does nothing if
+  /// such a request is waiting. The checkpoint is skipped if the shard is unchanged.
+  void request(ShardId shard);
+  /// Returns true until each requested checkpoint has succeeded, failed or been skipped.
+  bool has_requests() const { return !requested_.empty() || (current_ && current_->requested); }
+  /// Returns true during the backoff after a failed write of a checkpoint or of messages.
+  bool is_failing() const { return clock_.now < paused_until_ || flusher_.paused(); }
   /// Abandons the checkpoint of a shard that is being closed.
   void forget(ShardId shard);
   /// Advances the scheduled checkpoints. Call once per loop iteration.
@@ -70,6 +77,7 @@ class Checkpointer {
     /// The checkpoint waits until each queue listed here is flushed to segment files up to the
     /// given sequence number.
     std::vector<std::pair<QueueId, Sequence>> stores;
+    bool requested = false;  // the checkpoint answers a call to request()
     bool writing = false;
     bool closed = false;  // the shard was closed during the write
   };
@@ -90,7 +98,8 @@ class Checkpointer {
   const LoopTime& clock_;
   Logger& log_;
   std::deque<ShardId> todo_;
-  std::set<ShardId> forced_;  // shards in todo_ to checkpoint even if unchanged
+  std::set<ShardId> forced_;     // shards in todo_ to checkpoint even if unchanged
+  std::set<ShardId> requested_;  // shards in todo_ that were passed to request()
   std::optional<Current> current_;
   std::map<ShardId, TimePoint> changed_since_;
   std::uint64_t wal_shrink_requests_ = 0;  // as of the last checkpoint of all shards

@@ -468,6 +468,7 @@ TEST_F(QueueSemantics, ForwardsGcCommandsToDisk) {
   message.set_queue_id(1);
   message.mutable_collect_garbage()->set_action(v1::CollectGarbage::ACTION_RUN);
   EXPECT_FALSE(request(message).reply.has_error());
+  for (int i = 0; i < 2; ++i) tick();
   disk.gc_stats.debt_bytes = 77;
   disk.scrub_stats.passes = 3;
   disk.gc_stats.longest_pause = std::chrono::microseconds(15);
