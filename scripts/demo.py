@@ -2,6 +2,7 @@
 """Sends a file through a temporary cluster while resizing the cluster and killing its processes.
 
 Then verifies that every confirmed message has arrived, in order and byte for byte. A small file is sent several times.
+Another queue shows how garbage collection merges segment files.
 Exits with 0 if the verification passes, 1 if it or a step fails, 74 for an unusable file, and 130 after Ctrl-C.
 """
 
@@ -28,6 +29,8 @@ MAX_FILE_MIB = 256
 PIECE_BYTES = 1024
 STRIPES = 4
 KEYS = 32
+# The number of small segments that garbage collection needs for a merge that reclaims no space.
+MERGED_SEGMENTS = 4
 # The seconds that one step may take. It expires only if something hangs.
 TIMEOUT = 120
 START = time.monotonic()
@@ -76,9 +79,14 @@ class Cluster:
                               timeout=TIMEOUT)
 
     def run(self, command):
+        """Prints and runs a command, and returns its output."""
         say(f"$ segue {command}")
+        return self.run_quietly(command)
+
+    def run_quietly(self, command):
         if (result := self._call(command)).returncode != 0:
             raise Failure(f"`segue {command}` failed:\n{(result.stdout + result.stderr).strip()}")
+        return result.stdout
 
     def query(self, command):
         """Returns the JSON output of a command, or None if it fails. `segue status` fails while a process is down."""
@@ -250,6 +258,31 @@ def disrupt(cluster, transfer):
     transfer.wait_for_traffic()
 
 
+def merge_segments(cluster, connection):
+    """Leaves a few messages in each of several small segments, and lets garbage collection merge those."""
+    say(f"the queue 'sparse' gets {MERGED_SEGMENTS} batches of 100 messages, and 90 of each are acknowledged")
+    collect = "gc run sparse --wait"
+    connection.declare_queue("sparse")
+    with connection.consume("sparse", prefetch=1000) as deliveries:
+        for batch in range(MERGED_SEGMENTS):
+            if batch > 0:
+                cluster.run_quietly(collect)  # compacts the previous batch, which ends its segment
+            for _ in range(100):
+                connection.publish("sparse", bytes(PIECE_BYTES))
+            connection.wait_for_confirms()
+            cluster.run_quietly(collect)  # writes this batch to a new segment
+            *others, last = [deliveries.receive(timeout=TIMEOUT) for _ in range(100)][10:]
+            for delivery in others:
+                delivery.ack()
+            connection.ack_confirmed(last)
+        print(cluster.run("segments sparse"))
+        cluster.run(collect)
+        print(cluster.run("segments sparse"))
+    segments = wait_for("the list of segments", lambda: cluster.query("segments sparse"))["items"]
+    if [segment["valid_messages"] for segment in segments] != [10 * MERGED_SEGMENTS]:
+        raise Failure("the segments of the queue 'sparse' were not merged into one")
+
+
 def verify(ledgers, confirmed):
     """Prints the result of each queue, and returns True if none has a problem."""
     print(f"\n{'QUEUE':<8}  {'EXPECTED':>8}  {'RECEIVED':>8}  REDELIVERED  RESULT")
@@ -284,6 +317,8 @@ def run(pieces, directory):
         say(f"the queues 'whole' and 'keyed' get every message, and {STRIPES} more queues get a stripe each")
         transfer.wait_for_traffic()
         disrupt(cluster, transfer)
+        with segue.connect(cluster.router, timeout=TIMEOUT) as connection:
+            merge_segments(cluster, connection)
         confirmed = transfer.finish()
         cluster.wait_until("the cluster to be healthy")
     copies = confirmed // len(pieces)

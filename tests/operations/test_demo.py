@@ -55,7 +55,7 @@ def finish(demo, code):
 def test_a_file_survives_kills_and_resizing(start, tmp_path):
     output = finish(start(), 0)
     for step in ("has 8 partitions", "kill -9 n1", "kill -9 r1", "which is moving", "n5 16, n6 16", "node remove",
-                 "has 2 partitions", "\nOK: "):
+                 "has 2 partitions", ": 4 segments, ", ": 1 segment, ", "40 of 40 messages left", "\nOK: "):
         assert step in output
     assert os.listdir(tmp_path) == ["input"]
 
