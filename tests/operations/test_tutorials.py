@@ -68,7 +68,8 @@ def assert_matches(command, printed, expected, varying):
 
 
 @pytest.mark.parametrize("page, varying", [("first-steps.md", []), ("scale-one-queue.md", VARYING),
-                                           ("mqtt.md", [(r"^\d\d?:sensors", "early:sensors")])])
+                                           ("mqtt.md", [(r"^\d\d?:sensors", "early:sensors")]),
+                                           ("garbage-collection.md", [(r"on node n\d", "on node N")])])
 def test_tutorial_output_matches_the_page(terminals, page, varying):
     blocks = BLOCK.findall((SOURCE / "docs/tutorial" / page).read_text())
     assert len(blocks) >= 10
