@@ -83,7 +83,9 @@ void ConnectionGuard::check(TimePoint now) {
   if (pending_scan_.take(now, resident)) check_pending(now);
   if (limits_.memory_limit == 0) return;
   memory_is_tight_ = resident > limits_.memory_limit / 2;
-  if (const auto growth = input_scan_.take(now, resident)) check_input(resident, *growth);
+  const auto growth = input_scan_.take(now, resident);
+  // Input that has not made the process grow is harmless, so leave idle connections alone.
+  if (growth && (*growth > 0 || memory_is_tight_)) check_input(resident, *growth);
 }
 
 std::optional<std::uint64_t> ConnectionGuard::ScanSchedule::take(TimePoint now,

@@ -5,12 +5,14 @@
 #include <algorithm>
 #include <bit>
 #include <functional>
+#include <utility>
+#include <vector>
 
 namespace segue::router {
 
 namespace {
 
-// A review visits every session, so it runs less often when there are many. With 10,000 sessions,
+// A review visits every active session, so it runs less often when there are many. With 10,000,
 // it runs at least every 20 ticks, and on the next tick after 160 kB of input.
 constexpr std::uint64_t kSessionsPerTick = 500;
 constexpr std::uint64_t kInputBytesPerSession = 16;
@@ -44,30 +46,31 @@ void MemoryGovernor::on_tick() {
   const bool is_tight =
       measured_ > shares_.mqtt_admission_bytes() && sessions_.open_count() > shares_.sessions();
   if (is_tight ||
-      ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.size())
+      ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.active_count())
     review();
 }
 
 void MemoryGovernor::review() {
   input_bytes_ = 0;
   ticks_ = 0;
-  holders_.clear();
-  held_ = 0;
+  held_ = sessions_.idle_bytes();
+  std::vector<std::pair<Session*, std::uint64_t>> idle;
   std::vector<Session*> publishers;
   std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
-  sessions_.for_each([&](Session& session) {
+  sessions_.for_each_active([&](Session& session) {
     if (!session.open() || session.ended()) return;
+    const std::uint64_t bytes = bytes_held_by(session);
+    held_ += bytes;
     PublishLedger& ledger = *session.ledger();
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       ledger.report_throttle(ledger.current_limit(), time_.now);
       publishers.push_back(&session);
       published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
+    } else if (ledger.waiting_bytes == 0 && session.output().is_idle()) {
+      idle.emplace_back(&session, bytes);
     }
-    const std::uint64_t bytes =
-        ledger.held_bytes() + deliveries_.held_bytes(session) + session.output().unsent_bytes();
-    if (bytes > 0) holders_.emplace_back(bytes, &session);
-    held_ += bytes;
   });
+  for (const auto& [session, bytes] : idle) sessions_.set_idle(*session, bytes);
   if (const auto measured = std::exchange(measured_, std::nullopt)) {
     other_bytes_ = left_after(*measured, held_);
     budget_ = std::clamp(left_after(shares_.process_bytes(), other_bytes_),
@@ -85,16 +88,26 @@ void MemoryGovernor::review() {
   }
 }
 
+std::uint64_t MemoryGovernor::bytes_held_by(const Session& session) const {
+  return session.ledger()->held_bytes() + deliveries_.held_bytes(session) +
+         session.output().unsent_bytes();
+}
+
 void MemoryGovernor::shed(std::uint64_t excess) {
+  std::vector<std::pair<std::uint64_t, Session*>> holders;
+  sessions_.for_each([&](Session& session) {
+    if (!session.open() || session.ended()) return;
+    if (const std::uint64_t bytes = bytes_held_by(session)) holders.emplace_back(bytes, &session);
+  });
   // Among sessions whose sizes are within about 3 %, close the newest. Clients that reconnect then
   // cannot displace the transfers that are about to finish.
   const auto rank = [](const auto& holder) {
     const std::uint64_t step = std::max<std::uint64_t>(1, std::bit_floor(holder.first) / 32);
     return std::pair(holder.first - holder.first % step, holder.second->id());
   };
-  std::sort(holders_.begin(), holders_.end(),
+  std::sort(holders.begin(), holders.end(),
             [&](const auto& a, const auto& b) { return rank(a) > rank(b); });
-  for (const auto& [bytes, session] : holders_) {
+  for (const auto& [bytes, session] : holders) {
     close(*session, bytes,
           fmt::format("the router is short of memory and this session holds the most ({} bytes); "
                       "keep fewer messages in flight or raise the router's memory_limit",

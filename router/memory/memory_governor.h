@@ -3,8 +3,6 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <utility>
-#include <vector>
 
 #include "common/process/logging.h"
 #include "router/base/memory_shares.h"
@@ -37,7 +35,7 @@ class MemoryGovernor {
     input_bytes_ += bytes;
     if (input_bytes_ > shares_.limit / 16) review();
   }
-  /// Calls review(). With many sessions and little input, does so only on some ticks.
+  /// Calls review(). With many active sessions and little input, does so only on some ticks.
   void on_tick();
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
@@ -50,9 +48,10 @@ class MemoryGovernor {
   std::uint64_t shed_sessions() const { return shed_sessions_; }
 
  private:
-  /// Adjusts the publish windows, notes which are full, and enforces the budget. Visits every
-  /// session.
+  /// Adjusts the publish windows, notes which are full, and enforces the budget. Visits the
+  /// sessions that are not idle.
   void review();
+  std::uint64_t bytes_held_by(const Session& session) const;
   /// Closes the largest sessions until they have released `excess` bytes.
   void shed(std::uint64_t excess);
   /// Closes the newest of the MQTT sessions beyond MemoryShares::sessions(), to free the memory
@@ -74,7 +73,6 @@ class MemoryGovernor {
   std::uint64_t input_bytes_ = 0;  // since the last review
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
-  std::vector<std::pair<std::uint64_t, Session*>> holders_;  // valid only during review()
 };
 
 }  // namespace segue::router

@@ -32,10 +32,12 @@ void Session::check_sent(bool sent) {
 }
 
 void Session::send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) {
+  wake();
   if (!ended_) check_sent(output_->send(frame, body));
 }
 
 void Session::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count) {
+  wake();
   delivered_ += count;
   if (!ended_) check_sent(output_->deliver(frame, bodies));
 }
@@ -45,6 +47,7 @@ void Session::end(Status reason, bool notify) {
     if (!notify) notify_client_ = false;
     return;
   }
+  wake();
   ended_ = true;
   notify_client_ = notify;
   end_reason_ = std::move(reason);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -142,6 +143,13 @@ class Session {
   using Reads = std::set<std::pair<std::string_view, std::string>>;
   Reads& audited_reads() { return audited_reads_; }
 
+  /// Reports that the session's memory use may change. Sending output and ending do so themselves.
+  /// See SessionTable::set_idle().
+  void wake() {
+    if (on_wake_) std::exchange(on_wake_, nullptr)();
+  }
+  void call_on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
+
   /// These send output to the client. They do nothing once the session has ended.
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body = nullptr);
   void deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count);
@@ -180,6 +188,7 @@ class Session {
   const std::unique_ptr<SessionOutput> output_;
   const LoopTime& time_;
   EndedList& ended_list_;
+  std::function<void()> on_wake_;
   ReplyQueue reply_queue_;
   Reads audited_reads_;
   bool open_ = false;

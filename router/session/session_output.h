@@ -35,6 +35,8 @@ class SessionOutput {
   /// Returns the memory used by output that the client has not read yet, and by any other buffers
   /// of the protocol.
   virtual std::uint64_t unsent_bytes() const { return 0; }
+  /// Returns true if unsent_bytes() is 0, and will stay 0 until the next Session::wake().
+  virtual bool is_idle() const { return false; }
   virtual std::size_t channel_count() const { return 1; }
   /// Fills the channel_details of `session` and sets their number, if the protocol has channels.
   virtual void describe_channels(v1::SessionDescription& /*session*/) const {}

@@ -21,6 +21,7 @@ std::uint64_t SessionTable::next_producer_epoch(std::int64_t wall_ms) {
 Session& SessionTable::add(std::unique_ptr<Session> session) {
   Session& added = *session;
   by_id_.emplace(added.id(), std::move(session));
+  active_.emplace(added.id(), &added);
   return added;
 }
 
@@ -62,6 +63,8 @@ void SessionTable::remove(SessionId id) {
       channel_tokens_.erase(session.principal().key());
     }
   }
+  found->second->wake();
+  active_.erase(id);
   by_id_.erase(found);
 }
 
@@ -99,6 +102,19 @@ Session* SessionTable::find_producer(std::string_view producer_id) {
 
 void SessionTable::for_each(const std::function<void(Session&)>& visit) const {
   for (const auto& [id, session] : by_id_) visit(*session);
+}
+
+void SessionTable::set_idle(Session& session, std::uint64_t bytes) {
+  SEGUE_CHECK(active_.erase(session.id()) == 1);
+  idle_bytes_ += bytes;
+  session.call_on_wake([this, &session, bytes] {
+    idle_bytes_ -= bytes;
+    active_.emplace(session.id(), &session);
+  });
+}
+
+void SessionTable::for_each_active(const std::function<void(Session&)>& visit) const {
+  for (const auto& [id, session] : active_) visit(*session);
 }
 
 }  // namespace segue::router

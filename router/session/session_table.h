@@ -50,6 +50,15 @@ class SessionTable {
   std::size_t size(std::string_view vhost) const;
   void for_each(const std::function<void(Session&)>& visit) const;
 
+  /// Excludes an active session from for_each_active() until its next wake(). Meanwhile,
+  /// idle_bytes() includes `bytes`.
+  void set_idle(Session& session, std::uint64_t bytes);
+  /// Returns the memory that the idle sessions hold.
+  std::uint64_t idle_bytes() const { return idle_bytes_; }
+  std::size_t active_count() const { return active_.size(); }
+  /// Requires that `visit` neither wakes a session nor calls set_idle().
+  void for_each_active(const std::function<void(Session&)>& visit) const;
+
  private:
   /// Returns a number that orders a producer's sessions, like Kafka's producer epoch. It is the
   /// Unix time in milliseconds followed by a 20-bit counter, so it also increases across routers if
@@ -59,6 +68,8 @@ class SessionTable {
   std::uint64_t next_id_;
   std::uint64_t last_producer_epoch_ = 0;
   std::unordered_map<SessionId, std::unique_ptr<Session>> by_id_;
+  std::unordered_map<SessionId, Session*> active_;
+  std::uint64_t idle_bytes_ = 0;
   std::unordered_map<std::string, Session*> by_producer_;
   std::map<std::string, std::size_t, std::less<>> count_of_vhost_;
   std::map<std::string, Count, std::less<>> count_of_user_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "common/crypto/password.h"
 #include "router/zmq/frame_fields.h"
@@ -54,27 +55,32 @@ void ClientServer::on_message(WireMessage& message) {
     if (message.evicted) session->set_interrupted();
     return session->drop(Status(Code::kConnectionForced, "the connection ended"));
   }
+  if (session == nullptr && message.header.empty()) {
+    return reject_frame(session, message,
+                        "frame 1 is empty, as from a REQ socket; use a DEALER socket, and send no "
+                        "delimiter frame");
+  }
   if (message.malformed) {
-    return reject_frame(session, message.peer, "a message must have one or two frames");
+    return reject_frame(session, message, "a message must have one or two frames");
   }
   if (std::max(message.header.size(), message.bodies.size()) > options_.limits.max_frame_bytes) {
     return reject_frame(
-        session, message.peer,
+        session, message,
         fmt::format("the frame has {} bytes; the limit is {} (HelloOk.max_frame_bytes)",
                     std::max(message.header.size(), message.bodies.size()),
                     options_.limits.max_frame_bytes));
   }
   if (!fields_within(message.header.view(), options_.max_frame_fields)) {
-    return reject_frame(session, message.peer,
+    return reject_frame(session, message,
                         fmt::format("frame 1 is malformed or has more than {} fields; send smaller "
                                     "batches or raise the router's memory_limit",
                                     options_.max_frame_fields));
   }
   if (!frame_.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
-    return reject_frame(session, message.peer, "frame 1 is not a ClientFrame");
+    return reject_frame(session, message, "frame 1 is not a ClientFrame");
   }
   if (!message.bodies.empty() && !frame_.has_publish()) {
-    return reject_frame(session, message.peer, "only Publish may have a body frame");
+    return reject_frame(session, message, "only Publish may have a body frame");
   }
   const std::uint64_t epoch = frame_.link().epoch();
   Link* const link = session == nullptr ? nullptr : &ZmqSession::of(*session).link();
@@ -83,12 +89,12 @@ void ClientServer::on_message(WireMessage& message) {
   }
   if (session == nullptr) {
     if (frame_.has_close()) return;
-    return refuse(message.peer, epoch, Code::kStaleEpoch,
+    return refuse(message, epoch, Code::kStaleEpoch,
                   "unknown session; send Hello to open a new one");
   }
   switch (link->on_frame(epoch, frame_.link().sequence(), shared_.time.now)) {
     case Link::Verdict::kOtherEpoch:
-      return refuse(message.peer, epoch, Code::kStaleEpoch,
+      return refuse(message, epoch, Code::kStaleEpoch,
                     "the frame's epoch does not match the session's Hello");
     case Link::Verdict::kGap:
       return session->close(Code::kStaleEpoch,
@@ -102,6 +108,7 @@ void ClientServer::on_message(WireMessage& message) {
 void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
   if (frame_.has_close()) return session.drop(Status(Code::kOk, "closed by the client"));
   if (frame_.has_heartbeat()) return;
+  session.wake();
   if (!session.open()) return session.close(Code::kFrameError, "frame sent before HelloOk");
   switch (frame_.body_case()) {
     case v1::RawClientFrame::kRequest:
@@ -120,20 +127,21 @@ void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
   }
 }
 
-void ClientServer::reject_frame(Session* session, const std::string& peer,
+void ClientServer::reject_frame(Session* session, const WireMessage& message,
                                 const std::string& text) {
   if (session != nullptr) return session->close(Code::kFrameError, text);
-  refuse(peer, 0, Code::kFrameError, text);
+  refuse(message, 0, Code::kFrameError, text);
 }
 
-void ClientServer::refuse(const std::string& peer, std::uint64_t epoch, Code code,
+void ClientServer::refuse(const WireMessage& message, std::uint64_t epoch, Code code,
                           const std::string& text) {
   v1::RouterFrame frame;
   frame.mutable_link()->set_epoch(epoch);
   frame.mutable_close()->set_code(static_cast<std::uint32_t>(code));
   frame.mutable_close()->set_text(text);
-  shared_.output.send(peer, frame.SerializeAsString(), {}, false, ZmqSocket::Bound::kReading);
-  log_.info("client_refused", {{"code", code}, {"reason", text}});
+  shared_.output.send(message.peer, frame.SerializeAsString(), {}, false,
+                      ZmqSocket::Bound::kReading);
+  log_.info("client_refused", {{"code", code}, {"reason", text}, {"address", message.address}});
 }
 
 // ---- opening sessions
@@ -170,7 +178,7 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
                             v1::Hello& hello) {
   const std::string& peer = message.peer;
   const Status status = check_hello(link, hello);
-  if (!status) return refuse(peer, link.epoch(), status.code(), status.message());
+  if (!status) return refuse(message, link.epoch(), status.code(), status.message());
   if (Session* const previous = find_peer(peer)) {
     previous->drop(Status(Code::kOk, "the client opened a new session"));
     core_.end_iteration();
@@ -195,17 +203,22 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
       std::move(identity), hello.accepts_window(),
       std::make_unique<ZmqSession>(shared_, peer, session_link, hello.accepts_login_heartbeats()));
   SEGUE_CHECK(shared_.by_peer.emplace(peer, &session).second);
+  ZmqSession::of(session).set_timer(session.id(), shared_.time.now);
   core_.log_in(session, {hello.user(), hello.password(), message.address},
                CatalogIndex(hello.catalog_index()));
 }
 
 void ClientServer::on_tick(bool nodes_congested) {
   shared_.nodes_congested = nodes_congested;
-  for (const auto& [peer, session] : shared_.by_peer) {
-    if (session->open()) {
-      ZmqSession::of(*session).on_tick(*session);
-    } else if (core_.awaits_verification(session->id())) {
-      ZmqSession::of(*session).on_login_waiting(*session);
+  const auto due_end = shared_.timers.upper_bound({shared_.time.now, SessionId(UINT64_MAX)});
+  for (const auto& [time, id] : std::vector(shared_.timers.begin(), due_end)) {
+    Session& session = *core_.find(id);
+    ZmqSession& zmq = ZmqSession::of(session);
+    // The timer stays due until the session is open.
+    if (session.open()) {
+      zmq.set_timer(id, zmq.on_timer(session));
+    } else if (core_.awaits_verification(id)) {
+      zmq.on_login_waiting(session);
     }
   }
 }

@@ -32,7 +32,8 @@ class ClientServer {
   void set_max_message_bytes(std::uint64_t bytes) { shared_.hello_ok.set_max_message_bytes(bytes); }
 
   void on_message(WireMessage& message);
-  /// Sends heartbeats and closes sessions that have timed out.
+  /// Sends heartbeats and closes sessions that have timed out. Visits only the sessions that are
+  /// logging in, or whose timer is due.
   /// `nodes_congested` is true while the link to any node is congested.
   void on_tick(bool nodes_congested);
 
@@ -41,9 +42,9 @@ class ClientServer {
   void on_session_frame(Session& session, SharedBytes bodies);
   void on_hello(const WireMessage& message, const v1::LinkHeader& link, v1::Hello& hello);
   Status check_hello(const v1::LinkHeader& link, const v1::Hello& hello) const;
-  void reject_frame(Session* session, const std::string& peer, const std::string& text);
+  void reject_frame(Session* session, const WireMessage& message, const std::string& text);
   /// Sends a Close frame to a client whose frame does not belong to any session.
-  void refuse(const std::string& peer, std::uint64_t epoch, Code code, const std::string& text);
+  void refuse(const WireMessage& message, std::uint64_t epoch, Code code, const std::string& text);
 
   const Options options_;
   SessionCore& core_;

@@ -51,13 +51,19 @@ void ZmqSession::on_opened(const Session& session) {
   shared_.by_peer.at(peer_)->send(frame);
 }
 
-void ZmqSession::on_closed(const Session&, bool stopping) {
+void ZmqSession::on_closed(const Session& session, bool stopping) {
+  shared_.timers.erase({timer_, session.id()});
   shared_.by_peer.erase(peer_);
   shared_.output.set_logged_in(peer_, false);
   if (!stopping && unsent_bytes() > kMaxAbandonedBytes) shared_.output.disconnect(peer_);
 }
 
-void ZmqSession::on_tick(Session& session) {
+void ZmqSession::set_timer(SessionId id, TimePoint time) {
+  shared_.timers.erase({std::exchange(timer_, time), id});
+  shared_.timers.emplace(time, id);
+}
+
+TimePoint ZmqSession::on_timer(Session& session) {
   const TimePoint now = shared_.time.now;
   link_.watch_bytes(now, [&] { return shared_.output.received_bytes(peer_); });
   if (link_.expired(now)) {
@@ -65,6 +71,7 @@ void ZmqSession::on_tick(Session& session) {
   } else if (link_.heartbeat_due(now)) {
     send_heartbeat(session);
   }
+  return link_.next_timer();
 }
 
 void ZmqSession::on_login_waiting(Session& session) {

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <set>
 #include <string>
 #include <unordered_map>
+#include <utility>
 
 #include "common/base/loop_time.h"
 #include "common/net/link.h"
@@ -23,6 +25,8 @@ class ZmqSession final : public SessionOutput {
     bool nodes_congested = false;
     /// The sessions by connection id. on_closed() removes the entry.
     std::unordered_map<std::string, Session*> by_peer = {};
+    /// The sessions by the time at which they next need attention. See set_timer().
+    std::set<std::pair<TimePoint, SessionId>> timers = {};
   };
 
   ZmqSession(Shared& shared, std::string peer, const Link& link, bool accepts_login_heartbeats)
@@ -36,8 +40,11 @@ class ZmqSession final : public SessionOutput {
   static ZmqSession& of(Session& session) { return static_cast<ZmqSession&>(session.output()); }
 
   Link& link() { return link_; }
-  /// Sends a heartbeat if one is due, or closes `session` if its client has been silent.
-  void on_tick(Session& session);
+  /// Replaces the session's entry in Shared::timers. on_closed() removes it.
+  void set_timer(SessionId id, TimePoint time);
+  /// Sends a heartbeat if one is due, or closes `session` if its client has been silent. Returns
+  /// the time for the next call. Traffic only postpones that time, so it need not move the timer.
+  TimePoint on_timer(Session& session);
   /// Keeps both ends from timing out while the login waits for its turn. Call it on every tick.
   void on_login_waiting(Session& session);
 
@@ -47,6 +54,7 @@ class ZmqSession final : public SessionOutput {
   void on_closed(const Session& session, bool stopping) override;
   void on_login_delayed(Duration limit) override { shared_.output.extend_login(peer_, limit); }
   std::uint64_t unsent_bytes() const override { return shared_.output.unsent_bytes(peer_); }
+  bool is_idle() const override { return unsent_bytes() == 0; }
   Duration heartbeat() const override { return link_.heartbeat(); }
 
  private:
@@ -59,6 +67,7 @@ class ZmqSession final : public SessionOutput {
   const std::string peer_;
   Link link_;
   TimePoint next_login_heartbeat_;
+  TimePoint timer_{};
 };
 
 }  // namespace segue::router

@@ -41,11 +41,19 @@ class FakeClients final : public ClientOutput {
     return true;
   }
 
-  std::uint64_t unsent_bytes(std::string_view peer) override { return unsent[std::string(peer)]; }
+  std::uint64_t unsent_bytes(std::string_view peer) override {
+    ++inspections[std::string(peer)];
+    return unsent[std::string(peer)];
+  }
+  std::uint64_t received_bytes(const std::string& peer) override {
+    ++inspections[peer];
+    return 0;
+  }
   void disconnect(std::string_view peer) override { disconnected.emplace(peer); }
 
   std::set<std::string> disconnected;
   std::map<std::string, std::uint64_t> unsent;
+  std::map<std::string, int> inspections;  // calls of unsent_bytes() and received_bytes()
   std::map<std::string, std::deque<Sent>> frames;
 };
 

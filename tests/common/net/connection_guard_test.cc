@@ -18,7 +18,10 @@ class ConnectionGuardTest : public testing::Test, public ConnectionGuard::Host {
   using Id = ConnectionGuard::Id;
   static constexpr Id kMaxConnections = 2000;
 
-  std::uint64_t arrived_bytes(Id id) override { return arrived_[id]; }
+  std::uint64_t arrived_bytes(Id id) override {
+    ++measurements_;
+    return arrived_[id];
+  }
   std::uint64_t resident_bytes() override { return resident_; }
   void evict(Id id, std::string_view reason) override {
     evicted_.push_back(id);
@@ -43,6 +46,7 @@ class ConnectionGuardTest : public testing::Test, public ConnectionGuard::Host {
   TimePoint now_{1h};
   Id last_id_ = 0;
   std::uint64_t resident_ = 0;
+  int measurements_ = 0;
   std::map<Id, std::uint64_t> arrived_;
   std::vector<Id> evicted_;
   std::string reason_;
@@ -107,13 +111,24 @@ TEST_F(ConnectionGuardTest, LimitsOnlyUnreadInputAfterLogin) {
   guard_.on_message(log_in(500 << 20), 500 << 20);
   log_in(16 << 20);  // a large message on a slow link
   const Id endless = log_in(41 << 20);
+  resident_ = 57 << 20;
   EXPECT_THAT(evicted_after(1h), ElementsAre(endless));
+}
+
+TEST_F(ConnectionGuardTest, MeasuresSessionsOnlyAfterTheProcessHasGrown) {
+  const Id session = log_in();
+  for (int i = 0; i < 10; ++i) EXPECT_THAT(evicted_after(5s), IsEmpty());
+  EXPECT_EQ(measurements_, 0);
+  arrived_[session] = 41 << 20;
+  resident_ += 4096;
+  EXPECT_THAT(evicted_after(5s), ElementsAre(session));
 }
 
 TEST_F(ConnectionGuardTest, LargestMessageSurvivesWhenTotalInputIsTooLarge) {
   log_in(30 << 20);
   const Id second = log_in(20 << 20);
   log_in(10 << 20);
+  resident_ = 60 << 20;
   EXPECT_THAT(evicted_after(1s), ElementsAre(second));
 }
 

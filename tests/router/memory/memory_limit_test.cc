@@ -75,15 +75,44 @@ TEST_F(RouterMemoryTest, AdmitsOnlyTheSessionsThatFit) {
   EXPECT_EQ(router->session_count(), 8u);
 }
 
-TEST_F(RouterMemoryTest, PollsManyIdleSessionsOnlyOnSomeTicks) {
+TEST_F(RouterMemoryTest, PollsManyActiveSessionsOnlyOnSomeTicks) {
   start({});
   begin();
-  for (int i = 0; i < 2000; ++i) TestClient(*router, clients, std::to_string(i)).open();
+  for (int i = 0; i < 2000; ++i) {
+    TestClient(*router, clients, std::to_string(i)).open();
+    clients.unsent[std::to_string(i)] = 1;
+  }
   advance({});
-  clients.unsent.clear();  // a poll adds the session's entry again
+  clients.inspections.clear();
   int ticks = 0;
-  for (; clients.unsent.empty() && ticks < 100; ++ticks) advance({});
+  for (; clients.inspections.empty() && ticks < 100; ++ticks) advance({});
   EXPECT_EQ(ticks, 4);
+}
+
+TEST_F(RouterMemoryTest, CountsAnIdleSessionUntilItEnds) {
+  advance({});
+  v1::Request request;
+  request.mutable_consume()->set_queue("a");
+  request.mutable_consume()->set_consumer(1);
+  greedy->request(1, request);
+  advance({});
+  const std::uint64_t bytes = router->session_bytes();
+  EXPECT_GT(bytes, 0u);
+  advance({});
+  EXPECT_EQ(router->session_bytes(), bytes);
+  v1::ClientFrame close;
+  close.mutable_close();
+  greedy->send(close);
+  advance({});
+  EXPECT_EQ(router->session_bytes(), 0u);
+}
+
+TEST_F(RouterMemoryTest, WatchesAnIdleSessionAgainOnceItHasOutput) {
+  advance({});
+  clients.unsent["greedy"] = 2 * kLimit;
+  advance(std::chrono::seconds(5));  // sends heartbeats
+  advance({});
+  EXPECT_TRUE(clients.disconnected.contains("greedy"));
 }
 
 TEST_F(RouterMemoryTest, HeadersCountAgainstTheWindowOfANode) {

@@ -258,6 +258,24 @@ TEST_F(ClientServerTest, SendsHeartbeatsAndEndsSilentSessions) {
   EXPECT_EQ(router->session_count(), 0u);
 }
 
+TEST_F(ClientServerTest, LeavesAnIdleSessionAloneUntilItsHeartbeat) {
+  TestClient idle(*router, clients, "idle");
+  idle.open();
+  advance(milliseconds(50));
+  clients.inspections.clear();
+  TestClient busy(*router, clients, "busy");
+  busy.open();
+  for (std::uint64_t tick = 2; tick < 100; ++tick) {
+    busy.publish_to("nothing", tick);
+    advance(milliseconds(50));
+  }
+  EXPECT_EQ(clients.inspections["idle"], 0);
+  EXPECT_GT(clients.inspections["busy"], 0);
+  EXPECT_TRUE(idle.quiet());
+  advance(milliseconds(50));
+  EXPECT_TRUE(idle.next().has_heartbeat());
+}
+
 TEST_F(ClientServerTest, BoundsTheHeartbeatThatAClientWants) {
   TestClient client(*router, clients, "c1");
   v1::ClientFrame hello;
