@@ -157,10 +157,16 @@ void Listener::maintain(TimePoint now) {
 
 void Listener::on_event(const ZmqSocket::Event& event, TimePoint now) {
   using Type = ZmqSocket::Event::Type;
+  if (event.type == Type::kHandshakeSucceeded || event.type == Type::kHandshakeFailed) {
+    accepted_at_last_handshake_ = accepted_;
+  }
   if (event.type != Type::kConnected && event.type != Type::kDisconnected) return;
   // Both events imply that the previous connection with this descriptor has ended.
   const auto previous = find_by_descriptor(event.descriptor, accepted_);
-  if (previous != connections_.end()) end(previous->first, State::kDisconnected);
+  if (previous != connections_.end()) {
+    log_if_incompatible(previous->first, previous->second);
+    end(previous->first, State::kDisconnected);
+  }
   if (event.type == Type::kDisconnected) return;
   // The descriptor may already have been closed and reused. In that case a kDisconnected event is
   // queued, and maintain() handles it before anything acts on the descriptor.
@@ -169,6 +175,19 @@ void Listener::on_event(const ZmqSocket::Event& event, TimePoint now) {
   const std::string address = socket.peer_address();
   connections_.emplace(id, Connection{socket, address});
   guard_.add(id, address, now);
+}
+
+void Listener::log_if_incompatible(Id id, const Connection& connection) {
+  // A handshake event does not name its connection, so any such event since the accept may have
+  // been this one's. A refusal can thus be missed, but the peer's socket keeps reconnecting. A port
+  // probe that only connects and closes does cause an event.
+  const std::uint64_t accept_count = id % (std::uint64_t{1} << kAcceptCountBits);
+  if (connection.state != State::kOpen || accept_count <= accepted_at_last_handshake_) return;
+  log_.warn("handshake_refused",
+            {{"address", connection.address},
+             {"reason",
+              "this port needs a ZeroMQ DEALER socket; the peer has another socket type, such as "
+              "PUSH, PULL, PUB or SUB, or speaks another protocol"}});
 }
 
 Listener::Connections::iterator Listener::find_by_descriptor(int descriptor,

@@ -115,6 +115,8 @@ class Listener final : private ConnectionGuard::Host {
   /// Handles connection events, handshakes and limits.
   void maintain(TimePoint now);
   void on_event(const ZmqSocket::Event& event, TimePoint now);
+  /// Logs a connection that has just ended, if ZeroMQ refused it without reporting a failure.
+  void log_if_incompatible(Id id, const Connection& connection);
   /// Returns the connection that had `descriptor` when `accepted` connections had been accepted.
   Connections::iterator find_by_descriptor(int descriptor, std::uint64_t accepted);
   /// Fills in the message's peer and address. Returns false if the message must be discarded.
@@ -141,8 +143,9 @@ class Listener final : private ConnectionGuard::Host {
   Connections connections_;
   std::deque<Id> ended_;  // connections whose end is not yet reported, oldest first
   std::uint64_t accepted_ = 0;
-  std::uint64_t reads_ = 0;     // attempts to read from `socket_`
-  std::uint64_t empty_at_ = 0;  // the last attempt that found no message
+  std::uint64_t accepted_at_last_handshake_ = 0;  // whether it succeeded or failed
+  std::uint64_t reads_ = 0;                       // attempts to read from `socket_`
+  std::uint64_t empty_at_ = 0;                    // the last attempt that found no message
   TimePoint next_maintenance_{};
 };
 

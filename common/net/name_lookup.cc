@@ -69,6 +69,10 @@ Result<std::vector<std::string>> NameLookup::system_resolver(const std::string& 
   return addresses;
 }
 
+std::string endpoint_with_scheme(const std::string& endpoint) {
+  return endpoint.find("://") == std::string::npos ? std::string(kTcpScheme) + endpoint : endpoint;
+}
+
 std::string name_in_endpoint(const std::string& endpoint) {
   const std::size_t colon = endpoint.rfind(':');
   if (!endpoint.starts_with(kTcpScheme) || colon < kTcpScheme.size()) return {};

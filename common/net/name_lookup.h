@@ -37,6 +37,8 @@ class NameLookup {
   std::atomic<bool> done_{false};
 };
 
+/// Expands `host:port` to `tcp://host:port`. Returns an endpoint that has a scheme unchanged.
+std::string endpoint_with_scheme(const std::string& endpoint);
 /// Returns the host name in `tcp://host:port`, or an empty string for a numeric address or a
 /// non-TCP endpoint.
 std::string name_in_endpoint(const std::string& endpoint);

@@ -110,6 +110,7 @@ void OutgoingConnection::close(std::chrono::milliseconds linger) {
   socket_.reset();
   name_.clear();
   connected_.reset();
+  established_ = false;
   pending_.clear();
 }
 
@@ -165,7 +166,7 @@ ZmqSocket::Failure OutgoingConnection::failure() {
 void OutgoingConnection::on_event(const ZmqSocket::Event& event) {
   using Failure = ZmqSocket::Failure;
   // ZeroMQ keeps reconnecting after a failure. Later events must not hide the original cause.
-  if (failure_ == Failure::kHandshake || failure_ == Failure::kLost) return;
+  if (failure_ != Failure::kNone && failure_ != Failure::kRefused) return;
   switch (event.type) {
     case ZmqSocket::Event::Type::kConnected:
       connected_.emplace(event.descriptor);
@@ -173,12 +174,16 @@ void OutgoingConnection::on_event(const ZmqSocket::Event& event) {
     case ZmqSocket::Event::Type::kConnectFailed:
       failure_ = Failure::kRefused;
       break;
+    case ZmqSocket::Event::Type::kHandshakeSucceeded:
+      established_ = true;
+      break;
     case ZmqSocket::Event::Type::kHandshakeFailed:
       failure_ = Failure::kHandshake;
       ++failed_handshakes_[endpoint_];
       break;
     case ZmqSocket::Event::Type::kDisconnected:
-      failure_ = Failure::kLost;
+      failure_ = options_.detect_other_protocols && !established_ ? Failure::kOtherProtocol
+                                                                  : Failure::kLost;
       break;
   }
 }

@@ -81,6 +81,7 @@ class OutgoingConnection {
   std::shared_ptr<Wakeup> looked_up_;
   std::optional<ZmqSocket> socket_;
   std::optional<BorrowedSocket> connected_;
+  bool established_ = false;  // the handshake has succeeded
   ZmqSocket::Failure failure_ = ZmqSocket::Failure::kNone;
   std::string endpoint_;
   std::string name_;  // the host name being resolved, if any

@@ -185,12 +185,15 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
     socket.set(zmq::sockopt::curve_publickey, public_key_of(options.curve.secret_key));
     socket.set(zmq::sockopt::curve_secretkey, options.curve.secret_key);
   }
+  // ZeroMQ refuses the versions without authentication if a ZAP domain is set. Without a ZAP
+  // handler in the context, the domain has no other effect.
+  if (options.detect_other_protocols) socket.set(zmq::sockopt::zap_domain, "segue");
   if (!options.watch) return;
   static std::atomic<std::uint64_t> monitors{0};
   const std::string name = fmt::format("inproc://monitor-{}", ++monitors);
   // CONNECT_RETRIED covers failures that produce no CLOSED event, such as a missing socket file.
   const int events = ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_DISCONNECTED |
-                     ZMQ_EVENT_CONNECTED | ZMQ_EVENT_ACCEPTED |
+                     ZMQ_EVENT_CONNECTED | ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDED |
                      ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL |
                      ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
   zmq::socket_t& monitor =
@@ -361,6 +364,8 @@ std::optional<ZmqSocket::Event> ZmqSocket::next_event() {
     case ZMQ_EVENT_CONNECT_RETRIED:
     case ZMQ_EVENT_CLOSED:
       return Event{Event::Type::kConnectFailed, -1};
+    case ZMQ_EVENT_HANDSHAKE_SUCCEEDED:
+      return Event{Event::Type::kHandshakeSucceeded, -1};
     default:
       return Event{Event::Type::kHandshakeFailed, -1};
   }

@@ -73,19 +73,30 @@ class ZmqSocket {
     std::chrono::milliseconds reconnect_max{500};
     /// Enables next_event(). Costs two more file descriptors.
     bool watch = false;
+    /// Rejects a server that answers in another protocol, which ZeroMQ would otherwise take for its
+    /// own version 1. Requires a context without a Listener.
+    bool detect_other_protocols = false;
     /// Encrypts outgoing connections. The server must have the first of the peer keys.
     CurveKeys curve = {};
   };
   /// The way in which an outgoing connection failed.
   enum class Failure {
     kNone,
-    kRefused,    // a connection attempt failed
-    kHandshake,  // the handshake failed, for example because of a wrong key
-    kLost,       // an established connection ended, so frames may have been lost
+    kRefused,        // a connection attempt failed
+    kHandshake,      // the handshake failed, for example because of a wrong key
+    kOtherProtocol,  // see Options::detect_other_protocols
+    kLost,           // an established connection ended, so frames may have been lost
   };
-  /// A change in one of the socket's connections.
+  /// A change in one of the socket's connections. If the peer has an incompatible socket type or
+  /// speaks another protocol, kDisconnected follows kConnected without a handshake event.
   struct Event {
-    enum class Type { kConnected, kDisconnected, kConnectFailed, kHandshakeFailed };
+    enum class Type {
+      kConnected,
+      kDisconnected,
+      kConnectFailed,
+      kHandshakeSucceeded,
+      kHandshakeFailed
+    };
     Type type;
     int descriptor;  // valid only for kConnected and kDisconnected
   };
