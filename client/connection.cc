@@ -5,6 +5,7 @@
 #include "client/connection_core.h"
 #include "client/link/client_keys.h"
 #include "client/link/router_link.h"
+#include "common/net/name_lookup.h"
 #include "common/process/descriptor_limit.h"
 
 namespace segue::client {
@@ -19,6 +20,7 @@ Result<Connection> Connection::open(ConnectionOptions options) {
   if (const auto loaded = keys.reload(); !loaded) {
     return Error{ErrorCode::kInvalidArgument, {}, loaded.status().message()};
   }
+  for (std::string& router : options.routers) router = endpoint_with_scheme(router);
   const std::size_t max_frame_bytes = options.max_receive_frame_bytes;
   return ConnectionCore::open(std::move(options), [&](ZmqContext& context, Wakeup& wakeup) {
     return std::make_unique<RouterLink>(context, wakeup, max_frame_bytes, keys);

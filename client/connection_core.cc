@@ -34,8 +34,8 @@ Status check(const ConnectionOptions& options) {
   using std::chrono::milliseconds;
   if (options.routers.empty()) return invalid("routers", "is empty: specify at least one router");
   for (const std::string& router : options.routers) {
-    if (router.find("://") != std::string::npos || router.find(':') == std::string::npos) continue;
-    return invalid("routers", fmt::format("has invalid endpoint '{0}': use tcp://{0}", router));
+    if (!router.starts_with("tcp://") || std::ranges::count(router, ':') > 1) continue;
+    return invalid("routers", fmt::format("has no port in '{0}': try {0}:5680", router));
   }
   if (options.producer_id.size() > 64) {
     return invalid("producer_id",
@@ -72,7 +72,9 @@ ConnectionCore::ConnectionCore(ConnectionOptions options, const MakeTransport& m
       consumers_(requests_, mailbox_, options_.request_timeout),
       session_(options_, producer_id_, {publishes_, requests_, consumers_, *this}),
       policy_(options_.routers,
-              {options_.reconnect_min, options_.reconnect_max, options_.attempt_timeout}, random_),
+              {options_.reconnect_min, options_.reconnect_max, options_.attempt_timeout,
+               options_.shuffle_routers},
+              random_),
       transport_(make_transport(thread_->context(), mailbox_->wakeup())),
       publisher_(*this),
       admin_(*this),
@@ -109,7 +111,7 @@ Status ConnectionCore::wait_until_connected() {
   }
   for (const auto& [router, router_error] : router_errors_) {
     error.text += fmt::format("; {}: {}", router, router_error.to_string());
-    if (router_error.reason == ErrorReason::kHandshakeFailed) error.reason = router_error.reason;
+    if (router_error.reason != ErrorReason::kOther) error.reason = router_error.reason;
   }
   // If only one router was tried and it refused, report its error code instead of DISCONNECTED.
   const bool single_cause = router_errors_.size() == 1 &&
@@ -162,7 +164,7 @@ void ConnectionCore::receive(TimePoint now) {
   WireMessage message;
   for (int i = 0; i < kMaxFramesPerIteration && !session_.failure(); ++i) {
     if (!transport_->receive(message)) {
-      if (!broken.empty()) session_.on_broken(broken, transport_->handshake_failed());
+      if (!broken.empty()) session_.on_broken(broken, transport_->broken_reason());
       return;
     }
     session_.on_message(message, now);

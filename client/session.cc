@@ -144,9 +144,8 @@ void Session::on_close(const v1::Close& close) {
              failure_->code != ErrorCode::kCatalogUnavailable;
 }
 
-void Session::on_broken(std::string_view text, bool in_handshake) {
-  fail(ErrorCode::kDisconnected, std::string(text));
-  if (in_handshake && failure_) failure_->reason = ErrorReason::kHandshakeFailed;
+void Session::on_broken(std::string_view text, ErrorReason reason) {
+  if (!failure_) failure_ = Error{ErrorCode::kDisconnected, {}, std::string(text), reason};
 }
 
 void Session::poll(TimePoint now) {

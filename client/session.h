@@ -44,7 +44,7 @@ class Session {
   void begin(RouterTransport& transport, std::uint64_t epoch, TimePoint now);
   void on_message(const WireMessage& message, TimePoint now);
   /// Fails the session because the transport has disconnected.
-  void on_broken(std::string_view text, bool in_handshake);
+  void on_broken(std::string_view text, ErrorReason reason);
   /// Sends all pending output and checks the heartbeat timers.
   void poll(TimePoint now);
   /// Returns when poll() must run again even if no event occurs.

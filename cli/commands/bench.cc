@@ -81,6 +81,7 @@ class BenchCommand final : public Command {
 
   int run(Console& console) override {
     int exit_code = kExitOk;
+    session_.shuffle_routers = true;
     const std::optional<Endpoint> endpoint = session_.address(console, load_.connection, exit_code);
     if (!endpoint) return exit_code;
     load_.connection.client_name = "segue bench";

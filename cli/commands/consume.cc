@@ -45,6 +45,8 @@ constexpr const char* kConsumeDescription =
 
 class ConsumeCommand final : public SessionCommand {
  public:
+  ConsumeCommand() { session_options_.shuffle_routers = true; }
+
   Status check(const OptionTable& options) override {
     idle_given_ = options.given("idle");
     if (options.given("consumer-timeout")) {

@@ -42,6 +42,8 @@ constexpr const char* kPublishDescription =
 
 class PublishCommand final : public SessionCommand {
  public:
+  PublishCommand() { session_options_.shuffle_routers = true; }
+
   Status check(const OptionTable& options) override {
     header_.properties.priority = static_cast<std::uint32_t>(priority_);
     if (options.given("expiration")) header_.properties.expiration = expiration_;

@@ -12,6 +12,7 @@
 #include "cli/terminal/console.h"
 #include "common/config/config_values.h"
 #include "common/json/json_input.h"
+#include "common/net/name_lookup.h"
 
 namespace segue::cli {
 
@@ -106,7 +107,7 @@ std::pair<std::string, bool> config_path(const EndpointLookup& lookup) {
 }  // namespace
 
 Result<std::string> full_endpoint(std::string text) {
-  if (text.find("://") == std::string::npos) text = "tcp://" + text;
+  text = endpoint_with_scheme(text);
   const Status status = check_endpoint(text, EndpointUse::kConnect);
   if (!status.is_ok()) return status;
   return text;

@@ -11,7 +11,7 @@ namespace segue::cli {
 
 /// The address and credentials used to connect to a cluster.
 struct Endpoint {
-  std::vector<std::string> routers;  // ZeroMQ endpoints, tried in order
+  std::vector<std::string> routers;  // ZeroMQ endpoints
   std::string vhost;                 // empty selects the default virtual host "/"
   std::string user;                  // empty for an anonymous connection
   std::string password;

@@ -64,6 +64,7 @@ std::string_view hint_of(const client::Error& error) {
         return "check --router-key-file and --client-key-file; on a machine of the cluster, try "
                "sudo";
       }
+      if (error.reason == client::ErrorReason::kOtherProtocol) return {};
       return "is the router up? `segue up` starts a local cluster";
     case client::ErrorCode::kShardUnavailable:
     case client::ErrorCode::kCatalogUnavailable:
@@ -193,6 +194,7 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
     return std::nullopt;
   }
   to.routers = endpoint->routers;
+  to.shuffle_routers = shuffle_routers;
   to.router_key_file = router_key_file.value_or(endpoint->router_key_file);
   to.client_key_file = client_key_file.value_or(endpoint->client_key_file);
   to.vhost = vhost.value_or(endpoint->vhost);

@@ -14,6 +14,9 @@ namespace segue::cli {
 /// The global options, and the settings of a connection that follow from them.
 struct SessionOptions : GlobalOptions {
   std::optional<std::string> password;  // set by a command, never by an option
+  /// Set by the commands that carry a workload. The others try the routers in order, because a
+  /// machine's configuration file lists its own router first.
+  bool shuffle_routers = false;
   /// Kept for further connections, because standard input can be read only once.
   mutable std::optional<std::string> password_from_input;
 

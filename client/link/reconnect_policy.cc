@@ -1,6 +1,7 @@
 #include "client/link/reconnect_policy.h"
 
 #include <algorithm>
+#include <random>
 
 #include "common/base/check.h"
 
@@ -18,6 +19,7 @@ ReconnectPolicy::ReconnectPolicy(std::vector<std::string> routers, const Options
                                  Random& random)
     : routers_(std::move(routers)), options_(options), random_(random) {
   SEGUE_CHECK(!routers_.empty());
+  if (options_.shuffle) std::ranges::shuffle(routers_, std::mt19937_64(random_.next_u64()));
 }
 
 ReconnectPolicy::Attempt ReconnectPolicy::next(TimePoint now) {

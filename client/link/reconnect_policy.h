@@ -18,6 +18,9 @@ class ReconnectPolicy {
     /// The initial timeout of a connection attempt. To allow for slow routers, the timeout grows
     /// after each round of failed attempts. Its maximum is 4 times this value.
     Duration attempt_timeout;
+    /// Puts the routers in a random order. Starting at a random router would not be enough, because
+    /// the clients of a failed router would then all move to the same next one.
+    bool shuffle = false;
   };
   /// Requires at least one router. `random` must outlive the policy.
   ReconnectPolicy(std::vector<std::string> routers, const Options& options, Random& random);
@@ -40,7 +43,7 @@ class ReconnectPolicy {
  private:
   Duration backoff();
 
-  const std::vector<std::string> routers_;
+  std::vector<std::string> routers_;
   const Options options_;
   Random& random_;
   std::size_t at_ = 0;     // index in `routers_` of the router to try next

@@ -13,6 +13,7 @@ constexpr int kHighWaterMarkFrames = 1'000'000;
 ZmqSocket::Options socket_options(std::size_t max_frame_bytes, const CurveKeys& curve) {
   ZmqSocket::Options options;
   options.curve = curve;
+  options.detect_other_protocols = true;
   options.max_frame_bytes = static_cast<std::int64_t>(max_frame_bytes);
   // Flow control already bounds the frames in flight. Set ZeroMQ's queue limit very high, so that a
   // briefly stalled router does not cause a disconnect.
@@ -65,13 +66,28 @@ std::string_view RouterLink::broken() {
       broken_ = connection_->local_error();
       return broken_.empty() ? std::string_view("nothing is listening") : broken_;
     case ZmqSocket::Failure::kHandshake:
-      return "the handshake failed; a key may be wrong, or only one side encrypts";
+      return "the handshake failed; a key may be wrong, only one side encrypts, or the port is "
+             "for TLS or MQTT";
+    case ZmqSocket::Failure::kOtherProtocol:
+      return "this port is for AMQP or another protocol; use the router's ZeroMQ port, which is "
+             "5680 by default";
     case ZmqSocket::Failure::kLost:
       return "the connection ended";
     case ZmqSocket::Failure::kNone:
       break;
   }
   return {};
+}
+
+ErrorReason RouterLink::broken_reason() {
+  switch (connection_->failure()) {
+    case ZmqSocket::Failure::kHandshake:
+      return ErrorReason::kHandshakeFailed;
+    case ZmqSocket::Failure::kOtherProtocol:
+      return ErrorReason::kOtherProtocol;
+    default:
+      return ErrorReason::kOther;
+  }
 }
 
 }  // namespace segue::client

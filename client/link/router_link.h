@@ -24,9 +24,7 @@ class RouterLink final : public RouterTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override;
   bool receive(WireMessage& message) override;
   std::string_view broken() override;
-  bool handshake_failed() override {
-    return connection_->failure() == ZmqSocket::Failure::kHandshake;
-  }
+  ErrorReason broken_reason() override;
   std::uint64_t received_bytes() override { return connection_->received_bytes(); }
   Poller& poller() override { return poller_; }
 

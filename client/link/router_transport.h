@@ -8,6 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/status.h"
 #include "common/net/zmq_socket.h"
+#include "segue/error.h"
 
 namespace segue::client {
 
@@ -25,8 +26,8 @@ class RouterTransport {
   /// Returns why the connection failed, or an empty string if it has not. Frames that arrived
   /// earlier can still be received.
   virtual std::string_view broken() = 0;
-  /// Returns true if the connection failed in the handshake that sets up encryption.
-  virtual bool handshake_failed() { return false; }
+  /// Classifies the failure that broken() describes.
+  virtual ErrorReason broken_reason() { return ErrorReason::kOther; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes() { return 0; }
   /// Returns the poller that is ready when a frame arrives or the connection's Wakeup is signalled.

@@ -29,6 +29,7 @@ class ClientTest : public ::testing::Test {
   static ConnectionOptions options() {
     ConnectionOptions options;
     options.routers = {"one", "two"};
+    options.shuffle_routers = false;
     options.client_name = "test";
     options.heartbeat = std::chrono::seconds(10);
     options.connect_timeout = kLong;

@@ -1,6 +1,7 @@
 #include "segue/connection.h"
 
 #include <mutex>
+#include <set>
 
 #include "tests/client/client_fixture.h"
 
@@ -38,6 +39,27 @@ TEST_F(Connecting, GeneratesARandomProducerId) {
   Connection second = open(other);
   EXPECT_EQ(first.publisher().producer_id().size(), 16u);
   EXPECT_NE(first.publisher().producer_id(), second.publisher().producer_id());
+}
+
+TEST_F(Connecting, ChoosesARandomRouterByDefault) {
+  ConnectionOptions settings = options();
+  settings.shuffle_routers = ConnectionOptions().shuffle_routers;
+  settings.attempt_timeout = kLong;
+  std::set<std::string> used;
+  for (int i = 0; i < 64 && used.size() < 2; ++i) used.insert(open(settings).server()->endpoint);
+  EXPECT_EQ(used.size(), 2u);
+}
+
+TEST_F(Connecting, ExpandsAnAddressWithoutAScheme) {
+  ConnectionOptions settings;
+  settings.connect_timeout = std::chrono::milliseconds(1);
+  settings.routers = {"127.0.0.1:1"};
+  const Error error = Connection::open(settings).error();
+  EXPECT_EQ(error.code, ErrorCode::kDisconnected);
+  EXPECT_EQ(error.entity, "tcp://127.0.0.1:1");
+  settings.routers = {"broker"};
+  EXPECT_EQ(Connection::open(settings).error().text,
+            "routers has no port in 'tcp://broker': try tcp://broker:5680");
 }
 
 TEST_F(Connecting, TriesTheNextRouterWhenOneDoesNotAnswer) {

@@ -198,6 +198,7 @@ class TestCluster {
   client::ConnectionOptions connection_options(const std::string& name = "test") const {
     client::ConnectionOptions options;
     options.routers = router_endpoints();
+    options.shuffle_routers = false;  // a test that kills r1 expects its clients to be there
     options.client_name = name;
     options.connect_timeout = std::chrono::seconds(30);
     if (!options_.production_defaults) {

@@ -44,6 +44,7 @@ enum class ErrorReason {
   kOther,
   kNoSuchObject,     // kNotFound: no queue or exchange has the name
   kHandshakeFailed,  // kDisconnected: a key is wrong, or only one side encrypts
+  kOtherProtocol,    // kDisconnected: the port is for another protocol, such as AMQP
 };
 
 /// Why an operation failed.

@@ -36,8 +36,11 @@ struct BlockedState {
 
 /// Options for Connection::open(). Most programs need to set only `routers`.
 struct ConnectionOptions {
-  /// Router endpoints, tried in order, e.g. {"tcp://10.0.0.1:5680", "tcp://10.0.0.2:5680"}.
+  /// Router endpoints, each as HOST:PORT, tcp://HOST:PORT or ipc://PATH.
   std::vector<std::string> routers = {"tcp://127.0.0.1:5680"};
+  /// Each connection tries `routers` in its own random order, so that clients spread evenly, also
+  /// after a router fails. Set it to false to keep the given order.
+  bool shuffle_routers = true;
   /// Identifies the application in the broker's logs, e.g. "billing-worker 1.4".
   std::string client_name = "segue-client";
   /// The id, up to 64 bytes, that the broker uses to deduplicate resent messages. Random by

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <map>
+
 namespace segue::client {
 namespace {
 
@@ -9,9 +11,10 @@ using std::chrono::milliseconds;
 
 class Reconnecting : public ::testing::Test {
  protected:
-  ReconnectPolicy policy(std::vector<std::string> routers) {
+  ReconnectPolicy policy(std::vector<std::string> routers, bool shuffle = false) {
     return ReconnectPolicy(std::move(routers),
-                           {milliseconds(100), milliseconds(1'000), milliseconds(50)}, random_);
+                           {milliseconds(100), milliseconds(1'000), milliseconds(50), shuffle},
+                           random_);
   }
   SeededRandom random_{7};
   TimePoint now_{std::chrono::seconds(5)};
@@ -53,6 +56,19 @@ TEST_F(Reconnecting, ReturnsToTheSameRouterAfterALoss) {
   EXPECT_LE(again.start - now_, milliseconds(100));
   EXPECT_EQ(policy.next(now_).router, "c");
   EXPECT_EQ(policy.next(now_).router, "a");
+}
+
+TEST_F(Reconnecting, SpreadsClientsOverAllRoutersAndThenOverAllSurvivors) {
+  std::map<std::string, int> moves;
+  for (int client = 0; client < 1200; ++client) {
+    ReconnectPolicy policy = this->policy({"a", "b", "c", "d"}, /*shuffle=*/true);
+    const std::string first = policy.next(now_).router;
+    policy.session_ended(std::chrono::seconds(60));
+    ASSERT_EQ(policy.next(now_).router, first);
+    ++moves[first + " to " + policy.next(now_).router];
+  }
+  EXPECT_EQ(moves.size(), 12u);
+  for (const auto& [move, clients] : moves) EXPECT_NEAR(clients, 100, 40) << move;
 }
 
 TEST_F(Reconnecting, ShortLivedSessionsIncreaseTheBackoff) {
