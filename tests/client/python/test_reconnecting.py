@@ -1,3 +1,4 @@
+import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -5,6 +6,7 @@ import segue
 from cluster import TIMEOUT, eventually
 from python_checks import drain, fails_with, fill
 from python_cluster import Proxy, tcp_cluster
+from segue._core.protocol import Protocol
 
 
 def endpoints(cluster):
@@ -13,6 +15,20 @@ def endpoints(cluster):
 
 def router_of(cluster, connection):
     return f"r{endpoints(cluster).index(connection.router) + 1}"
+
+
+def first_two_routers(**options):
+    random.seed(1)  # as in forked workers, or in a program that wants repeatable results
+    routers = Protocol(segue.Options("a:1,b:1,c:1,d:1", **options)).routers
+    first = routers.current
+    routers.failed(segue.Error(segue.ErrorCode.DISCONNECTED, "killed"), uptime=60, now=0)
+    return first, routers.current
+
+
+def test_clients_spread_over_all_routers_and_then_over_all_survivors():
+    assert len({first_two_routers() for _ in range(1000)}) == 4 * 3
+    assert {first_two_routers(shuffle_routers=False) for _ in range(20)} == {("tcp://a:1", "tcp://b:1")}
+    random.seed()
 
 
 @pytest.mark.parametrize("routers", [1, 2], ids=["restart", "failover"])
@@ -36,7 +52,7 @@ def test_messages_that_were_stored_but_not_confirmed_are_not_stored_again():
     with tcp_cluster(routers=2) as cluster, Proxy(cluster.endpoint()) as proxy:
         with segue.connect(cluster.endpoint("r2")) as observer:
             observer.declare_queue("q")
-            with segue.connect([proxy.endpoint, cluster.endpoint("r2")]) as connection:
+            with segue.connect([proxy.endpoint, cluster.endpoint("r2")], shuffle_routers=False) as connection:
                 assert connection.router == proxy.endpoint
                 proxy.drop_replies = True
                 confirmations = [connection.publish("q", b"%d" % number) for number in range(500)]
@@ -137,7 +153,7 @@ def test_a_producer_id_deduplicates_across_connections_and_has_one_owner(cluster
 
 def test_unusable_endpoints_are_skipped_and_named(cluster, tmp_path):
     dead = f"ipc://{tmp_path}/none"
-    with segue.connect(["nonsense", dead, cluster.endpoint()]) as connection:
+    with segue.connect(["nonsense", dead, cluster.endpoint()], shuffle_routers=False) as connection:
         assert connection.router == cluster.endpoint()
     with fails_with("DISCONNECTED", match=dead):
         segue.connect(dead, connect_timeout=0.1)

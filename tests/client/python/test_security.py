@@ -72,6 +72,17 @@ def test_wrong_keys_are_refused(keys, caplog):
         assert_refused("client's key", router_key_file=keys / "router.pub", client_key_file=keys / "unknown")
 
 
+@pytest.mark.parametrize("encrypts", [False, True])
+def test_the_amqp_port_is_not_mistaken_for_a_wrong_key(cluster, keys, encrypts):
+    def error():
+        with pytest.raises(segue.Error) as caught:
+            key = keys / "router.pub" if encrypts else None
+            segue.connect(cluster.address(listener="amqp"), connect_timeout=0.1, router_key_file=key)
+        return "no answer" not in str(caught.value) and str(caught.value)
+
+    assert "this port is for AMQP" in eventually(error)
+
+
 def test_unusable_key_files(keys):
     with pytest.raises(ValueError, match="no valid public key"):
         segue.connect(router_key_file=keys / "router")

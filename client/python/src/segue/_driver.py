@@ -3,7 +3,9 @@
 import asyncio
 import contextlib
 import math
+import multiprocessing.util
 import socket
+import sys
 import threading
 import time
 import typing
@@ -12,6 +14,7 @@ from collections.abc import Callable
 import zmq
 
 from ._core.protocol import Protocol, log
+from ._core.publishes import Publishes
 from ._core.session import Session
 from ._core.signal import Signal
 from ._errors import Error, ErrorCode
@@ -22,6 +25,15 @@ T = typing.TypeVar("T")
 
 _CLOSE_LINGER_MS = 200
 _MAX_SLEEP = 3600.0
+
+
+def _warn_of_unconfirmed(publishes: Publishes) -> None:
+    if count := len(publishes):
+        print(
+            f"segue: warning: {count} unconfirmed message{'s' if count > 1 else ''} may be lost; call close() or use a "
+            "`with` block, which wait for the confirms",
+            file=sys.stderr,
+        )
 
 
 class ThreadWaiter:
@@ -77,6 +89,12 @@ class Driver:
         self._woken = False
         self._session: Session | None = None
         self._transport: Transport | None = None
+        #: Runs at exit, or when the driver is collected. The I/O thread keeps the driver alive, and keeps sending, even
+        #: if the application drops its connection. Unlike weakref.finalize, this also runs at the exit of a
+        #: multiprocessing worker, and not in a forked copy.
+        self.exit_warning = multiprocessing.util.Finalize(
+            self, _warn_of_unconfirmed, (self.core.publishes,), exitpriority=0
+        )
         threading.Thread(target=self._run, name="segue", daemon=True).start()
 
     def wake(self) -> None:

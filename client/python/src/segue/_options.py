@@ -13,10 +13,13 @@ T = TypeVar("T")
 class Options:
     """The arguments of connect(). Times are in seconds."""
 
-    #: Router endpoints, tried in order: tcp://HOST:PORT, HOST:PORT or ipc://PATH. A string may hold several, separated
-    #: by commas. The default is $SEGUE_ROUTER, or else the local router.
+    #: Router endpoints, each as HOST:PORT, tcp://HOST:PORT or ipc://PATH. A string may hold several, separated by
+    #: commas. The default is $SEGUE_ROUTER, or else the local router.
     routers: str | Sequence[str] = field(default_factory=lambda: os.environ.get("SEGUE_ROUTER") or "127.0.0.1:5680")
     _: KW_ONLY
+    #: Each connection tries `routers` in its own random order, so that clients spread evenly, also after a router
+    #: fails. Set it to False to keep the given order.
+    shuffle_routers: bool = True
     vhost: str = "/"
     #: The credentials, required if the cluster has users.
     user: str = ""

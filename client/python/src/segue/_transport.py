@@ -15,7 +15,8 @@ from zmq.utils.monitor import recv_monitor_message
 from ._core.protocol import log
 from ._options import Options
 
-_HANDSHAKE_FAILED = "the handshake failed; a key may be wrong, or only one side encrypts"
+_HANDSHAKE_FAILED = "the handshake failed; a key may be wrong, only one side encrypts, or the port is for TLS or MQTT"
+_OTHER_PROTOCOL = "this port is for AMQP or another protocol; use the router's ZeroMQ port, which is 5680 by default"
 _EVENTS = {
     zmq.EVENT_CONNECT_RETRIED: "nothing is listening, or the host is unknown",
     zmq.EVENT_DISCONNECTED: "the connection ended",
@@ -80,13 +81,16 @@ class Transport:
         self.failure = ""
         self._endpoint = endpoint
         self._keys = keys
+        self._established = False  # the handshake has succeeded
         self._answered = False
         self._descriptor: int | None = None  # of the connection, which ZeroMQ owns
         self._socket = context.socket(zmq.DEALER)
         self._socket.ipv6 = True
         self._socket.sndhwm = 0  # the protocol's flow control limits the queue
         self._socket.reconnect_ivl = 60_000  # a session cannot continue on a new connection
-        events = sum(_EVENTS) + zmq.EVENT_CONNECTED
+        # Without a ZAP domain, ZeroMQ would take an answer in another protocol for its own version 1.
+        self._socket.zap_domain = b"segue"
+        events = sum(_EVENTS) + zmq.EVENT_CONNECTED + zmq.EVENT_HANDSHAKE_SUCCEEDED
         self._monitor = self._socket.get_monitor_socket(events, f"inproc://monitor-{next(_monitor_numbers)}")
         self.sockets = [self._socket, self._monitor]
         keys.apply(self._socket, endpoint)
@@ -118,8 +122,10 @@ class Transport:
         message = recv_monitor_message(self._monitor)
         if message["event"] == zmq.EVENT_CONNECTED:
             self._descriptor = int(message["value"])
-        elif message["event"] == zmq.EVENT_DISCONNECTED and not self._answered:
-            self.failure = _HANDSHAKE_FAILED
+        elif message["event"] == zmq.EVENT_HANDSHAKE_SUCCEEDED:
+            self._established = True
+        elif message["event"] == zmq.EVENT_DISCONNECTED and not self._established:
+            self.failure = _OTHER_PROTOCOL  # any other cause has a handshake event, which comes first
         else:
             self.failure = _EVENTS[message["event"]]
 

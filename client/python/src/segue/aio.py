@@ -86,6 +86,9 @@ class Connection:
         try:
             try:
                 await self.wait_for_confirms(timeout)
+            except Error:
+                driver.exit_warning.cancel()  # the error informs the application
+                raise
             finally:
                 with contextlib.suppress(Error):  # the broker requeues whatever stays unsettled
                     await self._close_consumers(deadline)

@@ -24,7 +24,7 @@ class Protocol:
     """
 
     def __init__(self, options: Options) -> None:
-        self.routers = Routers(options.endpoints)
+        self.routers = Routers(options.endpoints, options.shuffle_routers)
         self.requests = Requests()
         self.publishes = Publishes(options)
         self.consumers = Consumers(self.requests)

@@ -8,16 +8,19 @@ _ATTEMPT_TIMEOUT = 2.0
 # A shorter session counts as a failed attempt, so that a router that ends every session is not flooded.
 _STABLE_UPTIME = 1.0
 _REFUSALS = {ErrorCode.ACCESS_REFUSED, ErrorCode.NOT_FOUND, ErrorCode.FRAME_ERROR, ErrorCode.NOT_IMPLEMENTED}
+# A seeded generator would make the same choices in forked processes, or in programs that call random.seed().
+_random = random.SystemRandom()
 
 
 class Routers:
     """Chooses the router and the time of the next connection attempt."""
 
-    def __init__(self, endpoints: list[str]) -> None:
+    def __init__(self, endpoints: list[str], shuffle: bool) -> None:
         self.next_attempt = 0.0
         #: The last failure of each router since a session was open.
         self.errors: dict[str, Error] = {}
-        self._endpoints = endpoints
+        # With only a random start, the clients of a failed router would all move to the same next one.
+        self._endpoints = _random.sample(endpoints, len(endpoints)) if shuffle else endpoints
         self._index = 0
         self._failures = 0
 
@@ -36,7 +39,7 @@ class Routers:
         self._failures = 0 if uptime >= _STABLE_UPTIME else self._failures + 1
         rounds, position = divmod(self._failures, len(self._endpoints))
         if position == 0:
-            self.next_attempt = now + min(_MIN_BACKOFF * 2 ** min(rounds, 10), _MAX_BACKOFF) * random.uniform(0.5, 1)
+            self.next_attempt = now + min(_MIN_BACKOFF * 2 ** min(rounds, 10), _MAX_BACKOFF) * _random.uniform(0.5, 1)
 
     def all_refused(self) -> bool:
         """Returns True if every router has refused the client for a reason that a retry cannot fix."""
