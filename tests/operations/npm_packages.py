@@ -25,3 +25,12 @@ def open_package(name, version, digest):
         subprocess.run(["npm", "pack", "--silent", f"{name}@{version}"], cwd=archive.parent, check=True, timeout=300)
         assert is_intact()
     return tarfile.open(archive)
+
+
+def install_packages(directory, packages):
+    """Unpacks packages into `directory`/node_modules. Each is given by the arguments of open_package()."""
+    (directory / "node_modules").mkdir()
+    for name, version, digest in packages:
+        with open_package(name, version, digest) as package:
+            package.extractall(directory)
+        (directory / "package").rename(directory / "node_modules" / name)

@@ -14,7 +14,7 @@ from proton.reactor import AtMostOnce, Filter
 from proton.utils import BlockingConnection, LinkDetached
 
 from cluster import SOURCE, TIMEOUT, eventually, make_certificate, running_cluster
-from npm_packages import open_package
+from npm_packages import install_packages
 
 VHOST = "shop"
 RHEA_AND_ITS_DEPENDENCIES = [
@@ -303,11 +303,7 @@ async function send(address, messages, options = {}) {
 def rhea(broker, tmp_path_factory):
     """Returns a function that runs the body of an asynchronous JavaScript function, and returns its result."""
     directory = tmp_path_factory.mktemp("rhea")
-    for name, version, digest in RHEA_AND_ITS_DEPENDENCIES:
-        with open_package(name, version, digest) as package:
-            package.extractall(directory)
-        (directory / "node_modules").mkdir(exist_ok=True)
-        (directory / "package").rename(directory / "node_modules" / name)
+    install_packages(directory, RHEA_AND_ITS_DEPENDENCIES)
 
     def run(script, queue, listener="amqp", **options):
         host, port = broker.address(listener=listener).split(":")
