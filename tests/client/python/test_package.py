@@ -20,6 +20,15 @@ def test_the_readme_examples_run(installed):
     assert printed == ["", "message 1 is on disk\n", "b'order 1'\nb'order 2'\nb'order 3'\n", "b'desserts'\n"]
 
 
+def test_the_example_on_the_front_page_prints_what_its_comment_says(installed, cluster):
+    [program] = re.findall(r"```python\n(.*?)```", (SOURCE / "README.md").read_text(), re.DOTALL)
+    assert "127.0.0.1:5680" in program
+    program = program.replace("127.0.0.1:5680", cluster.endpoint().removeprefix("tcp://"))
+    printed = subprocess.check_output([sys.executable, "-c", program], env={"PYTHONPATH": installed}, text=True,
+                                      timeout=TIMEOUT)
+    assert printed.splitlines() == re.findall(r"# prints (.*)", program) == ["order 1"]
+
+
 def test_types(installed, tmp_path):
     """Checks the package and the examples, and that a type checker finds a user's mistakes."""
     shutil.copytree(f"{installed}/segue", tmp_path / "segue")
@@ -28,6 +37,7 @@ def test_types(installed, tmp_path):
     subprocess.run(["protoc", f"-I{SOURCE}/common/proto", f"--mypy_out=quiet:{tmp_path}", *schema], check=True)
     for number, example in enumerate(EXAMPLES):
         (tmp_path / f"example{number}.py").write_text(example)
+    shutil.copy(PACKAGE / "examples/bridge.py", tmp_path)
     # In strict mode, each comment is an error unless its line has that mistake.
     (tmp_path / "mistakes.py").write_text(
         "import segue\n"
