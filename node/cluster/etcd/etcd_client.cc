@@ -61,6 +61,20 @@ std::string etcd_text(const JsonValue& object, std::string_view name) {
   return text == nullptr ? "" : *text;
 }
 
+/// Returns 0 if the member is missing. The gateway writes 64-bit numbers as strings.
+std::uint64_t etcd_number(const JsonValue& object, std::string_view name) {
+  const std::string text = etcd_text(object, name);
+  std::uint64_t number = 0;
+  std::from_chars(text.data(), text.data() + text.size(), number);
+  return number;
+}
+
+bool etcd_flag(const JsonValue& object, std::string_view name) {
+  const JsonValue* member = find_member(object, name);
+  const bool* flag = member == nullptr ? nullptr : as_bool(*member);
+  return flag != nullptr && *flag;
+}
+
 bool is_printable_ascii(char letter) {
   return letter >= ' ' && letter <= '~';
 }
@@ -128,13 +142,38 @@ std::vector<std::string> group_operations(std::span<const std::string> operation
   return groups;
 }
 
-/// Reads one page of the keys under `key_prefix`. Revision 0 is the current one.
-std::string range_operation(std::string key_prefix, const std::string& first_key,
-                            const std::string& revision) {
+/// Returns the JSON members that select the keys under `key_prefix`, starting at `first_key`.
+std::string key_range(std::string key_prefix, const std::string& first_key) {
   ++key_prefix.back();
+  return fmt::format(R"("key":"{}","range_end":"{}")", base64_encode(first_key),
+                     base64_encode(key_prefix));
+}
+
+/// Reads one page of the keys under `key_prefix`. Revision 0 is the current one.
+std::string range_operation(const std::string& key_prefix, const std::string& first_key,
+                            const std::string& revision) {
+  return fmt::format(R"({{"request_range":{{{},"limit":"{}","revision":{}}}}})",
+                     key_range(key_prefix, first_key), kRecordsPerPage, json_quoted(revision));
+}
+
+std::string transaction_of(const std::vector<std::string>& operations) {
+  return fmt::format(R"({{"success":[{}]}})", fmt::join(operations, ","));
+}
+
+/// Returns a transaction that only counts the keys if none has been written since `last`, and
+/// otherwise runs `read`. Both outcomes take one round trip.
+///
+/// Revisions alone would not do, because an etcd that has lost data uses them again. So the newest
+/// key must also still have its value, which contains a random token.
+std::string transaction_unless_unchanged(const std::string& key_prefix, const EtcdSnapshot& last,
+                                         const std::string& read) {
   return fmt::format(
-      R"({{"request_range":{{"key":"{}","range_end":"{}","limit":"{}","revision":{}}}}})",
-      base64_encode(first_key), base64_encode(key_prefix), kRecordsPerPage, json_quoted(revision));
+      R"({{"compare":[{{{0},"result":"LESS","target":"MOD","mod_revision":"{1}"}},)"
+      R"({{"key":"{2}","result":"EQUAL","target":"MOD","mod_revision":"{3}"}},)"
+      R"({{"key":"{2}","result":"EQUAL","target":"VALUE","value":"{4}"}}],)"
+      R"("success":[{{"request_range":{{{0},"count_only":true}}}}],"failure":[{5}]}})",
+      key_range(key_prefix, key_prefix), last.newest_revision + 1, base64_encode(last.newest_key),
+      last.newest_revision, base64_encode(last.newest_value), read);
 }
 
 /// Returns the shard whose record has `key`, or nullopt for a key that Segue did not write.
@@ -146,10 +185,10 @@ std::optional<ShardId> shard_of_key(const std::string& key_prefix, const std::st
   return ShardId(number);
 }
 
-/// Adds the records in a range response to `records`. Returns the first key of the next page, or an
-/// empty string after the last page.
+/// Adds the records in a range response to `snapshot`. Returns the first key of the next page, or
+/// an empty string after the last page.
 Result<std::string> add_record_page(const JsonValue& range, const std::string& key_prefix,
-                                    StoredRecords& records) {
+                                    EtcdSnapshot& snapshot) {
   const JsonValue* pairs = find_member(range, "kvs");
   if (pairs == nullptr) return std::string();
   if (!pairs->is_array()) return not_from_etcd();
@@ -158,12 +197,17 @@ Result<std::string> add_record_page(const JsonValue& range, const std::string& k
     std::optional<std::string> key = base64_decode(etcd_text(pair, "key"));
     std::optional<std::string> value = base64_decode(etcd_text(pair, "value"));
     if (!key || key->empty() || !value) return not_from_etcd();
-    if (const auto shard = shard_of_key(key_prefix, *key)) records[*shard] = *std::move(value);
+    ++snapshot.key_count;
+    if (const auto shard = shard_of_key(key_prefix, *key)) snapshot.records[*shard] = *value;
+    if (const auto revision = etcd_number(pair, "mod_revision");
+        revision > snapshot.newest_revision) {
+      snapshot.newest_revision = revision;
+      snapshot.newest_key = *key;
+      snapshot.newest_value = *std::move(value);
+    }
     last_key = *std::move(key);
   }
-  const JsonValue* more = find_member(range, "more");
-  const bool* has_more = more == nullptr ? nullptr : as_bool(*more);
-  return has_more != nullptr && *has_more ? last_key + '\0' : std::string();
+  return etcd_flag(range, "more") ? last_key + '\0' : std::string();
 }
 
 }  // namespace
@@ -206,7 +250,7 @@ Result<StoredRecords> EtcdClient::exchange_once(const std::vector<RecordSwap>& s
   for (const RecordSwap& swap : swaps) {
     if (operations.size() == kSwapsPerGroup * kGroupsPerTransaction ||
         bytes >= kBytesPerTransaction || shards.contains(swap.shard)) {
-      SEGUE_RETURN_IF_ERROR(transact(group_operations(operations)).status());
+      SEGUE_RETURN_IF_ERROR(transact(transaction_of(group_operations(operations))).status());
       operations.clear();
       shards.clear();
       bytes = 0;
@@ -218,12 +262,16 @@ Result<StoredRecords> EtcdClient::exchange_once(const std::vector<RecordSwap>& s
 }
 
 Result<StoredRecords> EtcdClient::read_after(std::vector<std::string> operations) {
-  StoredRecords records;
+  EtcdSnapshot snapshot;
   std::string first_key = key_prefix_;
   std::string revision = "0";
   for (std::size_t page = 0; page < kMaxRecordPages; ++page) {
-    operations.push_back(range_operation(key_prefix_, first_key, revision));
-    SEGUE_ASSIGN_OR_RETURN(reply, transact(operations));
+    const bool may_skip = page == 0 && operations.empty() && last_.key_count > 0;
+    const std::string& read =
+        operations.emplace_back(range_operation(key_prefix_, first_key, revision));
+    SEGUE_ASSIGN_OR_RETURN(
+        reply, transact(may_skip ? transaction_unless_unchanged(key_prefix_, last_, read)
+                                 : transaction_of(operations)));
     const JsonValue* header = find_member(reply, "header");
     const JsonValue* results = find_member(reply, "responses");
     if (header == nullptr || results == nullptr || !results->is_array() ||
@@ -232,8 +280,16 @@ Result<StoredRecords> EtcdClient::read_after(std::vector<std::string> operations
     }
     const JsonValue* range = find_member(results->back(), "response_range");
     if (range == nullptr || !range->is_object()) return not_from_etcd();
-    SEGUE_ASSIGN_OR_RETURN(next_key, add_record_page(*range, key_prefix_, records));
-    if (next_key.empty()) return records;
+    if (may_skip && etcd_flag(reply, "succeeded")) {
+      if (etcd_number(*range, "count") == last_.key_count) return last_.records;
+      last_ = {};  // a key was deleted
+      return read_after({});
+    }
+    SEGUE_ASSIGN_OR_RETURN(next_key, add_record_page(*range, key_prefix_, snapshot));
+    if (next_key.empty()) {
+      last_ = std::move(snapshot);
+      return last_.records;
+    }
     first_key = next_key;
     if (page == 0) revision = etcd_text(*header, "revision");
     operations.clear();
@@ -243,8 +299,7 @@ Result<StoredRecords> EtcdClient::read_after(std::vector<std::string> operations
       fmt::format("too many keys under {} (delete those that are not shard numbers)", key_prefix_));
 }
 
-Result<JsonValue> EtcdClient::transact(const std::vector<std::string>& operations) {
-  const std::string request = fmt::format(R"({{"success":[{}]}})", fmt::join(operations, ","));
+Result<JsonValue> EtcdClient::transact(const std::string& request) {
   // Log in only when etcd requires it. A login has a long timeout, which a hung etcd member would
   // use up. This also lets an operator give the nodes credentials before enabling authentication.
   Result<JsonValue> reply = call("/v3/kv/txn", request, timeout_);

@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -14,6 +15,16 @@
 
 namespace segue::node {
 
+/// The result of reading all keys of a cluster, with what is needed to notice a later change.
+struct EtcdSnapshot {
+  StoredRecords records;
+  std::uint64_t key_count = 0;  // includes keys that are not records
+  /// The key that was written last, with its revision and value.
+  std::uint64_t newest_revision = 0;
+  std::string newest_key;
+  std::string newest_value;
+};
+
 /// A blocking client of etcd's v3 JSON gateway. It stores each shard's record under the key
 /// `<prefix>/<cluster>/shards/<number>`. Only cancel() is thread-safe.
 class EtcdClient {
@@ -23,7 +34,8 @@ class EtcdClient {
 
   /// Applies each of `swaps` independently, and then returns a linearizable snapshot of all
   /// records. One HTTP request carries up to 2,048 swaps and 512 records. Each request may take
-  /// `timeout` plus 1 ms per swap.
+  /// `timeout` plus 1 ms per swap. Without swaps, etcd sends the records only if they have changed
+  /// since the previous call.
   ///
   /// Starts with the endpoint that worked last, and tries each endpoint at most once. Returns
   /// ACCESS_REFUSED if etcd rejects the user, and otherwise TIMEOUT or IO_ERROR. After an error,
@@ -40,7 +52,7 @@ class EtcdClient {
   /// Reads all records, in a transaction that starts with `operations`.
   Result<StoredRecords> read_after(std::vector<std::string> operations);
   /// Runs a transaction. If etcd requires a login, logs in and retries once.
-  Result<JsonValue> transact(const std::vector<std::string>& operations);
+  Result<JsonValue> transact(const std::string& request);
   Status log_in();
   Result<JsonValue> call(std::string_view path, const std::string& request,
                          std::chrono::milliseconds timeout);
@@ -52,6 +64,7 @@ class EtcdClient {
   std::chrono::milliseconds timeout_{};  // per request of the running exchange()
   std::size_t endpoint_ = 0;             // index of the endpoint in use
   std::string token_;                    // empty until the first login
+  EtcdSnapshot last_;                    // from the last complete read
 };
 
 }  // namespace segue::node

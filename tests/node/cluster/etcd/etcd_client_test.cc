@@ -104,6 +104,31 @@ TEST(EtcdClient, HandlesTheMaximumNumberOfShards) {
   EXPECT_TRUE(records_after(client, swaps) == expected);
 }
 
+TEST(EtcdClient, NoticesEveryKindOfChange) {
+  EtcdServer etcd;
+  EtcdClient reader(etcd_at({etcd.url()}), "c");
+  EtcdClient writer(etcd_at({etcd.url()}), "c");
+  const ShardId a(0), b(1), c(2);
+  const auto expect_same_view = [&](const StoredRecords& written) {
+    EXPECT_EQ(records_after(reader), written);
+    EXPECT_EQ(records_after(reader), written);
+  };
+  expect_same_view(records_after(writer, {{a, "", "a1"}, {b, "", "b1"}}));
+  expect_same_view(records_after(writer, {{b, "b1", "b2"}}));
+  expect_same_view(records_after(writer, {{c, "", "c1"}}));
+
+  etcd.call("kv/deleterange", fmt::format(R"({{"key":"{}"}})", base64_encode("/segue/c/shards/0")));
+  expect_same_view({{b, "b2"}, {c, "c1"}});
+
+  // A new etcd reaches the same revisions and number of keys, with other values.
+  etcd.process().kill_now();
+  std::filesystem::remove_all(etcd.directory() + "/member");
+  etcd.start();
+  records_after(writer, {{b, "", "b7"}});
+  records_after(writer, {{b, "b7", "b8"}});
+  expect_same_view(records_after(writer, {{c, "", "c7"}}));
+}
+
 TEST(EtcdClient, SkipsDeadAndFrozenEndpointsAndRemembersTheWorkingOne) {
   const ReservedPort dead;
   EtcdServer first;
