@@ -8,11 +8,11 @@
 
 #include "common/catalog/catalog_memory.h"
 #include "common/catalog/replica_sets.h"
-#include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/policy_rules.h"
 #include "common/rules/vhost_rules.h"
 #include "common/text/number_format.h"
+#include "node/base/shard_layout.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {
@@ -205,8 +205,7 @@ void CatalogLeader::create_cluster() {
   changes[0].mutable_cluster_created()->set_shard_count(options_.shard_count);
   // Give the new catalog a random id. Setting the low bit ensures that the id is not 0.
   changes[0].mutable_cluster_created()->set_catalog_id(random_.next_u64() | 1);
-  const std::vector<std::string> nodes =
-      place_shards(static_cast<std::uint16_t>(options_.shard_count), options_.node_ids);
+  const std::vector<std::string> nodes = place_shards(options_.shard_count, options_.node_ids);
   for (std::uint32_t shard = 0; shard < options_.shard_count; ++shard) {
     v1::ShardPlacement* assigned = changes.emplace_back().mutable_shard_assigned();
     assigned->set_shard(shard);

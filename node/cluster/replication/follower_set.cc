@@ -4,7 +4,7 @@
 
 #include "common/catalog/replica_sets.h"
 #include "common/protocol/throttle.h"
-#include "node/cluster/replication/replica_choice.h"
+#include "node/base/shard_layout.h"
 
 namespace segue::node {
 namespace {
@@ -304,16 +304,19 @@ bool FollowerSet::is_candidate(const std::string& node) const {
 }
 
 std::vector<std::string> FollowerSet::wanted_nodes() const {
-  std::map<std::string, std::string> zones;
+  NodeZones zones;
   for (const auto& [id, member] : context_.catalog.state().members()) {
-    if (member.state() != v1::NodeMember::STATE_ACTIVE || !is_candidate(id)) continue;
+    if (member.state() != v1::NodeMember::STATE_ACTIVE) continue;
     const auto link = context_.links.find(id);
     const bool reported = link != context_.links.end() && link->second->connection() > 0;
     zones[id] = reported ? link->second->state().zone() : context_.zones[id];
   }
+  ReplicaLayout& layout = context_.layout;
+  layout.update(context_.catalog.state().shard_count(), zones, context_.config.factor);
+  std::erase_if(zones, [this](const auto& node) { return !is_candidate(node.first); });
   const ShardId shard = shard_of(record_);
   const std::string& home = preferred_leader(context_.placement(shard));
-  std::vector<std::string> wanted = choose_replicas(shard, zones, home, context_.config.factor);
+  std::vector<std::string> wanted = layout.choose(shard, zones, home, context_.config.factor);
   // If unreachable nodes leave fewer than `min_in_sync` replicas, add replicas without waiting for
   // `replace_after`. Keep the unreachable ones too, so that they need no snapshot on their return.
   const auto is_present = [this](const std::string& node) {
@@ -324,8 +327,7 @@ std::vector<std::string> FollowerSet::wanted_nodes() const {
   if (missing <= 0) return wanted;
   for (const std::string& node : wanted) zones.erase(node);
   std::erase_if(zones, [&](const auto& node) { return !is_present(node.first); });
-  for (std::string& node :
-       choose_replicas(shard, std::move(zones), home, static_cast<std::uint32_t>(missing))) {
+  for (std::string& node : layout.choose(shard, zones, home, static_cast<std::uint32_t>(missing))) {
     wanted.push_back(std::move(node));
   }
   return wanted;

@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
 #include "common/monitoring/cluster_health.h"
-#include "node/cluster/replication/replica_choice.h"
+#include "node/base/shard_layout.h"
 
 namespace segue::node {
 

@@ -10,8 +10,8 @@
 #include "common/catalog/replica_sets.h"
 #include "common/protocol/throttle.h"
 #include "common/text/number_format.h"
+#include "node/base/shard_layout.h"
 #include "node/cluster/replication/election.h"
-#include "node/cluster/replication/replica_choice.h"
 
 namespace segue::node {
 

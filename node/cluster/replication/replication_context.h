@@ -11,6 +11,7 @@
 #include "common/config/config.h"
 #include "common/net/cluster_protocol.h"
 #include "node/base/peer/link_server.h"
+#include "node/base/shard_layout.h"
 #include "node/catalog/node_catalog.h"
 #include "node/cluster/replication/catch_up.h"
 #include "node/cluster/replication/pace_monitor.h"
@@ -83,7 +84,8 @@ struct ReplicationParts {
 struct ReplicationContext : ReplicationParts {
   ReplicationConfig config = {};
   ReplicationTimeouts timeouts = {};
-  std::map<std::string, std::string> zones = {};  // by node id, from the configuration
+  NodeZones zones = {};  // from the configuration
+  ReplicaLayout layout = {};
   std::map<std::string, std::unique_ptr<ReplicaLink>> links = {};
   v1::ReplicaHealth health = {};
   bool disk_stalled = false;

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <map>
 #include <string>
 
@@ -62,55 +61,6 @@ TEST(Sharding, SpreadsQueuesEvenly) {
 
 TEST(Sharding, SingleShardHoldsAllQueues) {
   EXPECT_EQ(shard_of("/", "orders", 1), ShardId(0));
-  EXPECT_EQ(place_shards(1, {"n1"}), std::vector<std::string>{"n1"});
-}
-
-std::vector<std::string> nodes(int count) {
-  std::vector<std::string> ids;
-  for (int i = 1; i <= count; ++i) ids.push_back("n" + std::to_string(i));
-  return ids;
-}
-
-TEST(Placement, IsStableAcrossVersions) {
-  const std::vector<std::string> owners = place_shards(8, nodes(3));
-  EXPECT_EQ(owners, (std::vector<std::string>{"n2", "n2", "n1", "n3", "n3", "n3", "n3", "n1"}));
-}
-
-TEST(Placement, SpreadsShardsEvenly) {
-  for (int count : {2, 3, 5, 8}) {
-    std::map<std::string, int> shards;
-    for (const std::string& owner : place_shards(4096, nodes(count))) ++shards[owner];
-    EXPECT_EQ(shards.size(), static_cast<std::size_t>(count));
-    for (const auto& [node, own] : shards) {
-      EXPECT_GT(own, 4096 / count * 85 / 100) << node << " of " << count;
-      EXPECT_LT(own, 4096 / count * 115 / 100) << node << " of " << count;
-    }
-  }
-}
-
-TEST(Placement, LeavesNoNodeOfASmallClusterWithoutAShard) {
-  std::map<std::string, int> shards;
-  for (const std::string& owner : place_shards(32, nodes(3))) ++shards[owner];
-  EXPECT_EQ(shards.size(), 3u);
-}
-
-TEST(Placement, AddingANodeMovesShardsOnlyToThatNode) {
-  const std::vector<std::string> before = place_shards(1024, nodes(4));
-  const std::vector<std::string> after = place_shards(1024, nodes(5));
-  int moved = 0;
-  for (std::size_t shard = 0; shard < before.size(); ++shard) {
-    if (before[shard] == after[shard]) continue;
-    ++moved;
-    EXPECT_EQ(after[shard], "n5") << "shard " << shard << " moved between old nodes";
-  }
-  EXPECT_GT(moved, 1024 / 5 * 80 / 100);
-  EXPECT_LT(moved, 1024 / 5 * 120 / 100);
-}
-
-TEST(Placement, DoesNotDependOnTheOrderOfTheNodes) {
-  std::vector<std::string> reversed = nodes(7);
-  std::reverse(reversed.begin(), reversed.end());
-  EXPECT_EQ(place_shards(512, nodes(7)), place_shards(512, reversed));
 }
 
 }  // namespace

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/crypto/password.h"
-#include "common/protocol/sharding.h"
+#include "node/base/shard_layout.h"
 #include "tests/common/catalog/catalog_fixture.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_command_log.h"
