@@ -36,9 +36,11 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
       shards_(node.placement().statistics()),
       leads_catalog_(node.catalog().leads()),
       catalog_is_current_(node.catalog().is_current()),
+      declare_waits_(node.reactor().declare_waits().recent()),
       accepted_links_(node.links().accepted_links()),
       replication_(node.replicator().statistics()),
       replicas_(node.replicator().reports()) {
+  declare_waits_.try_emplace(self.id);  // so that the metric exists before the first wait
   for (std::size_t kind = 0; kind < links_.size(); ++kind) {
     links_[kind] = node.links().count_links(static_cast<v1::PeerKind>(kind));
   }
@@ -189,6 +191,11 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
       .add(leads_catalog_);
   report.gauge("segue_node_catalog_current", "1 while the node has caught up with a live leader.")
       .add(catalog_is_current_);
+  report.gauge("segue_node_declare_wait_seconds",
+               "How long declares waited for a process in the last minute.");
+  for (const auto& [id, wait] : declare_waits_) {
+    report.add(std::chrono::duration<double>(wait).count(), {{"process", id}});
+  }
   std::uint64_t serving = 0;
   std::uint64_t unavailable = 0;
   if (replicas_.empty()) {

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -56,6 +57,7 @@ class NodeSnapshot final : public metrics::Snapshot {
   const PlacementController::Statistics shards_;
   const bool leads_catalog_;
   const bool catalog_is_current_;
+  std::map<std::string, Duration> declare_waits_;
   const std::uint64_t accepted_links_;
   std::array<std::size_t, v1::PeerKind_ARRAYSIZE> links_{};
   const std::optional<ReplicationStatistics> replication_;

@@ -4,6 +4,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "common/process/descriptor_limit.h"
 
 namespace segue::node {
@@ -19,7 +20,11 @@ constexpr Duration kFrameTimePerIteration = std::chrono::milliseconds(20);
 }  // namespace
 
 Reactor::Reactor(Parts parts, Duration shutdown_timeout)
-    : parts_(parts), shutdown_timeout_(shutdown_timeout), now_(parts.clock.now()), started_(now_) {
+    : parts_(parts),
+      shutdown_timeout_(shutdown_timeout),
+      declare_waits_(parts.catalog.self(), kTick),
+      now_(parts.clock.now()),
+      started_(now_) {
   report_state();
 }
 
@@ -104,6 +109,11 @@ void Reactor::tick() {
   next_tick_ = now_ + kTick;
   parts_.memory.on_tick(now_, parts_.clock.wall_ms());
   parts_.catalog.on_tick(now_);
+  DeclareWaits::Progress progress = parts_.catalog.progress();
+  if (progress.committed < progress.proposed) {
+    progress.slowest_replicas = parts_.replicator.slowest_replicas(kCatalogShard);
+  }
+  declare_waits_.on_tick(progress, now_);
   // The history must not take the last disk space or memory from messages.
   if (!draining_ && !parts_.memory.blocked()) parts_.history.on_tick();
   if (parts_.catalog.was_removed() && !stopping_) stop();
@@ -129,6 +139,10 @@ void Reactor::report_state() {
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
   state.set_resize_ms(static_cast<std::uint64_t>(parts_.catalog.partitions().longest_drain(now_) /
                                                  std::chrono::milliseconds(1)));
+  for (const auto& [id, wait] : declare_waits_.recent()) {
+    (*state.mutable_declare_waits_ms())[id] =
+        static_cast<std::uint32_t>(wait / std::chrono::milliseconds(1));
+  }
   parts_.replicator.describe(state);
   client_publishes_.add(Flow::kPublished, parts_.links.take_client_publishes(), now_);
   client_publishes_.describe(now_, *state.mutable_client_publishes());

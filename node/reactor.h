@@ -56,6 +56,8 @@ class Reactor {
   /// Closes the incoming links. Call after the last iteration.
   void finish();
 
+  const DeclareWaits& declare_waits() const { return declare_waits_; }
+
   /// Sets the process's resident memory, for the state reported to peers.
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
 
@@ -76,6 +78,7 @@ class Reactor {
   Duration shutdown_timeout_;
   std::uint64_t resident_bytes_ = 0;
   TrafficMeter client_publishes_;
+  DeclareWaits declare_waits_;
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};

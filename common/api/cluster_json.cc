@@ -75,6 +75,9 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("certificate_expires_ms", node.certificate_expires_ms());
   json.field("slow_reason", node.slow_reason()).field("clock_skew_ms", node.clock_skew_ms());
   json.field("resize_ms", node.resize_ms()).field("catalog_diverged", node.catalog_diverged());
+  json.key("declare_waits_ms").begin_object();
+  for (const auto& [id, wait_ms] : node.declare_waits_ms()) json.field(id, wait_ms);
+  json.end_object();
   json.array_field("set_aside_shards", node.set_aside_shards());
   json.field("consumers", node.consumers()).key("partitions").raw("[]");
   write_message_counts(json, node.ready(), node.unacked());

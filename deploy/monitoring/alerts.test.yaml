@@ -137,6 +137,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_node_declare_wait_seconds{member="n1", process="r2"}', values: 0 40 0 40 40 0 40 40}
+      - {series: 'segue_node_declare_wait_seconds{member="n1", process="n2"}', values: 0 9 0x5}
+    alert_rule_test:
+      - {alertname: SegueSlowDeclares, eval_time: 5m}
+      - alertname: SegueSlowDeclares
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, process: r2}
+            exp_annotations:
+              summary: Declares in the entire cluster wait for r2. Check its CPU limit, disk and network.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueslowdeclares
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_node_etcd_reachable{member="n1"}', values: 1x4 0x5}
       - {series: 'segue_node_etcd_reachable{member="n2"}', values: 1x10}
     alert_rule_test:

@@ -70,6 +70,14 @@ groups:
           summary: "{{ $labels.member }} has a much slower {{ $labels.cause }} than its peers. Repair or replace it."
           runbook_url: docs/how-to/respond-to-alerts.md#segueslownode
 
+      - alert: SegueSlowDeclares
+        expr: max by (job, process) (max_over_time(segue_node_declare_wait_seconds[2m])) > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Declares in the entire cluster wait for {{ $labels.process }}. Check its CPU limit, disk and network."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueslowdeclares
+
       - alert: SegueEtcdUnreachable
         expr: segue_node_etcd_reachable == 0
         for: 1m

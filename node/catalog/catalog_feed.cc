@@ -68,6 +68,11 @@ void CatalogFeed::reply_when_applied(PeerId peer, v1::CatalogReply reply) {
   release_replies();
 }
 
+std::optional<CatalogIndex> CatalogFeed::awaited_index() const {
+  if (pending_replies_.empty()) return std::nullopt;
+  return CatalogIndex(pending_replies_.front().reply.outcome().index());
+}
+
 void CatalogFeed::release_replies() {
   if (pending_replies_.empty()) return;
   std::uint64_t min_applied = completion_limit_.value;

@@ -59,6 +59,8 @@ class CatalogFeed {
   /// then sees the change through any router. A stalled follower delays the reply until its link
   /// closes. Does not wait for followers that are ahead of the leader or hold an unrelated catalog.
   void reply_when_applied(PeerId peer, v1::CatalogReply reply);
+  /// Returns the index that the oldest delayed reply waits for, or nullopt if there is none.
+  std::optional<CatalogIndex> awaited_index() const;
   /// Queues `entry` for the followers. Requires that this node's catalog already includes it.
   void on_entry(const v1::CatalogEntry& entry);
   /// Schedules sending the entire catalog to every follower. Call after this node's catalog has

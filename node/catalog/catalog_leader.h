@@ -63,6 +63,10 @@ class CatalogLeader {
   /// Returns the catalog including uncommitted changes. Its index() advances per change rather than
   /// per log entry, so do not compare it with log indexes.
   const CatalogState& proposed_state() const { return proposed_state_; }
+  /// Returns the index of the last entry that was logged. It may not have committed yet.
+  CatalogIndex logged_index() const {
+    return pending_.empty() ? committed_ : CatalogIndex(pending_.back().entry.index());
+  }
   /// Records that `node` has created its data directory, unless that is already known.
   void node_joined(const std::string& node);
   /// Queues `changes` without validation.

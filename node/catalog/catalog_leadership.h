@@ -36,6 +36,7 @@ class CatalogLeadership {
   Status start(CatalogRole& role, std::vector<DefinitionsDocument> definitions, TimePoint now);
 
   CatalogLeader& leader() { return leader_; }
+  const CatalogLeader& leader() const { return leader_; }
   StaleLeaderDetector& stale_detector() { return stale_detector_; }
   /// Returns true if the catalog is known to be the newest, and accepts changes.
   bool is_current(TimePoint now) const;

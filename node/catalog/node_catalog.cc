@@ -281,6 +281,19 @@ void NodeCatalog::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   }
 }
 
+DeclareWaits::Progress NodeCatalog::progress() const {
+  if (!leads()) return {};
+  DeclareWaits::Progress progress{leadership_->leader().logged_index(), state().index()};
+  const std::optional<CatalogIndex> awaited = copy_.feed().awaited_index();
+  if (!awaited) return progress;
+  progress.awaited = *awaited;
+  for (const auto& [id, peer] : peers_) {
+    const std::optional<CatalogIndex> applied = copy_.feed().applied_by(id);
+    if (applied && *applied < *awaited) progress.lagging_followers.insert(peer.id);
+  }
+  return progress;
+}
+
 std::string NodeCatalog::queue_name(QueueId queue) const {
   const v1::QueueDefinition* definition = state().find_queue(queue);
   return definition == nullptr ? std::string() : definition->name();

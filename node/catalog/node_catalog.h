@@ -12,6 +12,7 @@
 #include "node/catalog/absent_routers.h"
 #include "node/catalog/catalog_roles.h"
 #include "node/catalog/catalog_start.h"
+#include "node/catalog/declare_waits.h"
 #include "node/catalog/definitions_at_start.h"
 #include "node/catalog/leader_search.h"
 #include "node/catalog/local_queues.h"
@@ -66,6 +67,8 @@ class NodeCatalog {
   Status load(std::unique_ptr<storage::CatalogDb> db, const PackedEntries& replayed,
               LogIndex log_end);
 
+  /// Returns this node's id.
+  const std::string& self() const { return options_.leadership.leader.node_id; }
   bool leads() const { return leadership_.has_value(); }
   /// Returns true if this node is, or has caught up with, a live leader that is not stale.
   bool is_current() const;
@@ -121,6 +124,9 @@ class NodeCatalog {
   void on_peer_up(PeerId peer, const PeerIdentity& identity);
   void on_peer_lost(PeerId peer, const PeerIdentity& identity);
 
+  /// Returns how far the catalog's changes have come. Leaves `slowest_replicas` empty.
+  DeclareWaits::Progress progress() const;
+
   // ---- Event loop
 
   /// Processes frames from the leader. Returns true if more may be waiting.
@@ -157,7 +163,6 @@ class NodeCatalog {
   enum class Membership { kUnknown, kWaiting, kMember, kRemoved };
 
   const MemberKeeper::Options& configured() const { return options_.leadership.members; }
-  const std::string& self() const { return options_.leadership.leader.node_id; }
   CatalogRole& role() { return roles_.current(); }
   Status start_leader();
   void on_caught_up();

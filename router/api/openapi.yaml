@@ -1767,6 +1767,10 @@ components:
         silent_ms: {type: integer, description: "The time since the router last heard from the node."}
         clock_skew_ms: {type: integer, description: "0 unless the clock differs noticeably from the router's."}
         resize_ms: {type: integer, description: "How long an old partition has been draining."}
+        declare_waits_ms:
+          type: object
+          additionalProperties: {type: integer}
+          description: "From the catalog leader: how long declares waited for each router or node in the last minute."
         set_aside_shards:
           type: array
           items: {type: integer}

@@ -85,6 +85,16 @@ std::uint64_t FollowerSet::synced_everywhere() const {
   return index;
 }
 
+std::set<std::string> FollowerSet::slowest_replicas() const {
+  const std::uint64_t index = synced_everywhere();
+  std::set<std::string> nodes;
+  if (log_.synced() == index) nodes.insert(context_.self());
+  for (const FollowerProgress& follower : followers_) {
+    if (is_required(follower) && follower.synced() == index) nodes.insert(follower.node());
+  }
+  return nodes;
+}
+
 bool FollowerSet::has_lease() const {
   std::uint32_t silent = 0;
   for (const FollowerProgress& follower : followers_) {

@@ -33,6 +33,8 @@ class FollowerSet {
   /// Returns the last index that the leader and all required followers have synced. Returns 0 if
   /// the in-sync set is too small to commit.
   std::uint64_t synced_everywhere() const;
+  /// Returns the nodes that limit synced_everywhere(). They may include this node.
+  std::set<std::string> slowest_replicas() const;
   /// Returns true if no other node can be serving the shard.
   bool has_lease() const;
   /// Returns the number of healthy followers in the in-sync set.

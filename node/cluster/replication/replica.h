@@ -37,6 +37,7 @@ class Replica {
 
   /// Returns null unless this node leads the shard.
   ReplicaLeader* leader() { return leader_ ? &*leader_ : nullptr; }
+  const ReplicaLeader* leader() const { return leader_ ? &*leader_ : nullptr; }
   /// Returns the id of the copy that may arrive as a snapshot, or 0.
   std::uint64_t awaited_copy() const;
   /// Returns true if the record lists this node, but its copy is unusable or not in sync.

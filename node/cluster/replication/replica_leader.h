@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "node/cluster/replication/follower_set.h"
@@ -45,6 +46,10 @@ class ReplicaLeader {
   /// Returns true if the shard is served, and needs nothing but heartbeats.
   bool is_idle() const { return followers_ && is_serving() && followers_->is_idle(); }
 
+  /// Returns the nodes that the next commit waits for. They may include this node.
+  std::set<std::string> slowest_replicas() const {
+    return followers_ ? followers_->slowest_replicas() : std::set<std::string>();
+  }
   /// Returns a follower that waits for a snapshot, or null.
   const FollowerProgress* find_snapshot_target() const;
   /// Returns the follower whose copy id is `copy`, or null.

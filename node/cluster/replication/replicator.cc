@@ -503,6 +503,12 @@ std::vector<v1::ReplicaReport> Replicator::reports() const {
   return described;
 }
 
+std::set<std::string> Replicator::slowest_replicas(ShardId shard) const {
+  const ReplicaLeader* leader =
+      shard.value < shard_count() ? replicas_[shard.value].leader() : nullptr;
+  return leader != nullptr ? leader->slowest_replicas() : std::set<std::string>();
+}
+
 std::optional<ReplicationStatistics> Replicator::statistics() const {
   if (!is_active()) return std::nullopt;
   ReplicationStatistics current = context_.counted;

@@ -78,6 +78,9 @@ class Replicator final : public TransferOwner {
 
   void describe(v1::NodeState& state) const;
   std::vector<v1::ReplicaReport> reports() const;
+  /// Returns the nodes that the shard's next commit waits for, or nothing unless this node leads
+  /// it.
+  std::set<std::string> slowest_replicas(ShardId shard) const;
   /// Returns nullopt if replication is not configured.
   std::optional<ReplicationStatistics> statistics() const;
   /// Returns why the replicas keep the node from being ready, or an empty string.
