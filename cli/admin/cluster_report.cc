@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -168,6 +169,45 @@ std::string move_summary(const v1::ClusterStatusOk& cluster) {
   if (moving.empty()) return {};
   return fmt::format("\nmoving {} ({}){}; see `segue shard list`\n",
                      counted(moving.size(), "shard"), ranges(moving), progress_clause(progress));
+}
+
+/// Suggests a rebalance if some node is the home of two shards more than another. Suggests nothing
+/// while shards are moving, or while `segue rebalance` would fail because a node is down.
+std::string rebalance_hint(const v1::ClusterStatusOk& cluster) {
+  if (!healthy(cluster) || std::ranges::any_of(cluster.shards(), is_moving)) return {};
+  std::multimap<std::ptrdiff_t, std::string> nodes;  // by their number of shards
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (node.draining()) continue;
+    nodes.emplace(std::ranges::count(cluster.shards(), node.id(), home_of), node.id());
+  }
+  if (nodes.empty()) return {};
+  const auto& [fewest, emptiest] = *nodes.begin();
+  const auto& [most, fullest] = *nodes.rbegin();
+  if (most - fewest < 2) return {};
+  return fmt::format(
+      "\nThe shards are uneven: {} has {} and {} has {}. Run `segue rebalance --apply` to spread "
+      "the load.\n",
+      printable(fullest), most, printable(emptiest), fewest);
+}
+
+/// Returns a line for each process that declares have recently waited for, slowest first.
+std::string slow_declares(const v1::ClusterStatusOk& cluster) {
+  constexpr std::uint32_t kNotableWaitMs = 2000;  // as in the alert SegueSlowDeclares
+  const v1::NodeDescription* leader = find_node(cluster, cluster.catalog_leader());
+  if (leader == nullptr) return {};
+  std::set<std::pair<std::uint32_t, std::string>, std::greater<>> waits;
+  for (const auto& [id, wait_ms] : leader->declare_waits_ms()) {
+    if (wait_ms > kNotableWaitMs) waits.emplace(wait_ms, id);
+  }
+  std::string out;
+  for (const auto& [wait_ms, id] : waits) {
+    out += fmt::format(
+        "\nIn the last minute, declares waited for {} for {}. Check that process's CPU limit, disk "
+        "and "
+        "network.",
+        printable(id), human_duration(wait_ms));
+  }
+  return out;
 }
 
 std::string shard_state(const v1::ShardDescription& shard) {
@@ -345,7 +385,7 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (alarm.kind == v1::ALARM_CERTIFICATE)
       out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
   }
-  out += blocked_shards(cluster);
+  out += slow_declares(cluster) + blocked_shards(cluster);
   if (!cluster.catalog_available() && !cluster.shards().empty() && cluster.shards(0).available()) {
     out +=
         "\nIf the catalog stays unavailable, check the router's log for "
@@ -446,7 +486,7 @@ std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards) {
                      cluster.encrypted_links() ? ", links between members are encrypted" : "");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
-  out += move_summary(cluster);
+  out += move_summary(cluster) + rebalance_hint(cluster);
   if (shards) out += "\n" + shard_table(cluster, false).text();
   return out;
 }

@@ -35,6 +35,25 @@ bool has(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
+TEST(ClusterText, SuggestsARebalanceOnlyIfOneWouldHelp) {
+  v1::ClusterStatusOk uneven = cluster();
+  EXPECT_FALSE(has(cluster_text(uneven, false), "rebalance"));
+  uneven.mutable_shards(4)->set_node("n1");
+  EXPECT_TRUE(has(cluster_text(uneven, false), "n1 has 5 and n2 has 3. Run `segue rebalance"));
+
+  v1::ClusterStatusOk failed_over = uneven;
+  failed_over.mutable_shards(4)->mutable_placement()->set_home("n2");
+  v1::ClusterStatusOk moving = uneven;
+  moving.mutable_shards(4)->mutable_placement()->mutable_move()->set_target("n2");
+  v1::ClusterStatusOk draining = uneven;
+  draining.mutable_nodes(1)->set_draining(true);
+  v1::ClusterStatusOk down = uneven;
+  down.mutable_nodes(1)->set_connected(false);
+  for (const v1::ClusterStatusOk& status : {failed_over, moving, draining, down}) {
+    EXPECT_FALSE(has(cluster_text(status, false), "rebalance")) << status.DebugString();
+  }
+}
+
 TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
   v1::ClusterStatusOk dead = cluster();
   dead.mutable_nodes(0)->set_connected(false);
