@@ -13,7 +13,6 @@ readonly round_trip='segue up --nodes 1 --data-dir /tmp/data >/tmp/up.log 2>&1 &
 
 # on IMAGE SCRIPT: runs a script in a new container that has the files, and no network.
 on() { podman run --rm --network none -v "$dist:/dist:ro" "$1" bash -ec "$2"; }
-apt_install() { echo "RUN apt-get update && apt-get install -y --no-install-recommends $*"; }
 
 prepare_podman
 (cd "$dist" && quietly sha256sum --check SHA256SUMS)
@@ -41,6 +40,9 @@ find_main='gdb --batch -ex "info line main" /usr/bin/segue-node 2>&1'
 expect_output 'not defined\|No symbol' on localhost/segue-test-deb "$find_main || true"
 expect_output 'main' on localhost/segue-test-deb \
   "mkdir -p /usr/lib/debug; tar -C /usr/lib/debug -xf /dist/*-debug.tar.xz; $find_main | grep -v 'not defined'"
+
+say "the development package"
+deploy/dev-package-test.sh "$dist"
 
 say "the wheel, without protoc"
 derive_image localhost/segue-test-python "$(apt_install python3-pip python3-zmq python3-protobuf)"

@@ -130,6 +130,9 @@ assemble_image() {
   podman_build --build-context "build=$work/stage" "${@:2}" -f deploy/Dockerfile .
 }
 
+# apt_install PACKAGE...: prints a Dockerfile instruction for derive_image.
+apt_install() { echo "RUN apt-get update && apt-get install -y --no-install-recommends $*"; }
+
 # derive_image NAME INSTRUCTION...: builds an image from the base image and some Dockerfile instructions.
 derive_image() {
   mkdir -p "$work/context"

@@ -85,7 +85,7 @@ make_bill_of_materials() {
 [ -z "$(git status --porcelain)" ] || die "the checkout has uncommitted changes" "commit or stash them first"
 scripts/deps.sh --quiet build package release
 prepare_podman
-build release "${programs[@]}"
+build release "${programs[@]}" segue_client segue_embedded_queue
 version=$($bin/segue --version | cut -d ' ' -f 2)
 commit=$(git rev-parse HEAD)
 name=segue-$version-linux-$(dpkg --print-architecture)
@@ -98,7 +98,8 @@ for step in split_programs make_tarball make_image make_chart make_bill_of_mater
   say "${step//_/ }"
   $step
 done
-say "make the Debian package and the wheel"
+say "make the Debian packages and the wheel"
 deploy/debian/build.sh $bin "$dist" >/dev/null
+deploy/debian/build-dev.sh build/release "$dist" >/dev/null
 quietly /usr/bin/python3 -B -m pip wheel --no-deps --no-index --no-build-isolation --wheel-dir "$dist" client/python
 (cd "$dist" && sha256sum -- * >"$work/SHA256SUMS" && mv "$work/SHA256SUMS" . && du -h -- *)

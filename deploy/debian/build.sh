@@ -2,14 +2,13 @@
 # Packages compiled programs and prints the package's path: deploy/debian/build.sh BIN_DIR OUTPUT_DIR
 # Called by `./dev package`.
 set -euo pipefail
-umask 022
 bin=$(realpath "$1")
 output=$(realpath "$2")
 cd "$(dirname "$0")/../.."
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
-stage=$(mktemp -d)
-trap 'rm -rf "$stage"' EXIT
+# shellcheck source=deploy/debian/lib.sh
+. deploy/debian/lib.sh
 root=$stage/debian/segue
 documents=$root/usr/share/doc/segue
 
@@ -26,22 +25,11 @@ done
 sed 's/@ROLE@/server/g; s/ --id %i//; s/ %i//' segue@.service.in >"$root/lib/systemd/system/segue-server.service"
 # etcd gets the same sandbox as the servers.
 sed -n '/^UMask=/,$p' segue@.service.in | cat segue-etcd.service.in - >"$root/lib/systemd/system/segue-etcd.service"
-install -m 644 ../../LICENSE "$documents/copyright"
 ln -s deploy/cluster.example.yaml "$documents"
 install -D -m 644 lintian-overrides "$root/usr/share/lintian/overrides/segue"
 install -D -t "$root/DEBIAN" postinst prerm postrm
 echo /etc/segue/cluster.yaml >"$root/DEBIAN/conffiles"
 
-# The dpkg tools expect the layout of a source package.
-cp control "$stage/debian"
 cd "$stage"
-date=$(date -R --date "@${SOURCE_DATE_EPOCH:-$EPOCHSECONDS}")
-version=${SEGUE_PACKAGE_VERSION:-$("$bin/segue-node" --version | cut -d ' ' -f 2)}
-printf 'segue (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' \
-  "$version" "$(sed -n 's/^Maintainer: //p' debian/control)" "$date" >debian/changelog
-gzip -9n <debian/changelog >"$documents/changelog.gz"
 dpkg-shlibdeps "$root"/usr/bin/*
-dpkg-gencontrol -P"$root"
-package=$output/segue_${version}_$(dpkg --print-architecture).deb
-dpkg-deb --root-owner-group -Zxz -z1 --build "$root" "$package" >/dev/null
-echo "$package"
+make_package segue "$("$bin/segue-node" --version | cut -d ' ' -f 2)" "$output"
