@@ -6,6 +6,7 @@ import itertools
 import logging
 import math
 import os
+import signal
 import socket
 
 import segue
@@ -177,4 +178,5 @@ async def main() -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the bridge at once, which loses no confirmed job
     asyncio.run(main())
