@@ -13,7 +13,8 @@ readonly test_image=localhost/segue-test-dev
 run() { podman run --rm --network none -v "$PWD/tests:/tests:ro" $test_image bash -ec "$1"; }
 # build_examples COMPONENT: prints the commands that build the examples of client or storage, and enter /build.
 build_examples() {
-  echo "cmake -S /tests/$1/install -B /build -DHEADERS_DIR=/usr/include -DEXAMPLES_DIR=/usr/share/doc/libsegue-dev/examples
+  echo "cmake -S /tests/$1/install -B /build -DHEADERS_DIR=/usr/include \
+    -DEXAMPLES_DIR=/usr/share/doc/libsegue-dev/examples
     cmake --build /build --parallel 2; cd /build"
 }
 
