@@ -952,7 +952,7 @@ void PublishPath::send_notices() {
 
 std::uint64_t PublishPath::unconfirmed() const {
   std::uint64_t count = 0;
-  sessions_.for_each([&](Session& session) { count += session.ledger()->unconfirmed(); });
+  sessions_.for_each_active([&](Session& session) { count += session.ledger()->unconfirmed(); });
   return count;
 }
 

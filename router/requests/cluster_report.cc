@@ -132,7 +132,8 @@ void ClusterReport::add_statistics(v1::RouterDescription& description) const {
   description.set_memory_limit(memory_limit_);
   description.set_sessions(static_cast<std::uint32_t>(sessions_.open_count()));
   description.mutable_listeners()->Assign(listeners_.begin(), listeners_.end());
-  sessions_.for_each([&](const Session& session) {
+  description.set_channels(sessions_.size() - sessions_.active_count());  // one per idle session
+  sessions_.for_each_active([&](const Session& session) {
     if (!session.open() || session.identity().management) return;
     description.set_channels(description.channels() + session.output().channel_count());
   });

@@ -51,7 +51,8 @@ class SessionTable {
   void for_each(const std::function<void(Session&)>& visit) const;
 
   /// Excludes an active session from for_each_active() until its next wake(). Meanwhile,
-  /// idle_bytes() includes `bytes`.
+  /// idle_bytes() includes `bytes`. Requires an open session with one channel and no unconfirmed
+  /// publishes.
   void set_idle(Session& session, std::uint64_t bytes);
   /// Returns the memory that the idle sessions hold.
   std::uint64_t idle_bytes() const { return idle_bytes_; }

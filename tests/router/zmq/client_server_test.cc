@@ -276,6 +276,26 @@ TEST_F(ClientServerTest, LeavesAnIdleSessionAloneUntilItsHeartbeat) {
   EXPECT_TRUE(idle.next().has_heartbeat());
 }
 
+TEST_F(ClientServerTest, ReportsIdleAndWokenSessions) {
+  create_queue("a", 0);
+  TestClient idle(*router, clients, "idle");
+  TestClient woken(*router, clients, "woken");
+  idle.open();
+  woken.open();
+  advance(milliseconds(50));
+  woken.publish_to("a", 1, 3);
+  down("n1");  // so that the status waits for no node
+  down("n2");
+  ASSERT_TRUE(woken.next().has_blocked());
+  v1::Request request;
+  request.mutable_cluster_status();
+  woken.request(1, request);
+  const v1::Reply reply = woken.next_reply();
+  ASSERT_EQ(reply.cluster_status_ok().routers_size(), 1);
+  EXPECT_EQ(reply.cluster_status_ok().routers(0).channels(), 2u);
+  EXPECT_EQ(reply.cluster_status_ok().routers(0).unconfirmed(), 3u);
+}
+
 TEST_F(ClientServerTest, BoundsTheHeartbeatThatAClientWants) {
   TestClient client(*router, clients, "c1");
   v1::ClientFrame hello;
