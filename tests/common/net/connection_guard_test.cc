@@ -111,7 +111,7 @@ TEST_F(ConnectionGuardTest, LimitsOnlyUnreadInputAfterLogin) {
   guard_.on_message(log_in(500 << 20), 500 << 20);
   log_in(16 << 20);  // a large message on a slow link
   const Id endless = log_in(41 << 20);
-  resident_ = 57 << 20;
+  resident_ = 1 << 20;
   EXPECT_THAT(evicted_after(1h), ElementsAre(endless));
 }
 
@@ -128,7 +128,7 @@ TEST_F(ConnectionGuardTest, LargestMessageSurvivesWhenTotalInputIsTooLarge) {
   log_in(30 << 20);
   const Id second = log_in(20 << 20);
   log_in(10 << 20);
-  resident_ = 60 << 20;
+  resident_ = 1 << 20;
   EXPECT_THAT(evicted_after(1s), ElementsAre(second));
 }
 

@@ -143,6 +143,7 @@ TEST(ZmqSocket, ReportsDisconnectAndKeepsReceivedMessages) {
     ASSERT_TRUE(dealer.send("", "hello"));
     ASSERT_TRUE(wait_for(router, message));
     ASSERT_TRUE(wait_for(dealer, ZmqSocket::Event::Type::kConnected));
+    ASSERT_TRUE(wait_for(dealer, ZmqSocket::Event::Type::kHandshakeSucceeded));
     EXPECT_FALSE(dealer.next_event());
     ASSERT_TRUE(router.send(message.peer, "last words"));
   }
