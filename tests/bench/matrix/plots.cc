@@ -71,7 +71,7 @@ std::string time_plot(const std::vector<Panel>& panels, double minutes) {
 }
 
 std::string scaling_metric(std::uint32_t nodes) {
-  return counted(nodes, "node") + ", messages/s";
+  return fmt::format("{} and {}, messages/s", counted(nodes, "node"), counted(nodes, "router"));
 }
 
 std::string scaling_plot(const Results& results) {
@@ -84,11 +84,11 @@ std::string scaling_plot(const Results& results) {
 
   std::string svg = svg_start(390);
   svg += svg_text(320, 24, "middle",
-                  fmt::format("Messages per second, with each node limited to {} % of one core",
+                  fmt::format("Messages per second, with each process limited to {} % of one core",
                               kScalingCpuPercent));
   svg += svg_text(320, 44, "middle",
                   "Dots: every round. Solid line: median. Dashed line: linear scaling.");
-  svg += svg_text(345, 380, "middle", "nodes");
+  svg += svg_text(345, 380, "middle", "nodes, with as many routers");
   for (int line = 0; line <= kGridLines; ++line) {
     svg += fmt::format("<path d='M{} {}H{}' stroke='#ddd'/>\n", x(0), y(line * step), x(most));
     svg += svg_text(x(0) - 8, y(line * step) + 4, "end", grouped(std::llround(line * step)));

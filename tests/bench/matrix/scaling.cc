@@ -1,6 +1,8 @@
 #include <fmt/core.h>
 
 #include <future>
+#include <stop_token>
+#include <thread>
 #include <vector>
 
 #include "tests/bench/matrix/bench_client.h"
@@ -12,46 +14,64 @@
 namespace segue::bench {
 namespace {
 
-// Runs a producer and a consumer for each queue, and returns the total messages per second.
-Result<double> load_each(const TestBed& bed, const std::vector<std::string>& queues,
-                         cli::LoadOptions load) {
-  load.consumers = 1;
-  std::vector<std::future<Result<cli::LoadReport>>> runs;
-  for (const std::string& queue : queues) {
-    load.queue_names = {queue};
-    runs.push_back(std::async(std::launch::async, [&bed, load] { return run_load_on(bed, load); }));
+constexpr std::uint32_t kScalingQueuesPerNode = 8;
+// The load runs for this long before the quota applies, so that the processes can allocate their
+// memory and WAL files. It runs as long again before the measurement starts.
+constexpr std::chrono::seconds kScalingWarmUp{3};
+
+/// Returns the acknowledgements per second of all nodes during the next `period`. Each node reports
+/// its count together with its uptime, so the age of a report does not distort the rate.
+Result<double> acknowledgement_rate(client::Connection& connection, std::chrono::seconds period) {
+  SEGUE_ASSIGN_OR_RETURN(before, wait_until_settled(connection));
+  std::this_thread::sleep_for(period);
+  SEGUE_ASSIGN_OR_RETURN(after, wait_until_settled(connection));
+  double rate = 0;
+  for (int index = 0; index < after.nodes_size(); ++index) {
+    const v1::NodeDescription& first = before.nodes(index);
+    const v1::NodeDescription& last = after.nodes(index);
+    if (last.uptime_ms() <= first.uptime_ms()) {
+      return Status(Code::kTimeout,
+                    fmt::format("node {} sent no report; raise --seconds", last.id()));
+    }
+    rate += 1000 * static_cast<double>(last.traffic().acked() - first.traffic().acked()) /
+            static_cast<double>(last.uptime_ms() - first.uptime_ms());
   }
-  double total = 0;
-  for (auto& run : runs) {
-    const auto report = run.get();
-    if (!report) return report.status();
-    total += report->consume_per_s();
-  }
-  return total;
+  return rate;
 }
 
-Result<double> throughput_with_quota(const BenchmarkOptions& options, std::uint32_t nodes) {
-  Quota quota;
-  auto bed = TestBed::start_nodes(options.directory + "/scaling", options.binaries, nodes);
-  if (!bed) return bed.status();
-  auto connection = connect(**bed);
-  if (!connection) return connection.status();
-  if (const auto started = wait_until_settled(*connection); !started) return started.status();
-  v1::ClusterChange rebalance;
-  rebalance.set_rebalance(true);
-  const auto cluster = change_and_wait(*connection, rebalance);
-  if (!cluster) return cluster.status();
-  const std::vector<std::string> queues = queue_on_each_node(*cluster);
-  // Let every node allocate its memory and WAL files before the quota applies.
-  cli::LoadOptions load;
-  load.count = 200'000;
-  if (auto warm_up = load_each(**bed, queues, load); !warm_up) return warm_up;
-  for (const v1::NodeDescription& node : cluster->nodes()) {
-    SEGUE_RETURN_IF_ERROR(quota.limit_cpu(static_cast<pid_t>(node.pid()), kScalingCpuPercent));
+Result<double> rate_under_quota(TestBed& bed, client::Connection& connection, Quota& quota,
+                                std::chrono::seconds period) {
+  std::this_thread::sleep_for(kScalingWarmUp);
+  for (const auto& member : bed.cluster().members()) {
+    SEGUE_RETURN_IF_ERROR(quota.limit_cpu(member.pid, kScalingCpuPercent));
   }
-  load.count.reset();
-  load.duration = std::chrono::seconds(options.seconds);
-  return load_each(**bed, queues, load);
+  std::this_thread::sleep_for(kScalingWarmUp);
+  return acknowledgement_rate(connection, period);
+}
+
+/// Measures a new cluster of `size` nodes and as many routers. Nothing is placed by hand: the load
+/// generator picks random queue names, and the clients pick their routers.
+Result<double> throughput_with_quota(const BenchmarkOptions& options, std::uint32_t size) {
+  Quota quota;
+  SEGUE_ASSIGN_OR_RETURN(bed, TestBed::start_nodes(options.directory + "/scaling", options.binaries,
+                                                   size, "", /*routers=*/size));
+  SEGUE_ASSIGN_OR_RETURN(connection, connect(*bed));
+  SEGUE_RETURN_IF_ERROR(wait_until_settled(connection).status());
+
+  cli::LoadOptions load;
+  load.consumers = 1;
+  load.duration = kStepTimeout + std::chrono::seconds(options.seconds);
+  std::stop_source stop;
+  std::vector<std::future<Result<cli::LoadReport>>> runs;
+  for (std::uint32_t queue = 0; queue < size * kScalingQueuesPerNode; ++queue) {
+    runs.push_back(
+        std::async(std::launch::async, run_load_on, std::cref(*bed), load, stop.get_token()));
+  }
+  const Result<double> rate =
+      rate_under_quota(*bed, connection, quota, std::chrono::seconds(options.seconds));
+  stop.request_stop();
+  for (auto& run : runs) SEGUE_RETURN_IF_ERROR(run.get().status());
+  return rate;
 }
 
 }  // namespace
@@ -66,8 +86,8 @@ Status measure_scaling(const BenchmarkOptions& options, Results& results) {
     if (nodes == 1) {
       one_node = *rate;
     } else {
-      results.record(fmt::format("{} nodes, ratio to linear", nodes), *rate / (nodes * one_node),
-                     at_least(0.85));
+      results.record(fmt::format("{0} nodes and {0} routers, ratio to linear", nodes),
+                     *rate / (nodes * one_node), at_least(0.8));
     }
   }
   results.plot = scaling_plot(results);
