@@ -7,8 +7,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/lib.sh
 
 commit=$(git rev-parse --short HEAD)
-generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg {SINGLE,REPLICAS}.md
-  {single,replicas}.{json,svg} MQTT.md mqtt.json PROTOCOLS.md protocols.json)
+generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg {SINGLE,REPLICAS,NATIVE}.md
+  {single,replicas,native}.{json,svg} MQTT.md mqtt.json PROTOCOLS.md protocols.json)
 if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
   commit+=' with uncommitted changes'
 fi

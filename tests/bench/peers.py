@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -102,18 +103,6 @@ def run_segue(options, directory, amqp=False, kind=Cluster, replicas=None):
         yield Server(port, version_of(BIN / "segue-node"), tls_port, [each.pid for each in cluster.processes.values()])
 
 
-def run_segue_amqp(options, directory):
-    return run_segue(options, directory, amqp=True)
-
-
-def run_segue_server(options, directory):
-    return run_segue(options, directory, amqp=True, kind=SingleProcess)
-
-
-def run_segue_replicas(options, directory):
-    return run_segue(options, directory, amqp=True, replicas=3)
-
-
 @contextlib.contextmanager
 def run_rabbitmq(options, directory, nodes=1):
     directory /= f"rabbitmq-{nodes}"
@@ -161,14 +150,19 @@ class Broker(NamedTuple):
 
 BROKERS = {
     "segue": Broker("Segue", run_segue, "defaults: syncs before each confirm"),
-    "amqp": Broker("Segue over AMQP", run_segue_amqp, "separate router and node: syncs before each confirm",
-                   adapter="classic"),
-    "single": Broker("Segue, one process", run_segue_server, "over AMQP: syncs before each confirm", adapter="classic"),
+    "amqp": Broker("Segue over AMQP", partial(run_segue, amqp=True),
+                   "separate router and node: syncs before each confirm", adapter="classic"),
+    "single": Broker("Segue, one process", partial(run_segue, amqp=True, kind=SingleProcess),
+                     "over AMQP: syncs before each confirm", adapter="classic"),
+    "single-native": Broker("Segue, one process, native", partial(run_segue, kind=SingleProcess),
+                            "over ZeroMQ: syncs before each confirm", adapter="segue"),
     "classic": Broker("RabbitMQ classic", run_rabbitmq,
                       "durable queue, persistent messages: RabbitMQ 4 does not sync before a confirm"),
     "quorum": Broker("RabbitMQ quorum", run_rabbitmq, "one member: syncs before each confirm"),
-    "replicated": Broker("Segue, three replicas", run_segue_replicas,
+    "replicated": Broker("Segue, three replicas", partial(run_segue, amqp=True, replicas=3),
                          "over AMQP: all three replicas sync before each confirm", adapter="classic"),
+    "replicated-native": Broker("Segue, three replicas, native", partial(run_segue, replicas=3),
+                                "over ZeroMQ: all three replicas sync before each confirm", adapter="segue"),
     "quorum3": Broker("RabbitMQ, three replicas", run_rabbitmq_cluster,
                       "quorum queues: two of three members sync before each confirm", adapter="quorum"),
     "nats": Broker("NATS JetStream", run_nats, "file storage, defaults: does not sync before a confirm"),
@@ -216,7 +210,8 @@ def measure(options, broker, server, workload, traces=False):
 def compare(options, servers):
     """Runs every round, and returns the raw data of the report."""
     runs = {name: {broker: [] for broker in options.brokers
-                   if broker not in WORKLOADS[name].skips and (name != "tls" or broker not in options.amqp)}
+                   if {broker, BROKERS[broker].adapter}.isdisjoint(WORKLOADS[name].skips)
+                   and (name != "tls" or broker not in options.amqp)}
             for name in options.workloads}
     for number in range(options.rounds):
         for name, results in runs.items():

@@ -171,7 +171,7 @@ def chart(data):
         for row, (broker, values) in enumerate(results.items(), 1):
             x, y = left + label_width, top + row * line
             length = round(bar_width * (median(values) or 0) / highest, 1)
-            color = "#1f6feb" if broker in ("segue", "amqp", "single", "replicated") else "#9aa4af"
+            color = "#1f6feb" if data["brokers"][broker]["title"].startswith("Segue") else "#9aa4af"
             shapes += [f'<text x="{left}" y="{y}">{escape(data["brokers"][broker]["title"])}</text>',
                        f'<rect x="{x}" y="{y - 11}" width="{length}" height="13" fill="{color}"/>',
                        f'<text x="{x + length + 5:.1f}" y="{y}">{summary(values)}</text>']
