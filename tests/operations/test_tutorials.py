@@ -1,4 +1,4 @@
-"""Runs the README's example and the tutorials that use pika. tests/guide runs the other tutorials."""
+"""Checks the README, and runs the tutorials that use pika. tests/guide runs the other tutorials."""
 
 import os
 import re
@@ -87,10 +87,12 @@ def test_tutorial_output_matches_the_page(terminals, page, varying):
                 assert_matches(command, terminals.run(command), expected, varying)
 
 
-def test_readme_example_prints_what_its_comment_says(cluster):
-    [program] = [text for _, kind, text in BLOCK.findall((SOURCE / "README.md").read_text()) if kind == "python"]
-    assert "127.0.0.1:5672" in program
-    program = program.replace("127.0.0.1:5672", cluster.address(listener="amqp"))
-    printed = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=TIMEOUT)
-    assert printed.splitlines() == re.findall(r"# prints (.*)", program)
-    assert printed
+def test_the_readme_has_a_valid_topology_and_the_tutorials_segments(tmp_path):
+    blocks = BLOCK.findall((SOURCE / "README.md").read_text())
+    [topology] = [text for _, kind, text in blocks if kind == "yaml"]
+    (tmp_path / "cluster.yaml").write_text(topology)
+    subprocess.run([BIN.absolute() / "segue-node", "--config", "cluster.yaml", "--id", "n1", "--check"], cwd=tmp_path,
+                   check=True)
+    [listings] = [text for _, _, text in blocks if text.startswith("FIRST")]
+    for listing in listings.split("\n\n"):
+        assert listing in (SOURCE / "docs/tutorial/garbage-collection.md").read_text()
