@@ -34,6 +34,12 @@ Status check(const ConnectionOptions& options) {
   using std::chrono::milliseconds;
   if (options.routers.empty()) return invalid("routers", "is empty: specify at least one router");
   for (const std::string& router : options.routers) {
+    if (router.starts_with("amqp://") || router.starts_with("amqps://")) {
+      // The message omits the URL, which may contain a password.
+      return invalid(
+          "routers",
+          "has an AMQP URL: use HOST:PORT with the router's ZeroMQ port, 5680 by default");
+    }
     if (!router.starts_with("tcp://") || std::ranges::count(router, ':') > 1) continue;
     return invalid("routers", fmt::format("has no port in '{0}': try {0}:5680", router));
   }

@@ -60,6 +60,10 @@ TEST_F(Connecting, ExpandsAnAddressWithoutAScheme) {
   settings.routers = {"broker"};
   EXPECT_EQ(Connection::open(settings).error().text,
             "routers has no port in 'tcp://broker': try tcp://broker:5680");
+  settings.routers = {"amqp://guest:secret@broker:5672"};
+  EXPECT_EQ(
+      Connection::open(settings).error().text,
+      "routers has an AMQP URL: use HOST:PORT with the router's ZeroMQ port, 5680 by default");
 }
 
 TEST_F(Connecting, TriesTheNextRouterWhenOneDoesNotAnswer) {

@@ -83,6 +83,12 @@ def test_the_amqp_port_is_not_mistaken_for_a_wrong_key(cluster, keys, encrypts):
     assert "this port is for AMQP" in eventually(error)
 
 
+def test_an_amqp_url_is_refused_without_showing_its_password():
+    with pytest.raises(ValueError, match="AMQP URL.*5680") as refusal:
+        segue.connect("amqp://guest:secret@127.0.0.1:5672")
+    assert "secret" not in str(refusal.value)
+
+
 def test_unusable_key_files(keys):
     with pytest.raises(ValueError, match="no valid public key"):
         segue.connect(router_key_file=keys / "router")

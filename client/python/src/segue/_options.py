@@ -53,6 +53,9 @@ class Options:
     def __post_init__(self) -> None:
         if not self.endpoints:
             raise ValueError("routers is empty; specify at least one router")
+        if any(endpoint.startswith(("amqp://", "amqps://")) for endpoint in self.endpoints):
+            # The message omits the URL, which may contain a password.
+            raise ValueError("routers has an AMQP URL; use HOST:PORT with the router's ZeroMQ port, 5680 by default")
         if not 1 <= len(self.producer_id) <= 64:
             raise ValueError(f"producer_id has {len(self.producer_id)} bytes; it must have 1 to 64")
         if self.client_key_file and not self.router_key_file:
