@@ -20,7 +20,7 @@ export class Client {
   /** Connects in the background. `hello` may hold other fields of Hello, such as user, password and vhost. */
   constructor(endpoints, hello = {}) {
     this.#hello = { clientName: "segue-javascript", producerId: randomBytes(16), catalogIndex: 0, ...hello };
-    this.#stayConnected(endpoints);
+    this.#stayConnected(endpoints.map((endpoint) => (endpoint.includes("://") ? endpoint : `tcp://${endpoint}`)));
   }
 
   /** Creates a durable queue unless it exists. */

@@ -6,6 +6,7 @@ await client.declareQueue("greetings");
 await Promise.all(["hello", "bonjour", "hola"].map((text) => client.publish("greetings", text)));
 console.log("3 messages are on disk");
 
+// consume() resolves only when the client is closed. Omit `await` to go on with other work.
 let received = 0;
 await client.consume("greetings", (message) => {
   console.log(`received ${message.body}`);

@@ -77,7 +77,8 @@ export class Session {
     try {
       while (true) {
         const [encoded, bodies] = await this.#socket.receive().catch(() => {
-          throw new SegueError({ code: DISCONNECTED, text: "the router is unreachable or silent" });
+          const text = "the router is unreachable or silent, or this is not its ZeroMQ port (5680 by default)";
+          throw new SegueError({ code: DISCONNECTED, text });
         });
         const frame = RouterFrame.toObject(RouterFrame.decode(encoded), { longs: Number, defaults: true });
         if (frame.link?.epoch !== this.#epoch) continue;

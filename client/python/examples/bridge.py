@@ -128,7 +128,8 @@ class Bridge:
                     log.warning("worker %s did not reply within %g s, so its job was requeued", address, self._timeout)
                     await worker.replied.wait()  # it gets no other job while it is busy
         except* (OSError, EOFError, segue.Error) as errors:
-            log.warning("disconnected from worker %s: %r", address, errors.exceptions[0])
+            reason = "it closed the connection" if errors.subgroup(EOFError) else repr(errors.exceptions[0])
+            log.warning("disconnected from worker %s: %s", address, reason)
             await asyncio.sleep(1)  # the worker reconnects at once, and the error may repeat
         finally:
             writer.transport.abort()
