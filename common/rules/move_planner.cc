@@ -87,7 +87,12 @@ void MovePlanner::balance_counts() {
     // The shard always fits on its current destination, so there is a result.
     const Entry& target = *emptiest_for(smallest);
     if (target.second.shards.size() + 1 >= fullest.shards.size()) return;
-    assign(smallest, target.first);
+    // Prefer a shard of which the target has a replica. That move copies nothing, and leaves the
+    // numbers of replicas as even as they are.
+    const auto replicated = std::ranges::find_if(fullest.shards, [&](const auto& shard) {
+      return shards_[shard.second].replicas.contains(target.first);
+    });
+    assign(replicated != fullest.shards.end() ? replicated->second : smallest, target.first);
   }
 }
 

@@ -42,6 +42,13 @@ TEST_F(MovePlannerTest, FillsANewNodeWithTheSmallestShards) {
   EXPECT_EQ(balance(), (Moves{{1, "c"}, {5, "c"}}));
 }
 
+TEST_F(MovePlannerTest, PrefersAShardOfWhichTheTargetHasAReplica) {
+  add_node("a", {9, 1, 8});
+  add_node("b", {});
+  shards_[0].replicas = {"a", "b"};
+  EXPECT_EQ(balance(), (Moves{{0, "b"}}));
+}
+
 TEST_F(MovePlannerTest, MovesALargeShardInsteadOfASmallOneToRelieveANode) {
   add_node("a", {1, 2, 1000, 1000});
   add_node("b", {});
