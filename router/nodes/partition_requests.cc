@@ -131,7 +131,8 @@ void send_to_partitions(NodeRequests& requests, ShardRoutes& routes,
   if (request.has_list_segments()) {
     v1::QueueReply reply;
     *reply.mutable_error() = make_error(Code::kPreconditionFailed, queue.name(),
-                                        "the segments of a partitioned queue cannot be listed");
+                                        "the segments of a partitioned queue cannot be listed; to "
+                                        "collect its garbage, run `segue gc run` without a queue");
     return callback(reply, {});
   }
   if (request.has_browse()) {
