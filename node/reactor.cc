@@ -22,7 +22,7 @@ constexpr Duration kFrameTimePerIteration = std::chrono::milliseconds(20);
 Reactor::Reactor(Parts parts, Duration shutdown_timeout)
     : parts_(parts),
       shutdown_timeout_(shutdown_timeout),
-      declare_waits_(parts.catalog.self(), kTick),
+      declare_waits_(parts.catalog.self()),
       now_(parts.clock.now()),
       started_(now_) {
   report_state();
@@ -51,6 +51,7 @@ bool Reactor::run_iteration() {
   }
   take_commits();
   if (now_ >= next_tick_) tick();
+  if (now_ >= declare_waits_.next_sample()) sample_declare_waits();
 
   // If the write-ahead log was idle, records may commit at once. Their deliveries then leave
   // together with their confirms, and wake the router only once.
@@ -109,15 +110,18 @@ void Reactor::tick() {
   next_tick_ = now_ + kTick;
   parts_.memory.on_tick(now_, parts_.clock.wall_ms());
   parts_.catalog.on_tick(now_);
-  DeclareWaits::Progress progress = parts_.catalog.progress();
-  if (progress.committed < progress.proposed) {
-    progress.slowest_replicas = parts_.replicator.slowest_replicas(kCatalogShard);
-  }
-  declare_waits_.on_tick(progress, now_);
   // The history must not take the last disk space or memory from messages.
   if (!draining_ && !parts_.memory.blocked()) parts_.history.on_tick();
   if (parts_.catalog.was_removed() && !stopping_) stop();
   report_state();
+}
+
+void Reactor::sample_declare_waits() {
+  DeclareWaits::Progress progress = parts_.catalog.progress();
+  if (progress.committed < progress.proposed) {
+    progress.slowest_replicas = parts_.replicator.slowest_replicas(kCatalogShard);
+  }
+  declare_waits_.sample(progress, now_, next_tick_);
 }
 
 void Reactor::report_state() {
@@ -152,7 +156,7 @@ void Reactor::report_state() {
 }
 
 Duration Reactor::idle_time() const {
-  TimePoint until = next_tick_;
+  TimePoint until = std::min(next_tick_, declare_waits_.next_sample());
   if (const auto wait = parts_.memory.next_timer_in()) until = std::min(until, now_ + *wait);
   if (!draining_) {
     until = std::min({until, parts_.links.next_timer(), parts_.catalog.next_timer(),

@@ -70,6 +70,7 @@ class Reactor {
   /// Handles frames from routers and other nodes. Returns true if more may be waiting.
   bool read_frames();
   void tick();
+  void sample_declare_waits();
   void drain();
   /// Updates the node state reported to peers.
   void report_state();

@@ -193,10 +193,13 @@ std::string rebalance_hint(const v1::ClusterStatusOk& cluster) {
 /// Returns a line for each process that declares have recently waited for, slowest first.
 std::string slow_declares(const v1::ClusterStatusOk& cluster) {
   constexpr std::uint32_t kNotableWaitMs = 2000;  // as in the alert SegueSlowDeclares
-  const v1::NodeDescription* leader = find_node(cluster, cluster.catalog_leader());
-  if (leader == nullptr) return {};
+  // Add up the figures of all nodes, because the catalog's leader may just have changed.
+  std::map<std::string, std::uint32_t> totals;
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    for (const auto& [id, wait_ms] : node.declare_waits_ms()) totals[id] += wait_ms;
+  }
   std::set<std::pair<std::uint32_t, std::string>, std::greater<>> waits;
-  for (const auto& [id, wait_ms] : leader->declare_waits_ms()) {
+  for (const auto& [id, wait_ms] : totals) {
     if (wait_ms > kNotableWaitMs) waits.emplace(wait_ms, id);
   }
   std::string out;

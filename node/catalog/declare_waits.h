@@ -15,15 +15,19 @@ namespace segue::node {
 /// Measures, on the catalog leader, how long declares wait for each router and node.
 ///
 /// A declare waits until its change has committed, and then until every follower has applied it
-/// (docs/decisions/0015). This class samples both stages at each tick, so a declare costs it
-/// nothing. A process is charged for a tick if one change has waited for it during that entire
-/// tick, so waits of less than a tick go unnoticed. Does no I/O. Reactor thread only.
+/// (docs/decisions/0015). This class samples both stages, so its cost does not depend on the number
+/// of declares. A process is charged for the time between two samples if one change has waited for
+/// it throughout. Does no I/O. Reactor thread only.
 class DeclareWaits {
  public:
   /// recent() covers this period.
   static constexpr Duration kPeriod = std::chrono::minutes(1);
 
-  /// The state of the catalog's changes at one tick. It is empty unless this node leads.
+  /// The time between samples while the catalog is changing. It is short enough to notice a CPU
+  /// quota, which stops a process for less than 100 ms at a time.
+  static constexpr Duration kBusyInterval = std::chrono::milliseconds(20);
+
+  /// The state of the catalog's changes at one moment. It is empty unless this node leads.
   struct Progress {
     CatalogIndex proposed = {};
     CatalogIndex committed = {};
@@ -34,10 +38,14 @@ class DeclareWaits {
     std::set<std::string> slowest_replicas = {};
   };
 
-  /// `self` is this node's id. `tick` is the interval at which on_tick() is normally called.
-  DeclareWaits(std::string self, Duration tick) : self_(std::move(self)), tick_(tick) {}
+  /// `self` is this node's id.
+  explicit DeclareWaits(std::string self) : self_(std::move(self)) {}
 
-  void on_tick(const Progress& progress, TimePoint now);
+  /// Returns when sample() must be called next.
+  TimePoint next_sample() const { return next_sample_; }
+  /// Charges the time since the previous sample. While the catalog is not changing, the next sample
+  /// is due at `next_tick`, so that it needs no wake-up of its own.
+  void sample(const Progress& progress, TimePoint now, TimePoint next_tick);
   /// Returns how long declares have waited for each process during the last kPeriod, by id. Omits
   /// the processes that they have not waited for.
   std::map<std::string, Duration> recent() const;
@@ -48,11 +56,14 @@ class DeclareWaits {
     Duration length;
   };
 
+  void forget_old_waits(TimePoint now);
+
   const std::string self_;
-  const Duration tick_;
   std::map<std::string, std::deque<Wait>> waits_;  // by process id, oldest first
-  // The remaining members describe the previous tick.
-  TimePoint ticked_at_{};
+  TimePoint next_sample_{};
+  TimePoint busy_until_{};
+  // The remaining members describe the previous sample.
+  TimePoint sampled_at_{};
   CatalogIndex proposed_;
   CatalogIndex committed_;
   Duration uncharged_pause_{};

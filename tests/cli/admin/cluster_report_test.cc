@@ -54,6 +54,14 @@ TEST(ClusterText, SuggestsARebalanceOnlyIfOneWouldHelp) {
   }
 }
 
+TEST(ClusterText, NamesAProcessThatDeclaresWaitedForUnderAnyLeader) {
+  v1::ClusterStatusOk slow = cluster();
+  (*slow.mutable_nodes(0)->mutable_declare_waits_ms())["r1"] = 1500;
+  EXPECT_FALSE(has(cluster_text(slow, false), "declares"));
+  (*slow.mutable_nodes(1)->mutable_declare_waits_ms())["r1"] = 1500;
+  EXPECT_TRUE(has(cluster_text(slow, false), "declares waited for r1 for 3s."));
+}
+
 TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
   v1::ClusterStatusOk dead = cluster();
   dead.mutable_nodes(0)->set_connected(false);

@@ -15,29 +15,45 @@ class DeclareWaitsTest : public testing::Test {
  protected:
   using Waits = std::map<std::string, Duration>;
 
-  DeclareWaitsTest() { tick(); }
+  DeclareWaitsTest() { sample(); }
 
-  void tick(int count = 1, Duration interval = milliseconds(100)) {
-    while (count-- > 0) waits_.on_tick(progress_, now_ += interval);
+  /// Takes `count` samples, each `lateness` after it is due.
+  void sample(int count = 1, Duration lateness = {}) {
+    while (count-- > 0) {
+      const TimePoint now = waits_.next_sample() + lateness;
+      waits_.sample(progress_, now, now + milliseconds(100));
+    }
   }
   void commit_a_change() { progress_.committed.value = ++progress_.proposed.value; }
 
-  TimePoint now_;
   DeclareWaits::Progress progress_{CatalogIndex(1), CatalogIndex(1)};
-  DeclareWaits waits_{"n1", milliseconds(100)};
+  DeclareWaits waits_{"n1"};
 };
 
 TEST_F(DeclareWaitsTest, ChargesALaggingFollowerForOneMinute) {
   commit_a_change();
   progress_.awaited = progress_.committed;
   progress_.lagging_followers = {"r2"};
-  tick(8);
+  sample(4);
   progress_.awaited = {};
   progress_.lagging_followers = {};
-  tick(590);
-  EXPECT_EQ(waits_.recent(), (Waits{{"r2", milliseconds(700)}}));
-  tick(10);
+  sample(630);
+  EXPECT_EQ(waits_.recent(), (Waits{{"r2", milliseconds(60)}}));
+  sample(20);
   EXPECT_EQ(waits_.recent(), Waits());
+}
+
+TEST_F(DeclareWaitsTest, SamplesOftenOnlyWhileTheCatalogChanges) {
+  const auto interval = [this] {
+    const TimePoint before = waits_.next_sample();
+    sample();
+    return waits_.next_sample() - before;
+  };
+  EXPECT_EQ(interval(), milliseconds(100));
+  commit_a_change();
+  EXPECT_EQ(interval(), milliseconds(20));
+  sample(50);
+  EXPECT_EQ(interval(), milliseconds(100));
 }
 
 TEST_F(DeclareWaitsTest, ChargesNobodyForAStreamOfQuickDeclares) {
@@ -47,35 +63,35 @@ TEST_F(DeclareWaitsTest, ChargesNobodyForAStreamOfQuickDeclares) {
     commit_a_change();
     progress_.awaited = progress_.committed;
     ++progress_.proposed.value;
-    tick();
+    sample();
   }
   EXPECT_EQ(waits_.recent(), Waits());
 }
 
 TEST_F(DeclareWaitsTest, ChargesASlowCommitToTheSlowestReplicaOrElseToTheLeader) {
   ++progress_.proposed.value;
-  tick(3);
+  sample(3);
   progress_.slowest_replicas = {"n3"};
-  tick(4);
-  EXPECT_EQ(waits_.recent(), (Waits{{"n1", milliseconds(200)}, {"n3", milliseconds(400)}}));
+  sample(4);
+  EXPECT_EQ(waits_.recent(), (Waits{{"n1", milliseconds(40)}, {"n3", milliseconds(80)}}));
 }
 
 TEST_F(DeclareWaitsTest, ChargesItsOwnPauseToTheLeaderAlone) {
   commit_a_change();
   progress_.awaited = progress_.committed;
   progress_.lagging_followers = {"r1"};
-  tick();
-  tick(1, milliseconds(900));
+  sample();
+  sample(1, milliseconds(800));
   EXPECT_EQ(waits_.recent(), (Waits{{"n1", milliseconds(800)}}));
 }
 
 TEST_F(DeclareWaitsTest, ChargesAPauseOnlyIfAChangeWasWaiting) {
-  tick(5, milliseconds(900));
-  tick(2);
+  sample(5, milliseconds(800));
+  sample(2);
   EXPECT_EQ(waits_.recent(), Waits());
-  tick(1, milliseconds(900));
+  sample(1, milliseconds(800));
   commit_a_change();
-  tick();
+  sample();
   EXPECT_EQ(waits_.recent(), (Waits{{"n1", milliseconds(800)}}));
 }
 
