@@ -9,6 +9,9 @@ namespace {
 // The router reports itself as cut off once only the nodes have reached the catalog leader for this
 // long. A shorter gap is normal after the leader restarts, and must not drive clients away.
 constexpr Duration kCutOffAfter = std::chrono::seconds(3);
+// A router that still reaches the leader withdraws a vouched index as soon as it sees one. Without
+// this delay, the two routers would flood each other and the nodes for as long as they disagree.
+constexpr Duration kVouchRepeatDelay = std::chrono::milliseconds(100);
 
 /// Returns true if the lost `leader` may still serve a router that `witness` does not.
 bool may_serve_other_router(const Node& leader, const Node& witness, const CatalogState& catalog,
@@ -139,9 +142,13 @@ void CatalogFollower::renew_lease() {
 }
 
 void CatalogFollower::vouch() {
-  for (const auto& [id, node] : nodes_.all()) {
-    if (node->up && node->state.vouched_catalog_index() < view_.index().value)
-      node->outbox.catalog_applied(view_.index(), view_.index());
+  for (auto& [id, subscription] : followed_) {
+    Node* const node = nodes_.find(id);
+    if (node == nullptr || node->state.vouched_catalog_index() >= view_.index().value) continue;
+    if (subscription.vouched == view_.index() && time_.now < subscription.vouch_again_at) continue;
+    subscription.vouched = view_.index();
+    subscription.vouch_again_at = time_.now + kVouchRepeatDelay;
+    node->outbox.catalog_applied(view_.index(), view_.index());
   }
 }
 

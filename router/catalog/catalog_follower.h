@@ -52,6 +52,9 @@ class CatalogFollower {
     std::int64_t requested_at_ms = 0;
     /// The node's index according to its latest feed.
     std::optional<CatalogIndex> node_index;
+    /// The index that was last vouched for at the node, and when it may be repeated.
+    CatalogIndex vouched;
+    TimePoint vouch_again_at{};
   };
 
   /// Returns until when `node` is certain to treat this router as a follower that has all its

@@ -32,6 +32,21 @@ TEST_F(CatalogFollowerTest, AcknowledgesASnapshotOnlyWhenComplete) {
   EXPECT_EQ(n1.applied(), Indexes{9});
 }
 
+// A router that still reaches the leader withdraws the index each time, and the node then reports
+// its state to all routers. Without a delay, the two would keep each other busy.
+TEST_F(CatalogFollowerTest, VouchesAgainOnlyAfterADelay) {
+  begin();
+  down("n1");
+  v1::NodeFrame frame;
+  frame.mutable_catalog_feed()->set_index(1);
+  from_node("n2", frame);
+  n2.applied();
+  for (int withdrawal = 0; withdrawal < 10; ++withdrawal) node_state("n2", "");
+  EXPECT_EQ(n2.applied(), Indexes{});
+  advance(std::chrono::milliseconds(100));
+  EXPECT_EQ(n2.applied(), Indexes{1});
+}
+
 TEST_F(CatalogFollowerTest, ResendsRequestsInOrderAfterAHandover) {
   begin();
   TestClient client(*router, clients, "c1");
