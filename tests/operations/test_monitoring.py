@@ -232,22 +232,22 @@ def test_a_message_that_a_consumer_holds_is_not_copied(cluster, channel):
 
 
 def test_a_redrive_never_removes_the_next_message_at_the_same_position(cluster, channel):
-    channel.declare("transient", durable=False)
-    source = status(cluster, "transient")["node"]
-    target = next(name for name in "abcdefgh" if channel.declare(name) and status(cluster, name)["node"] != source)
-    other = status(cluster, target)["node"]
-    publish(cluster, "transient", [b"old"])
-    wanted = {"id": cluster.get("queues/%2F/transient/messages")["items"][0]["id"], "to_queue": target}
-    cluster.pause(other)
+    # The source is on the catalog leader. Another node could not catch up after its crash while the leader is paused.
+    source = next(name for name in "stuvwxyz"
+                  if channel.declare(name, durable=False) and status(cluster, name)["node"] == "n1")
+    target = next(name for name in "abcdefgh" if channel.declare(name) and status(cluster, name)["node"] == "n2")
+    publish(cluster, source, [b"old"])
+    wanted = {"id": cluster.get(f"queues/%2F/{source}/messages")["items"][0]["id"], "to_queue": target}
+    cluster.pause("n2")
     with ThreadPoolExecutor() as pool:
-        redrive = pool.submit(cluster.api, "POST", "queues/%2F/transient/redrive", wanted, status=400)
+        redrive = pool.submit(cluster.api, "POST", f"queues/%2F/{source}/redrive", wanted, status=400)
         eventually(lambda: cluster.get("routers")[0]["unconfirmed"] == 1)
-        cluster.kill(source)
-        cluster.start(source)
-        publish(cluster, "transient", [b"new"])
-        cluster.resume(other)
+        cluster.kill("n1")
+        cluster.start("n1")
+        publish(cluster, source, [b"new"])
+        cluster.resume("n2")
         assert "has received a copy" in redrive.result().json["reason"]
-    assert channel.get("transient").body == b"new"
+    assert channel.get(source).body == b"new"
 
 
 def test_a_trace_admits_that_it_loses_a_message_in_a_move(cluster):
