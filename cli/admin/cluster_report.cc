@@ -206,8 +206,7 @@ std::string slow_declares(const v1::ClusterStatusOk& cluster) {
   for (const auto& [wait_ms, id] : waits) {
     out += fmt::format(
         "\nIn the last minute, declares waited for {} for {}. Check that process's CPU limit, disk "
-        "and "
-        "network.",
+        "and network.",
         printable(id), human_duration(wait_ms));
   }
   return out;
