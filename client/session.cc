@@ -172,6 +172,11 @@ void Session::poll(TimePoint now) {
     parts_.consumers.poll(now, nullptr);
   }
   if (!writer_->ok()) {
+    // A send also fails if the connection has just ended. Prefer that reason.
+    RouterTransport& transport = writer_->transport();
+    if (const std::string_view broken = transport.broken(); !broken.empty()) {
+      on_broken(broken, transport.broken_reason());
+    }
     fail(ErrorCode::kDisconnected, "the send queue is full because the router has stopped reading");
   }
 }

@@ -104,6 +104,9 @@ class Transport:
             for parts in messages:
                 self._socket.send_multipart(parts, zmq.NOBLOCK)
         except zmq.Again:
+            # The connection has already ended, and the unread events have the reason.
+            while not self.failure and self._monitor.poll(0):
+                self._read_event()
             self.failure = self.failure or _EVENTS[zmq.EVENT_DISCONNECTED]
 
     def receive(self, event_pending: bool) -> list[list[bytes]]:
