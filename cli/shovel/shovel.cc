@@ -112,8 +112,11 @@ void Shovel::run(const std::stop_token& stop) {
     poll();
     for (SourceQueue& queue : queues_) queue.stop();
   }
+  // An interrupt can arrive before the first attempt to connect. Nothing was moved then.
+  const bool never_started = !source_.has_connected && connection_failures_ == 0;
   const bool is_complete =
-      source_.link != nullptr && std::ranges::all_of(queues_, &SourceQueue::is_stopped);
+      never_started ||
+      (source_.link != nullptr && std::ranges::all_of(queues_, &SourceQueue::is_stopped));
   if (failure_ && !is_complete)
     failure_ = Status(Code::kIoError, "a broker did not answer, so the counts are incomplete");
   for (Peer* peer : {&source_, &destination_}) {
