@@ -49,11 +49,9 @@ constexpr Benchmark kBenchmarks[] = {
      "its node."},
     {"scaling", measure_scaling, 0,
      "A new cluster with the default settings, in which each node and router is limited to the "
-     "same "
-     "CPU quota.\nFor each node, 8 queues with random names have a producer and a consumer of 1 "
-     "KiB "
-     "messages, for {1} s.\nAll clients get the same list of routers. Requires root. See [the "
-     "plot](scaling.svg) and [what this does not show](README.md#scaling)."},
+     "same CPU quota.\nFor each node, 8 queues with random names have a producer and a consumer of "
+     "1 KiB messages, for {1} s.\nAll clients get the same list of routers. Requires root. See "
+     "[the plot](scaling.svg) and [what this does not show](README.md#scaling)."},
     {"sizing", measure_sizing, 0,
      "CPU time to publish, deliver and acknowledge a message over TCP.\nThen the cost of links and "
      "catalog changes in clusters with 1,024 shards."},
